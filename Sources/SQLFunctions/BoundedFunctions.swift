@@ -10,15 +10,18 @@ enum BoundedFunctions {
   private static let names = set(
     """
     = <> < <= > >= + - * / % @ & | # << >> || ^@ ~~ !~~ ~~* !~~* -> ->> #> #>> ? @> <@
+    <<= >>= abbrev broadcast family host masklen network inet_client_addr
     abs ceil ceiling div floor mod random round sign trunc num_nonnulls num_nulls
     ascii bit_length btrim char_length character_length chr gen_random_uuid initcap left length like_escape lower ltrim
     hashtext hashtextextended md5 octet_length position right rtrim split_part starts_with strpos substr to_hex upper
     age clock_timestamp date_part extract isfinite make_date make_interval make_time make_timestamp now
     statement_timestamp to_timestamp transaction_timestamp
     array_append array_cat array_length array_lower array_position array_prepend array_upper cardinality
+    daterange int4range int8range isempty lower_inc lower_inf numrange tsrange tstzrange upper_inc upper_inf -|- &< &>
     generate_series unnest jsonb_array_length jsonb_typeof row_to_json to_json to_jsonb
     avg bool_and bool_or count every max min sum dense_rank rank row_number
     current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version
+    collation_key collation_pair collation_value
     currval lastval nextval pg_notify pg_sleep pg_trigger_depth
     """)
 
@@ -33,6 +36,7 @@ enum BoundedFunctions {
     switch name {
     // The other signatures take a regular expression.
     case "substring": parameters.contains(.int4)
+    case "&&": parameters.first?.isPolymorphicRange == true
     // The operator of pg_trgm.
     case "%": !parameters.contains(.text)
     // The third argument is a time zone, which may have to be read from a file.

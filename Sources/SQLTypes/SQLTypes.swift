@@ -15,6 +15,8 @@
 // - Numeric/: decimals of arbitrary precision, with PostgreSQL's rules for the scale of a result.
 // - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
 // - JSON/: `JSONDocument` keeps the text of a `json` value, and `JSONB` is the normalized tree of a `jsonb` value.
+// - JSONPath/: the tree, the parser and the normalized text of `jsonpath`.
+// - Scalars/: network addresses, bit strings, `timetz`, `money`, `pg_lsn` and `hstore`.
 // - Text/: UTF-8, collations and quoting.
 // - TextSearch/, Extensions/: `tsvector` and `tsquery`, and the list of built-in extensions.
 // - Limits/: the accounting of memory, and the guard against deep recursion.

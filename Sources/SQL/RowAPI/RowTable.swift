@@ -64,6 +64,7 @@ final class RowTable {
   /// Returns the layout of the rows. It is looked up once, so the object must not outlast the directory.
   func layout() throws -> TableLayout {
     if let knownLayout { return knownLayout }
+    try descriptor.checkHasOwnRows()
     let layout = try session.transaction.layout(of: descriptor)
     knownLayout = layout
     return layout
@@ -342,8 +343,17 @@ extension SQLType {
     case .bytea: .bytes
     case .timestamp, .timestamptz: .timestamp
     case .uuid: .uuid
-    case .json, .jsonb: .json
+    case .json, .jsonb, .hstore: .json
     default: element == nil && !isComposite ? .text : .json
     }
+  }
+}
+
+extension TableDescriptor {
+  /// Throws 0A000 for a partitioned table, because the row API and feeds address stored tables.
+  func checkHasOwnRows() throws {
+    guard isPartitioned else { return }
+    throw SQLError(
+      .featureNotSupported, "table \"\(name)\" is partitioned, and has no rows of its own: name one of its partitions, or use SQL")
   }
 }

@@ -7,7 +7,7 @@ package enum UntypedParameter: Equatable, Sendable {
   /// The text form of a value.
   case text([UInt8])
   /// A JSON value. It is passed unchanged to a `json` or `jsonb` parameter. Otherwise a string stands for its contents, an
-  /// array for an SQL array, and an object for a composite value.
+  /// array for an SQL array, and an object for a composite value or an `hstore`.
   case json([UInt8])
 
   func text(as type: SQLType) throws -> [UInt8]? {
@@ -34,6 +34,9 @@ package enum UntypedParameter: Equatable, Sendable {
         }
       }
       return [UInt8(ascii: "{")] + out + [UInt8(ascii: "}")]
+    }
+    if type == .hstore, case .object(let members) = document.content {
+      return try HStore(pairs: members.reversed().map { (key: $0.key, value: $0.value.unquoted) }).text()
     }
     guard let fields = type.fields, case .object(let members) = document.content else {
       return document.unquoted.isNull ? nil : document.unquoted.bytes

@@ -18,7 +18,7 @@ package struct OperatorClass {
     self.type = type
   }
 
-  package static let all: [OperatorClass] = [
+  private static let special: [OperatorClass] = [
     (4217, "text_pattern_ops", .btree, false, .text), (4218, "varchar_pattern_ops", .btree, false, .text),
     (4219, "bpchar_pattern_ops", .btree, false, .bpchar), (3126, "text_ops", .btree, true, .text),
     (10_064, "array_ops", .gin, true, nil), (10_073, "tsvector_ops", .gin, true, .tsvector),
@@ -28,22 +28,99 @@ package struct OperatorClass {
     (15_522, "citext_ops", .btree, true, .citext), (15_523, "citext_ops", .hash, true, .citext),
   ].map(OperatorClass.init)
 
+  package static let all: [OperatorClass] = {
+    var all = special
+    func add(_ name: String, _ method: IndexMethod, _ type: SQLType, isDefault: Bool = true) {
+      guard !special.contains(where: { $0.name == name + "_ops" && $0.method == method }) else { return }
+      all.append(
+        OperatorClass(oid: 11_000 + OID(all.count), name: name + "_ops", method: method, isDefault: isDefault, type: type))
+    }
+    let scalars: [SQLType] = SQLType.all.map { $0.type }.filter { $0.isStorable && $0.isComparable && $0.indexedType == $0 }
+    let families: [SQLType] = [.anyArray, .anyEnum, .record, .anyRange, .anyMultirange]
+    for type in scalars + families {
+      let name = type.isPolymorphic ? String(type.name.dropFirst("any".count)) : type.name
+      add(name, .btree, type)
+      add(name, .hash, type)
+      if type.isPolymorphicRange { add(name, .gist, type) }
+      guard type == .anyEnum || !families.contains(type) && !type.isTextSearch && type != .jsonb else { continue }
+      add("gist_" + name, .gist, type)
+      guard type != .anyEnum, type != .bool else { continue }
+      add(name + "_minmax", .brin, type)
+      add(name + "_minmax_multi", .brin, type, isDefault: false)
+      add(name + "_bloom", .brin, type, isDefault: false)
+    }
+    for method in [IndexMethod.btree, .hash, .gin, .gist] { add(method.rawValue + "_hstore", method, .hstore) }
+    for method in [IndexMethod.btree, .hash] {
+      for name in ["varchar", "text_pattern", "varchar_pattern"] { add(name, method, .text, isDefault: false) }
+      add("bpchar_pattern", method, .bpchar, isDefault: false)
+      add("cidr", method, .inet, isDefault: false)
+    }
+    add("inet", .gist, .inet, isDefault: false)
+    add("inet", .spgist, .inet)
+    add("text", .spgist, .text)
+    add("range", .spgist, .anyRange)
+    add("range_inclusion", .brin, .anyRange)
+    add("inet_inclusion", .brin, .inet, isDefault: false)
+    return all
+  }()
+
+  /// Throws 42704.
   package static func named(_ name: String, _ method: IndexMethod) throws -> OperatorClass {
     guard let found = all.first(where: { $0.name == name && $0.method == method }) else {
-      throw SQLError.unsupported("the operator class \(name) for access method \"\(method.rawValue)\"")
+      throw missing(name, method)
     }
     return found
   }
 
-  package var provider: BuiltInExtension? { name.hasSuffix("_trgm_ops") ? .trigrams : type?.provider }
+  package static func standard(for type: SQLType, _ method: IndexMethod) -> OperatorClass? {
+    let indexed = type.indexedType
+    return all.first { $0.isDefault && $0.method == method && $0.type ?? .anyArray == indexed }
+  }
+
+  package static func missing(_ name: String, _ method: IndexMethod, hint: String? = nil) -> SQLError {
+    SQLError(
+      .undefinedObject, "operator class \"\(name)\" does not exist for access method \"\(method.rawValue)\"", hint: hint)
+  }
+
+  package static func missingDefault(for type: SQLType, _ method: IndexMethod) -> SQLError {
+    SQLError(
+      .undefinedObject,
+      "data type \(type.displayName) has no default operator class for access method \"\(method.rawValue)\"",
+      hint: standard(for: type, method)?.provider.map { "Install the extension \($0.rawValue)." })
+  }
+
+  package var provider: BuiltInExtension? {
+    if name.hasSuffix("_trgm_ops") { return .trigrams }
+    return type?.provider ?? (name.hasPrefix("gist_") ? .btreeGist : nil)
+  }
   package var storedName: String? { isDefault ? nil : name }
-  package func accepts(_ other: SQLType) -> Bool {
-    if provider == .trigrams, other == .citext { return true }
-    return type.map { Cast.preservesValues(from: other, to: $0) } ?? (other.element != nil)
+
+  /// Throws 42804.
+  package func check(accepts other: SQLType) throws {
+    if other.indexedType == type ?? .anyArray || other == .citext && provider == .trigrams { return }
+    if other == .name && type == .text { return }
+    throw SQLError(.datatypeMismatch, "operator class \"\(name)\" does not accept data type \(other.displayName)")
+  }
+}
+
+extension SQLType {
+  /// Returns the OID of PostgreSQL's operator for two values of this type.
+  package func builtInOperator(_ symbol: String) -> OID? {
+    let operand = indexedType.baseOID
+    return PostgresBuiltins.operators(named: symbol).first { $0.left == operand && $0.right == operand }?.oid
+  }
+
+  /// The type whose operators and operator classes this type uses.
+  package var indexedType: SQLType {
+    if element != nil { return .anyArray }
+    if hasRanges { return isMultirange ? .anyMultirange : .anyRange }
+    if isEnum { return .anyEnum }
+    if isComposite { return .record }
+    return isOID ? .oid : self == .varchar ? .text : self == .cidr ? .inet : base
   }
 }
 
 extension IndexMethod {
   /// The operators that are typically used with an inverted index, and hold for few rows.
-  package static let invertedOperators = ["@>", "&&", "?", "?|", "?&", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>"]
+  package static let invertedOperators = ["@>", "&&", "-|-", "?", "?|", "?&", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>"]
 }

@@ -3,9 +3,11 @@ import FSSQLTypes
 
 /// How one column of an inverted index splits its values into terms. `InvertedTerms` computes them.
 package enum TermScheme: Sendable {
-  case elements, json, lexemes, trigrams
+  case elements, json, pairs, lexemes, trigrams
   /// The value is its only term.
   case scalar
+  /// The term of a range or a multirange is its `Extent`.
+  case extent
 
   /// Returns nil if the method cannot index the type with the column's operator class.
   package init?(_ column: IndexDescriptor.Column, of type: SQLType, in method: IndexMethod) {
@@ -13,6 +15,11 @@ package enum TermScheme: Sendable {
     switch type {
     case _ where column.extensionOID == BuiltInExtension.trigrams.oid: self = .trigrams
     case .tsvector: self = .lexemes
+    case .hstore: self = .pairs
+    case _ where method != .gin && type.hasRanges: self = .extent
+    case _ where method == .spgist && isEncodable, _ where column.extensionOID == BuiltInExtension.btreeGist.oid && isEncodable,
+      _ where column.operatorClass == "inet_ops":
+      self = .scalar
     case _ where method != .gin || !isEncodable: return nil
     case .jsonb: self = .json
     case _ where type.element != nil: self = .elements
@@ -25,17 +32,21 @@ package enum TermScheme: Sendable {
   package var operators: [String] {
     switch self {
     case .elements: ["@>", "&&"]
-    case .json: ["@>", "?", "?|", "?&"]
+    case .json, .pairs: ["@>", "?", "?|", "?&"]
     case .lexemes: ["@@", "@@@"]
     case .trigrams: ["~~", "~~*", "~", "~*", "=", "%", "%>", "%>>"]
     case .scalar: ["="]
+    case .extent: ["&&", "@>", "<@", "=", "-|-", "<<", ">>", "&<", "&>"]
     }
   }
 
   /// Returns the operator that has the same result with the operands exchanged, if an index may support it.
   package static func commuted(_ symbol: String) -> String? {
     switch symbol {
-    case "&&", "@@", "@@@", "=", "%": symbol
+    case "&&", "@@", "@@@", "=", "%", "-|-": symbol
+    case "@>": "<@"
+    case "<<": ">>"
+    case ">>": "<<"
     case "<@": "@>"
     case "<%": "%>"
     case "<<%": "%>>"

@@ -28,6 +28,7 @@ struct ExtensionEditor {
     }
     try session.require(.second, for: "an extension")
     try session.access.require(anyOf: .create, on: Securable(editor.transaction.database))
+    try session.access.require("permission denied to create extension \"\(name)\"") { provider.isTrusted || $0.isSuperuser }
     let schema = try schema(named: options.first { $0.name == "schema" }?.values.first)
     var installed = AddOnDescriptor(oid: provider.oid, schema: schema, name: name, owner: session.user)
     installed.comment = provider.summary
@@ -40,6 +41,7 @@ struct ExtensionEditor {
     for function in session.statement.functions.members(of: provider) where !function.isOperator {
       try create(function, of: installed)
     }
+    if provider == .statementStatistics { try createStatisticsView(of: installed) }
     guard provider == .unaccent else { return }
     var dictionary = AddOnDescriptor(oid: try editor.allocateOID(), schema: schema, name: name)
     dictionary.extensionOID = provider.oid
@@ -54,15 +56,29 @@ struct ExtensionEditor {
       kind: .function, language: .c, source: function.name)
     routine.extensionOID = installed.oid
     routine.parameters = function.parameters.map { RoutineDescriptor.Parameter(name: nil, mode: .input, type: $0) }
+    if function.name == BuiltInExtension.statementStatistics.rawValue { routine.parameters[0].name = "showtext" }
+    routine.parameters += function.fields.map { RoutineDescriptor.Parameter(name: $0.name, mode: .output, type: $0.type) }
     routine.result = function.result
     routine.returnsSet = function.returnsSet
     routine.rows = function.returnsSet ? 1_000 : 0
     routine.volatility =
       function.traits.contains(.volatile) ? .volatile : function.traits.contains(.stable) ? .stable : .immutable
-    routine.isStrict = true
+    routine.isStrict = !function.traits.contains(.acceptsNull)
     routine.cost = 1
     try RoutineEditor(editor).claimName(of: routine)
     try editor.save(.routine(routine))
+  }
+
+  private func createStatisticsView(of installed: AddOnDescriptor) throws {
+    let schema = catalog.schema(installed.schema)?.name ?? ""
+    _ = try editor.claim(Syntax.Name(schema: schema, name: installed.name))
+    var view = try ViewEditor(editor).define(columns: [], text: "SELECT * FROM \(Quoting.identifier(schema)).\(installed.name)(true)")
+    view.oid = try editor.allocateOID()
+    view.schema = installed.schema
+    view.name = installed.name
+    view.owner = Role.administratorName
+    view.extensionOID = installed.oid
+    try editor.save(.view(view))
   }
 
   /// Members that have been moved elsewhere stay there.
@@ -79,6 +95,10 @@ struct ExtensionEditor {
         routine.schema = installed.schema
         try RoutineEditor(editor).claimName(of: routine)
         try editor.save(.routine(routine))
+      } else if case .view(var view)? = catalog.relation(oid), view.schema == old {
+        _ = try editor.claim(Syntax.Name(schema: name, name: view.name))
+        view.schema = installed.schema
+        try editor.save(.view(view))
       } else if var dictionary = catalog.addOn(oid), dictionary.schema == old {
         dictionary.schema = installed.schema
         try AddOnEditor(editor).claimName(of: dictionary)

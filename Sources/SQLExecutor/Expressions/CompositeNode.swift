@@ -87,6 +87,7 @@ package enum Composites {
         var values = try (old.isNull ? Record(nullsOf: fields) : old.record).values(for: fields)
         values[position] = try apply(steps.dropFirst(), operands, to: values[position], of: fields[position].type)
         new = .record(try Record(fields, values))
+      case .element where type == .hstore: new = try HStore.assigning(part, at: operands[operands.startIndex], in: old)
       case .element(let count) where type == .jsonb:
         new = try JSONB.assigning(
           part.isNull ? .null : part.jsonb, at: operands.prefix(count), in: old.isNull ? nil : old.jsonb

@@ -5,6 +5,12 @@ package protocol Accumulator: AnyObject {
   func add(_ call: Call) throws
   /// Returns the result so far. The call has the types but no values. More rows may follow.
   func result(_ call: Call) throws -> Datum
+  /// Removes the oldest row. Returns false if that is impossible, after which the accumulator is not used again.
+  func remove(_ call: Call) throws -> Bool
+}
+
+extension Accumulator {
+  package func remove(_ call: Call) throws -> Bool { false }
 }
 
 /// An accumulator that is defined by a state and two functions.
@@ -79,6 +85,11 @@ package struct FloatSums: Sendable {
 
   package var average: Datum { count == 0 ? .null : .float(sum / count) }
 
+  func variance(isSample: Bool, root: Bool) -> Datum {
+    let divisor = count - (isSample ? 1 : 0)
+    return divisor <= 0 ? .null : .float(root ? (deviations / divisor).squareRoot() : deviations / divisor)
+  }
+
   /// Throws 22003 if a sum overflows.
   package mutating func add(_ value: Double) throws {
     let wasFinite = sum.isFinite && value.isFinite
@@ -91,7 +102,7 @@ package struct FloatSums: Sendable {
 }
 
 extension FunctionTable {
-  private mutating func addAggregate<State: Sendable>(
+  mutating func addAggregate<State: Sendable>(
     _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], initial: State,
     step: @escaping @Sendable (inout State, Call) throws -> Void,
     finish: @escaping @Sendable (State, Call) throws -> Datum
@@ -100,7 +111,7 @@ extension FunctionTable {
   }
 
   /// Adds an aggregate that starts with the first value and combines it with each further one.
-  private mutating func addReduction(
+  mutating func addReduction(
     _ names: String, _ type: SQLType, _ combine: @escaping @Sendable (Datum, Datum) throws -> Datum
   ) {
     addAggregate(
@@ -109,7 +120,7 @@ extension FunctionTable {
   }
 
   /// Adds an aggregate that needs all its input. The rows are charged to the statement's memory.
-  private mutating func addCollection(
+  mutating func addCollection(
     _ names: String, _ parameters: [SQLType], _ result: SQLType,
     _ finish: @escaping @Sendable ([[Datum]], Call) throws -> Datum
   ) {
@@ -147,7 +158,9 @@ extension FunctionTable {
     addSums()
     addStatistics()
     addCollections()
-    addOrderedSets()
+    OrderedSets.add(to: &self)
+    RegressionSums.add(to: &self)
+    TransitionFunctions.add(to: &self)
   }
 
   private mutating func addSums() {
@@ -202,9 +215,7 @@ extension FunctionTable {
       }
       for type in [SQLType.float4, .float8] {
         addAggregate(names, [type], .float8, initial: FloatSums(), step: { try $0.add($1[0].float) }) { sums, _ in
-          let divisor = sums.count - (isSample ? 1 : 0)
-          return divisor <= 0
-            ? .null : .float(root ? (sums.deviations / divisor).squareRoot() : sums.deviations / divisor)
+          sums.variance(isSample: isSample, root: root)
         }
       }
     }
@@ -244,41 +255,7 @@ extension FunctionTable {
     }
   }
 
-  /// The aggregates that are written with WITHIN GROUP. Their last argument is the sorted value.
-  package static let orderedSetNames = ["percentile_cont", "percentile_disc", "mode"]
-
-  private mutating func addOrderedSets() {
-    @Sendable func percentile(_ rows: [[Datum]], _ pick: (Double, [Datum]) throws -> Datum) throws -> Datum {
-      guard !rows[0][0].isNull else { return .null }
-      guard (0...1).contains(rows[0][0].float) else {
-        throw SQLError(.numericValueOutOfRange, "percentile value is not between 0 and 1")
-      }
-      let values = rows.map { $0[1] }.filter { !$0.isNull }
-      return values.isEmpty ? .null : try pick(rows[0][0].float, values)
-    }
-    addCollection("percentile_disc", [.float8, .anyElement], .anyElement) { rows, _ in
-      try percentile(rows) { $1[max(Int(($0 * Double($1.count)).rounded(.up)) - 1, 0)] }
-    }
-    addCollection("percentile_cont", [.float8, .float8], .float8) { rows, _ in
-      try percentile(rows) { fraction, values in
-        let position = fraction * Double(values.count - 1)
-        let low = values[Int(position)]
-        let high = values[Int(position.rounded(.up))]
-        return position == position.rounded(.down)
-          ? low : .float(low.float + (position - position.rounded(.down)) * (high.float - low.float))
-      }
-    }
-    addCollection("mode", [.anyElement], .anyElement) { rows, call in
-      var best = (value: Datum.null, count: 0)
-      var run = (value: Datum.null, count: 0)
-      for row in rows where !row[0].isNull {
-        try call.context.checkInterruptOccasionally()
-        run = row[0] == run.value ? (run.value, run.count + 1) : (row[0], 1)
-        if run.count > best.count { best = run }
-      }
-      return best.value
-    }
-  }
+  
 }
 
 /// The functions that can be used only with OVER. `WindowEvaluation` computes them.

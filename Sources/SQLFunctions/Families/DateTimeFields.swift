@@ -26,6 +26,8 @@ enum DateTimeFields {
     switch type {
     case .interval: result = field(name, of: value.interval)
     case .time: result = name == "epoch" ? Numeric(value.int, scale: 6) : field(name, ofTime: value.int)
+    case .timetz where name == "epoch": result = Numeric(ZonedTime(value).universalTime, scale: 6)
+    case .timetz: result = field(name, ofTime: ZonedTime(value).time) ?? field(name, ofOffset: ZonedTime(value).offset)
     case _ where value.int.isInfiniteTime:
       _ = try extract(name, from: .int(0), of: type, in: zone)
       let grows = ["epoch", "julian", "isoyear"].contains(name) || TimeUnit(name: name) ?? .day >= .year
@@ -45,10 +47,16 @@ enum DateTimeFields {
     case "epoch": return Numeric(Int128(timestamp) + Int128(Microseconds.unixEpoch), scale: 6)
     case "julian":
       return try Numeric(date.days + CivilDate.julianEpoch) + Numeric(time).divided(by: Numeric(Microseconds.day))
-    case "timezone": return offset.map { Numeric($0) }
-    case "timezone_hour": return offset.map { Numeric($0 / 3600) }
-    case "timezone_minute": return offset.map { Numeric($0 / 60 % 60) }
-    default: return field(name, ofTime: time) ?? field(name, of: date)
+    default: return field(name, ofTime: time) ?? field(name, of: date) ?? field(name, ofOffset: offset)
+    }
+  }
+
+  private static func field(_ name: String, ofOffset offset: Int?) -> Numeric? {
+    switch name {
+    case "timezone": offset.map { Numeric($0) }
+    case "timezone_hour": offset.map { Numeric($0 / 3600) }
+    case "timezone_minute": offset.map { Numeric($0 / 60 % 60) }
+    default: nil
     }
   }
 

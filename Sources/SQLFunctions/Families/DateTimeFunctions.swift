@@ -12,8 +12,14 @@ extension FunctionTable {
     addDateArithmetic()
     addIntervalArithmetic()
     for type in [SQLType.timestamp, .timestamptz] { addTimestampFunctions(type, type == .timestamptz ? .stable : []) }
-    for type in [SQLType.date, .time, .timestamp, .timestamptz, .interval] { addExtraction(type) }
+    for type in [SQLType.date, .time, .timetz, .timestamp, .timestamptz, .interval] { addExtraction(type) }
     for type in [SQLType.time, .timestamp, .timestamptz] { addOverlaps(type) }
+    add("overlaps", [.timetz, .timetz, .timetz, .timetz], .bool, .acceptsNull) { call in
+      // Only the order of the bounds matters.
+      let ranks: [Int64?] = call.values.map { (bound: Datum) in bound.isNull ? nil : Int64(call.values.count { $0 < bound }) }
+      guard let a = Period(ranks[0], ranks[1]), let b = Period(ranks[2], ranks[3]) else { return .null }
+      return a.overlaps(b).map(Datum.bool) ?? .null
+    }
     addConstructors()
     addTimeZoneConversion()
     add("now transaction_timestamp", [], .timestamptz, .stable) { .int($0.context.transactionTime) }
@@ -235,6 +241,9 @@ extension FunctionTable {
       return SQLTimeZone(offset: Int(offset.microseconds / Microseconds.second))
     }
     for type in [SQLType.text, .interval] {
+      add("timezone", [type, .timetz], .timetz, type == .text ? .stable : []) { call in
+        ZonedTime(call[1]).moved(toOffset: try zone(call).offset(at: call.context.transactionTime)).datum
+      }
       add("timezone", [type, .timestamp], .timestamptz) { .int(try zone($0).absolute($0[1].int)) }
       add("timezone", [type, .timestamptz], .timestamp) {
         $0[1].int.isInfiniteTime ? $0[1] : .int(try DateTimeValue.timestamp(Int128(zone($0).local($0[1].int))))

@@ -43,6 +43,8 @@ struct DateTimeTemplate {
   }
 
   private(set) var items: [Item] = []
+  /// Whether all text outside patterns and quotes consists of the separators of the SQL standard.
+  private(set) var isStandard = true
 
   /// Throws 54000 if the template is too long.
   init(_ template: [UInt8]) throws {
@@ -60,6 +62,7 @@ struct DateTimeTemplate {
       } else if let characters = scanner.takeQuoted() {
         items += characters.map(Item.literal)
       } else if case let character = scanner.takeLiteral(), let first = character.first {
+        if !" -./,':;".utf8.contains(first) { isStandard = false }
         items.append(first.isSpace || first.isPunctuation ? .separator(first) : .literal(character))
       }
     }

@@ -30,6 +30,30 @@ struct DateTimeTemplateReader {
     }
   }
 
+  /// Like `read`, but as the SQL standard has it: the whole text must match the whole template, character for character.
+  static func readExactly(_ text: [UInt8], by template: DateTimeTemplate) throws -> TemplateFields.Value {
+    var reader = DateTimeTemplateReader(text)
+    reader.isFixedFormat = true
+    do {
+      for (position, item) in template.items.enumerated() {
+        switch item {
+        case .field: try reader.read(item, isFirst: false, before: template.items.dropFirst(position + 1).first)
+        case .separator(let byte): try reader.expect([byte])
+        case .literal(let character): try reader.expect(character)
+        }
+      }
+      reader.scanner.skipSpaces()
+      guard reader.scanner.isAtEnd else { throw DateTimeInputError.syntax }
+      return try reader.fields.value()
+    } catch let error as DateTimeInputError {
+      throw error.sqlError(for: text, as: .timestamp)
+    }
+  }
+
+  private mutating func expect(_ character: ArraySlice<UInt8>) throws {
+    guard scanner.takeCharacter() == character else { throw DateTimeInputError.syntax }
+  }
+
   private init(_ text: [UInt8]) { scanner = TextScanner(text) }
 
   private mutating func read(_ item: DateTimeTemplate.Item, isFirst: Bool, before next: DateTimeTemplate.Item?) throws {

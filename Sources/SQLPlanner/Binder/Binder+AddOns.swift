@@ -15,8 +15,8 @@ extension Binder {
       guard candidates.count == 1, names.catalog.addOn(provider.oid) != nil else { continue }
       let function = candidates[0].function
       if !isInDefinition { references.append(.init(location: -1, oid: provider.oid)) }
-      let converted = try zip(operands, function.parameters).map { try coerce($0, to: $1) ?? $0 }
-      return Expression(.call(function), converted, type: function.result)
+      let (parameters, result) = try candidates[0].concreteTypes(operands.map(\.type))
+      return Expression(.call(function), try zip(operands, parameters).map { try coerce($0, to: $1) ?? $0 }, type: result)
     }
     return nil
   }
@@ -39,10 +39,11 @@ extension Binder {
     return Expression(.integer(oid), type: type)
   }
 
-  /// Returns the extension of an operator, or the stored object that a constant names.
+  /// Returns a user's operator, the extension of another one, or the stored object that a constant names.
   func addOn(usedBy node: Expression) -> OID? {
     switch node.operation {
     case .call(let function), .arrayComparison(let function, _):
+      if let operation = (function.definition as? BoundRoutine)?.operation { return operation.oid }
       return context.functions.provider(ofOperator: function)?.oid
     default:
       guard node.type.addOnKind != nil, case .int(let oid)? = node.constant, oid >= 16_384 else { return nil }
@@ -69,8 +70,15 @@ extension Deparser {
     isStored && LegacyTextSearch.version(of: function) ?? function != function ? "pg_catalog." : ""
   }
 
+  /// The catalog has the OID of a user's operator in place of its schema.
+  func symbol(of operation: AddOnDescriptor) -> String {
+    let name = isStored ? "\"\(operation.oid)\".\(operation.name)" : context.cachedNames.symbol(of: operation)
+    return name == operation.name ? name : "OPERATOR(\(name))"
+  }
+
   /// Returns an operator's symbol, with its schema if PostgreSQL would need that.
   func symbol(of function: Function) -> String {
+    if let operation = (function.definition as? BoundRoutine)?.operation { return symbol(of: operation) }
     guard !isStored, let provider = context.functions.provider(ofOperator: function) else { return function.name }
     let qualifier = context.cachedNames.qualifier(for: provider)
     return qualifier.isEmpty ? function.name : "OPERATOR(\(qualifier)\(function.name))"
@@ -90,6 +98,7 @@ extension FunctionTable {
 
   /// Returns the code of a routine that an extension has created.
   func implementation(of routine: RoutineDescriptor) -> Function? {
+    if routine.constructedType != nil { return RangeFunctions.constructor(routine.inputTypes, of: routine.result) }
     guard routine.language == .c, let provider = routine.extensionOID.flatMap(BuiltInExtension.init(oid:)) else {
       return nil
     }

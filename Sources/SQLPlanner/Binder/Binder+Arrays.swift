@@ -51,6 +51,7 @@ extension Binder {
       return try part(of: part(of: value, [subscripts[0]], in: scope), Array(subscripts.dropFirst()), in: scope)
     }
     let (step, operands, type) = try step(into: value.type, subscripts, in: scope)
+    if value.type == .hstore { return try call("->", [value] + operands) }
     guard value.type != .jsonb else {
       return try operands.reduce(value) { try call("jsonb_extract_path", [$0, cast($1, to: .text, modifier: -1)]) }
     }
@@ -62,6 +63,12 @@ extension Binder {
   private func step(into container: SQLType, _ subscripts: [Syntax.Subscript], in scope: Scope) throws -> (
     step: Expression.Step, operands: [Expression], type: SQLType
   ) {
+    if container == .hstore {
+      guard subscripts.count == 1, case .index(let key) = subscripts[0] else {
+        throw SQLError(.featureNotSupported, "hstore allows only one subscript")
+      }
+      return (.element(operands: 1), [try require(bind(key, in: scope), toBe: .text, in: "a subscript")], .text)
+    }
     if container == .jsonb {
       return (.element(operands: subscripts.count), try subscripts.map { try jsonSubscript($0, in: scope) }, .jsonb)
     }

@@ -6,11 +6,16 @@ import FSSQLTypes
 // Calls of functions, operators, aggregates and window functions.
 
 extension Binder {
-  /// Chooses a signature, and converts the arguments to it.
-  func call(_ name: String, _ arguments: [Expression]) throws -> Expression {
+  /// Chooses a signature, and converts the arguments to it. Unless `isCollated`, the caller applies their collation.
+  func call(_ name: String, _ arguments: [Expression], isCollated: Bool = true) throws -> Expression {
     let types = arguments.map(\.type)
     var overloads = Overloads(name: name, arguments: types, in: context.functions)
-    let candidates = overloads.resolve()
+    var candidates = overloads.resolve()
+    if candidates.isEmpty, !operatorsAndCasts.isEmpty {
+      overloads = Overloads(name: name, arguments: types, in: context.functions)
+      overloads.userCasts = UserOperators(self).implicitCasts
+      candidates = overloads.resolve()
+    }
     guard candidates.count == 1, let function = candidates.first?.function else {
       return try unresolvedCall(name, arguments, isAmbiguous: !candidates.isEmpty)
     }
@@ -32,13 +37,9 @@ extension Binder {
       else { continue }
       converted[position] = operand
     }
-    var variant = function
-    if usesCollations {
-      let derivation = CollationDerivation(of: converted, columns: columns)
-      if !isLenient { try derivation.checkAgreement(for: function) }
-      variant = derivation.variant(of: function)
-    }
+    let variant = usesCollations && isCollated ? try CollationBinder(self).adapt(function, to: &converted) : function
     var call = Expression(.call(variant), converted, type: result)
+    if function.needsRange, result.definition != nil { call.type = names.catalog.resolved(result) }
     if result == .record {
       call.fields = function.fields.map {
         $0.type == .anyElement ? Field($0.name, parameters[0].element ?? $0.type) : $0
@@ -62,18 +63,20 @@ extension Binder {
       ? names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
       : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
     guard isFound else { return try callInOtherSchema(syntax, arguments) }
-    if arguments.count == 1, !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
+    if arguments.count == 1, !syntax.isWithinGroup, !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
       let value = try castOrField(named: syntax.name, of: arguments[0])
     {
       return value
     }
-    guard syntax.isWithinGroup == FunctionTable.orderedSetNames.contains(name) else {
-      throw syntax.isWithinGroup
-        ? SQLError.unsupported("\(name) with WITHIN GROUP")
-        : SQLError(.wrongObjectType, "WITHIN GROUP is required for ordered-set aggregate \(name)")
-    }
     let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
-    var result = try call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
+    let rank = syntax.isWithinGroup ? try HypotheticalRank.bind(syntax, direct: arguments, sorted: sortValues, self) : nil
+    var result = try rank ?? call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
+    guard rank != nil || syntax.isWithinGroup == OrderedSets.names.contains(name) else {
+      throw SQLError(.wrongObjectType, "WITHIN GROUP is \(syntax.isWithinGroup ? "not allowed" : "required") for \(name)")
+    }
+    guard rank != nil || !syntax.isWithinGroup || sortValues.count == 1 else {
+      throw SQLError(.undefinedFunction, "function \(name) takes one ordering column")
+    }
     if result.type.isTextSearch { result = choosingVersion(of: result, named: syntax.name) }
     // With WITHIN GROUP, the signature gives the sorted values their types.
     let typedValues = syntax.isWithinGroup ? Array(result.arguments.suffix(sortValues.count)) : sortValues
@@ -85,21 +88,46 @@ extension Binder {
     -> Expression
   {
     let name = syntax.name.name
-    let order = try values.map { try comparable($0, for: "an ordering") }
+    let order = try zip(values, syntax.order).map { try sortable($0, by: $1) }
     guard let function = result.function else { preconditionFailure("the result is a call") }
     switch function.body {
     case .aggregate, .window: return try aggregate(function, result, syntax, order: order, in: scope)
-    case .rows where scope.level.clause != .select && scope.level.clause != .from:
+    case .rows where ![.select, .from, .groupBy, .window].contains(scope.level.clause):
       throw SQLError.setNotAllowed(in: scope.level.clause.rawValue)
     case .scalar, .rows:
       guard !syntax.hasStar, !syntax.isDistinct, order.isEmpty, syntax.filter == nil, syntax.window == nil else {
         throw SQLError(.wrongObjectType, "\(name) is not an aggregate or window function")
       }
+      if function.returnsSet, scope.level.clause == .window { newFunction = "that returns a set in a window" }
       // Each level of nested set-returning calls adds a node to the plan.
       if function.returnsSet, result.arguments.contains(where: \.returnsSet) { try countRelation() }
       volatileCalls.add(result, isInCondition: scope.level.clause == .condition || scope.level.clause == .join)
       return result
     }
+  }
+
+  /// Prepares a key of ORDER BY. Throws 42883, or 42809 if the operator after USING does not define an order.
+  func sortable(_ original: Expression, by key: Syntax.SortKey) throws -> Expression {
+    var value = try comparable(original, for: "an ordering")
+    guard let written = key.usingOperator else { return value }
+    newFunction = "after USING"
+    switch try UserOperators(self).apply(written, [value, value], isCollated: false).function?.name {
+    case "<", ">": break
+    case "~<~", "~>~": if usesCollations { value.collation = .c }
+    case "*<", "*>": throw SQLError.unsupported("ORDER BY … USING \(written)")
+    default: throw SQLError(.wrongObjectType, "operator \(written) is not a valid ordering operator", at: value.location)
+    }
+    return value
+  }
+
+  /// Binds `GROUPING(…)`.
+  func grouping(_ arguments: [Expression], in scope: Scope) throws -> Expression {
+    guard arguments.count < 32 else { throw SQLError(SQLState("54023"), "GROUPING must have fewer than 32 arguments") }
+    let function = GroupingBinder.groupingFunction
+    newFunction = function.name
+    return try aggregate(
+      function, Expression(.call(function), arguments, type: .int4),
+      Syntax.Call(name: Syntax.Name(name: function.name), arguments: []), order: [], in: scope)
   }
 
   private func aggregate(
@@ -109,6 +137,7 @@ extension Binder {
       column: -1, function: function, arguments: result.arguments, type: result.type, isDistinct: syntax.isDistinct,
       orderValues: order,
       order: syntax.order.map { SortOrder(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) })
+    if syntax.isWithinGroup { call.directArgumentCount = syntax.arguments.count }
     if syntax.filter != nil { call.filter = .all(try bindCondition(syntax.filter, in: scope, clause: .filter)) }
     let inputs = call.arguments + order + (call.filter.map { [$0] } ?? [])
     guard !inputs.contains(where: \.returnsSet) else {
@@ -138,6 +167,12 @@ extension Binder {
     }
     // An aggregate belongs to the innermost query whose columns it uses.
     let depth = used.map { columns[$0].depth }.max()
+    if syntax.isWithinGroup, !isLenient {
+      let aggregated: [ColumnID] = inputs.dropFirst(call.directArgumentCount).flatMap { $0.freeColumns }
+      guard aggregated.isEmpty || aggregated.contains(where: { columns[$0].depth == depth }) else {
+        throw SQLError(.groupingError, "outer-level aggregate cannot contain a lower-level variable in its direct arguments")
+      }
+    }
     let level = scope.chain.first { $0.depth == depth }?.level ?? scope.level
     guard level.clause.allowsAggregates else {
       throw SQLError(.groupingError, "aggregate functions are not allowed in \(level.clause.rawValue)")
@@ -149,8 +184,8 @@ extension Binder {
   }
 
   private func register(_ call: AggregateCall, in calls: inout [AggregateCall], depth: Int) -> Expression {
-    func collation(of call: AggregateCall) -> Collation? {
-      CollationDerivation(of: call.arguments, columns: columns).collation
+    func collation(of call: AggregateCall) -> [Collation?] {
+      (call.arguments + call.orderValues).map { CollationDerivation(of: [$0], columns: columns).collation }
     }
     if let same = calls.first(where: { call.isSame(as: $0) && collation(of: $0) == collation(of: call) }) {
       return reference(same.column)
@@ -181,15 +216,18 @@ extension Binder {
     }
     var window = BoundWindow(
       partition: try definition.partition.map(bound),
-      orderValues: try definition.order.map { try bound($0.expression) },
+      orderValues: try definition.order.map { try sortable(bound($0.expression), by: $0) },
       order: definition.order.map { SortOrder(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) })
     window.frame = try definition.frame.map { try frame($0, order: window.orderValues, in: scope) }
     let same = level.windows.firstIndex {
       $0.partition == window.partition && $0.orderValues == window.orderValues && $0.order == window.order
         && $0.frame == nil && window.frame == nil
+        && ($0.partition + $0.orderValues).elementsEqual(window.partition + window.orderValues, by: CollationBinder(self).agree)
     }
     if same == nil { level.windows.append(window) }
-    return register(call, in: &level.windows[same ?? level.windows.count - 1].calls, depth: level.depth)
+    var framed = call
+    framed.function = try UserAggregate.function(for: call, over: window.frame, self)
+    return register(framed, in: &level.windows[same ?? level.windows.count - 1].calls, depth: level.depth)
   }
 
   private func namedWindow(_ name: String, in level: Scope.Level) throws -> Syntax.Window {
@@ -247,6 +285,7 @@ extension Binder {
     var projector = Projector(self, depth: depth)
     let partition = try window.partition.map { projector.column(for: try rewrite($0)) }
     var orderValues = try window.orderValues.map(rewrite)
+    var directions = window.order
     let frame = window.frame ?? WindowFrame()
     if frame.unit == .range, frame.start.offset != nil || frame.end.offset != nil {
       // In the wider type, the boundary neither overflows nor wraps around.
@@ -255,8 +294,19 @@ extension Binder {
         type.isInteger
         ? .numeric : type.isFloat ? .float8 : type == .date ? .timestamp : type == .time ? .interval : type
       orderValues[0] = try coerce(orderValues[0], to: wide) ?? orderValues[0]
+      if type == .timetz {
+        let seconds = try call("date_part", [Expression(.text("epoch"), type: .text), orderValues[0]])
+        orderValues[0] = try call("*", [Expression(.interval(Interval(microseconds: 1_000_000)), type: .interval), seconds])
+      }
+      if type == .timetz {
+        // The boundary is a time in UTC, but peers also have the same zone.
+        let seconds = try call("date_part", [Expression(.text("epoch"), type: .text), orderValues[0]])
+        let unit = Expression(.interval(Interval(microseconds: Microseconds.second)), type: .interval)
+        orderValues.insert(try call("*", [seconds, unit]), at: 0)
+        directions += window.order
+      }
     }
-    let order = zip(orderValues, window.order).map {
+    let order = zip(orderValues, directions).map {
       SortColumn(column: projector.column(for: $0), isDescending: $1.isDescending, nullsFirst: $1.nullsFirst)
     }
     let offsetColumn = newColumn("offset", type: (frame.start.offset ?? frame.end.offset)?.type ?? .int8, depth: depth)
@@ -287,9 +337,38 @@ struct Projector {
     self.depth = depth
   }
 
+  /// Adds the projections to a plan. They may have set-returning functions.
+  func computing(over input: Plan) -> Plan {
+    var plan = input
+    var values: [Expression] = projections.map { $0.value }
+    expandSets(in: &values, over: &plan)
+    return plan.projecting(zip(projections, values).map { Projection(column: $0.column, value: $1) })
+  }
+
+  /// Replaces the calls of set-returning functions by columns. Nested calls are computed from the inside out, and calls at the same
+  /// depth side by side.
+  func expandSets(in values: inout [Expression], over plan: inout Plan) {
+    while values.contains(where: { $0.returnsSet }) {
+      var calls: [Projection] = []
+      for position in values.indices {
+        values[position] = values[position].replacing { node in
+          guard node.function?.returnsSet == true, !node.arguments.contains(where: \.returnsSet) else { return nil }
+          if let same = calls.first(where: { $0.value == node }) { return binder.reference(same.column) }
+          calls.append(Projection(column: binder.newColumn("?column?", like: node, depth: depth), value: node))
+          return binder.reference(calls[calls.count - 1].column)
+        }
+      }
+      plan = Plan(.projectSet(calls), plan)
+    }
+  }
+
   mutating func column(for value: Expression) -> ColumnID {
-    if let column = value.column, binder.columns[column].depth == depth { return column }
-    if let same = projections.first(where: { $0.value == value }), !value.isVolatile { return same.column }
+    if let column = value.column, binder.columns[column].depth >= depth,
+      value.collation == nil || CollationBinder(binder).agree(value, binder.reference(column))
+    {
+      return column
+    }
+    if let same = projections.first(where: { $0.value == value && CollationBinder(binder).agree($0.value, value) }), !value.isVolatile { return same.column }
     projections.append(Projection(column: binder.newColumn("?column?", like: value, depth: depth), value: value))
     return projections[projections.count - 1].column
   }

@@ -24,7 +24,7 @@ extension Binder {
       return try call(symbol, operands)
     }
     // A newer catalog may have the function.
-    if !isOperator { usesCatalog = true }
+    usesCatalog = true
     let names = types.map(\.displayName)
     let text =
       isOperator
@@ -58,6 +58,7 @@ extension Binder {
       return try field(named: name.name, of: argument)
     }
     if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
+      if type.requiresSecondVersion { newFunction = name.name }
       // PostgreSQL converts a record to a string only with the syntax of a cast.
       return argument.type.isRow && !isLenient ? nil : try coerce(argument, to: type, in: .explicit)
     }
@@ -67,7 +68,7 @@ extension Binder {
     }
     let referenceCount = references.count
     // A temporary domain could otherwise replace a function that privileged code calls, and run its checks with those rights.
-    guard let type = try baseType(name), type.isEnum || type.isDomain || type.provider != nil,
+    guard let type = try baseType(name), type.isEnum || type.isDomain || type.hasRanges || type.provider != nil,
       isText || type == argument.type, name.schema != nil || !type.oid.isTemporary
     else {
       references.removeLast(references.count - referenceCount)

@@ -1,3 +1,4 @@
+import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLTypes
 
@@ -13,6 +14,8 @@ struct Overloads<Target> {
   private let arguments: [SQLType]
   private let isOperator: Bool
   private(set) var candidates: [Candidate]
+  /// The source and the target of each implicit cast that users have created.
+  var userCasts: [[OID]] = []
 
   init(candidates: [Candidate], arguments: [SQLType], isOperator: Bool) {
     self.candidates = candidates
@@ -32,13 +35,13 @@ struct Overloads<Target> {
     if let exact = candidates.first(where: isExact) {
       return [exact]
     }
-    candidates = candidates.filter { $0.accepts(arguments) }
+    candidates = candidates.filter { [userCasts] in $0.accepts(arguments, userCasts) }
     keepBest { $0 == $1 && !$1.isDomain }
     keepBest { $0 == $1 || $1.isPreferred && $1.category == $0.category }
     guard candidates.count > 1, known.count < arguments.count else { return candidates }
     narrowByCategory()
     guard candidates.count > 1, let assumed, Set(known).count == 1 else { return candidates }
-    let fitting = candidates.filter { $0.accepts(assumed) }
+    let fitting = candidates.filter { $0.accepts(assumed, userCasts) }
     return fitting.count == 1 ? fitting : candidates
   }
 
@@ -67,8 +70,11 @@ struct Overloads<Target> {
 extension Overloads where Target == Function {
   /// Chooses among the signatures of the function table.
   init(name: String, arguments: [SQLType], in table: FunctionTable) {
+    let hasSpecialArgument = arguments.contains { $0.isSpecialScalar }
     let candidates = table.named(name).compactMap { function -> Candidate? in
+      if function.needsSpecialArgument, !hasSpecialArgument { return nil }
       if function.needsTypedArgument, !arguments.contains(function.parameters[0]) { return nil }
+      if function.needsRange, !arguments.contains(where: { $0.hasRanges }) { return nil }
       let extra = arguments.count - function.parameters.count
       guard extra == 0 || extra > 0 && function.traits.contains(.variadic) else { return nil }
       return Candidate(
@@ -81,15 +87,35 @@ extension Overloads where Target == Function {
 }
 
 extension Overloads.Candidate {
-  fileprivate func accepts(_ arguments: [SQLType]) -> Bool {
-    zip(arguments, parameters).allSatisfy { $1.isPolymorphic || Cast.isAllowed(from: $0, to: $1, in: .implicit) }
+  fileprivate func accepts(_ arguments: [SQLType], _ userCasts: [[OID]]) -> Bool {
+    zip(arguments, parameters).allSatisfy { $1.isPolymorphic || Cast.isAllowed(from: $0, to: $1, in: .implicit) || !userCasts.isEmpty && userCasts.contains([$0.base.oid, $1.base.oid]) }
       && elementTypes(arguments) != nil
+  }
+
+  /// Returns the range type of the first argument that determines a polymorphic range or multirange type.
+  private func rangeType(for declared: SQLType, _ arguments: [SQLType]) -> SQLType? {
+    for (argument, parameter) in zip(arguments, parameters) where argument != .unknown && parameter.isPolymorphicRange {
+      if parameter.polymorphicFamily == declared.polymorphicFamily { return argument.rangeType }
+    }
+    return nil
+  }
+
+  /// Returns the type for which a polymorphic range or multirange type stands. Throws 42804.
+  func actualRangeType(_ declared: SQLType, _ arguments: [SQLType]) throws -> SQLType {
+    let range = rangeType(for: declared, arguments)
+    guard let actual = declared.isPolymorphicMultirange ? range?.multirangeType : range else {
+      throw SQLError(
+        .datatypeMismatch, "could not determine polymorphic type \(declared.name) because input has type unknown")
+    }
+    return actual
   }
 
   /// Returns the types that `anyelement` and `anycompatible` stand for, or nil if the arguments are inconsistent.
   func elementTypes(_ arguments: [SQLType]) -> (exact: SQLType?, compatible: SQLType)? {
     var exact = Set<SQLType>()
     var compatible = [SQLType]()
+    // A range cannot be converted to a range of another subtype.
+    var fixedSubtype: SQLType?
     for (argument, parameter) in zip(arguments, parameters) where argument != .unknown {
       switch parameter {
       case .anyNonArray where argument.element != nil, .anyCompatibleNonArray where argument.element != nil: return nil
@@ -99,11 +125,21 @@ extension Overloads.Candidate {
       case .anyArray, .anyCompatibleArray:
         guard let element = argument.element else { return nil }
         if parameter == .anyArray { exact.insert(element) } else { compatible.append(element) }
+      case .anyRange, .anyMultirange, .anyCompatibleRange, .anyCompatibleMultirange:
+        guard let subtype = argument.rangeSubtype, argument.isMultirange == parameter.isPolymorphicMultirange,
+          argument.rangeType == rangeType(for: parameter, arguments)
+        else { return nil }
+        if parameter.polymorphicFamily == .anyElement {
+          exact.insert(subtype)
+        } else {
+          compatible.append(subtype)
+          fixedSubtype = subtype
+        }
       default: break
       }
     }
     let (common, mismatch) = SQLType.common(compatible)
-    guard exact.count < 2, mismatch == nil,
+    guard exact.count < 2, mismatch == nil, fixedSubtype ?? common == common,
       compatible.allSatisfy({ Cast.isAllowed(from: $0, to: common, in: .implicit) })
     else { return nil }
     return !common.isPlainArray || !parameters.contains(.anyCompatibleArray) ? (exact.first, common) : nil
@@ -119,6 +155,7 @@ extension Overloads.Candidate where Target == Function {
     func concrete(_ declared: SQLType, _ argument: SQLType) throws -> SQLType {
       switch declared {
       case .any: return argument
+      case .anyRange, .anyMultirange: return argument.hasRanges ? argument.base : try actualRangeType(declared, arguments)
       case .anyCompatible: return compatible
       case .anyCompatibleArray: return try compatible.arrayType()
       case .anyElement, .anyNonArray, .anyEnum, .anyArray:

@@ -175,7 +175,7 @@ package final class LiteralTracker {
     let base = type.element ?? type
     let isPlain =
       base.isNumber || [.string, .dateTime, .timespan, .enumeration].contains(base.category)
-      || [.oid, .uuid, .bytea, .json, .jsonb].contains(base)
+      || [.oid, .uuid, .bytea, .json, .jsonb].contains(base) || base.isSpecialScalar && base.category != .bitString
     return isPlain && !value.isNull && (progress?.valueBytes ?? 0) + value.byteCount <= LiteralTemplate.valueBytesMax
   }
 

@@ -26,6 +26,7 @@ struct PartialAssignment {
       switch step {
       case .field(let name): try replace(field: name, rest, in: old, shape ?? RowShape(of: declared.type))
       case .subscripts(let keys) where declared.type == .jsonb: try replace(member: keys, rest, in: old)
+      case .subscripts(let keys) where declared.type == .hstore: try replace(pair: keys, rest, in: old)
       case .subscripts(let subscripts): try replace(subscripts, rest, in: old, declared)
       }
     return try frame.context.conform(new, to: declared.type)
@@ -71,6 +72,16 @@ struct PartialAssignment {
       try array.setElement(at: indexes, to: apply(rest, to: array.element(at: indexes), type))
     }
     return try array.admitted(frame.context)
+  }
+
+  private func replace(pair keys: [Target.Subscript], _ rest: ArraySlice<Target.Step>, in old: Datum) throws -> Datum {
+    guard keys.count == 1, !keys[0].isSlice, let key = try keys[0].upper?.evaluate(frame) else {
+      throw SQLError(.featureNotSupported, "hstore allows only one subscript")
+    }
+    guard !key.value.isNull else { throw SQLError(.nullValueNotAllowed, "\(Self.subscriptRole) cannot be null") }
+    let text = DeclaredType(.text)
+    frame.context.leaveLane()
+    return try HStore.assigning(apply(rest, to: .null, text), at: text.convert(key, frame.context), in: old)
   }
 
   private func replace(member keys: [Target.Subscript], _ rest: ArraySlice<Target.Step>, in old: Datum) throws -> Datum

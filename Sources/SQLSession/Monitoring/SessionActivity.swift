@@ -19,9 +19,11 @@ package final class SessionActivity: Sendable {
 
   let processID: Int32
   private let startedAt: Int64
+  private let client: SessionEndpoints.Endpoint?
   package let state: SessionMutex<State>
 
-  package init(processID: Int32, startedAt: Int64) {
+  package init(processID: Int32, startedAt: Int64, client: SessionEndpoints.Endpoint? = nil) {
+    self.client = client
     self.processID = processID
     self.startedAt = startedAt
     state = SessionMutex(State(changedAt: startedAt))
@@ -44,6 +46,10 @@ package final class SessionActivity: Sendable {
     json.add("datname", state.database)
     json.add("usename", state.user)
     json.add("application_name", state.application)
+    if let client {
+      json.add("client_addr", client.host)
+      json.add("client_port", integer: client.port)
+    }
     json.add("backend_start", integer: startedAt)
     json.add("xact_start", integer: state.transactionStart)
     json.add("query_start", integer: state.statementStart)

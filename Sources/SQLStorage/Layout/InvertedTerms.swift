@@ -7,7 +7,9 @@ import FSSQLTypes
 ///     array     each element
 ///     tsvector  each lexeme
 ///     jsonb     each scalar with the keys on its path, and each key or string at the top level
+///     hstore    those of the equivalent JSON object
 ///     text      each trigram
+///     range     its `Extent`
 ///
 /// A key starts with the *code* of a term, which has a fixed length. Codes may collide, so every match is checked against its row.
 package struct InvertedTerms {
@@ -15,6 +17,8 @@ package struct InvertedTerms {
   package enum Search {
     /// A term whose code starts with these bytes.
     case code([UInt8])
+    /// A code that starts with these bytes, and continues with an extent that overlaps this one.
+    case overlapping(Extent, after: [UInt8])
     /// The list is not empty.
     case all([Search])
     /// The number is positive.
@@ -25,7 +29,9 @@ package struct InvertedTerms {
 
   private let scheme: TermScheme
   private let isOrdered: Bool
-  /// The position of the column, if the index has several.
+  /// Whether the bounds of the indexed ranges are ranges themselves.
+  private let hasNestedRanges: Bool
+  /// The position of the column, if the index has several, or has the entries of a `ConflictGroup`.
   private let start: [UInt8]
 
   /// The bytes of a lexeme that an ordered code has before its hash.
@@ -37,7 +43,8 @@ package struct InvertedTerms {
     }
     self.scheme = scheme
     isOrdered = index.columns[column].hasOrderedTerms == true
-    start = index.columns.count > 1 ? [UInt8(truncatingIfNeeded: column + 1)] : []
+    hasNestedRanges = type.rangeSubtype?.hasRanges == true
+    start = index.columns.count > 1 || index.isExclusion ? [UInt8(truncatingIfNeeded: column + 1)] : []
   }
 
   /// Some codes may be repeated.
@@ -48,14 +55,17 @@ package struct InvertedTerms {
   private func terms(of value: Datum, _ context: any FunctionContext) throws -> [[UInt8]] {
     switch scheme {
     case .elements: value.array.elements.filter { !$0.isNull }.map(KeyCodec.encode)
-    case .json: Self.scalars(in: value.jsonb) + Self.names(in: value.jsonb).map(Self.term(forName:))
+    case .json: Self.terms(of: value.jsonb)
+    case .pairs: Self.terms(of: try HStore(value).json)
     case .lexemes: TSVector(value).entries.map { $0.lexeme }
     case .trigrams: try Trigrams(value.bytes, context).distinct
+    case .extent: [Extent(value.ranges)?.code ?? Extent.emptyCode]
     case .scalar: [KeyCodec.encode(value)]
     }
   }
 
   private func code(of term: [UInt8]) -> [UInt8] {
+    guard scheme != .extent else { return start + term }
     guard isOrdered else { return start.isEmpty ? KeyCodec.hash(term) : start + KeyCodec.hash(term) }
     var code = start
     code += term.prefix(Self.orderedBytes)
@@ -72,12 +82,14 @@ package struct InvertedTerms {
   ) throws -> Search? {
     let nothing = Search.atLeast(1, of: [])
     guard !operand.isNull else { return nothing }
+    guard scheme != .extent else { return hasNestedRanges ? nil : searchExtents(symbol, operand) }
     func each(_ terms: [[UInt8]]) -> [Search] { terms.map { .code(code(of: $0)) } }
     func names() -> [[UInt8]] { operand.array.elements.filter { !$0.isNull }.map { Self.term(forName: $0.bytes) } }
     func like(_ pattern: [UInt8]) throws -> Search? {
       .every(each(try Trigrams(pattern, isPattern: true, context).distinct))
     }
     switch symbol {
+    case "@>" where scheme == .pairs: return .every(each(Self.scalars(in: try HStore(operand).json)))
     case "@>" where scheme == .json: return .every(each(Self.scalars(in: operand.jsonb)))
     case "@>", "=": return .every(each(try terms(of: operand, context)))
     case "&&": return .atLeast(1, of: each(try terms(of: operand, context)))
@@ -95,6 +107,19 @@ package struct InvertedTerms {
       // A similarity is a `real`, which may have been rounded up to the threshold.
       let count = (share * 0.999_999 * Double(wanted.count)).rounded(.up)
       return share > 0 ? .atLeast(max(1, Int(count)), of: wanted) : nil
+    }
+  }
+
+  private func searchExtents(_ symbol: String, _ operand: Datum) -> Search? {
+    guard case .ranges(let ranges) = operand else { return .overlapping(Extent(element: operand), after: start) }
+    let empty = Search.code(start + Extent.emptyCode)
+    guard let extent = Extent(ranges) else { return symbol == "@>" ? nil : empty }
+    switch symbol {
+    case "=": return .code(start + extent.code)
+    case "<@": return .atLeast(1, of: [empty, .overlapping(extent, after: start)])
+    case "<<", "&<": return .overlapping(Extent(lower: 0, upper: extent.upper), after: start)
+    case ">>", "&>": return .overlapping(Extent(lower: extent.lower, upper: .max), after: start)
+    default: return .overlapping(extent, after: start)
     }
   }
 
@@ -127,6 +152,7 @@ package struct InvertedTerms {
 
   // MARK: - JSON
 
+  private static func terms(of json: JSONB) -> [[UInt8]] { scalars(in: json) + names(in: json).map(term(forName:)) }
   private static func term(forName name: [UInt8]) -> [UInt8] { [0] + name }
 
   private static func names(in json: JSONB) -> [[UInt8]] {

@@ -18,7 +18,7 @@ package enum RowCodec {
       guard let (coefficient, scale) = number.small else { return try BinaryFormat.append(value, as: type, to: &cell) }
       cell += [StoredCell.smallDecimalTag, scale]
       return append(coefficient, to: &cell)
-    case .array, .record: try StoredFormat.append(value, as: type, to: &cell)
+    case .array, .record, .ranges: try StoredFormat.append(value, as: type, to: &cell)
     default: try BinaryFormat.append(value, as: type, to: &cell)
     }
     // Functions can compute values that input would reject, such as JSON that is nested too deeply.
@@ -98,6 +98,7 @@ package enum RowCodec {
       let time = try integer(cell)
       guard !time.isInfiniteTime else { return .int(time) }
       return .int(type == .date ? try DateTimeValue.date(time) : try DateTimeValue.timestamp(Int128(time)))
+    case .money: return .int(try integer(cell))
     case .time: return .int(max(0, min(try integer(cell), Microseconds.day)))
     case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole,
       .regconfig, .regdictionary:

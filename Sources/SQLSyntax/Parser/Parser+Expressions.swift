@@ -53,6 +53,9 @@ extension Parser {
     case PG_QUERY__NODE__NODE_COALESCE_EXPR:
       let list = node.coalesce_expr.pointee
       return (.coalesce(try expressions(list.n_args, list.args)), list.location)
+    case PG_QUERY__NODE__NODE_GROUPING_FUNC:
+      let list = node.grouping_func.pointee
+      return (.grouping(try expressions(list.n_args, list.args)), list.location)
     case PG_QUERY__NODE__NODE_MIN_MAX_EXPR:
       let list = node.min_max_expr.pointee
       return (
@@ -92,17 +95,16 @@ extension Parser {
     case PG_QUERY__A__CONST__VAL_FVAL: .number(string(constant.fval.pointee.fval) ?? "")
     case PG_QUERY__A__CONST__VAL_BOOLVAL: .bool(constant.boolval.pointee.boolval != 0)
     case PG_QUERY__A__CONST__VAL_SVAL: .string(bytes(constant.sval.pointee.sval))
-    case PG_QUERY__A__CONST__VAL_BSVAL: throw unsupported("a bit string", constant.location)
+    case PG_QUERY__A__CONST__VAL_BSVAL: 
+      .cast(
+        Syntax.Expression(.string(bytes(constant.bsval.pointee.bsval))),
+        Syntax.TypeName(name: Syntax.Name(schema: "pg_catalog", name: "bit")))
     default: .null
     }
   }
 
   private static func operatorName(_ count: Int, _ items: NodeList, _ location: Int32) throws -> String {
-    let name = try name(words(count, items), at: location)
-    guard name.schema ?? "pg_catalog" == "pg_catalog" || BuiltInExtension.hasOperator(name.name) else {
-      throw SQLError(.undefinedFunction, "operator does not exist: \(name.description)", at: Int(location))
-    }
-    return name.name
+    try name(words(count, items), at: location).description
   }
 
   private static func operation(_ operation: PgQuery__AExpr) throws -> Kind {
@@ -146,6 +148,7 @@ extension Parser {
       hasStar: call.agg_star != 0, isDistinct: call.agg_distinct != 0, isWithinGroup: call.agg_within_group != 0,
       order: try sortKeys(call.n_agg_order, call.agg_order), filter: try optionalExpression(call.agg_filter),
       window: try call.over.map { try window($0.pointee) })
+    result.hasKeywords = call.funcformat == PG_QUERY__COERCION_FORM__COERCE_SQL_SYNTAX
     try addArguments(of: call, to: &result)
     return result
   }
@@ -194,10 +197,9 @@ extension Parser {
     }
   }
 
-  static func sortOrder(_ direction: PgQuery__SortByDir, _ nulls: PgQuery__SortByNulls) throws -> (
+  static func sortOrder(_ direction: PgQuery__SortByDir, _ nulls: PgQuery__SortByNulls) -> (
     isDescending: Bool, nullsFirst: Bool
   ) {
-    guard direction != PG_QUERY__SORT_BY_DIR__SORTBY_USING else { throw unsupported("ORDER BY … USING") }
     let isDescending = direction == PG_QUERY__SORT_BY_DIR__SORTBY_DESC
     return (
       isDescending,
@@ -208,9 +210,12 @@ extension Parser {
 
   static func sortKeys(_ count: Int, _ items: NodeList) throws -> [Syntax.SortKey] {
     try nodes(count, items).map(\.pointee.sort_by.pointee).map { key in
-      let order = try sortOrder(key.sortby_dir, key.sortby_nulls)
+      let using: String? = key.n_use_op == 0 ? nil : try operatorName(key.n_use_op, key.use_op, key.location)
+      let isGreater = using.map { Syntax.Name(operator: $0).name.contains(">") } ?? false
+      let order = sortOrder(isGreater ? PG_QUERY__SORT_BY_DIR__SORTBY_DESC : key.sortby_dir, key.sortby_nulls)
       return Syntax.SortKey(
-        expression: try expression(key.node), isDescending: order.isDescending, nullsFirst: order.nullsFirst)
+        expression: try expression(key.node), isDescending: order.isDescending, nullsFirst: order.nullsFirst,
+        usingOperator: using)
     }
   }
 
@@ -230,6 +235,6 @@ extension Parser {
       name: string(window.name), base: string(window.refname),
       partition: try expressions(window.n_partition_clause, window.partition_clause),
       order: try sortKeys(window.n_order_clause, window.order_clause), frame: has(0x1) ? frame : nil,
-      location: Int(window.location))
+      location: Int(window.location), hasBetween: has(0x10))
   }
 }

@@ -1,4 +1,9 @@
 extension Syntax.Expression {
+  /// Whether this is a constant such as `B'01'`, which the parser turns into a cast without a place in the text.
+  private var isBitString: Bool {
+    if case .cast(_, let type) = kind { type.name.location < 0 && type.name.name == "bit" } else { false }
+  }
+
   /// The name of the result column. A weak name gives way to that of an enclosing cast.
   package var columnName: (name: String, isWeak: Bool)? {
     switch kind {
@@ -6,6 +11,7 @@ extension Syntax.Expression {
     case .call(let call): return (call.name.name, false)
     case .keyword(let name, _), .field(_, let name?): return (name, false)
     case .subscripts(let inner, _), .collate(let inner, _): return inner.columnName
+    case .cast where isBitString: return nil
     case .cast(let inner, let type): return inner.columnName.flatMap { $0.isWeak ? nil : $0 } ?? (type.name.name, true)
     case .conditional(_, _, let otherwise):
       return otherwise?.columnName.flatMap { $0.isWeak ? nil : $0 } ?? ("case", true)
@@ -14,6 +20,7 @@ extension Syntax.Expression {
     case .extremum(_, let isGreatest): return (isGreatest ? "greatest" : "least", false)
     case .array, .arraySubquery: return ("array", false)
     case .row: return ("row", false)
+    case .grouping: return ("grouping", false)
     case .exists: return ("exists", false)
     case .scalarSubquery(let query): return (query.firstColumnName, false)
     default: return nil

@@ -7,6 +7,8 @@ import FSSQLTypes
 extension FunctionTable {
   mutating func addExtensions() {
     extensions = [.trigrams: .trigrams, .citext: .citext, .uuid: .uuid, .unaccent: .unaccent, .pgcrypto: .pgcrypto]
+    extensions[.hstore] = HStoreFunctions.members
+    extensions[.statementStatistics] = StatementStatisticsExtension.functions
   }
 
   private static var unaccent: FunctionTable {

@@ -9,8 +9,8 @@ import FSSQLTypes
 /// result type. The arrays are ordered by OID, and the sets and dictionaries are never iterated.
 enum ImplementedBuiltins {
   /// The types that have no values in FileStore, but must be listed. Signatures have `cstring`, `internal` and
-  /// `language_handler`, and Ruby's pg refuses to encode any parameter unless it finds `inet`.
-  static let nameOnlyTypes = ["cstring", "_cstring", "inet", "_inet", "internal", "language_handler"].compactMap {
+  /// `language_handler`.
+  static let nameOnlyTypes = ["cstring", "_cstring", "internal", "language_handler"].compactMap {
     PostgresBuiltins.type(named: Syntax.Name(name: $0))
   }
 
@@ -27,6 +27,7 @@ enum ImplementedBuiltins {
     let referenced = Set(types.flatMap(\.functions) + enumFunctions + operators.map(\.function) + casts.map(\.function))
     let shared = PostgresBuiltins.functions.filter {
       referenced.contains($0.oid) || domainFunctions.contains($0.oid) || $0.name.hasPrefix("plpgsql_")
+        || $0.name.hasSuffix("range_subdiff") || $0.name.hasSuffix("range_canonical")
         || FunctionTable.builtIn.implements($0.name, $0.signature)
     }
     return shared.map(representing) + ownFunctions

@@ -12,7 +12,7 @@ extension FunctionTable {
     add("version", [], .text, .stable) { .text("PostgreSQL \($0.session.engine.serverVersion) on Linux") }
     add("current_database", [], .name, .stable) { .text($0.session.databaseName) }
     add("current_user getpgusername", [], .name, .stable) { .text($0.session.user) }
-    add("session_user", [], .name, .stable) { .text($0.session.loginUser) }
+    add("session_user", [], .name, .stable) { .text($0.session.sessionUser) }
     add("current_schema", [], .name, .stable) {
       try $0.session.names().existingSchemas.first.map { .text($0.name) } ?? .null
     }
@@ -29,6 +29,13 @@ extension FunctionTable {
       .int($0.session.engine.monitor.node.startedAt - Microseconds.unixEpoch)
     }
     add("pg_backend_pid", [], .int4, .stable) { .integer($0.session.processID) }
+    for side in ["client", "server"] {
+      @Sendable func endpoint(_ call: Call) -> SessionEndpoints.Endpoint? {
+        call.session.host.endpoints.map { side == "client" ? $0.client : $0.server }
+      }
+      add("inet_\(side)_addr", [], .inet, .stable) { endpoint($0).map { SessionEndpoints.address($0.host) } ?? .null }
+      add("inet_\(side)_port", [], .int4, .stable) { endpoint($0).map { Datum.integer($0.port) } ?? .null }
+    }
     add("pg_client_encoding", [], .name, .stable) { .text(try $0.session.show("client_encoding").value) }
     add("getdatabaseencoding", [], .name, .stable) { _ in .text("UTF8") }
     add("pg_is_in_recovery", [], .bool, .volatile) { .bool($0.session.isStandby) }
@@ -46,10 +53,6 @@ extension FunctionTable {
       return .text(try call.session.show(call[0].string).value)
     }
     add("pg_export_snapshot", [], .text, .volatile) { .text(try ExportedSnapshot.export($0.session)) }
-    add("pg_sleep", [.float8], .void, .volatile) { call in
-      try call.session.timer.sleep(.microseconds(call[0].float > 0 ? UInt64(min(call[0].float, 1e9) * 1e6) : 0))
-      return .bytes([])
-    }
     add("nextval", [.regclass], .int8, .volatile) {
       .int(try $0.session.sequences.next(OID($0[0].int), expecting: $0.remaining, $0.session))
     }

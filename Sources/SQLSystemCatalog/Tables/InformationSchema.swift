@@ -102,15 +102,17 @@ struct InformationSchema {
 
   private func owns(_ relation: Relation) -> Bool { principal.owns(view.session.securable(relation)) }
 
-  /// Whether the user owns the relation, or has one of these privileges on it.
+  /// Whether the user owns the relation, or has one of these privileges on it or on a column.
   private func sees(_ relation: Relation, with privileges: Privileges = SecurableKind.table.privileges) -> Bool {
-    owns(relation) || !principal.privileges(on: view.session.securable(relation)).isDisjoint(with: privileges)
+    owns(relation) || !principal.privileges(onAnyColumnOf: view.session.securable(relation)).isDisjoint(with: privileges)
   }
 
-  /// The privileges that also apply to single columns.
-  private static let columnPrivileges: Privileges = [.select, .insert, .update, .references]
+  private func sees(_ column: ColumnDescriptor, of object: Securable) -> Bool {
+    object.publicPrivileges.contains(.select) || principal.owns(object)
+      || !principal.privileges(on: object, column: column.id).isDisjoint(with: .ofColumns)
+  }
 
-  private var userRelations: [Relation] { sources.tables.map(Relation.table) + sources.views.map(Relation.view) }
+  private var userRelations: [Relation] { sources.baseTables.map(Relation.table) + sources.views.map(Relation.view) }
   var allRelations: [Relation] { sources.systemTables.map(Relation.system) + userRelations }
 
   // MARK: - Schemas and relations
@@ -130,9 +132,11 @@ struct InformationSchema {
         "table_type": .text(
           relation.identity.oid.isTemporary ? "LOCAL TEMPORARY" : relation.isView ? "VIEW" : "BASE TABLE"),
         "is_insertable_into": answer(try view.updatableColumns(of: relation, for: .insert) != nil),
-        "is_typed": answer(false),
+        "is_typed": answer(relation.asTable?.ofType != nil),
       ]
-      return merged(naming(relation), own)
+      let row = merged(naming(relation), own)
+      guard let oid = relation.asTable?.ofType, let type = catalog.typeDescriptor(oid) else { return row }
+      return merged(row, naming("user_defined_type", type.schema, type.name))
     }
   }
 
@@ -164,7 +168,7 @@ struct InformationSchema {
   func viewTables() -> [Row] {
     sources.views.flatMap { stored in
       Set(stored.dependencies).sorted().compactMap(catalog.relation).filter {
-        $0.kind != .sequence && $0.kind != .index
+        $0.kind == .table || $0.kind == .view
       }
       .filter(owns).map { merged(naming("view", stored.schema, stored.name), naming($0)) }
     }
@@ -189,15 +193,16 @@ struct InformationSchema {
     var row: Row = [
       "character_set_name": .text("UTF8"), "character_repertoire": .text("UCS"), "form_of_use": .text("UTF8"),
     ]
-    if let collation = Collation(rawValue: view.session.database.locale.collate) {
-      row = merged(row, naming("default_collate", SchemaDescriptor.system.oid, collation.rawValue))
+    if let collation = PredefinedCollations.named(view.session.database.locale.collate),
+      collation.name == view.session.database.locale.collate {
+      row = merged(row, naming("default_collate", collation.schema, collation.name))
     }
     return [row]
   }
 
   func collations() -> [Row] {
     let fixed: Row = ["pad_attribute": .text("NO PAD"), "character_set_name": .text("UTF8")]
-    return Collation.allCases.map { merged(naming("collation", SchemaDescriptor.system.oid, $0.rawValue), fixed) }
+    return CollationListing.all(in: view.catalog).map { merged(naming("collation", $0.schema, $0.name), fixed) }
   }
 
   // MARK: - Columns
@@ -209,7 +214,7 @@ struct InformationSchema {
 
   func columns() throws -> [Row] {
     let relations = sources.systemTables.filter(\.isRestricted).map(Relation.system) + userRelations
-    return try columns(of: relations.filter { sees($0, with: Self.columnPrivileges) })
+    return try columns(of: relations.filter { sees($0, with: .ofColumns) })
   }
 
   func columnTypes() throws -> [Row] { try columns(of: allRelations.filter(owns)) }
@@ -219,7 +224,8 @@ struct InformationSchema {
       try view.session.checkInterrupt()
       let table = naming(relation)
       let updatable = try view.updatableColumns(of: relation, for: .update)
-      return try relation.columns.enumerated().map { position, column in
+      let object = view.session.securable(relation)
+      return try relation.columns.enumerated().filter { sees($0.element, of: object) }.map { position, column in
         merged(
           try row(of: column, in: relation, isUpdatable: updatable?[position] == true), table, typeColumns(of: column),
           identity(of: column))
@@ -241,9 +247,10 @@ struct InformationSchema {
     } else {
       row["column_default"] = try column.shownDefault.map { .text(try view.printer.display($0, in: nil)) }
     }
-    if let collation = column.collation ?? Collation(of: type), collation != .default {
-      row["collation_schema"] = .text(SchemaDescriptor.system.name)
-      row["collation_name"] = .text(collation.rawValue)
+    if let collation = column.collation ?? Collation(of: type), collation != .default,
+      let named = view.catalog.descriptor(of: collation)
+    {
+      row = merged(row, naming("collation", named.schema, named.name))
     }
     return row
   }
@@ -268,7 +275,8 @@ struct InformationSchema {
       let length = Int64(modifier) - 4
       return ["character_maximum_length": .int(length), "character_octet_length": .int(4 * length)]
     case .date: return ["datetime_precision": .int(0)]
-    case .time, .timestamp, .timestamptz: return ["datetime_precision": .integer(modifier < 0 ? 6 : modifier)]
+    case .bit, .varbit: return modifier < 0 ? [:] : ["character_maximum_length": .integer(modifier)]
+    case .time, .timetz, .timestamp, .timestamptz: return ["datetime_precision": .integer(modifier < 0 ? 6 : modifier)]
     case .interval:
       guard modifier >= 0 else { return ["datetime_precision": .int(6)] }
       let (fields, precision) = TypeModifier.interval(modifier)
@@ -309,7 +317,7 @@ struct InformationSchema {
   }
 
   private func constraints(of table: TableDescriptor) -> [Constraint] {
-    var found = table.allIndexes.filter { $0.constraint != nil }.map {
+    var found = table.allIndexes.filter { $0.constraint != nil && !$0.isExclusion }.map {
       Constraint(table: table, name: $0.name, kind: .key($0))
     }
     found += table.checks.map { Constraint(table: table, name: $0.name, kind: .check($0)) }
@@ -337,8 +345,11 @@ struct InformationSchema {
     constraintsOfWritableTables.map { constraint in
       var row = merged(naming(constraint), naming(.table(constraint.table)))
       var options = ForeignKeyOptions()
+      if case .key(let index) = constraint.kind, let rule = index.conflicts {
+        options = ForeignKeyOptions(isDeferrable: rule.isDeferrable, isInitiallyDeferred: rule.isInitiallyDeferred)
+      }
       switch constraint.kind {
-      case .key(let index) where index.storage == nil: row["constraint_type"] = .text("PRIMARY KEY")
+      case .key(let index) where index.isDeclaredPrimary: row["constraint_type"] = .text("PRIMARY KEY")
       case .key(let index):
         row["constraint_type"] = .text("UNIQUE")
         row["nulls_distinct"] = answer(index.nullsAreDistinct)
@@ -368,7 +379,7 @@ struct InformationSchema {
   }
 
   func keyColumns() -> [Row] {
-    let tables = sources.tables.filter { sees(.table($0), with: Self.columnPrivileges) }
+    let tables = sources.tables.filter { sees(.table($0), with: .ofColumns) }
     return tables.flatMap(constraints).flatMap { constraint -> [Row] in
       let columns: [(id: UInt16, inParentKey: Int?)] =
         switch constraint.kind {
@@ -457,8 +468,13 @@ struct InformationSchema {
   /// A privilege on a table applies to each of its columns.
   func columnPrivileges(includesPublic: Bool) -> [Row] {
     allRelations.flatMap { relation in
-      let grants = grants(of: Self.columnPrivileges, on: relation, includesPublic: includesPublic)
-      return relation.columns.flatMap { column in grants.map { merged($0, ["column_name": .text(column.name)]) } }
+      let object = view.session.securable(relation)
+      let name = naming(relation)
+      let common = grants(of: .ofColumns, on: relation, includesPublic: includesPublic)
+      return relation.columns.flatMap { (column: ColumnDescriptor) -> [Row] in
+        let own = grants(of: .ofColumns, on: object, column: column.id, named: name, includesPublic: includesPublic)
+        return (common + own.filter { !common.contains($0) }).map { merged($0, ["column_name": .text(column.name)]) }
+      }
     }
   }
 
@@ -468,9 +484,9 @@ struct InformationSchema {
       of: privileges, on: view.session.securable(relation), named: naming(relation), includesPublic: includesPublic)
   }
 
-  func grants(of privileges: Privileges, on object: Securable, named name: Row, includesPublic: Bool) -> [Row] {
+  func grants(of privileges: Privileges, on object: Securable, column: UInt16? = nil, named name: Row, includesPublic: Bool) -> [Row] {
     let list = principal.policy.list(of: object)
-    return list.items.flatMap { item -> [Row] in
+    return list.items(on: column).flatMap { item -> [Row] in
       let isPublic = item.grantee == AccessList.Item.everyone
       guard principal.inherits(item.grantor) || (isPublic ? includesPublic : principal.inherits(item.grantee)) else {
         return []

@@ -24,7 +24,7 @@ extension SystemTable {
     table(
       12_103, "pg_stat_activity",
       """
-      datid datname:name pid:int4 leader_pid:int4 usesysid usename:name application_name:text client_addr:text
+      datid datname:name pid:int4 leader_pid:int4 usesysid usename:name application_name:text client_addr:inet
       client_hostname:text client_port:int4 backend_start:timestamptz xact_start:timestamptz query_start:timestamptz
       state_change:timestamptz wait_event_type:text wait_event:text state:text backend_xid:int8 backend_xmin:int8
       query_id:int8 query:text backend_type:text node:text
@@ -69,6 +69,7 @@ extension SystemTable {
       var row = record.row(columns)
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
       row["usesysid"] = record.text("usename").map(SystemView.roleOID) ?? .null
+      row["client_addr"] = record.text("client_addr").map(SessionEndpoints.address) ?? .null
       row["backend_type"] = .text("client backend")
       if record.text("state") != "active" {
         (row["wait_event_type"], row["wait_event"]) = (.text("Client"), .text("ClientRead"))

@@ -11,6 +11,10 @@ extension SystemTable {
     var model: SQLType? = type.provider == nil ? type : type.element == nil ? .text : .textArray
     if type.definition != nil, let element = type.element {
       model = (layout(of: element).alignment == "d" ? SQLType.int8 : SQLType.int4).array
+    } else if type.definition != nil, let subtype = type.rangeSubtype {
+      let isWide = layout(of: subtype).alignment == "d"
+      let similar = BuiltInRange.all.first { $0.subtype == (isWide ? SQLType.int8 : SQLType.int4) }
+      model = type.isMultirange ? similar?.multirange : similar?.range
     } else if type.definition != nil {
       model = type.isComposite ? .record : .int4
     }
@@ -64,7 +68,7 @@ extension SystemTable {
       rows[0]["typtype"] = .text("c")
       rows[0]["typrelid"] = .integer(descriptor?.relationOID ?? definition.object)
     } else if let descriptor {
-      try describe(domain: descriptor.columns[0], in: &rows[0], view)
+      if descriptor.kind == .domain { try describe(domain: descriptor.columns[0], in: &rows[0], view) }
     } else {
       rows[0]["typtype"] = .text("e")
       for (column, function) in zip(PostgresType.functionColumns, ImplementedBuiltins.enumFunctions) {
@@ -80,6 +84,7 @@ extension SystemTable {
       guard let schema = view.catalog.schema(providedBy: type.provider) else { return nil }
       var row = builtIn("typ", type.oid, type.name, in: schema, typeRow(type))
       row["typispreferred"] = .bool(false)
+      row["typcategory"] = .text(type.category.rawValue)
       row["typelem"] = .integer(type.element?.oid ?? 0)
       row["typarray"] = .integer(type.array?.oid ?? 0)
       return row
@@ -123,6 +128,7 @@ extension SystemTable {
       rows: { view in
         try (view.sources.types + view.sources.rowTypes).flatMap { try typeRows($0, view) } + extensionTypeRows(view)
       }),
+    SystemTable("pg_range", rows: rangeRows),
     SystemTable("pg_enum", rows: enumLabels),
   ]
 
@@ -146,6 +152,31 @@ extension SystemTable {
       row["conbin"] = .text(try view.printer.display(check, of: domain, isPretty: false))
       return row
     }
+  }
+
+  @Sendable private static func rangeRows(_ view: SystemView) -> [Row] {
+    func row(_ oid: OID, _ subtype: SQLType, _ options: TypeDescriptor.RangeOptions) -> Row {
+      [
+        "rngtypid": .integer(oid), "rngsubtype": .integer(subtype.oid), "rngmultitypid": .integer(options.multirange),
+        "rngsubopc": .integer(OperatorClass.oid(named: options.operatorClass, for: subtype, .btree)),
+        "rngsubdiff": .integer(options.difference ?? 0),
+      ]
+    }
+    var rows: [Row] = []
+    for types in BuiltInRange.all {
+      var options = TypeDescriptor.RangeOptions(multirange: types.multirange.oid)
+      options.difference = PostgresBuiltins.functions(named: types.range.name + "_subdiff").first?.oid
+      var listed = row(types.range.oid, types.subtype, options)
+      listed["rngcanonical"] = .integer(PostgresBuiltins.functions(named: types.range.name + "_canonical").first?.oid ?? 0)
+      rows.append(listed)
+    }
+    for type in view.sources.typeDescriptors {
+      guard let options = type.range, let subtype = type.columns.first else { continue }
+      var listed = row(type.oid, subtype.type, options)
+      listed["rngcollation"] = .integer((subtype.collation ?? Collation(of: subtype.type))?.oid ?? 0)
+      rows.append(listed)
+    }
+    return rows
   }
 
   /// Labels have no stored OID, so they are numbered.

@@ -30,21 +30,31 @@ struct DateTimeParser {
   /// Throws 22007 for bad syntax, 22008 or 22009 for a value that is out of range, and 22023 for an unknown region.
   static func parse(_ text: [UInt8], as type: SQLType, _ context: any TypeContext) throws -> Int64 {
     do {
-      let tokens = try DateTimeToken.split(text, bytesMax: type == .date || type == .time ? 129 : 153)
-      var parser = DateTimeParser(tokens, as: type, context)
-      for position in tokens.indices { try parser.readToken(at: position) }
-      try parser.input.resolve()
+      let parser = try DateTimeParser(reading: text, as: type, context)
       return type == .time ? try parser.timeOfDay() : try parser.dateOrTimestamp()
     } catch let error as DateTimeInputError {
       throw error.sqlError(for: text, as: type)
     }
   }
 
-  private init(_ tokens: [DateTimeToken], as type: SQLType, _ context: any TypeContext) {
-    self.tokens = tokens
+  /// Like `parse`, for `timetz`. Without a date, a region has the offset of today.
+  static func parseZonedTime(_ text: [UInt8], _ context: any TypeContext) throws -> ZonedTime {
+    do {
+      let parser = try DateTimeParser(reading: text, as: .time, context)
+      let date = parser.input.given.isSuperset(of: .date) ? parser.input.date : parser.localNow.date
+      return try ZonedTime(time: parser.timeOfDay(), days: date.days, in: parser.resolvedZone())
+    } catch let error as DateTimeInputError {
+      throw error.sqlError(for: text, as: .timetz)
+    }
+  }
+
+  private init(reading text: [UInt8], as type: SQLType, _ context: any TypeContext) throws {
+    tokens = try DateTimeToken.split(text, bytesMax: type == .date || type == .time ? 129 : 153)
     self.type = type
     self.context = context
     input = DateTimeInput(order: context.dateTimeStyle.dates.order)
+    for position in tokens.indices { try readToken(at: position) }
+    try input.resolve()
   }
 
   // MARK: Tokens

@@ -1,7 +1,7 @@
 /// The output of dates, times and timestamps.
-enum DateTimeText {
+package enum DateTimeText {
   /// Formats a date or a timestamp. JSON uses the ISO format with a `T` between the date and the time.
-  static func format(
+  package static func format(
     _ value: Int64, as type: SQLType, in zone: SQLTimeZone, style: DateStyle = DateStyle(), forJSON: Bool = false
   ) -> [UInt8] {
     guard !value.isInfiniteTime else { return Array((value < 0 ? "-infinity" : "infinity").utf8) }

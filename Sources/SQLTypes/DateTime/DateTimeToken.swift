@@ -9,7 +9,7 @@ package enum DateTimeInputError: Error {
     let quoted = "\"\(String(utf8: text))\""
     switch self {
     case .syntax:
-      let name = type == .timestamptz ? type.displayName : type.name
+      let name = type == .timestamptz || type == .timetz ? type.displayName : type.name
       return SQLError(.invalidDatetimeFormat, "invalid input syntax for type \(name): \(quoted)")
     case .fieldOutOfRange where type == .interval:
       return SQLError(.intervalFieldOverflow, "interval field value out of range: \(quoted)")

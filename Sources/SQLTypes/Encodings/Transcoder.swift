@@ -125,12 +125,12 @@ package final class Transcoder {
   /// Whether the binary form of a type can contain text.
   package static func affectsBinaryForm(of type: SQLType) -> Bool {
     let type = type.element ?? type
-    return isText(type) || type.isRow || type.element != nil || type == .tsvector || type == .tsquery
+    return isText(type) || type.isRow || type.element != nil || type == .tsvector || type == .tsquery || type == .hstore
   }
 
   /// The version byte of `jsonb` is the same in all encodings.
   private static func isText(_ type: SQLType) -> Bool {
-    type.category == .string && type != .byte || type.isEnum || type == .json || type == .jsonb || type == .unknown
+    type.category == .string && type != .byte || type.isEnum || type == .json || type == .jsonb || type == .jsonpath || type == .unknown
   }
 
   /// Converts the text within a value's binary form, which may be untrusted. Also throws 22P03 and 0A000.

@@ -10,6 +10,9 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   case unaccent
   case btreeGin = "btree_gin"
   case pgcrypto
+  case statementStatistics = "pg_stat_statements"
+  case btreeGist = "btree_gist"
+  case hstore
 
   package init?(oid: OID) {
     guard let found = Self.allCases.first(where: { $0.oid == oid }) else { return nil }
@@ -23,21 +26,28 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   package var versions: [String] {
     switch self {
     case .plpgsql: ["1.0"]
+    case .statementStatistics: ["1.10"]
     case .trigrams: ["1.3", "1.4", "1.5", "1.6"]
     case .citext: ["1.4", "1.5", "1.6"]
     case .uuid, .unaccent: ["1.1"]
     case .btreeGin: ["1.0", "1.1", "1.2", "1.3"]
+    case .btreeGist: ["1.2", "1.3", "1.4", "1.5", "1.6", "1.7"]
+    case .hstore: ["1.4", "1.5", "1.6", "1.7", "1.8"]
     case .pgcrypto: ["1.3"]
     }
   }
 
   package var defaultVersion: String { versions[versions.count - 1] }
+  /// Whether a role other than a superuser may install it.
+  package var isTrusted: Bool { self != .statementStatistics }
   package var isRelocatable: Bool { self != .plpgsql }
 
   /// Whether any extension has an operator with this symbol, which a dump qualifies with the extension's schema.
   package static func hasOperator(_ symbol: String) -> Bool {
-    "= <> < <= > >= ~ ~* !~ !~* ~~ ~~* !~~ !~~* % <% %> <<% %>> <-> <<-> <->> <<<-> <->>>".split(separator: " ")
-      .contains(symbol[...])
+    """
+    = <> < <= > >= ~ ~* !~ !~* ~~ ~~* !~~ !~~* % <% %> <<% %>> <-> <<-> <->> <<<-> <->>>
+    -> - || ? ?| ?& @> <@ #= %% %# #<# #<=# #># #>=#
+    """.split(whereSeparator: \.isWhitespace).contains(symbol[...])
   }
 
   package var summary: String {
@@ -45,9 +55,12 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
     case .plpgsql: "PL/pgSQL procedural language"
     case .trigrams: "similarity of texts, and indexes for LIKE, based on trigrams"
     case .citext: "a string type that ignores case"
+    case .statementStatistics: "statistics about the SQL statements that have run"
     case .uuid: "functions that generate UUIDs"
     case .unaccent: "a function and a dictionary that remove accents"
     case .btreeGin: "scalar columns in GIN indexes"
+    case .btreeGist: "scalar columns in GiST indexes and exclusion constraints"
+    case .hstore: "a type for sets of keys with values"
     case .pgcrypto: "hashes, password hashes and random bytes"
     }
   }
@@ -55,7 +68,10 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
 
 extension SQLType {
   /// The extension that has to be installed before a statement can name this type.
-  package var provider: BuiltInExtension? { definition == nil && baseOID &- Self.citext.baseOID < 2 ? .citext : nil }
+  package var provider: BuiltInExtension? {
+    guard definition == nil, baseOID >= Self.citext.baseOID else { return nil }
+    return baseOID < Self.hstore.baseOID ? .citext : .hstore
+  }
 }
 
 extension OID {

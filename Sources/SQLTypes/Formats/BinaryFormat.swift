@@ -16,12 +16,14 @@ package enum BinaryFormat {
       } else {
         out.appendBigEndian(value)
       }
+    case .bytes where type.isSpecialScalar: SpecialScalars.appendBinary(value, as: type, to: &out)
     case .bytes where type == .tsvector: TSVector(value).appendBinary(to: &out)
     case .bytes where type == .tsquery: TSQuery.appendBinary(try TSQuery.decode(value), to: &out)
     case .float(let value) where type == .float4: out.appendBigEndian(Float(value).bitPattern)
     case .float(let value): out.appendBigEndian(value.bitPattern)
     case .bytes(let bytes) where type == .byte: out.append(bytes.first ?? 0)
     case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): out += bytes
+    case .collated: preconditionFailure("a collated value does not leave its plan")
     case .numeric(let number): append(number, to: &out)
     case .interval(let interval):
       out.appendBigEndian(interval.microseconds)
@@ -33,6 +35,7 @@ package enum BinaryFormat {
     case .array(let array):
       appendHeader(of: array, element: (type.element ?? array.elementType).oid, to: &out)
       for element in array.elements { try appendSized(element, as: array.elementType, to: &out) }
+    case .ranges(let list): try RangeFormat(type).append(list, to: &out, appendSized: appendSized)
     case .record(let record):
       out.appendBigEndian(Int32(record.values.count))
       for (field, value) in zip(record.fields, record.values) {
@@ -101,6 +104,7 @@ package enum BinaryFormat {
     case .jsonb where bytes.first == 1: return .jsonb(try JSONB(text: Array(bytes.dropFirst()).validatedText()))
     default:
       if let enumeration = type.enumeration { return try enumeration.value(of: bytes) }
+      if type.hasRanges { return try RangeFormat(type).parse(binary: bytes) { try parse($0, as: $1) } }
       var reader = BinaryReader(bytes)
       let value = try read(type, from: &reader)
       guard reader.isAtEnd else { throw BinaryReader.invalid }
@@ -139,6 +143,7 @@ package enum BinaryFormat {
     case .numeric: return .numeric(try numeric(from: &reader))
     case .record: throw SQLError.unsupported("input of anonymous composite types")
     default:
+      if type.isSpecialScalar { return try SpecialScalars.read(type, from: &reader) }
       if let fields = type.fields { return .record(try record(fields, from: &reader)) }
       guard let element = type.element else { throw BinaryReader.invalid }
       return .array(try array(of: element, from: &reader) { try parse($0, as: element) })
@@ -168,7 +173,7 @@ package enum BinaryFormat {
 
   /// Throws 42804 unless the OID is that of the type. The OIDs of other than built-in types differ between databases.
   private static func check(_ oid: OID, is type: SQLType, _ noun: String) throws {
-    guard oid != type.oid, type.definition == nil else { return }
+    guard oid != type.oid, type.dependency == nil else { return }
     throw SQLError(
       .datatypeMismatch, "binary data has \(noun) \(oid) instead of expected \(type.oid) (\(type.displayName))")
   }
@@ -226,6 +231,11 @@ package struct BinaryReader {
     guard offset + MemoryLayout<Number>.size <= bytes.count else { throw Self.invalid }
     defer { offset += MemoryLayout<Number>.size }
     return bytes.withUnsafeBytes { $0.bigEndian(offset) }
+  }
+
+  mutating func readRest() -> [UInt8] {
+    defer { offset = bytes.count }
+    return Array(bytes[offset...])
   }
 
   /// Reads what `BinaryFormat.appendSized` has written.

@@ -3,7 +3,7 @@ import Glibc
 /// The text form of `real` and `double precision`.
 package enum FloatText {
   /// Throws 22P02, or 22003 if the value overflows or underflows to zero.
-  static func parse(_ text: [UInt8], as type: SQLType) throws -> Double {
+  package static func parse(_ text: [UInt8], as type: SQLType) throws -> Double {
     let trimmed = String(utf8: text.trimmed)
     let (value, length, error) = trimmed.withCString { start -> (Double, Int, Int32) in
       var end: UnsafeMutablePointer<CChar>?

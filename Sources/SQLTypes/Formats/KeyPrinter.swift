@@ -24,6 +24,7 @@ package struct KeyPrinter {
     if type.isInteger || type.isOID || type.isEnum || [.date, .time, .timestamp, .timestamptz].contains(type) {
       return integer().flatMap { Self.text($0, as: type) }
     }
+    if type == .money { return integer().map(Money.text) }
     guard byte() == 0x80 else { return nil }
     switch type {
     case .bool: return Array("\(byte() >= 2)".utf8)
@@ -42,7 +43,7 @@ package struct KeyPrinter {
       return (try? Interval(months: 0, days: days, microseconds: time)).map {
         IntervalText.format($0, style: .postgres)
       }
-    default: return nil
+    default: return SpecialScalars.text(ofKey: string(), as: type)
     }
   }
 

@@ -48,7 +48,9 @@ package enum TextFormat {
       let values = try text.split(whereSeparator: \.isSpace).map { Datum.int(try integer(Array($0), as: element)) }
       return .array(SQLArray(values, of: element, lowerBound: 0))
     default:
+      if type.isSpecialScalar { return try SpecialScalars.parse(text, as: type, context) }
       if let enumeration = type.enumeration { return try enumeration.value(of: text) }
+      if type.hasRanges { return try RangeFormat(type).parse(text: text, context) }
       if let fields = type.fields { return .record(try record(text, fields, context)) }
       guard let element = type.element else { throw SQLError.unsupported("input of type \(type.displayName)") }
       let array = try ArrayText.parse(text, of: element) {
@@ -116,12 +118,14 @@ package enum TextFormat {
       var out: [UInt8] = []
       appendHexadecimal(bytes, to: &out)
       return out
+    case .bytes where type.isSpecialScalar: return try SpecialScalars.text(value, as: type)
     case .bytes where type == .tsvector: return TSVector(value).text
     case .bytes where type == .tsquery: return try TSQuery.decode(value)?.text() ?? []
     case .bytes(let bytes) where type == .byte: return SingleByte.text(bytes.first ?? 0)
     case .bytes(let bytes) where type == .uuid:
       return Array([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { Hex.encode(bytes[$0]) }.joined(separator: "-").utf8)
     case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): return bytes
+    case .collated(let original, _): return try format(original, as: .text, context)
     case .numeric(let number): return number.text
     case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
     case .jsonb(let json): return json.text
@@ -129,6 +133,7 @@ package enum TextFormat {
       let texts = try formatElements(of: array, context)
       if type == .int2vector || type == .oidvector { return Array(texts.compactMap(\.self).joined(separator: [0x20])) }
       return ArrayText.format(texts, dimensions: array.dimensions)
+    case .ranges(let list): return try RangeFormat(type).text(of: list, context)
     case .record(let record):
       return try ArrayText.formatRecord(formatAll(record.values, as: record.fields.map(\.type), context))
     }
@@ -171,6 +176,7 @@ package enum TextFormat {
       // The hyphen is the name of an operator.
       if value == 0 { return Array((type == .regoper || type == .regoperator ? "0" : "-").utf8) }
       return Array((try context.name(of: OID(value), as: type) ?? String(value)).utf8)
+    case .money: return Money.text(value)
     default: return try type.enumeration?.label(of: value) ?? Array(String(value).utf8)
     }
   }

@@ -42,7 +42,7 @@
     }
   }
 
-  private static func compareKeys(_ a: [UInt8], _ b: [UInt8]) -> Int { (a.count - b.count).or(a.compare(b)) }
+  static func compareKeys(_ a: [UInt8], _ b: [UInt8]) -> Int { (a.count - b.count).or(a.compare(b)) }
 
   /// Returns the value as a datum. Throws if it is too large or too deeply nested, which a recursive query can cause.
   package func checked() throws -> Datum {

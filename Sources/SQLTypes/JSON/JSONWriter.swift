@@ -46,6 +46,7 @@ package struct JSONWriter {
     switch value {
     case .null: out.append("null")
     case .bool(let value): out.append(value ? "true" : "false")
+    case .bytes where type == .hstore: try HStore(value).json.append(to: &out, indent: nil)
     case .array(let array):
       try append(array.elements[...], of: array.elementType, inner: array.inner[...], separator: separator)
     case .record(let record):
@@ -67,7 +68,7 @@ package struct JSONWriter {
     guard !key.isNull else {
       throw SQLError(.invalidParameterValue, "null value not allowed for object key")
     }
-    guard type.element == nil, !type.isRow, ![.json, .jsonb].contains(type) else {
+    guard type.element == nil, !type.isRow, ![.json, .jsonb, .hstore].contains(type) else {
       throw SQLError.invalidParameter("key value must be scalar, not array, composite, or json")
     }
     out.append(jsonString: type == .bool ? Array((key.isTrue ? "true" : "false").utf8) : try scalarText(key, type))
@@ -75,7 +76,7 @@ package struct JSONWriter {
   }
 
   private func scalarText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
-    guard type.category == .dateTime, type != .time else { return try TextFormat.format(value, as: type, context) }
+    guard type.category == .dateTime, type != .time, type != .timetz else { return try TextFormat.format(value, as: type, context) }
     return DateTimeText.format(value.int, as: type, in: context.timeZone, forJSON: true)
   }
 }

@@ -30,8 +30,10 @@ package enum Cast {
       (.name, .varchar), (.name, .bpchar), (_, .citext), (.citext, .bpchar), (.citext, .name):
       return .assignment
     case (.int4, .bool), (.bool, .int4), (.jsonb, .bool), (.byte, .int4), (.int4, .byte): return .explicit
+    case _ where target.hasRanges && target.rangeType == source: return .explicit
     case (.jsonb, _) where target.isNumber: return .explicit
     default:
+      if let special = SpecialScalars.castContext(from: source, to: target) { return special }
       // Any type can be converted to and from a string through its text form.
       if target.category == .string { return source.category == .string ? .implicit : .assignment }
       return source.category == .string ? .explicit : nil
@@ -44,7 +46,7 @@ package enum Cast {
     if target == .record, source.isComposite { return true }
     switch (source, target) {
     case (.int2, .int4), (.int2, .int8), (.int4, .int8), (.float4, .float8), (.varchar, .text), (.text, .varchar),
-      (.name, .text):
+      (.name, .text), (.cidr, .inet), (.bit, .varbit), (.varbit, .bit):
       return true
     default: return false
     }
@@ -56,19 +58,24 @@ package enum Cast {
     let target = target.element ?? target
     guard source != target else { return false }
     if source.element != nil || target.element != nil { return isStable(from: source, to: target) }
+    if source.hasRanges != target.hasRanges { return true }
     if source.isComposite || target.isComposite { return target != .record }
     if source.isEnum || target.isEnum || source == .timestamptz || target == .timestamptz { return true }
+    if target == .timetz { return true }
     guard source.category == .string || target.category == .string else { return false }
     if [.date, .timestamp, .interval, .bytea].contains(source) || target == .interval { return true }
     return source == .record || source.isFloat || source.isOID || target.isOID || target.category == .dateTime
   }
 
-  /// Converts a value that is not null. The cast must exist.
-  package static func convert(_ value: Datum, from source: SQLType, to target: SQLType, _ context: any TypeContext)
-    throws
-    -> Datum
-  {
+  /// Converts a value that is not null. The cast must exist. The modifier is not applied; it only says how many bits of an integer
+  /// become a bit string.
+  package static func convert(
+    _ value: Datum, from source: SQLType, to target: SQLType, modifier: Int32 = -1, _ context: any TypeContext
+  ) throws -> Datum {
     if preservesValues(from: source, to: target) { return value }
+    if SpecialScalars.castContext(from: source, to: target) != nil {
+      return try SpecialScalars.convert(value, from: source, to: target, modifier: modifier, context)
+    }
     if source.category == .string || source == .unknown {
       let dropsPadding = source == .bpchar && target.category == .string
       return try TextFormat.parse(dropsPadding ? value.bytes.withoutPadding : value.bytes, as: target, context)
@@ -96,7 +103,9 @@ package enum Cast {
     case .array(var array):
       guard let element = target.element else { preconditionFailure("an array is cast to an array") }
       context.charge(work: 8 * array.elements.count)
-      try array.convertElements { [source = array.elementType] in try convert($0, from: source, to: element, context) }
+      try array.convertElements { [source = array.elementType] in
+        try convert($0, from: source, to: element, modifier: modifier, context)
+      }
       array.elementType = element
       if target == .oidvector || target == .int2vector {
         guard array.inner.isEmpty, !array.elements.contains(where: \.isNull) else {
@@ -105,8 +114,9 @@ package enum Cast {
         return .array(SQLArray(array.elements, of: element, lowerBound: 0))
       }
       return .array(array)
+    case .ranges: return value
     case .record(let record): return .record(try convert(record, to: target, context))
-    case .null, .caseless, .padded: preconditionFailure("the cast exists")
+    case .null, .caseless, .collated, .padded: preconditionFailure("the cast exists")
     }
   }
 

@@ -12,7 +12,7 @@ import FSEncoding
   case int(Int64)
   /// A `real` is stored as the double of the same value.
   case float(Double)
-  /// UTF-8 text or `json`, the bytes of a `bytea` or `uuid`, or an encoded `TSVector` or `TSQuery`.
+  /// UTF-8 text or `json`, the bytes of a `bytea` or `uuid`, or an encoding (`TSVector`, `TSQuery`, `SpecialScalars`).
   case bytes([UInt8])
   /// A `character(n)` value, whose trailing spaces are ignored in comparisons.
   case padded([UInt8])
@@ -23,6 +23,10 @@ import FSEncoding
   indirect case jsonb(JSONB)
   indirect case array(SQLArray)
   indirect case record(Record)
+  /// A value that is compared by its collation key. It exists only between the operators of a plan (`CollationRewriter`).
+  indirect case collated(Datum, key: Datum)
+  /// A range or a multirange.
+  indirect case ranges(RangeList)
 
   package static func text(_ text: String) -> Datum { .bytes(Array(text.utf8)) }
   @inlinable package static func integer(_ value: some BinaryInteger) -> Datum { .int(Int64(value)) }
@@ -49,6 +53,7 @@ import FSEncoding
   package var jsonb: JSONB { if case .jsonb(let value) = self { value } else { mismatch() } }
   package var array: SQLArray { if case .array(let value) = self { value } else { mismatch() } }
   package var record: Record { if case .record(let value) = self { value } else { mismatch() } }
+  package var ranges: RangeList { if case .ranges(let value) = self { value } else { mismatch() } }
   package var string: String { String(utf8: bytes) }
   @inlinable package var bytes: [UInt8] {
     switch self {
@@ -69,6 +74,8 @@ import FSEncoding
     case .jsonb(let json): 48 + json.byteCount
     case .array(let array): array.elements.reduce(96) { $0 + $1.byteCount }
     case .record(let record): record.byteCount
+    case .collated(let value, let key): 48 + value.byteCount + key.byteCount
+    case .ranges(let list): list.byteCount
     }
   }
 
@@ -90,6 +97,8 @@ import FSEncoding
     case (.jsonb(let a), .jsonb(let b)): a.compareDocuments(b)
     case (.array(let a), .array(let b)): Datum.compare(a.elements, b.elements).or(a.compareDimensions(b))
     case (.record(let a), .record(let b)): Datum.compare(a.values, b.values)
+    case (.ranges(let a), .ranges(let b)): a.compare(b)
+    case (.collated(_, let a), .collated(_, let b)): a.compare(b)
     // Only the fields of anonymous records can differ, because their types are not known in advance.
     default: rank - other.rank
     }
@@ -109,6 +118,8 @@ import FSEncoding
     case .array: 9
     case .record: 10
     case .caseless: 11
+    case .collated(_, let key): key.rank
+    case .ranges: 13
     }
   }
 
@@ -131,6 +142,9 @@ import FSEncoding
     case (.array(let a), .array(let b)):
       self == other && a.elements.elementsEqual(b.elements) { $0.isIdentical(to: $1) }
     case (.record(let a), .record(let b)): a.values.elementsEqual(b.values) { $0.isIdentical(to: $1) }
+    case (.ranges(let a), .ranges(let b)):
+      a.cuts.elementsEqual(b.cuts) { $0.side == $1.side && $0.value.isIdentical(to: $1.value) }
+    case (.collated(let a, _), .collated(let b, _)): a.isIdentical(to: b)
     default: self == other
     }
   }
@@ -157,6 +171,8 @@ extension Datum: Hashable, Comparable {
     case .jsonb(let json): json.hash(into: &hasher)
     case .array(let array): hasher.combine(array.elements)
     case .record(let record): hasher.combine(record.values)
+    case .collated(_, let key): hasher.combine(key)
+    case .ranges(let list): hasher.combine(list.cuts)
     }
   }
 }

@@ -125,12 +125,15 @@ import FSTables
   /// The groups within which types are converted implicitly (`pg_type.typcategory`).
   package enum Category: String, Sendable {
     case array = "A"
+    case bitString = "V"
     case boolean = "B"
     case composite = "C"
     case dateTime = "D"
     case enumeration = "E"
+    case network = "I"
     case number = "N"
     case pseudo = "P"
+    case range = "R"
     case string = "S"
     case timespan = "T"
     case user = "U"
@@ -205,6 +208,16 @@ import FSTables
     Info(.tsquery, "tsquery", nil, -1, .user, array: 3645),
     Info(.regconfig, "regconfig", nil, 4, .number, array: 3735),
     Info(.regdictionary, "regdictionary", nil, 4, .number, array: 3770),
+    Info(.inet, "inet", nil, -1, .network, isPreferred: true, array: 1041),
+    Info(.cidr, "cidr", nil, -1, .network, array: 651),
+    Info(.macaddr, "macaddr", nil, 6, .user, array: 1040),
+    Info(.macaddr8, "macaddr8", nil, 8, .user, array: 775),
+    Info(.timetz, "timetz", "time with time zone", 12, .dateTime, array: 1270),
+    Info(.bit, "bit", nil, -1, .bitString, array: 1561),
+    Info(.varbit, "varbit", "bit varying", -1, .bitString, isPreferred: true, array: 1563),
+    Info(.money, "money", nil, 8, .number, array: 791),
+    Info(.lsn, "pg_lsn", nil, 8, .user, array: 3221),
+    Info(.jsonpath, "jsonpath", nil, -1, .user, array: 4073),
     Info(.anyEnum, "anyenum", nil, 4, .pseudo),
     Info(.any, "any", "\"any\"", 4, .pseudo),
     Info(.anyArray, "anyarray", nil, -1, .pseudo),
@@ -213,12 +226,22 @@ import FSTables
     Info(.anyCompatible, "anycompatible", nil, 4, .pseudo),
     Info(.anyCompatibleArray, "anycompatiblearray", nil, -1, .pseudo),
     Info(.anyCompatibleNonArray, "anycompatiblenonarray", nil, 4, .pseudo),
+    Info(.anyRange, "anyrange", nil, -1, .pseudo),
+    Info(.anyMultirange, "anymultirange", nil, -1, .pseudo),
+    Info(.anyCompatibleRange, "anycompatiblerange", nil, -1, .pseudo),
+    Info(.anyCompatibleMultirange, "anycompatiblemultirange", nil, -1, .pseudo),
     Info(.trigger, "trigger", nil, 4, .pseudo),
   ]
 
+  private static let ranges: [Info] = BuiltInRange.all.flatMap { (types: BuiltInRange) -> [Info] in
+    let range = Info(types.range, types.prefix + "range", nil, -1, .range, array: types.range.baseOID + 1)
+    return [range, Info(types.multirange, types.prefix + "multirange", nil, -1, .range, array: types.multirangeArray)]
+  }
+  private static let elements: [Info] = base + ranges
+
   package static let all: [Info] =
-    base
-    + base.compactMap { info in
+    elements
+    + elements.compactMap { info in
       info.array.map { Info($0, "_" + info.name, info.displayName + "[]", -1, .array, element: info.type) }
     }
 
@@ -227,9 +250,11 @@ import FSTables
   private static let extensionInfos: [Info] = [
     Info(.citext, "citext", nil, -1, .string, array: 15_501),
     Info(SQLType(15_501), "_citext", "citext[]", -1, .array, element: .citext),
+    Info(.hstore, "hstore", nil, -1, .user, array: 15_503),
+    Info(SQLType(15_503), "_hstore", "hstore[]", -1, .array, element: .hstore),
   ]
 
-  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_502)) {
+  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_504)) {
     $0[Int($1.type.oid)] = $1
   }
 
@@ -252,6 +277,7 @@ import FSTables
     case .enumeration: .enumeration
     case .composite: .composite
     case .domain(let underlying): underlying.type.category
+    case .range, .multirange: .range
     case .unresolved: .user
     }
   }
@@ -287,6 +313,8 @@ import FSTables
   /// Whether release 1.0 lacks the type, so that the catalog may name it only from cluster version 2 on.
   package var requiresSecondVersion: Bool {
     if let definition { return if case .enumeration = definition.kind { false } else { true } }
+    if (element ?? self).hasRanges { return true }
+    if (element ?? self).isSpecialScalar { return true }
     return [.refcursor, .regprocedure, .regoper, .regoperator, .regrole, .regdictionary].contains(element ?? self)
   }
   package var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void && self != .trigger }
@@ -294,7 +322,7 @@ import FSTables
   package var isComparable: Bool {
     if let definition { return definition.isComparable }
     let base = element ?? self
-    return base != .json && base != .refcursor && base != .void
+    return base != .json && base != .jsonpath && base != .refcursor && base != .void
   }
   package var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
 
@@ -308,12 +336,14 @@ import FSTables
   package func displayName(modifier: Int32) -> String {
     guard definition == nil else { return displayName }
     if let element, element.array == self { return element.displayName(modifier: modifier) + "[]" }
-    guard modifier >= 0 else { return self == .bpchar ? "bpchar" : displayName }
+    guard modifier >= 0 else { return self == .bpchar ? "bpchar" : self == .bit ? "\"bit\"" : displayName }
     switch self {
     case .bpchar, .varchar: return "\(displayName)(\(modifier - 4))"
     case .numeric:
       let (precision, scale) = TypeModifier.numeric(modifier)
       return "numeric(\(precision),\(scale))"
+    case .bit, .varbit: return "\(displayName)(\(modifier))"
+    case .timetz: return "time(\(modifier)) with time zone"
     case .time: return "time(\(modifier)) without time zone"
     case .timestamp: return "timestamp(\(modifier)) without time zone"
     case .timestamptz: return "timestamp(\(modifier)) with time zone"

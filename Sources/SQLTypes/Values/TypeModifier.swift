@@ -19,7 +19,12 @@ package enum TypeModifier {
         throw invalid("NUMERIC scale \(scale) must be between -1000 and 1000")
       }
       return Int32((first << 16 | scale & 0x7FF) + 4)
-    case .time, .timestamp, .timestamptz:
+    case .bit, .varbit:
+      guard numbers.count == 1, (1...BitString.lengthMax).contains(first) else {
+        throw invalid("length for type \(type.name) must be one number from 1 to \(BitString.lengthMax)")
+      }
+      return Int32(first)
+    case .time, .timetz, .timestamp, .timestamptz:
       guard numbers.count == 1, first >= 0 else { throw invalid("invalid type modifier") }
       return Int32(min(first, 6))
     case .interval:
@@ -51,6 +56,11 @@ package enum TypeModifier {
         try apply(modifier, to: $0, of: type, isExplicit: isExplicit)
       }
       return .array(array)
+    case .bytes(let digits) where type == .bit || type == .varbit:
+      return .bytes(try BitString.fitted(digits, to: Int(modifier), type, isExplicit: isExplicit))
+    case .bytes where type == .timetz:
+      let exact = ZonedTime(value)
+      return ZonedTime(time: try round(exact.time, digits: Int(modifier), type), offset: exact.offset).datum
     case .bytes(let text): return .bytes(try truncate(text, to: Int(modifier) - 4, type, isExplicit: isExplicit))
     case .padded(let text):
       let short = try truncate(text, to: Int(modifier) - 4, type, isExplicit: isExplicit)

@@ -3,6 +3,7 @@ import FSPGWire
 import FSPrimitives
 import FSRing
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLTypes
 import FSTransport
 
@@ -287,9 +288,11 @@ final class PostgreSQLHandler {
     let request = withDefaultParameters(request)
     let fiber: SessionFiber
     let credential = state.credentials.kind
+    let endpoints = Self.endpoints(of: connection)
     do {
       fiber = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
         fiber, engine, key in
+        fiber.endpoints = endpoints
         Backend(fiber, host: fiber).run(
           engine: engine, user: request.user, credential: credential, request: request, key: key)
       }
@@ -300,6 +303,14 @@ final class PostgreSQLHandler {
     state.loggedInAt = now
     connection.isOpened = true
     state.isInputFull = !fiber.deliverInput { $0 += handshake.input }
+  }
+
+  /// Returns nil if the client has already disconnected.
+  private static func endpoints(of connection: Connection) -> SessionEndpoints? {
+    guard let client = try? SocketAddress(peerOf: connection.socket.descriptor),
+      let server = try? SocketAddress(boundTo: connection.socket.descriptor)
+    else { return nil }
+    return SessionEndpoints(client: (client.host, client.port), server: (server.host, server.port))
   }
 
   /// Continues a session that `SessionMover` has sent from another lane.

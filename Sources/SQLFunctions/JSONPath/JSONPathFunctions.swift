@@ -1,0 +1,79 @@
+import FSSQLTypes
+
+/// The functions and operators that apply a `jsonpath` to a document.
+enum JSONPathFunctions {
+  static func add(to table: inout FunctionTable) {
+    table.add("@?", [.jsonb, .jsonpath], .bool) { try Query(operator: $0).exists() }
+    table.add("@@", [.jsonb, .jsonpath], .bool) { try Query(operator: $0).matches() }
+    for usesZone in [false, true] {
+      func add(_ name: String, _ result: SQLType, _ body: Function.Body) {
+        table.add(
+          "jsonb_path_\(name)\(usesZone ? "_tz" : "")", [.jsonb, .jsonpath, .jsonb, .bool], result,
+          usesZone ? .stable : [], optional: 2, body: body)
+      }
+      @Sendable func query(_ call: Call) throws -> Query {
+        try Query(
+          call, variables: call.optional(2)?.jsonb ?? .object([]), isSilent: call.optional(3)?.isTrue ?? false,
+          usesZone: usesZone)
+      }
+      add("exists", .bool, .scalar { try query($0).exists() })
+      add("match", .bool, .scalar { try query($0).matches() })
+      add("query_array", .jsonb, .scalar { try JSONB.array(query($0).results()).checked() })
+      add("query_first", .jsonb, .scalar { try query($0).results(countMax: 1).first?.checked() ?? .null })
+      let rows = Function.Body.rows(fields: []) { call in
+        var results = try query(call).results().makeIterator()
+        return { try results.next().map { [try $0.checked()] } }
+      }
+      add("query", .jsonb, rows)
+    }
+  }
+}
+
+private struct Query {
+  private let evaluator: JSONPathEvaluator
+  private let isSilent: Bool
+
+  init(_ call: Call, variables: JSONB?, isSilent: Bool, usesZone: Bool) throws {
+    guard case .object = variables ?? .object([]) else {
+      throw SQLError.invalidParameter("\"vars\" argument is not an object")
+    }
+    evaluator = JSONPathEvaluator(
+      path: try JSONPath(text: call[1].bytes), document: call[0].jsonb, variables: variables, usesZone: usesZone,
+      context: call.context)
+    self.isSilent = isSilent
+  }
+
+  init(operator call: Call) throws { try self.init(call, variables: nil, isSilent: true, usesZone: false) }
+
+  private func report(_ failure: JSONPathFailure) throws { if !isSilent { throw failure.error } }
+
+  /// Evaluates the whole path, and keeps the first results. A silent failure leaves those that have preceded it.
+  func results(countMax: Int = .max) throws -> [JSONB] {
+    var results: [JSONB] = []
+    var bytes = 0
+    do {
+      try evaluator.forEachResult { (result: JSONB) in
+        guard results.count < countMax else { return }
+        bytes += result.byteCount
+        try SQLLimits.checkMemory(bytes)
+        results.append(result)
+      }
+    } catch let failure as JSONPathFailure { try report(failure) }
+    return results
+  }
+
+  func exists() throws -> Datum {
+    do { return .bool(try evaluator.hasResult()) } catch let failure as JSONPathFailure { try report(failure) }
+    return .null
+  }
+
+  func matches() throws -> Datum {
+    let results = try results(countMax: 2)
+    switch results.count == 1 ? results.first : nil {
+    case .bool(let value)?: return .bool(value)
+    case .null?: break
+    default: try report(JSONPathFailure(.singletonRequired, "single boolean result is expected"))
+    }
+    return .null
+  }
+}
