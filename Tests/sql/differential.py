@@ -1,6 +1,6 @@
 """Runs random statements on FileStore and PostgreSQL, and compares values, column names, result types and SQLSTATEs.
 
-FileStore runs each query on plain tables and on indexed tables. With --kernels, the tables are large enough for typed vectors, and
+FileStore runs each query on plain, indexed and partitioned tables. With --kernels, the tables are large enough for typed vectors, and
 each query runs both with `enable_kernels` on and with it off. Exits with 1 if a result differs, if fewer than 70 % of the statements
 succeed, or if a form of statement or a type never occurs in a successful result.
 """
@@ -11,11 +11,12 @@ import functools
 import re
 import sys
 
+import partitioned
 from connection import Connection
 from generator import TABLES, BatchGenerator, Generator
 from grammar import TYPES
 
-MODIFICATIONS = ("insert", "update", "correlated_update", "delete")
+MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete")
 
 
 def prepare(settings, schema, statements):
@@ -51,6 +52,8 @@ def difference(statement, form, ours, theirs):
         states = [state for state in (ours.state, theirs.state) if state]
         if ours.state == theirs.state:
             return None
+        if form == "special_type":
+            return "SQLSTATE"
         if len(states) == 2 and form != "expression" and is_data_error(ours) and is_data_error(theirs):
             return "order of evaluation"
         is_conditional = re.search(r"\b(case|coalesce|and|or|in|between)\b", statement)
@@ -80,12 +83,15 @@ def compare(server, reference, seed, count, extra_variants=(), kernels=False):
     tables, indexes = generator.schema()
     postgres = prepare(reference, "differential", tables)
     variants = {"plain": prepare(server, "plain", tables), "indexed": prepare(server, "indexed", tables + indexes)}
+    variants["partitioned"] = prepare(server, "partitioned", partitioned.schema(tables, indexes, generator.rows))
     for name, create in extra_variants:
         variants[name] = create(functools.partial(prepare, server, name, tables + indexes))
     for name in list(variants) if kernels else []:
         # Both variants use the same tables, so one could otherwise get the other's result from the cache.
         connection = variants[f"{name}, without kernels"] = Connection(server)
         connection.require(f"set search_path = {name}; set enable_kernels = off; set enable_result_cache = off")
+    for connection in postgres, variants["plain"]:
+        connection.require("create extension hstore")
     counts, forms, types, problems = collections.Counter(), set(), set(), []
     for number in range(count):
         form, statement = generator.statement()
@@ -96,7 +102,7 @@ def compare(server, reference, seed, count, extra_variants=(), kernels=False):
         if not theirs[0].state:
             forms.add(form)
             types.update(theirs[0].types)
-        for name in variants if form not in ("expression", "nested") else ["plain"]:
+        for name in variants if form not in ("expression", "nested", "special_type") else ["plain"]:
             ours = outcome(variants[name], form, statement, binary)
             if kind := difference(statement, form, ours, theirs):
                 counts[kind] += 1
@@ -104,6 +110,8 @@ def compare(server, reference, seed, count, extra_variants=(), kernels=False):
                     problems.append(f"{kind} differs ({name}): {statement}\n  FileStore:  {show(ours[0], theirs[0])}"
                                     f"\n  PostgreSQL: {show(theirs[0], ours[0])}")
                 break
+    for connection in postgres, variants["plain"]:
+        connection.require("drop extension hstore")
     print(f"seed {seed}: {dict(counts)}", flush=True)
     missing = set(generator.forms) - forms | set(postgres.require(f"select {', '.join(f'c_{name}' for name in TYPES)} from t1").types) - types
     if missing:

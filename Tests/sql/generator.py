@@ -4,7 +4,10 @@ import random
 import re
 
 import grammar
+import scalar_forms
 from grammar import NUMBERS, ORDERED, TYPES
+from query_forms import QueryForms
+from security_forms import SecurityForms
 
 TABLES = ("t1", "t2", "t3")
 ROWS = 12
@@ -12,7 +15,7 @@ ROWS = 12
 EXACT = ["bool", "int2", "int4", "int8", "text", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "ints", "texts"]
 
 
-class Generator:
+class Generator(SecurityForms, QueryForms):
     rows = ROWS
 
     def __init__(self, seed):
@@ -32,6 +35,7 @@ class Generator:
             for name in ORDERED:
                 second = self.pick(["", f", c_{self.pick(ORDERED)}", f", c_{self.pick(ORDERED)} desc"])
                 indexes.append(f"create index on {table} (c_{name} {self.pick(['', 'desc', 'nulls first'])}{second})")
+        tables += [statement for name in dir(self) if name.startswith("setup_") for statement in getattr(self, name)()]
         return tables, indexes
 
     def statement(self):
@@ -253,6 +257,9 @@ class Generator:
         call = self.fill(self.pick(grammar.SET_FUNCTIONS))
         return self.pick([f"select id, {call} from {source}", f"select id, f.* from {source}, {call} with ordinality f"])
 
+    def form_special_type(self):
+        return scalar_forms.statement(self.random)
+
     # Modifications are rolled back by the caller.
 
     def form_insert(self):
@@ -268,6 +275,16 @@ class Generator:
     def form_correlated_update(self):
         target = self.source("a")
         return f"update {target} set c_text = {self.subquery_value('a', 'b')}::text where {self.subquery_test('a', 'b')} returning a.id"
+
+    def form_merge(self):
+        source, kind = self.source("b"), self.pick(list(TYPES))
+        insertion = f"insert (id, c_{kind}) values (b.id + {self.rows}, {self.expression(kind, 1)})"
+        clauses = [f"when not matched and {self.condition()} then {action}" for action in (insertion, "do nothing")]
+        target = self.source("a")
+        actions = ("delete", "do nothing", "update set id = -a.id", f"update set c_{kind} = {self.expression(kind, 1)}")
+        clauses += [f"when matched and {self.condition()} then {action}" for action in actions]
+        chosen = self.random.sample(clauses, self.random.randint(1, 4))
+        return f"merge into {target} using {source} on a.id = b.id + {self.random.randint(0, 5)} {' '.join(chosen)}"
 
     def form_delete(self):
         target, other = self.source("a"), self.source("b")

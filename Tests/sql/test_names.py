@@ -159,16 +159,16 @@ class Names(unittest.TestCase):
 
     def test_missing_features_give_0a000(self):
         self.check_state([
-            "set session authorization admin", "select set_config('session_authorization', 'admin', false)", "set default_with_oids = true",
-            "set array_nulls = off", "set temp_tablespaces = a, b", "select inet('::1')",
-            "select daterange('2024-01-01', '2024-02-01')", "select get_bit('01', 1)",
+            "set default_with_oids = true",
+            "set array_nulls = off", "set temp_tablespaces = a, b", "select point('1,2')",
+            "select daterange('2024-01-01', '2024-02-01')",
             "create text search dictionary d (template = ispell)", "select 'hashmacaddr'::regproc",
-            "select a.to_json from author a", "select row('a') ~<~ row('b')", "grant pg_read_all_stats to admin"], UNSUPPORTED)
+            "select a.to_json from author a", "select row('a') ~~ row('b')", "grant pg_read_server_files to admin"], UNSUPPORTED)
 
     def test_messages_use_the_words_of_sql(self):
         for statement, words in {
                 "alter table author disable rule r": "DISABLE RULE", "alter table author set tablespace other": "SET TABLESPACE",
-                "alter table author enable row level security": "ENABLE ROW LEVEL SECURITY", "checkpoint": "CHECKPOINT",
+                "checkpoint": "CHECKPOINT",
                 "drop materialized view m": "DROP MATERIALIZED VIEW", "refresh materialized view m": "REFRESH MATERIALIZED VIEW",
                 "create foreign data wrapper w": "CREATE FOREIGN DATA WRAPPER", "drop text search parser p": "DROP TEXT SEARCH PARSER"}.items():
             self.assertIn(f"{words} is not supported", self.server.run(statement).message)

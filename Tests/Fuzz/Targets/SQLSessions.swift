@@ -41,9 +41,24 @@ extension FuzzTarget {
         Message("C", utf8("S"), [0]), Message("H"),
       ],
     ]
-    return sessions.map { $0.flatMap(\.bytes) }
+    return (sessions + specialValueSessions).map { $0.flatMap(\.bytes) }
   } run: {
     runSession($0.bytes)
+  }
+
+  /// Each passes the binary form of a special-purpose type, and parses its text again.
+  private static var specialValueSessions: [[Message]] {
+    let word: [UInt8] = [0, 0, 0, 1, 2, 3, 4, 5]
+    let values: [(type: String, bytes: [UInt8])] = [
+      ("inet", [2, 8, 0, 4, 10, 0, 0, 1]), ("cidr", [3, 128, 1, 16] + word + word), ("macaddr", [1, 2, 3, 4, 5, 6]),
+      ("macaddr8", word), ("money", word), ("pg_lsn", word), ("timetz", word + [0, 0, 14, 16]),
+      ("varbit", [0, 0, 0, 9, 0xA5, 0x80]), ("jsonpath", utf8("\u{1}$.a[0 to last] ? (@ > -1)")),
+      ("hstore", [0, 0, 0, 1, 0, 0, 0, 1, 0x61, 0, 0, 0, 1, 0x62]),
+    ]
+    return values.map { (type: String, bytes: [UInt8]) -> [Message] in
+      let setup: [Message] = type == "hstore" ? [.query("create extension hstore")] : []
+      return setup + [.parse("select $1::\(type)::text::\(type)"), .bind([bytes], isBinary: true), .execute(), .sync]
+    }
   }
 
   private static func runSession(_ bytes: [UInt8], allowsInternalErrors: Bool = false) {
