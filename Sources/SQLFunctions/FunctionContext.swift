@@ -38,6 +38,9 @@ extension FunctionContext {
       return fitted
     }
     guard !value.isNull else { return value }
+    if let subtype = type.rangeSubtype {
+      return .ranges(try value.ranges.mappingBounds(as: type) { try conform($0, to: subtype) })
+    }
     if let fields = type.fields {
       let values = try value.record.values(for: fields)
       return .record(try Record(fitting: fields) { try conform(values[$0], to: fields[$0].type) })

@@ -13,6 +13,8 @@ package struct PLpgSQL: ProceduralLanguage {
   package func validate(_ routine: RoutineDescriptor, _ statements: NestedStatements) throws {
     let example = try routine.mappingTypes { type in
       guard type.isPolymorphic, type != .any else { return type }
+      if type.isPolymorphicMultirange { return BuiltInRange.integers.multirange }
+      if type.isPolymorphicRange { return BuiltInRange.integers.range }
       return type == .anyArray || type == .anyCompatibleArray ? try SQLType.int4.arrayType() : .int4
     }
     let signature = try Self.signature(of: BoundRoutine(example, declared: routine))

@@ -61,7 +61,7 @@ struct TableDefinitions {
       guard let schema = call.catalog.schema(named: call.schemaName) else {
         throw Problem(.notFound, "There is no schema \(call.schemaName).")
       }
-      let tables = call.catalog.tables.filter { $0.schema == schema.oid }.sorted { Name($0.name) < Name($1.name) }
+      let tables = call.catalog.tables.filter { $0.schema == schema.oid && $0.materialized == nil }.sorted { Name($0.name) < Name($1.name) }
       return Reply(
         outcome: .result,
         body: Array(#"{"tables":["#.utf8) + tables.map { Self.describe($0, view) }.joined(separator: ",".utf8)
@@ -169,7 +169,7 @@ struct TableDefinitions {
       (try? view?.printer.keys(of: index, in: table, isPretty: true)).map { keys in
         let columns = zip(index.columns, keys).map { JSONValue.string($0.id == 0 ? $1.text : table.column($0.id).name) }
         return object([
-          "name": .string(index.name), "columns": .array(columns), "unique": .bool(index.isUnique),
+          "name": .string(index.name), "columns": .array(columns), "unique": .bool(index.isDeclaredUnique),
           "method": .string(index.method.rawValue),
         ])
       }

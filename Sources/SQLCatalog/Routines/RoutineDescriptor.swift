@@ -7,7 +7,7 @@ import FSSQLTypes
 package struct RoutineDescriptor: Codable, Sendable {
   package enum Language: String, Codable, Sendable {
     case sql, plpgsql
-    /// The source names a built-in function of an extension.
+    /// The source names a built-in function of an extension, or a constructor of a range type.
     case c
   }
 
@@ -62,6 +62,8 @@ package struct RoutineDescriptor: Codable, Sendable {
   package var settings: [Setting] = []
   /// Set for an aggregate, which has no source.
   package var aggregate: AggregateDescriptor?
+  /// The implementation for a window whose frame loses rows at its start.
+  package var movingAggregate: AggregateDescriptor?
   package var comment: String?
   /// The extension of which the routine is a member.
   package var extensionOID: OID?
@@ -85,6 +87,8 @@ package struct RoutineDescriptor: Codable, Sendable {
 
   package var inputs: [Parameter] { parameters.filter { $0.mode.isInput } }
   package var inputTypes: [SQLType] { inputs.map { $0.type } }
+  /// For a function that CREATE TYPE … AS RANGE has made: the type of which it is a part.
+  package var constructedType: OID? { language == .c && extensionOID == nil ? result.dependency : nil }
   package var isPolymorphic: Bool { parameters.contains { $0.type.isPolymorphic } }
 
   /// The output parameters. One without a name is called `column` and its number.
@@ -103,6 +107,7 @@ package struct RoutineDescriptor: Codable, Sendable {
     for position in parameters.indices { routine.parameters[position].type = try transform(parameters[position].type) }
     routine.result = try transform(result)
     if let aggregate { routine.aggregate?.stateType = try transform(aggregate.stateType) }
+    if let movingAggregate { routine.movingAggregate?.stateType = try transform(movingAggregate.stateType) }
     return routine
   }
 }
@@ -118,12 +123,16 @@ extension RoutineDescriptor {
   }
 
   /// The types in the declaration.
-  package var types: [SQLType] { parameters.map { $0.type } + [result, aggregate?.stateType ?? result] }
+  package var types: [SQLType] {
+    let others: [SQLType] = [result, aggregate?.stateType ?? result, movingAggregate?.stateType ?? result]
+    return parameters.map { $0.type } + others
+  }
 
   /// The OIDs of the objects that the defaults and the body use. Some may be repeated.
   package var usedObjects: [OID] {
     let defaults: [OID] = parameters.flatMap { $0.defaultValue?.objects ?? [] }
-    let named: [OID] = references.map { $0.oid } + (aggregate?.userFunctions ?? [])
+    let supports: [OID] = [aggregate, movingAggregate].flatMap { $0?.usedObjects ?? [] }
+    let named: [OID] = references.map { $0.oid } + supports
     return (defaults + named).filter { $0 != oid && $0 >= 16_384 }
   }
 
@@ -153,8 +162,8 @@ extension SQLType {
   /// For a polymorphic type: `anyelement` or `anycompatible`, whichever determines it.
   package var polymorphicFamily: SQLType? {
     switch self {
-    case .anyElement, .anyArray, .anyNonArray, .anyEnum: .anyElement
-    case .anyCompatible, .anyCompatibleArray, .anyCompatibleNonArray: .anyCompatible
+    case .anyElement, .anyArray, .anyNonArray, .anyEnum, .anyRange, .anyMultirange: .anyElement
+    case .anyCompatible, .anyCompatibleArray, .anyCompatibleNonArray, .anyCompatibleRange, .anyCompatibleMultirange: .anyCompatible
     default: nil
     }
   }

@@ -78,6 +78,16 @@ extension CatalogSnapshot {
     stored.index.members(of: .dependents(of: oid)).compactMap(\.typeDescriptor)
   }
 
+  /// For a multirange type or a constructor: the type with which it is created and dropped.
+  package func owningType(of part: OID) -> OID? {
+    guard let type = typeDescriptor(part) else { return routine(part)?.constructedType }
+    return type.kind == .multirange ? type.columns[0].type.dependency : nil
+  }
+
+  package func parts(ofType oid: OID) -> [OID] {
+    stored.index.members(of: .dependents(of: oid)).map { $0.oid }.filter { owningType(of: $0) == oid }
+  }
+
   /// Returns the objects that contain the type which this object defines, at any depth.
   package func containers(ofType object: OID) -> [OID] { stored.index.containers(of: [object]) }
 }

@@ -1,8 +1,18 @@
 import FSSQLTypes
 
-/// The definition of a composite type or a domain. It needs cluster version 2. Both are described like a table without rows.
+/// The definition of a type other than an enum type. It needs cluster version 2. Each kind is described like a table without rows.
 package struct TypeDescriptor: Codable, Sendable {
-  package enum Kind: String, Codable, Sendable { case composite, domain }
+  package enum Kind: String, Codable, Sendable { case composite, domain, range, multirange }
+
+  package struct RangeOptions: Codable, Sendable {
+    /// The multirange type, which has a descriptor of its own.
+    package var multirange: OID
+    /// The function `subtype_diff`, and the name of an operator class other than the default one. Neither changes any result.
+    package var difference: OID?
+    package var operatorClass: String?
+
+    package init(multirange: OID) { self.multirange = multirange }
+  }
 
   /// The next OID belongs to the array type, and the one after that is `relationOID`.
   package var oid: OID
@@ -11,12 +21,14 @@ package struct TypeDescriptor: Codable, Sendable {
   package var owner: String
   package var kind: Kind
   /// The attributes of a composite type. A domain has the one column `value`, with its underlying type, default and NOT NULL.
+  /// The only column of a range type has the subtype, and that of a multirange type has the range type.
   package var columns: [ColumnDescriptor]
   /// The highest id that an attribute has ever had.
   package var lastColumn: UInt16
   /// The constraints of a domain, sorted by name.
   package var checks: [CheckDescriptor] = []
   package var comment: String?
+  package var range: RangeOptions?
 
   package static let oidCount: OID = 3
 
@@ -37,13 +49,19 @@ package struct TypeDescriptor: Codable, Sendable {
       oid: type.object, schema: type.schema, name: type.name, owner: type.owner,
       kind: SQLType(type).isDomain ? .domain : .composite,
       columns: type.kind.parts.map { ColumnDescriptor(id: $0.id, name: $0.name, type: $0.type, modifier: $0.modifier) })
+    if case .multirange = type.kind { kind = .multirange }
+    if case .range(_, let multirange) = type.kind {
+      kind = .range
+      range = RangeOptions(multirange: multirange)
+    }
   }
 
   /// The OID of a composite type's row in `pg_class`.
   package var relationOID: OID { oid + 2 }
   package var storedExpressions: [StoredExpression] { columns.compactMap(\.defaultValue) + checks.map(\.expression) }
   /// The OIDs of the objects that the definition uses. Some may be repeated.
-  package var dependencies: [OID] { columns.compactMap(\.type.dependency) + storedExpressions.flatMap(\.objects) }
+  package var dependencies: [OID] { usedFunctions + columns.flatMap(\.typeAndCollation) + storedExpressions.flatMap(\.objects) }
+  package var usedFunctions: [OID] { range?.difference.map { $0 >= 16_384 ? [$0] : [] } ?? [] }
 
   /// The table in whose scope the stored expressions are bound.
   package var asTable: TableDescriptor {
@@ -54,6 +72,7 @@ package struct TypeDescriptor: Codable, Sendable {
 
   var isConsistent: Bool {
     let ids = columns.map(\.id)
+    guard (kind == .range) == (range != nil), range?.multirange != OID.max else { return false }
     return oid < OID.max - Self.oidCount && (kind == .composite ? zip([0] + ids, ids).allSatisfy(<) : ids == [1])
   }
 
@@ -72,9 +91,16 @@ extension TypeDescriptor {
   /// The types of the columns must be resolved.
   func definition(schemaName: String) -> UserType {
     let fields = columns.map(\.field)
+    let content: UserType.Kind =
+      switch kind {
+      case .composite: .composite(fields)
+      case .domain: .domain(fields[0])
+      case .range: .range(fields[0], multirange: range?.multirange ?? 0)
+      case .multirange: .multirange(fields[0])
+      }
     return UserType(
       oid: oid, object: oid, schema: schema, schemaName: schemaName, name: name, owner: owner,
-      kind: kind == .domain ? .domain(fields[0]) : .composite(fields),
+      kind: content,
       isStorable: fields.allSatisfy { $0.type.isStorable })
   }
 }
@@ -83,7 +109,7 @@ extension Relation {
   /// Returns nil unless this is a table or a view.
   func rowType(schemaName: String) -> UserType? {
     let (object, schema, name) = identity
-    guard kind == .table || kind == .view, let oid = RowTypeOID.of(object) else { return nil }
+    guard kind != .index, kind != .sequence, let oid = RowTypeOID.of(object) else { return nil }
     let fields = columns.map(\.field)
     // System tables and the tables of the row API are not in the stored catalog, which could therefore not resolve the type.
     let isStored = (16_384..<TableDescriptor.firstNativeOID).contains(object)

@@ -27,6 +27,7 @@ struct IndexPromotion {
     guard !old.constraintNames.contains(index.name) else { throw ConstraintEditor.exists(index.name, in: old) }
     index.constraint = try editor.allocateOID(in: oid)
 
+    if let rule = syntax.conflicts { return try makeDeferrable(index, of: old, rule) }
     var table = old
     if syntax.isPrimaryKey {
       try ConstraintEditor.checkHasNoPrimaryKey(old, at: -1)
@@ -38,6 +39,27 @@ struct IndexPromotion {
       table.updateIndex(index.oid) { $0 = index }
     }
     try editor.save(.table(table))
+  }
+
+  /// The index is rebuilt, because its entries must be able to have equal values.
+  private func makeDeferrable(_ original: IndexDescriptor, of old: TableDescriptor, _ rule: ConflictRule) throws {
+    try editor.session.require(.second, for: "a deferrable key")
+    guard !editor.names.catalog.references(to: old).contains(where: { $0.key.parentIndex == original.oid }) else {
+      throw SQLError.unsupported("a deferrable key from an index that a foreign key uses")
+    }
+    var index = original
+    index.isUnique = false
+    index.conflicts = rule
+    index.conflicts?.operators = original.columns.map { _ in "=" }
+    var table = old
+    table.updateIndex(index.oid) { $0 = index }
+    if syntax.isPrimaryKey {
+      try ConstraintEditor.checkHasNoPrimaryKey(old, at: -1)
+      table.setPrimaryKey(index)
+      try TableRebuilder(editor.session).validate(table, checks: [])
+    }
+    try editor.save(.table(table))
+    try IndexEditor(editor).rebuild(index.oid, of: table.oid)
   }
 
   /// Returns the named index if it is a valid index of the table, and has no constraint yet.

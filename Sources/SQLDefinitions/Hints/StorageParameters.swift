@@ -6,12 +6,14 @@ struct StorageParameters {
   private enum Values {
     case boolean
     case booleanOrAuto
+    case checkOption
     case number(ClosedRange<Double>)
 
     func contains(_ text: String) -> Bool {
       switch self {
       case .boolean: TextFormat.boolean(text) != nil
       case .booleanOrAuto: TextFormat.boolean(text) != nil || text.asciiLowercased == "auto"
+      case .checkOption: CheckOption(rawValue: text.asciiLowercased) != nil
       case .number(let range): Double(text).map { range.contains($0) } ?? false
       }
     }
@@ -51,6 +53,13 @@ struct StorageParameters {
     return table
   }()
 
+  static let view: StorageParameters = {
+    var view = StorageParameters()
+    view.add("security_barrier security_invoker", .boolean)
+    view.add("check_option", .checkOption)
+    return view
+  }()
+
   static let column: StorageParameters = {
     var column = StorageParameters()
     column.add("n_distinct n_distinct_inherited", .number(-1...Double.greatestFiniteMagnitude))
@@ -59,7 +68,7 @@ struct StorageParameters {
 
   static func index(_ method: IndexMethod) -> StorageParameters {
     var index = StorageParameters()
-    if method != .gin { index.add("fillfactor", .number(10...100)) }
+    if method != .gin, method != .brin { index.add("fillfactor", .number(10...100)) }
     switch method {
     case .btree:
       index.add("deduplicate_items", .boolean)
@@ -68,7 +77,10 @@ struct StorageParameters {
       index.add("fastupdate", .boolean)
       index.add("gin_pending_list_limit", .number(64...integerMax))
     case .gist: index.add("buffering", .booleanOrAuto)
-    case .hash: break
+    case .brin:
+      index.add("pages_per_range", .number(1...131_072))
+      index.add("autosummarize", .boolean)
+    case .hash, .spgist: break
     }
     return index
   }

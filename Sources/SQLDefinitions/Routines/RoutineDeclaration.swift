@@ -25,7 +25,7 @@ struct RoutineDeclaration {
     for parameter in syntax.parameters { try add(parameter, to: &routine) }
     guard routine.inputs.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
     if let aggregate = syntax.aggregate {
-      try define(aggregate, in: &routine)
+      try define(aggregate, moving: syntax.movingAggregate, in: &routine)
     } else {
       routine.result = try result(of: routine, written: syntax.result.map(resolve))
     }
@@ -103,11 +103,13 @@ struct RoutineDeclaration {
   }
 
   private func checkIsDetermined(_ type: SQLType, by routine: RoutineDescriptor) throws {
-    guard let family = type.polymorphicFamily, !routine.inputTypes.contains(where: { $0.polymorphicFamily == family })
+    // Several range types can have the same subtype.
+    let inputs = routine.inputTypes.filter { $0.isPolymorphicRange || !type.isPolymorphicRange }
+    guard let family = type.polymorphicFamily, !inputs.contains(where: { $0.polymorphicFamily == family })
     else { return }
     throw SQLError.invalidRoutine(
       "cannot determine result data type",
-      detail: "The type \(type.displayName) requires an input of the \(family.displayName) family.")
+      detail: "The type \(type.displayName) requires \(type.isPolymorphicRange ? "a range" : "an") input of the \(family.displayName) family.")
   }
 
   private func checkPseudoTypes(of routine: RoutineDescriptor) throws {
@@ -175,6 +177,7 @@ struct RoutineDeclaration {
       return try Parser.parse(Array(routine.source.utf8)).flatMap { statement -> [ViewDescriptor.Reference] in
         if case .call = statement { throw SQLError.unsupported("CALL in an unquoted function body") }
         let binder = session.routines.binder(forBodyOf: routine)
+        binder.security.appliesPolicies = false
         let named = try ViewEditor(SchemaEditor(session)).references(of: binder.bind(statement), binder)
         let targets = try targets(of: statement, in: routine.source)
         return named.filter { name in !targets.contains { $0.location == name.location } } + targets
@@ -195,6 +198,9 @@ struct RoutineDeclaration {
     let relation = try names.relation(change.table)
     var usesAll = false
     if case .insert(let columns, _, _, _) = change.action { usesAll = columns.isEmpty }
+    if case .merge(let clauses) = change.action {
+      for case .insert(let columns, _, _, _)? in clauses.map({ $0.action }) where columns.isEmpty { usesAll = true }
+    }
     for case .star in change.returning.map({ $0.expression.kind }) { usesAll = true }
     let mentioned = Tokens.identifiers(in: source)
     var reference = ViewDescriptor.Reference(
@@ -207,7 +213,21 @@ struct RoutineDeclaration {
 
   // MARK: - Aggregates
 
-  private func define(_ syntax: Syntax.Aggregate, in routine: inout RoutineDescriptor) throws {
+  private func define(_ syntax: Syntax.Aggregate, moving: Syntax.Aggregate?, in routine: inout RoutineDescriptor) throws {
+    let ordinary = try implementation(syntax, of: routine)
+    routine.aggregate = ordinary.aggregate
+    routine.result = ordinary.result
+    routine.volatility = .immutable
+    routine.cost = 1
+    guard let moving else { return }
+    let other = try implementation(moving, of: routine)
+    guard other.result.oid == ordinary.result.oid else {
+      throw SQLError.invalidRoutine("both implementations of an aggregate must return the same type")
+    }
+    routine.movingAggregate = other.aggregate
+  }
+
+  private func implementation(_ syntax: Syntax.Aggregate, of routine: RoutineDescriptor) throws -> (aggregate: AggregateDescriptor, result: SQLType) {
     for type in routine.inputTypes where type.isPseudoType && type.polymorphicFamily == nil && type != .record {
       throw SQLError.unsupported("an aggregate of the type \(type.displayName)")
     }
@@ -249,9 +269,19 @@ struct RoutineDeclaration {
       let value = try TextFormat.parse(Array(text.utf8), as: state, session.statement)
       _ = try session.statement.conform(value, to: state)
     }
-    routine.aggregate = aggregate
-    routine.result = last?.result ?? state
-    routine.volatility = .immutable
-    routine.cost = 1
+    aggregate.stateBytes = syntax.stateBytes
+    aggregate.finalEffect = syntax.finalEffect
+    if let name = syntax.inverse {
+      let inverse = try function(name, types, returning: state)
+      guard inverse.isStrict == transition.isStrict else {
+        throw SQLError.invalidRoutine("the transition function and its inverse must both be strict, or neither")
+      }
+      aggregate.inverse = inverse.support
+    }
+    if let name = syntax.sortOperator {
+      guard types.count == 2 else { throw SQLError.invalidRoutine("only an aggregate of one argument can have SORTOP") }
+      aggregate.sortOperator = try names.operatorOID(name, operands: [types[1], types[1]])
+    }
+    return (aggregate, last?.result ?? state)
   }
 }

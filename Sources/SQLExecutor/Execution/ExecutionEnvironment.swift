@@ -48,10 +48,21 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws
   /// Like `note`, for new rows that need no check of a foreign key.
   func noteInserted(count: Int, into table: TableDescriptor)
+  /// Notes rows that a `ConflictFinder` has to check in `finishWrites`, or later if the index's constraint is deferred.
+  func note(rowKeys: [[UInt8]], toCheckAgainst index: IndexDescriptor, of table: TableDescriptor) throws
   /// Returns what the checks of foreign keys will need for rows that are about to be written.
   func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch
   /// Runs the actions and the checks of foreign keys, and then the AFTER triggers, once the statement has written all its rows.
   func finishWrites(firing queue: TriggerQueue?) throws
+
+  // MARK: Partitions
+
+  /// For the plans of partitions, which are made while the statement runs.
+  var planning: any PlanningContext { get }
+  /// Locks a partition's descriptor. If that has changed, it throws `StaleCatalog` for a statement that can start again, or else 40001.
+  func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws
+  /// Runs the deletion of a row that moves to another partition of `table`. `new` has the columns of the partition that it leaves.
+  func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows
 
   // MARK: Triggers
 

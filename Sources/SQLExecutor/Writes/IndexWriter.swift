@@ -23,6 +23,8 @@ package final class IndexWriter {
   let descriptor: IndexDescriptor
   /// False while the index is being built.
   let isValid: Bool
+  /// Whether new rows have to be noted for a `ConflictFinder`.
+  let checksConflicts: Bool
   /// One for each column of an inverted index.
   private let terms: [InvertedTerms]?
   /// Nil if the keys are columns and every row has an entry.
@@ -41,6 +43,7 @@ package final class IndexWriter {
   init(unopened rule: IndexRule, of rules: TableRules, _ context: ExecutionContext) throws {
     descriptor = rule.index
     isValid = rule.index.isValid
+    checksConflicts = rule.index.conflicts != nil && rule.index.constraint != nil
     terms =
       try rule.index.method.isInverted
       ? rule.keys.enumerated().map { try InvertedTerms(rule.index, column: $0, type: $1.type) } : nil
@@ -84,6 +87,17 @@ package final class IndexWriter {
     return true
   }
 
+  /// Schedules the check of a row, unless it keeps its key and its indexed values.
+  @inline(never) func noteForCheck(_ change: ChangedRow, rowKey: [UInt8]) throws {
+    let table = layout.table
+    if let old = change.old, old.key == rowKey, let new = change.new,
+      descriptor.usedColumns.map(table.position(ofColumn:)).allSatisfy({ old.values[$0].isIdentical(to: new[$0]) })
+    {
+      return
+    }
+    try context.environment.note(rowKeys: [rowKey], toCheckAgainst: descriptor, of: table)
+  }
+
   /// The keys of the entries are distinct.
   package func entries(of row: [Datum], rowKey: [UInt8]) throws -> [Entry] {
     var entries: [Entry] = []
@@ -99,6 +113,9 @@ package final class IndexWriter {
     guard let terms else {
       let key = try layout.key(values, rowKey: rowKey)
       return entries.append(Entry(key: key, value: value, uniqueValues: layout.isUnique(values) ? values : nil))
+    }
+    if let code = ConflictGroup(values, in: layout)?.code {
+      entries.append(Entry(key: try layout.key(code: code, rowKey: rowKey), value: value, uniqueValues: nil))
     }
     var seen: Set<[UInt8]> = []
     for (column, indexed) in zip(terms, values) {

@@ -164,7 +164,7 @@ package final class TableWriter {
     let indexes = (original.new != nil && updatesKeepKeys ? affectedByUpdates : secondary).map { $0.descriptor }
     var used = Set(table.foreignKeys.flatMap { $0.columns })
     for index in indexes + (table.primaryKey.map { [$0] } ?? []) { used.formUnion(index.usedColumns) }
-    let checked = Set(table.checks.flatMap { $0.expression.columns })
+    let checked = Set(table.checks.flatMap { $0.expression.columns }).union(constraints.partition?.usedColumns ?? [])
     func read(_ pointers: [ValuePointer]) throws -> [Datum] {
       try reader.values(pointers, of: primary, from: .lockedRow, context.environment)
     }
@@ -274,6 +274,7 @@ package final class TableWriter {
     newEntries.recycle()
     if let old = change.old { try index.appendEntries(of: old.values, rowKey: old.key, to: &oldEntries) }
     if let new = change.new, let newKey { try index.appendEntries(of: new, rowKey: newKey, to: &newEntries) }
+    if index.checksConflicts, !newEntries.isEmpty, let newKey { try index.noteForCheck(change, rowKey: newKey) }
     var kept: Set<[UInt8]> = []
     if let old = oldEntries.first, let new = newEntries.first {
       #if PLANTED_BUGS

@@ -8,6 +8,10 @@ extension Binder {
   func bind(_ syntax: Syntax.Modification, in parent: Scope, isTopLevel: Bool) throws -> (
     query: BoundQuery, verb: String
   ) {
+    if case .merge(let clauses) = syntax.action {
+      var merge = try MergeBinder(self, syntax, in: parent, isTopLevel: isTopLevel)
+      return (try merge.bind(clauses), "MERGE")
+    }
     let outer = try bind(syntax.with, in: parent, isTopLevel: isTopLevel)
     let scope = Scope(parent: outer)
     let relation = try changedRelation(syntax.table)
@@ -15,22 +19,27 @@ extension Binder {
     let target = try target(relation, for: syntax.event, alias: syntax.alias, in: scope)
     let scan = target.scan
     let table = scan.table
-    let assignments = try target.forBase(syntax.assignments)
+    let assignments: [Syntax.Assignment]
     var change = Modification(rules: try rules(for: table, columns: scan.columns))
     if target.isBaseView { change.viewEvent = syntax.event }
     change.viewChecks = target.checks
-    let input: Plan
+    change.partitions = scan.partitions
+    if syntax.table.isOnly, !target.isThroughView { scan.partitions?.excludesPartitions = true }
+    var input: Plan
     var privileges = Privileges.insert
     var used = [Expression]()
     if case .insert(let names, let source, let overriding, let onConflict) = syntax.action {
       let columns = InsertTargets(try names.map(target.baseName), paths: syntax.paths)
       (input, change.values) = try insertion(into: target, columns, source, overriding, in: outer)
+      if let error = target.defaultError { throw error }
+      assignments = try target.forBase(syntax.assignments)
       scope.add(target.source.ranges, visible: target.source.visible)
       change.onConflict = try onConflict.map { try bind($0, assignments, target, in: outer) }
       change.mayRepeatRows = change.onConflict?.values != nil
       if change.mayRepeatRows { privileges.insert(.update) }
       if let onConflict, onConflict.constraint != nil || !onConflict.columns.isEmpty { privileges.insert(.select) }
     } else {
+      assignments = try target.forBase(syntax.assignments)
       let source = try bind(syntax.from, after: target.source, in: scope) ?? target.source
       scope.add(source.ranges, visible: source.visible)
       used = try bindCondition(syntax.condition, in: scope, clause: .condition)
@@ -43,6 +52,7 @@ extension Binder {
       change.recheck = target.conditions + used
       change.mayRepeatRows = !syntax.from.isEmpty
       input = source.plan.filtered(by: change.recheck)
+      change.recheck = target.securedConditions + change.recheck
       privileges = syntax.event == .update ? .update : .delete
       if let values = change.values {
         used += try assignments.flatMap(\.columns).flatMap { values[try table.position(of: $0)].assignedOperands }
@@ -50,16 +60,20 @@ extension Binder {
     }
     let outputs = try bind(syntax.returning, in: scope, clause: .returning)
     let reads = (used + outputs.map(\.value)).contains(where: target.isRead)
+    try PolicyBinder(scan, self)?.restrict(&change, input: &input, reads: reads || privileges.contains(.select))
     need(reads ? [privileges, .select] : privileges, on: target)
-    change.buffersInput = referencedTables.count { $0 == table.oid } > 1
+    change.buffersInput = isReadAgain(table) || table.isPartitioned && syntax.event == .update
     return (BoundQuery(plan: try plan(change, input, assignments: assignments), outputs: outputs), change.verb)
   }
 
   /// Resolves the table or the view that a statement changes. PostgreSQL lets a superuser change its system tables.
-  private func changedRelation(_ name: Syntax.Name) throws -> Relation {
+  func changedRelation(_ name: Syntax.Name) throws -> Relation {
     let relation = try names.relation(name)
     switch relation {
-    case .table, .view: return relation
+    case .view: return relation
+    case .table(let table):
+      try table.checkIsNotMaterialized(to: "change")
+      return relation
     case .system where try context.isSuperuser():
       throw SQLError.unsupported("changing the system table \"\(name.name)\"", at: name.location)
     default: return .table(try names.table(name))
@@ -67,17 +81,24 @@ extension Binder {
   }
 
   /// Adds the table's triggers and generated columns.
-  private func plan(_ original: Modification, _ input: Plan, assignments: [Syntax.Assignment] = []) throws -> Plan {
+  func plan(_ original: Modification, _ input: Plan, assignments: [Syntax.Assignment] = []) throws -> Plan {
     var change = original
-    let table = change.table
-    if !table.triggers.isEmpty {
+    var table = change.table
+    if !table.triggers.isEmpty || table.isPartitioned {
       let assigned: [UInt16] = try assignments.flatMap { $0.columns }.map {
         table.columns[try table.position(of: $0)].id
+      }
+      if let tree = change.partitions {
+        try tree.prepareToWrite(change.events, assigning: assigned, self)
+        table.triggers.removeAll { $0.isForEachRow }
       }
       change.triggers = try triggers(of: table, for: change.events, assigned: assigned)
       if let triggers = change.triggers { noteRoutine(isVolatile: triggers.interruptsStatement) }
     }
-    if !change.rules.generated.isEmpty { change.addGeneratedValues() }
+    if table.partitionOf != nil {
+      change.rules.partition = try PartitionConstraint(change.rules, in: names.catalog.stored, self)
+    }
+    if !change.rules.generated.isEmpty, !change.isRouted { change.addGeneratedValues() }
     lockedTables.append(LockedTable(table: table, command: change.verb, isWritten: true))
     return Plan(.modify(change), input)
   }
@@ -99,7 +120,7 @@ extension Binder {
 
   /// Plans the insertion of rows that have a value of the column's type and modifier for each of the returned `positions`. The
   /// input is a placeholder.
-  package func bindCopy(into name: Syntax.Name, columns named: [Syntax.Name]) throws -> (
+  package func bindCopy(into name: Syntax.Name, columns named: [Syntax.Name], where condition: Syntax.Expression? = nil) throws -> (
     plan: StatementPlan, table: TableDescriptor, positions: [Int]
   ) {
     let relation = try names.relation(name)
@@ -109,6 +130,7 @@ extension Binder {
         hint: "Create an INSTEAD OF INSERT trigger on the view.")
     }
     let table = try relation.asTable ?? names.table(name)
+    try table.checkIsNotMaterialized(to: "copy to")
     let copied = try table.copiedColumns(named)
     let positions: [Int] = try copied.isEmpty ? [] : positions(of: copied, in: table)
     let ids = positions.map { position in
@@ -121,13 +143,33 @@ extension Binder {
     }
     var change = Modification(rules: try rules(for: table), values: values)
     if relation.kind == .view { change.viewEvent = .insert }
-    need(.insert, on: relation)
-    let query = BoundQuery(plan: try plan(change, Plan(.values(ids, rows: []))), outputs: [])
+    if table.isPartitioned {
+      change.partitions = try PartitionTree(table, columns: change.columns, alias: table.name, depth: 0, self)
+    }
+    var input = Plan(.values(ids, rows: []))
+    if let condition {
+      // The condition sees the whole row, with its defaults.
+      let row = scope(for: table)
+      let filter = Expression.all(try bindCondition(condition, in: row.scope, clause: .copyCondition))
+      guard filter.freeColumns.isDisjoint(with: table.generatedPositions.map { row.columns[$0] }) else {
+        throw SQLError(.invalidColumnReference, "the condition of COPY FROM cannot use a generated column")
+      }
+      let projections = zip(row.columns, values).map { Projection(column: $0, value: $1) }
+      input = Plan(.filter([filter]), Plan(.project(projections), input))
+      change.values = row.columns.map { reference($0) }
+    }
+    guard try !table.rowSecurity.isEnabled || context.policies(of: table, for: nil) == nil else {
+      throw SQLError.unsupported("COPY FROM under row-level security", hint: "Use INSERT.")
+    }
+    let used = UsedColumns()
+    used.inserted = Set(positions.map { table.columns[$0].id })
+    need(.insert, on: relation, columns: used)
+    let query = BoundQuery(plan: try plan(change, input), outputs: [])
     return (try finish(query, verb: "COPY"), table, positions)
   }
 
   /// Returns the input, and the value of each of the table's columns.
-  private func insertion(
+  func insertion(
     into target: ModificationTarget, _ targets: InsertTargets, _ source: Syntax.Query?,
     _ overriding: Syntax.Modification.Overriding?, in scope: Scope
   ) throws -> (Plan, [Expression]) {
@@ -136,6 +178,7 @@ extension Binder {
     let isImplied = names.isEmpty && target.isThroughView
     let positions: [Int] = try isImplied ? target.leadingPositions : positions(of: names, in: table)
     func checkWidth(_ count: Int) throws {
+      security.columns.note(\.inserted, at: Set(positions.prefix(count)), of: target.scan)
       if isImplied, count <= target.source.visible.count {
         for column in target.source.visible.prefix(count) {
           _ = try target.baseName(of: Syntax.Name(name: column.name))
@@ -229,6 +272,7 @@ extension Binder {
     let excluded = newColumns(of: table, alias: "excluded", depth: scope.depth)
     var conflict = Modification.OnConflict(
       arbiters: try arbiters(syntax, of: scan, target.source.ranges[0]).map(\.oid), excluded: excluded)
+    scan.partitions?.hasConflictTarget = syntax.constraint != nil || !syntax.columns.isEmpty
     guard syntax.assignments != nil else { return conflict }
     scope.add(target.source.ranges[0])
     scope.add(
@@ -240,12 +284,24 @@ extension Binder {
   }
 
   private func arbiters(_ syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws -> [IndexDescriptor] {
+    let found = try indexes(matching: syntax, of: scan, target)
+    guard syntax.assignments == nil || !found.contains(where: { $0.isExclusion }) else {
+      throw SQLError(.wrongObjectType, "ON CONFLICT DO UPDATE not supported with exclusion constraints")
+    }
+    guard !found.contains(where: { $0.isDeferrable }) else {
+      throw SQLError(.objectNotInPrerequisiteState, "ON CONFLICT does not support deferrable constraints as arbiters")
+    }
+    return found
+  }
+
+  private func indexes(matching syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws -> [IndexDescriptor] {
     let table = scan.table
-    let unique = scan.indexes.map(\.index).filter(\.isUnique)
+    let unique = scan.indexes.map(\.index).filter { $0.isUnique || $0.conflicts != nil }
     if let name = syntax.constraint {
       guard let index = unique.first(where: { $0.name == name && $0.constraint != nil }) else {
         throw SQLError(.undefinedObject, "constraint \"\(name)\" for table \"\(table.name)\" does not exist")
       }
+      security.columns.note(\.selected, at: Set(index.usedColumns.map(table.position(ofColumn:))), of: scan)
       return [index]
     }
     guard !syntax.columns.isEmpty else {
@@ -262,7 +318,7 @@ extension Binder {
     let wanted = try syntax.columns.map { try folder.fold(bind($0.value, in: scope, clause: .index)) }
     let given = try bindCondition(syntax.predicate, in: scope, clause: .index).flatMap { try folder.fold($0).conjuncts }
     let matches = try scan.indexes.filter { rule in
-      guard rule.index.isUnique else { return false }
+      guard rule.index.isDeclaredUnique else { return false }
       let keys = try rule.keys.map(folder.fold)
       let predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
       return keys.allSatisfy(wanted.contains) && wanted.allSatisfy(keys.contains)
@@ -278,7 +334,7 @@ extension Binder {
   // MARK: - SET
 
   /// Returns the new value of each of the table's columns.
-  private func bind(_ assignments: [Syntax.Assignment], to scan: Scan, in scope: Scope) throws -> [Expression] {
+  func bind(_ assignments: [Syntax.Assignment], to scan: Scan, in scope: Scope) throws -> [Expression] {
     var values = scan.columns.map(reference)
     var assigned = [Int: Bool]()
     for assignment in assignments {
@@ -303,6 +359,7 @@ extension Binder {
         try countRelation()
       }
     }
+    security.columns.note(\.updated, at: Set(assigned.keys), of: scan)
     return values
   }
 
@@ -346,7 +403,7 @@ extension Syntax.Modification {
   fileprivate var event: TriggerEvent {
     switch action {
     case .insert: .insert
-    case .update: .update
+    case .update, .merge: .update
     case .delete: .delete
     }
   }
@@ -356,14 +413,14 @@ extension Syntax.Modification {
     switch action {
     case .insert(_, _, _, let onConflict): onConflict?.assignments ?? []
     case .update(let assignments): assignments
-    case .delete: []
+    case .delete, .merge: []
     }
   }
 }
 
 extension Expression {
   /// The parts of a column's new value that the SET clause has written. An assignment to an element does not read the array.
-  fileprivate var assignedOperands: [Expression] {
+  var assignedOperands: [Expression] {
     var operands: [Expression] = []
     var array = operation == .domainCheck ? arguments[0] : self
     while case .replacePart = array.operation {

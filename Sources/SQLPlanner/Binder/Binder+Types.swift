@@ -33,6 +33,9 @@ extension Binder {
   ) throws
     -> Expression?
   {
+    if value.type != type, !operatorsAndCasts.isEmpty, let cast = UserOperators(self).cast(from: value.type, to: type) {
+      return try UserOperators(self).convert(value, by: cast, to: type, modifier: modifier, in: castContext)
+    }
     guard type.definition == nil, value.type.definition == nil else {
       return try coerceUserType(value, to: type, modifier: modifier, in: castContext)
     }
@@ -46,7 +49,11 @@ extension Binder {
     let value = value.type == .unknown ? try typing(value, as: type, modifier: modifier) : value
     // An explicit cast without a modifier removes the old one.
     if value.type == type, value.modifier == modifier || modifier < 0 && castContext != .explicit { return value }
-    guard Cast.isAllowed(from: value.type, to: type, in: castContext) else { return nil }
+    guard Cast.isAllowed(from: value.type, to: type, in: castContext) else {
+      // A newer catalog may have the cast.
+      usesCatalog = true
+      return nil
+    }
     if type == .byte, value.type == .int4 { newFunction = "\"char\"(integer)" }
     var cast = Expression(.cast(isExplicit: castContext == .explicit), [value], type: type, modifier: modifier)
     cast.location = value.location
@@ -69,7 +76,7 @@ extension Binder {
       typed = Expression(.parameter(number), type: type)
     } else if let literal = value.constant {
       let base = type.element ?? type
-      if base.category == .dateTime || type.hasStoredLiterals, !literal.isNull {
+      if (base.rangeSubtype ?? base).category == .dateTime || type.hasStoredLiterals, !literal.isNull {
         // In an array, a backslash can precede any letter.
         let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
         hasTransientValues =
@@ -86,6 +93,7 @@ extension Binder {
       if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {
         return Expression(.integer(known.oid), type: type)
       }
+      if type == .regtype, !literal.isNull { return try typeConstant(literal.bytes, at: value.location) }
       if type.addOnKind != nil, !literal.isNull {
         return try addOnConstant(
           literal.bytes, as: type, at: value.location, NamingContext(context: context, names: names))
@@ -118,7 +126,7 @@ extension Binder {
   /// A view is stored as it was written, so every session reads its literals in the standard style.
   private func styleContext(for literal: Datum, as type: SQLType, modifier: Int32) -> any TypeContext {
     let category = (type.element ?? type).category
-    guard category == .dateTime || category == .timespan || type.hasStoredLiterals, context.dateTimeStyle != .standard,
+    guard category == .dateTime || category == .range || category == .timespan || type.hasStoredLiterals, context.dateTimeStyle != .standard,
       !literal.isNull
     else {
       return context
@@ -130,6 +138,26 @@ extension Binder {
     }
     if texts[0] != texts[1] { styleDependentLiteral = String(utf8: literal.bytes) }
     return context
+  }
+
+  /// Types a literal of `regtype`. A view depends on the type, and keeps it when it is renamed.
+  private func typeConstant(_ text: [UInt8], at location: Int) throws -> Expression {
+    if location >= 0, let known = view?.references.first(where: { $0.location == location }),
+      let type = names.catalog.type(definedBy: known.oid)
+    {
+      return Expression(.integer(try known.isArrayType == true ? type.arrayType().oid : type.oid), type: .regtype)
+    }
+    let value = try TextFormat.parse(text, as: .regtype, context)
+    if !isInDefinition, let type = resolver.catalog.type(OID(value.int)) {
+      let isNew = type.dependency == nil ? type.requiresSecondVersion : !(type.element ?? type).isEnum
+      if isNew { newFunction = "regtypein for the type \(type.displayName)" }
+      if let object = type.dependency, context.clusterVersion >= .second {
+        var reference = ViewDescriptor.Reference(location: location, oid: object)
+        reference.isArrayType = type.isArrayOfDefinition
+        references.append(reference)
+      }
+    }
+    return Expression(value, type: .regtype)
   }
 
   /// A stored expression has ranks in place of labels.
@@ -183,7 +211,7 @@ extension Binder {
         .datatypeMismatch, "\(construct) types \(type.displayName) and \(mismatch.displayName) cannot be matched",
         at: values.first { $0.type == mismatch }?.location)
     }
-    if usesCollations, !isLenient { try CollationDerivation(of: values, columns: columns).checkExplicit() }
+    if usesCollations, !isLenient { try CollationDerivation(of: values, columns: columns).checkExplicit(resolver) }
     let converted = try values.map { value in
       guard let converted = try coerce(value, to: type) else {
         throw SQLError(

@@ -21,9 +21,9 @@ struct AccessChooser {
 
   init(_ scan: Scan, conditions: [Expression], _ estimator: Estimator) {
     self.scan = scan
-    self.conditions = conditions
+    self.conditions = scan.partitions.map { tree in conditions.filter { !$0.freeColumns.contains(tree.tableOID) } } ?? conditions
     self.estimator = estimator
-    for condition in conditions where condition.arguments.count == 2 { add(condition) }
+    for condition in self.conditions where condition.arguments.count == 2 { add(condition) }
   }
 
   private func isFixed(_ value: Expression) -> Bool {
@@ -98,6 +98,7 @@ struct AccessChooser {
     let hasList = restrictions.contains(where: \.isList)
     let readsOneRow = best.scan.access.isPoint && !best.scan.access.prefix.contains(where: \.isList)
     if !readsOneRow, (hasList ? candidates : contenders) > 1 { estimator.literals?.noteChoice() }
+    if let tree = scan.partitions { best.scan.prune(tree, by: conditions, order: isLimited ? order : []) }
     return best
   }
 
@@ -126,7 +127,8 @@ struct AccessChooser {
       return access
     }
     for key in rule.keys.map(\.withoutCasts) {
-      let usable = restrictions.filter { $0.target == key }
+      let collator = rule.index.columns[access.prefix.count].collator
+      let usable = collator.map { restrictions(on: key, under: $0) } ?? restrictions.filter { $0.target == key }
       let equalities = usable.filter { $0.comparison == .equal }
       if let match = equalities.first(where: { !$0.isList })
         ?? equalities.first(where: { mayAdd($0.value, to: access) })
@@ -136,7 +138,7 @@ struct AccessChooser {
         if isExact(match, in: rule) { access.impliedConditions.append(match.source) }
         continue
       }
-      guard rule.index.method == .btree, !access.prefix.isEmpty || !scan.table.isHashed else { return access }
+      guard rule.index.method.hasOrderedKeys, !access.prefix.isEmpty || !scan.table.isHashed else { return access }
       var bounds: [Restriction] = []
       func bound(_ exclusive: Comparison, _ inclusive: Comparison) -> Access.Bound? {
         guard let match = usable.first(where: { $0.comparison == exclusive || $0.comparison == inclusive }) else {
@@ -155,6 +157,13 @@ struct AccessChooser {
     }
     access.isPoint = rule.index.isUnique
     return access
+  }
+
+  /// An index of collation keys serves the comparisons of such keys. If each string has a key of its own, it also finds equal bytes.
+  private func restrictions(on key: Expression, under collator: CollatorIdentity) -> [Restriction] {
+    restrictions.filter {
+      $0.target.operand(ofKeyBy: collator) == key || collator.isDeterministic && $0.comparison == .equal && $0.target == key
+    }
   }
 
   /// An access can have several lists only if they come from the same batch of rows, and so are read side by side.
@@ -244,13 +253,15 @@ extension Access {
     }
     guard index.method == .btree else { return nil }
     var keys = index.columns.prefix { $0.id != 0 }.map { (key: $0, position: scan.table.position(ofColumn: $0.id)) }
-    let fixed = zip(keys, prefix).filter { !$1.isList }.map { scan.columns[$0.0.position] }
+    let fixed = zip(keys, prefix).filter { !$1.isList && $0.key.collator?.isDeterministic != false }.map { scan.columns[$0.0.position] }
     keys.removeAll { fixed.contains(scan.columns[$0.position]) }
     let wanted = order.filter { !fixed.contains($0.column) }
     guard wanted.count <= keys.count else { return nil }
     let isBackward = zip(wanted, keys).first { _ in true }.map { $0.isDescending != $1.key.isDescending } ?? false
     let matches = zip(wanted, keys).allSatisfy { sort, column in
-      sort.column == scan.columns[column.position] && (sort.isDescending != column.key.isDescending) == isBackward
+      let collator = column.key.collator
+      guard collator?.hasRules(of: sort.collationKey?.collator?.identity) ?? (sort.collationKey == nil) else { return false }
+      return sort.column == scan.columns[column.position] && (sort.isDescending != column.key.isDescending) == isBackward
         && ((sort.nullsFirst != column.key.nullsFirst) == isBackward || scan.table.columns[column.position].isNotNull)
     }
     return !matches ? nil : isBackward ? .backward : .forward

@@ -67,7 +67,7 @@ struct RoutineBinder {
       try binder.context.checkInterrupt()
       resolver.add(routine)
     }
-    switch resolver.resolve() {
+    switch resolver.resolve(userCasts: UserOperators(binder).implicitCasts) {
     case .found(let match): return match
     case .missing: return nil
     case .ambiguous: throw failure(kind, isAmbiguous: true)
@@ -157,10 +157,14 @@ struct RoutineBinder {
 struct Polymorphism {
   private let exact: SQLType?
   private let compatible: SQLType
+  private let signature: Overloads<Void>.Candidate
+  private let arguments: [SQLType]
 
   /// Throws 42804 if the arguments are inconsistent.
   init(parameters: [SQLType], arguments: [SQLType]) throws {
-    guard let types = Overloads<Void>.Candidate(function: (), parameters: parameters).elementTypes(arguments) else {
+    signature = Overloads<Void>.Candidate(function: (), parameters: parameters)
+    self.arguments = arguments
+    guard let types = signature.elementTypes(arguments) else {
       throw SQLError(.datatypeMismatch, "the arguments of polymorphic parameters have inconsistent types")
     }
     exact = types.exact
@@ -170,6 +174,7 @@ struct Polymorphism {
   /// Throws 42804 if the arguments do not determine a fitting type, and 42704 if that has no array type.
   func actualType(_ declared: SQLType) throws -> SQLType {
     guard let family = declared.polymorphicFamily else { return declared }
+    if declared.isPolymorphicRange { return try signature.actualRangeType(declared, arguments) }
     guard let type = family == .anyCompatible ? compatible : exact else {
       throw SQLError(.datatypeMismatch, "could not determine polymorphic type because input has type unknown")
     }

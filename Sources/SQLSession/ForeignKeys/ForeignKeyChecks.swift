@@ -15,6 +15,8 @@ import FSTables
 /// latest committed state, so the second one sees the first.
 ///
 /// The values of a large statement move to a temporary file in parts, each of which is then handled like a statement of its own.
+///
+/// Exclusion constraints and deferrable keys have the same timing, so their rows wait here too (`ConflictCheck`).
 package final class ForeignKeyChecks {
   typealias Event = ForeignKeyEvent
 
@@ -46,6 +48,8 @@ package final class ForeignKeyChecks {
 
   private unowned(unsafe) let session: SessionState
   private(set) var state = State()
+  /// While a row is deleted because it moves to another partition: the table that the statement names, and the new row.
+  var movedRow: (table: OID, new: [Datum])?
   /// The events of the current statement.
   private var noted: [Event] = []
   /// The references that `noted` has in memory, by foreign key, except those of single rows. Never iterated.
@@ -123,15 +127,36 @@ package final class ForeignKeyChecks {
         Event(
           key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values))
     }
-    guard !table.referencedBy.isEmpty, Self.mayRemoveKeys(changes, of: table) else { return }
-    for (child, key) in session.transaction.catalog.references(to: table) where isEnforced(key.oid, on: table) {
+    guard !table.referencedBy.isEmpty || table.partitionOf != nil, Self.mayRemoveKeys(changes, of: table) else { return }
+    try noteRemovals(changes, in: table, from: table)
+    if table.partitionOf != nil { try noteRemovalsFromAncestors(changes, of: table) }
+  }
+
+  private func noteRemovalsFromAncestors(_ original: [TableWriter.Change], of leaf: TableDescriptor) throws {
+    var changes = original
+    var move = movedRow
+    for ancestor in session.transaction.catalog.stored.ancestors(of: leaf) {
+      if ancestor.oid == move?.table { changes[0].new = move.take()?.new }
+      guard move == nil || ancestor.referencedBy.isEmpty else {
+        throw SQLError.unsupported(
+          "moving a row out of a partition of \"\(ancestor.name)\", to which a foreign key refers,",
+          hint: "Let the foreign key refer to the table that is updated.")
+      }
+      try noteRemovals(changes, in: leaf, from: ancestor)
+    }
+  }
+
+  /// Notes the values that leave a referenced table. The changes are those of `table`, which is that table or one of its leaves.
+  private func noteRemovals(_ changes: [TableWriter.Change], in table: TableDescriptor, from referenced: TableDescriptor) throws {
+    for (child, key) in session.transaction.catalog.references(to: referenced) where isEnforced(key.oid, on: table) {
       session.charge(work: 8 * changes.count)
       func event(_ kind: Event.Kind, _ action: ForeignKeyAction) -> Event {
         Event(
           key: key.oid, child: child.oid, kind: kind, isImmediate: action != .noAction, options: key.options, values: []
         )
       }
-      let positions = key.parentColumns.map(table.position)
+      let ids = try referenced.oid == table.oid ? key.parentColumns : table.columnIDs(key.parentColumns, of: referenced)
+      let positions = ids.map { table.position(ofColumn: $0) }
       var deleted = event(.deleted, key.options.onDelete)
       var updated = event(.updated, key.options.onUpdate)
       for change in changes {
@@ -192,7 +217,7 @@ package final class ForeignKeyChecks {
     return list
   }
 
-  private func note(_ new: consuming Event) throws {
+  func note(_ new: consuming Event) throws {
     var event = new
     guard !event.values.isEmpty else { return }
     let bytesBefore = memory.bytes
@@ -239,6 +264,7 @@ package final class ForeignKeyChecks {
 
   /// Returns nil if the foreign key has been dropped.
   private func types(of event: Event) -> [SQLType]? {
+    guard event.kind != .indexed else { return [.bytea] }
     guard let (child, key) = find(event) else { return nil }
     guard event.kind != .referenced else { return key.columns.map { child.column($0).type } }
     return session.transaction.catalog.table(key.parent).map { parent in
@@ -326,7 +352,12 @@ package final class ForeignKeyChecks {
   }
 
   /// Runs all deferred checks.
-  package func checkPending() throws { try checkDeferred { _ in true } }
+  package func checkPending() throws {
+    #if PLANTED_BUGS
+      if PlantedBug.deferredConflictForgotten.isPlanted { state.deferred.removeAll { $0.kind == .indexed } }
+    #endif
+    try checkDeferred { _ in true }
+  }
 
   private func checkDeferred(where isDue: (Event) -> Bool) throws {
     guard state.deferred.contains(where: isDue) else { return }
@@ -354,10 +385,19 @@ package final class ForeignKeyChecks {
       let constraints: [TriggerDescriptor.Constraint] = tables.flatMap { $0.triggers }.compactMap { $0.constraint }
       let triggers = constraints.filter { $0.name == name.name && $0.isDeferrable }
       for trigger in triggers { state.defers[trigger.oid] = isDeferred }
-      guard !isDeferred || !keys.isEmpty || !triggers.isEmpty else {
+      let indexed = ConflictCheck(session).deferrableConstraints(named: name.name, of: tables)
+      for constraint in indexed { state.defers[constraint] = isDeferred }
+      guard !isDeferred || !indexed.isEmpty || !keys.isEmpty || !triggers.isEmpty else {
         throw SQLError(.wrongObjectType, "constraint \"\(name.name)\" is not deferrable")
       }
+      var changed = Set(keys.map { $0.oid })
       for key in keys { state.defers[key.oid] = isDeferred }
+      for partition in tables.flatMap({ resolver.catalog.stored.descendants(of: $0.oid) }) {
+        for copy in partition.foreignKeys where copy.inheritedFrom.map({ changed.contains($0) }) == true {
+          changed.insert(copy.oid)
+          state.defers[copy.oid] = isDeferred
+        }
+      }
     }
     try session.transaction.triggers.fireDeferred(isCommitting: false)
     try checkDeferred { !self.isDeferred($0) }
@@ -373,6 +413,7 @@ package final class ForeignKeyChecks {
   }
 
   private func run(_ event: Event) throws {
+    guard event.kind != .indexed else { return try ConflictCheck(session).run(event) }
     let transaction = session.transaction
     guard let tables = cachedReference(for: event)?.tables ?? find(event).map({ [event.child, $0.key.parent] }) else {
       return

@@ -9,6 +9,8 @@ struct ForeignKeyEvent {
     case referenced
     /// Rows with these values were deleted from the referenced table, or given other values.
     case deleted, updated
+    /// The values are the keys of rows that need a `ConflictCheck`.
+    case indexed
   }
 
   let key: OID

@@ -86,7 +86,9 @@ extension StatementContext: FunctionContext {
   package var dateTimeStyle: DateTimeStyle { session.dateTimeStyle }
   package var escapesBytes: Bool { session.escapesBytes }
   package var extraFloatDigits: Int { session.extraFloatDigits }
-  package var letters: Letters { session.letters }
+  package var letters: Letters { locale.letters }
+  package var locale: TextLocale { session.workingDatabase.locale }
+  package var sortsWithICU: Bool { session.workingDatabase.sortsWithICU }
   package var transactionTime: Int64 { session.transactionTime }
   package var statementTime: Int64 { timer.startTime }
   package var clockTime: Int64 { session.clockTime }
@@ -117,6 +119,9 @@ extension StatementContext: PlanningContext {
   package var currentRowKey: Function { Cursors.currentRowKey }
   package var routineInvoker: any RoutineInvoker { SessionRoutines() }
 
+  package func policies(of table: TableDescriptor, for role: String?) throws -> [OID]? {
+    try PolicySelector(session).policies(of: table, for: role)
+  }
   package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
 }
@@ -208,6 +213,10 @@ extension StatementContext: ExecutionEnvironment {
     try transaction.foreignKeys.note(changes, of: table)
   }
 
+  package func note(rowKeys: [[UInt8]], toCheckAgainst index: IndexDescriptor, of table: TableDescriptor) throws {
+    try session.transaction.foreignKeys.note(ConflictCheck.event(for: rowKeys, in: index, of: table))
+  }
+
   package func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch {
     session.transaction.foreignKeys.prefetch(for: changes, of: table)
   }
@@ -219,6 +228,25 @@ extension StatementContext: ExecutionEnvironment {
     defer { triggerQueue = nil }
     try transaction.foreignKeys.finishStatement()
     if let triggerQueue { try transaction.triggers.fire(triggerQueue) }
+  }
+
+  package var planning: any PlanningContext { self }
+
+  package func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws {
+    let transaction = session.transaction
+    // The partitioned table is locked first. If that is still pending, the statement has had no effect.
+    try transaction.checkPreconditions()
+    do { try transaction.lock(partition: partition, mode) } catch is StaleCatalog where !isRestartable || cause != nil {
+      throw SQLError.concurrentSchemaChange
+    }
+    if tablesInUse?.contains(partition.oid) == false { tablesInUse?.append(partition.oid)  }
+  }
+
+  package func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows {
+    let checks = session.transaction.foreignKeys
+    checks.movedRow = (table.oid, new)
+    defer { checks.movedRow = nil }
+    try delete()
   }
 
   package var isReplica: Bool { session.settings.current.isReplica }
@@ -234,7 +262,7 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func clientCanRead(_ table: TableDescriptor) throws -> Bool {
-    try session.access.clientCanRead(session.securable(.table(table)))
+    try session.access.clientCanRead(table)
   }
 }
 

@@ -63,6 +63,9 @@ struct BatchCodec {
     case .bytes(let bytes): write(5, bytes)
     case .padded(let bytes): write(6, bytes)
     case .caseless(let bytes): write(12, bytes)
+    case .collated(let original, let key):
+      writer.write(UInt8(20))
+      try append([original, key], shape: [], to: &writer)
     case .numeric: write(7, try cell(.numeric))
     case .interval: write(8, try cell(.interval))
     case .jsonb: write(9, try cell(.jsonb))
@@ -74,6 +77,9 @@ struct BatchCodec {
         writer.write(UInt32(truncatingIfNeeded: dimension.lowerBound))
       }
       try append(array.elements, shape: [Field("", array.elementType)], to: &writer)
+    case .ranges(let list):
+      write(14, list.cuts.map { $0.side.rawValue })
+      for cut in list.cuts { try append(cut.value, to: &writer) }
     case .record(let record):
       writer.write(UInt8(11))
       try append(record.values, shape: record.fields, to: &writer)
@@ -135,9 +141,16 @@ struct BatchCodec {
     case 5: return .bytes(Array(try reader.readSized(limit: .max)))
     case 6: return .padded(Array(try reader.readSized(limit: .max)))
     case 12: return .caseless(Array(try reader.readSized(limit: .max)))
+    case 20:
+      let (_, pair) = try list(&reader)
+      return .collated(pair[0], key: pair[1])
     case 7: return try RowCodec.value(reader.readSized(limit: .max), .numeric)
     case 8: return try RowCodec.value(reader.readSized(limit: .max), .interval)
     case 9: return try RowCodec.value(reader.readSized(limit: .max), .jsonb)
+    case 14:
+      let sides: [RangeList.Cut.Side] = try reader.readSized(limit: .max).compactMap { .init(rawValue: $0) }
+      guard sides.count.isMultiple(of: 2) else { throw Self.damaged }
+      return .ranges(RangeList(cuts: try sides.map { RangeList.Cut($0, try value(&reader)) }))
     case 10:
       var dimensions: [SQLArray.Dimension] = []
       for _ in 0..<(try reader.read(UInt8.self)) {

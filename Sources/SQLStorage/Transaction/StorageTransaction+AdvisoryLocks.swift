@@ -36,6 +36,13 @@ extension StorageTransaction {
     }
   }
 
+  /// Locks rows after an internal savepoint. `settleTentativeLock` must follow, unless the statement fails.
+  package func lockTentatively(_ keys: [[UInt8]], _ request: SessionLock) throws {
+    try checkPreconditions()
+    try execute([.savepoint(Self.tentativeSavepoint)])
+    _ = try lock(keys, request)
+  }
+
   /// Keeps the lock of `lockTentatively` until the transaction ends, or returns to the previous mode.
   package func settleTentativeLock(keeps: Bool) throws {
     let name = Self.tentativeSavepoint

@@ -100,6 +100,18 @@ extension StorageTransaction {
     if !reads.duplicates.isEmpty { runs.duplicates = reads.duplicates + runs.duplicates }
   }
 
+  /// Runs reads that see everything that has committed by now, and all of the transaction's writes, at any isolation level.
+  package func seeingLatestState<Result>(_ body: () throws -> Result) throws -> Result {
+    try checkPreconditions()
+    let reads = try suspend()
+    defer { resume(reads) }
+    beginStatement()
+    // The reads have a snapshot of their own, and a failure to get it fails only the statement.
+    needsSnapshot = false
+    if case .snapshot(let timestamp) = try execute([.takeSnapshot])[0] { snapshot = timestamp }
+    return try body()
+  }
+
   /// Returns to an earlier snapshot of the transaction.
   func use(snapshot timestamp: Timestamp) {
     needsSnapshot = false

@@ -34,6 +34,29 @@ extension Parser {
     return .createComposite(try name(create.typevar), attributes)
   }
 
+  static func createRange(_ create: PgQuery__CreateRangeStmt) throws -> Syntax.TypeDefinition {
+    let known = ["subtype", "subtype_opclass", "collation", "canonical", "subtype_diff", "multirange_type_name"]
+    // The grammar reads each name as that of a type. Never iterated.
+    var values: [String: Syntax.TypeName] = [:]
+    for node in nodes(create.n_params, create.params) {
+      let option = node.pointee.def_elem.pointee
+      let key = string(option.defname) ?? ""
+      guard known.contains(key) else { throw SQLError(.syntaxError, "type attribute \"\(key)\" not recognized") }
+      guard values[key] == nil else { throw SQLError(.syntaxError, "conflicting or redundant options") }
+      guard let value = option.arg else { throw SQLError(.syntaxError, "\(key) requires a parameter") }
+      let isName = value.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_NAME
+      values[key] = try isName ? typeName(value.pointee.type_name) : Syntax.TypeName(name: Syntax.Name(name: word(value)))
+    }
+    guard var subtype = values["subtype"] else { throw SQLError(.syntaxError, "type attribute \"subtype\" is required") }
+    guard values["canonical"] == nil else { throw unsupported("a canonical function, which must be written in C,") }
+    subtype.collation = values["collation"]?.name
+    return .createRange(
+      Syntax.RangeType(
+        name: try name(words(create.n_type_name, create.type_name)), subtype: subtype,
+        operatorClass: values["subtype_opclass"]?.name, difference: values["subtype_diff"]?.name,
+        multirange: values["multirange_type_name"]?.name))
+  }
+
   /// A domain is written like a column.
   static func createDomain(_ create: PgQuery__CreateDomainStmt) throws -> Syntax.TypeDefinition {
     for item in nodes(create.n_constraints, create.constraints) { try checkIsOfDomain(item.pointee.constraint.pointee) }

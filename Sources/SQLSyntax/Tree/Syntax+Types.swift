@@ -16,18 +16,28 @@ extension Syntax {
   package enum TypeDefinition: Sendable {
     case createComposite(Name, [Column])
     /// The changes add or drop a column, or set its type.
-    case alterComposite(Name, [TableChange])
+    case alterComposite(Name, [TableChange], cascades: Bool)
     case createDomain(Name, value: Column, checks: [Constraint])
     case alterDomain(Name, DomainChange)
+    indirect case createRange(RangeType)
 
     var tag: String {
       switch self {
-      case .createComposite: "CREATE TYPE"
+      case .createComposite, .createRange: "CREATE TYPE"
       case .alterComposite: "ALTER TYPE"
       case .createDomain: "CREATE DOMAIN"
       case .alterDomain: "ALTER DOMAIN"
       }
     }
+  }
+
+  /// CREATE TYPE … AS RANGE.
+  package struct RangeType: Sendable {
+    package var name: Name
+    package var subtype: TypeName
+    package var operatorClass: Name?
+    package var difference: Name?
+    package var multirange: Name?
   }
 
   package enum DomainChange: Sendable {

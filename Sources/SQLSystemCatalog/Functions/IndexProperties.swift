@@ -8,12 +8,12 @@ import FSSQLTypes
 extension FunctionTable {
   mutating func addIndexProperties() {
     add("pg_indexam_has_property", [.oid, .text], .bool, .stable) { call in
-      let methods: [IndexMethod] = [.btree, .hash, .gin, .gist]
-      guard let method = methods.first(where: { $0.oid == call[0].int }) else { return .null }
+      guard let method = IndexMethod.allCases.first(where: { $0.oid == call[0].int }) else { return .null }
       switch call[1].string.asciiLowercased {
-      case "can_order", "can_unique", "can_include": return .bool(method == .btree)
-      case "can_multi_col": return .bool(method != .hash)
-      case "can_exclude": return .bool(false)
+      case "can_order", "can_unique": return .bool(method == .btree)
+      case "can_include": return .bool(method.allowsInclude)
+      case "can_multi_col": return .bool(method.allowsSeveralColumns)
+      case "can_exclude": return .bool(method.allowsExclusion)
       default: return .null
       }
     }
@@ -21,7 +21,7 @@ extension FunctionTable {
       guard let method = try Self.index(in: call)?.method else { return .null }
       switch call[1].string.asciiLowercased {
       case "clusterable": return .bool(method == .btree || method == .gist)
-      case "index_scan": return .bool(method != .gin)
+      case "index_scan": return .bool(method != .gin && method != .brin)
       case "bitmap_scan": return .bool(true)
       case "backward_scan": return .bool(method == .btree)
       default: return .null

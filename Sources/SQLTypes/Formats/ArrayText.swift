@@ -92,23 +92,29 @@ enum ArrayText {
     while items.count < count {
       guard items.isEmpty || scanner.take(",") else { throw malformed("Too few columns.") }
       let start = scanner.offset
-      var item: [UInt8] = []
-      var isQuoted = false
-      while isQuoted || !scanner.next.is(",") && !scanner.next.is(")") {
-        // A backslash escapes any character, and within quotes a quote escapes another.
-        if !scanner.take("\\"), scanner.take("\""), !isQuoted || !scanner.next.is("\"") {
-          isQuoted.toggle()
-          continue
-        }
-        guard !scanner.isAtEnd else { throw malformed("Unexpected end of input.") }
-        item.append(scanner.next)
-        scanner.offset += 1
-      }
+      guard let item = field(&scanner, until: ",)") else { throw malformed("Unexpected end of input.") }
       items.append(scanner.offset == start ? nil : item)
     }
     guard scanner.take(")") else { throw malformed("Too many columns.") }
     guard scanner.isAtEnd else { throw malformed("Junk after right parenthesis.") }
     return items
+  }
+
+  /// Reads the field of a record or the bound of a range. Returns nil if the text ends before one of the delimiters.
+  static func field(_ scanner: inout TextScanner, until delimiters: String) -> [UInt8]? {
+    var item: [UInt8] = []
+    var isQuoted = false
+    while isQuoted || !delimiters.utf8.contains(scanner.next) {
+      // A backslash escapes any character, and within quotes a quote escapes another.
+      if !scanner.take("\\"), scanner.take("\""), !isQuoted || !scanner.next.is("\"") {
+        isQuoted.toggle()
+        continue
+      }
+      guard !scanner.isAtEnd else { return nil }
+      item.append(scanner.next)
+      scanner.offset += 1
+    }
+    return item
   }
 
   private static func item(_ scanner: inout TextScanner) -> (text: [UInt8], isNull: Bool)? {
@@ -165,7 +171,7 @@ enum ArrayText {
     return Array("(".utf8) + texts.joined(separator: ",".utf8) + ")".utf8
   }
 
-  private static func quoted(_ text: [UInt8], escape: (UInt8) -> UInt8) -> [UInt8] {
+  static func quoted(_ text: [UInt8], escape: (UInt8) -> UInt8) -> [UInt8] {
     var out: [UInt8] = [0x22]
     for byte in text {
       if byte.is("\"") || byte.is("\\") { out.append(escape(byte)) }

@@ -42,6 +42,7 @@ package enum KeyCodec {
       let bits = (value.isNaN ? Double.nan : value + 0).bitPattern
       out.appendBigEndian(bits >> 63 == 0 ? bits | 1 << 63 : ~bits)
     case .bytes(let bytes): append(bytes, to: &out)
+    case .collated(_, let key): append(key, to: &out)
     case .caseless(let bytes): append(bytes.lowercasedText, to: &out)
     case .padded(let bytes): append(bytes.withoutPadding, to: &out)
     case .numeric(let number): append(number, to: &out)
@@ -53,6 +54,7 @@ package enum KeyCodec {
       guard !array.inner.isEmpty else { return append(Int64(array.lowerBound), to: &out) }
       out.append(0xFD)
       for number in array.shape { append(Int64(number), to: &out) }
+    case .ranges(let list): append(list, to: &out)
     case .record(let record):
       // The end stands for any number of nulls, and so sorts last. Adding a field to the type therefore changes no key.
       let count = record.values.lastIndex { !$0.isNull }.map { $0 + 1 } ?? 0
@@ -60,6 +62,17 @@ package enum KeyCodec {
       out.append(0xFF)
     case .null, .int: preconditionFailure("these values have been handled")
     }
+  }
+
+  @inline(never) private static func append(_ list: RangeList, to out: inout [UInt8]) {
+    for cut in list.cuts {
+      if !cut.value.isNull {
+        out.append(RangeList.Cut.Side.below.rawValue)
+        appendPresent(cut.value, to: &out)
+      }
+      out.append(cut.side.rawValue)
+    }
+    out.append(0x01)
   }
 
   /// The first byte gives the sign and the number of bytes that follow.

@@ -15,6 +15,8 @@ package enum StoredFormat {
     } else if let element = type.element, element.definition != nil {
       BinaryFormat.appendHeader(of: value.array, element: SQLType.int8.oid, to: &out)
       for part in value.array.elements { try appendSized(part, as: element, to: &out) }
+    } else if case .ranges(let list) = value {
+      try RangeFormat(type).append(list, to: &out, appendSized: appendSized)
     } else {
       try BinaryFormat.append(value, as: type.isEnum ? .int8 : type, to: &out)
     }
@@ -31,6 +33,7 @@ package enum StoredFormat {
 
   /// Parses untrusted bytes. A field that has been added since is null, and one that has been dropped is skipped. Throws 22P03.
   package static func parse(_ bytes: [UInt8], as type: SQLType) throws -> Datum {
+    if type.hasRanges { return try RangeFormat(type).parse(binary: bytes, parseBound: parse) }
     var reader = BinaryReader(bytes)
     if let fields = type.fields {
       var values = [Datum](repeating: .null, count: fields.count)

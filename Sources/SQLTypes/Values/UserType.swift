@@ -7,6 +7,10 @@
     case composite([Field])
     /// The field has the underlying type, which may be another domain. The constraints stay in the catalog.
     case domain(Field)
+    /// The field has the subtype.
+    case range(Field, multirange: OID)
+    /// The field has the range type.
+    case multirange(Field)
     /// A type that has been decoded, and has yet to be looked up by `object`.
     case unresolved
   }
@@ -66,11 +70,11 @@
 }
 
 extension UserType.Kind {
-  /// The fields of a composite type, or the underlying type of a domain.
+  /// The fields of a composite type, or the one type from which another kind is made.
   package var parts: [Field] {
     switch self {
     case .composite(let fields): fields
-    case .domain(let underlying): [underlying]
+    case .domain(let part), .range(let part, _), .multirange(let part): [part]
     case .enumeration, .unresolved: []
     }
   }
@@ -94,7 +98,7 @@ extension SQLType {
   /// Whether a new value has to pass `FunctionContext.conform`.
   package var hasDomains: Bool { definition?.hasDomains ?? false }
 
-  private var baseKind: UserType.Kind? {
+  var baseKind: UserType.Kind? {
     guard definition != nil, case let base = base, !base.isArrayOfDefinition else { return nil }
     return base.definition?.kind
   }

@@ -41,12 +41,13 @@ final class SQLShards {
   /// Moves a stored table or index to a shard of its own, or splits it at a small integer key.
   private func splitTables() {
     guard clients.isActive else { return }
-    clients.after(.milliseconds(below(focus.readsSnapshots ? 600 : 3_000)), splitTables)
+    clients.after(.milliseconds(below(focus.readsSnapshots || focus == .exclusion ? 600 : 3_000)), splitTables)
     guard let machine = world.leader(of: Node.systemShard), let catalog = machine.node?.catalog else { return }
     let stored = tables(in: catalog).filter { SQLWorkload.isStorage($0.name) }
     guard !stored.isEmpty, !clients.isPreparing else { return }
     let table = clients.pick(stored)
-    let key: [UInt8] = [0x81, UInt8(1 + below(1 << below(5)))]
+    var key: [UInt8] = [0x81, UInt8(1 + below(1 << below(5)))]
+    if table.name.hasSuffix(ExclusionWorkload.indexes[0]) { key = ExclusionWorkload.splitKey(choosing: below(6)) }
     let shard = catalog.shard(of: table.id, .at(table.key([.bytes(key)])))
     // Only a whole table has local snapshots, so splits wait for the second half of the run.
     let keepsWhole = focus.readsSnapshots && world.now.nanoseconds < world.traits.duration.rawValue / 2
@@ -71,7 +72,7 @@ final class SQLShards {
     if below(2) == 0 { world.targetedCrashesLeft = 1 }
     guard let shard = someShard(), let leader = world.leader(of: shard) else { return }
     let victim = Victim.node(leader.index)
-    switch below(10) {
+    switch below(focus == .exclusion ? 4 : 10) {
     case 0: world.inject(.crash(victim, .atOnce, restartAfter: .milliseconds(100 + below(900))))
     case 1: world.inject(.isolate(victim, .milliseconds(400 + below(1_000))))
     case 2: world.inject(.pause(victim, .milliseconds(below(1_200))))

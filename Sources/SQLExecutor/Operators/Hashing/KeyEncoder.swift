@@ -53,6 +53,7 @@ final class KeyEncoder {
     case .int(let integer): keys.append(integer: integer)
     case .float(let float): keys.append(float: float)
     case .bytes(let bytes): bytes.withUnsafeBytes { keys.append(bytes: $0) }
+    case .collated(_, let key): append(key)
     case .caseless(let bytes): bytes.lowercasedText.withUnsafeBytes { keys.append(bytes: $0) }
     case .padded(let bytes): bytes.withoutPadding.withUnsafeBytes { keys.append(bytes: $0) }
     case .numeric(let number): append(number)
@@ -70,6 +71,7 @@ final class KeyEncoder {
         keys.append(integer: Int64(dimension.lowerBound))
       }
       append(array.elements)
+    case .ranges: KeyCodec.encode(value).withUnsafeBytes { keys.append(bytes: $0) }
     case .record(let record):
       begin(.record)
       append(record.values)
@@ -99,7 +101,7 @@ final class KeyEncoder {
       case .bytes, .caseless: begin(.bytes)
       case .padded: begin(.padded)
       case .numeric: begin(.numeric)
-      case .null, .interval, .jsonb, .array, .record: begin(.nested)
+      case .null, .collated, .interval, .jsonb, .array, .ranges, .record: begin(.nested)
       }
       append(value)
     }

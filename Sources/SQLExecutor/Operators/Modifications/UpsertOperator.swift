@@ -35,12 +35,18 @@ final class UpsertOperator: ModifyOperator {
   /// One expression for each of the table's columns.
   private let values: ExpressionList
   private let arbiters: [OID]
+  /// Whether an arbiter is an exclusion constraint. A batch then has one row, so that it finds the earlier ones in the index.
+  private let hasExclusion: Bool
+  /// The rows that such a statement has inserted since the last flush.
+  private var unflushed: [[Datum]] = []
   /// Whether rows pass through BEFORE triggers. A batch then has one row.
   private let isIntercepted: Bool
   private let generator: RowGenerator?
   /// Nil for DO NOTHING.
   private let update: Update?
   private let largeValues = LargeValueReader()
+  /// For a partition: the triggers of the table that the statement names, which collect its transition tables.
+  var partitionedTable: (triggers: TriggerRunner, columns: PartitionColumns)?
   /// Whether the current batch's changes may be pending.
   private var defersChanges = false
   /// The keys of the rows that the pending `changes` replace, and those of their new rows in the arbiters. Never iterated.
@@ -53,6 +59,7 @@ final class UpsertOperator: ModifyOperator {
     isIntercepted = modification.isIntercepted
     generator = try modification.isIntercepted ? RowGenerator(modification.rules, plans.context) : nil
     arbiters = conflict.arbiters
+    hasExclusion = modification.table.indexes.contains { $0.isExclusion && conflict.arbiters.contains($0.oid) }
     update = try conflict.values.map { values in
       let rows = VectorSet(modification.columns + conflict.excluded)
       let compiler = plans.expressions(for: rows)
@@ -67,7 +74,7 @@ final class UpsertOperator: ModifyOperator {
     try super.init(input, modification, output: VectorSet(modification.columns))
   }
 
-  override func readInput(wanted: Int) throws -> Int? { try input.next(isIntercepted ? 1 : wanted) }
+  override func readInput(wanted: Int) throws -> Int? { try input.next(isIntercepted || hasExclusion ? 1 : wanted) }
 
   /// Returns the row as the BEFORE triggers leave it, or nil if one cancels the change.
   private func intercept(old: [Datum]?, new: [Datum]) throws -> [Datum]? {
@@ -79,12 +86,14 @@ final class UpsertOperator: ModifyOperator {
   override func apply(count: Int) throws -> Int {
     output.vectors.removeValues()
     largeValues.release()
+    if hasExclusion, !context.holdsWrites { unflushed = [] }
     try values.evaluate(count: count)
     var rows = (0..<count).map(values.vectors.row)
     if isIntercepted {
       guard let row = try intercept(old: nil, new: rows[0]) else { return 0 }
       rows[0] = row
     }
+    try policies?.check(rows, .inserted)
     try constraints.check(rows)
     var candidates = try rows.map(candidate)
     if update == nil {
@@ -174,8 +183,19 @@ final class UpsertOperator: ModifyOperator {
       conflict = try conflictingRow(candidate)
     }
     if let conflict { return try update.flatMap { try apply($0, to: conflict, excluded: candidate.row) } }
+    if hasExclusion, try !admit(candidate.row) { return nil }
     try write(TableWriter.Change(new: candidate.row), becoming: candidate)
     return candidate.row
+  }
+
+  /// Returns false if one of the arbiters that are exclusion constraints rejects a row.
+  private func admit(_ row: [Datum]) throws -> Bool {
+    for index in writer.secondary where index.checksConflicts && arbiters.contains(index.descriptor.oid) {
+      if try ConflictFinder(index, of: writer.primary, context).rejects(row, unflushed: unflushed) { return false }
+    }
+    if context.holdsWrites { try context.chargeCache(bytes: row.reduce(48) { $0 + $1.byteCount }) }
+    unflushed.append(row)
+    return true
   }
 
   private func apply(_ update: Update, to key: [UInt8], excluded: [Datum]) throws -> [Datum]? {
@@ -194,6 +214,8 @@ final class UpsertOperator: ModifyOperator {
         key: key, row: stored, with: update.used, in: layout, from: .lockedRow, context.environment)
       for (position, value) in zip(update.used.positions, used) { old[position] = value }
     }
+    // This precedes the condition, which must not see a hidden row.
+    try policies?.check([old], .existing)
     update.rows.vectors.removeValues()
     update.rows.append(row: old + excluded)
     guard try update.condition.select(Rows(count: 1)).count == 1 else { return nil }
@@ -206,6 +228,10 @@ final class UpsertOperator: ModifyOperator {
       new = result
       change = try writer.change(key: key, stored: stored, from: old, to: new, context.writes)
     }
+    if replaced == nil, try constraints.partition?.contains(new) == false {
+      throw SQLError.unsupported("moving a row to another partition with ON CONFLICT DO UPDATE")
+    }
+    try policies?.check([new], .updated)
     change = try writer.prepare(change, checking: constraints, largeValues)
     // The condition or the new values have run a query of WITH that changed this row.
     guard !context.changedKeys.contains(key) else { return nil }
@@ -228,10 +254,15 @@ final class UpsertOperator: ModifyOperator {
     }
     try writer.apply(changes, noteKey: { _ = try claim($0) })
     try triggers?.record(changes)
+    guard let table = partitionedTable else { return }
+    for change in changes {
+      try table.triggers.record(old: change.old.map { table.columns.forTable($0.values) }, new: change.new.map(table.columns.forTable))
+    }
   }
 
   override func release() {
     super.release()
+    if hasExclusion { unflushed = [] }
     if !pendingKeys.isEmpty { pendingKeys = [] }
     largeValues.release()
     values.reset()

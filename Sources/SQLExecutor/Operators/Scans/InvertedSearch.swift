@@ -32,25 +32,38 @@ struct InvertedSearch {
     }
     guard let search = InvertedTerms.Search.every(searches) else { return nil }
     let index = try index.resolve(environment)
-    func rowKeys(of code: [UInt8]) throws -> Set<[UInt8]> {
+    func rowKeys(of code: [UInt8], _ extent: Extent?) throws -> Set<[UInt8]> {
       var keys: Set<[UInt8]> = []
       let start = index.keyPrefix(code: code)
+      if let extent {
+        var scan = SkipScan(until: prefixEnd(start), .ifSerializable, environment.storage)
+        for range in extent.keyRanges(after: start) {
+          try scan.forEach(in: range) { entry in
+            guard extent.overlaps(key: entry.key, after: start) else { return true }
+            try memory.add(64 + entry.row.count)
+            keys.insert(try table.rowKey(in: entry.row))
+            return true
+          }
+        }
+        return keys
+      }
       try environment.storage.scan(KeyRange(lower: start, upper: prefixEnd(start)), .ifSerializable) { entries in
         try memory.add(entries.reduce(0) { $0 + 64 + $1.row.count })
         keys.formUnion(try entries.map { try table.rowKey(in: $0.row) })
       }
       return keys
     }
-    return try Self.evaluate(search, read: rowKeys(of:), environment).sorted { $0.compare($1) < 0 }
+    return try Self.evaluate(search, read: rowKeys(of:_:), environment).sorted { $0.compare($1) < 0 }
   }
 
   private static func evaluate(
-    _ search: InvertedTerms.Search, read: ([UInt8]) throws -> Set<[UInt8]>, _ environment: any ExecutionEnvironment
+    _ search: InvertedTerms.Search, read: ([UInt8], Extent?) throws -> Set<[UInt8]>, _ environment: any ExecutionEnvironment
   ) throws -> Set<[UInt8]> {
     try StackGuard.check()
     try environment.checkInterrupt()
     switch search {
-    case .code(let code): return try read(code)
+    case .code(let code): return try read(code, nil)
+    case .overlapping(let extent, let code): return try read(code, extent)
     case .all(let parts):
       var found = try evaluate(parts[0], read: read, environment)
       for part in parts.dropFirst().prefix(furtherTermsMax) where found.count > candidatesMin {

@@ -129,6 +129,11 @@ final class BulkWriter {
   }
 
   private func noteRows(count: Int) throws {
+    for target in targets where checksForeignKeys {
+      guard let index = target.index, index.checksConflicts else { continue }
+      let keys: [[UInt8]] = (0..<count).map { [UInt8](copying: rowKeys.view.bytes(at: $0)) }
+      try context.environment.note(rowKeys: keys, toCheckAgainst: index.descriptor, of: table)
+    }
     guard checksForeignKeys, !table.foreignKeys.isEmpty else {
       return context.environment.noteInserted(count: count, into: table)
     }
