@@ -38,8 +38,8 @@ extension Binder {
       converted[position] = operand
     }
     let variant = usesCollations && isCollated ? try CollationBinder(self).adapt(function, to: &converted) : function
-    var call = Expression(.call(variant), converted, type: result)
-    if function.needsRange, result.definition != nil { call.type = names.catalog.resolved(result) }
+    let isOfUserRange = function.needsRange && result.definition != nil
+    var call = Expression(.call(variant), converted, type: isOfUserRange ? names.catalog.resolved(result) : result)
     if result == .record {
       call.fields = function.fields.map {
         $0.type == .anyElement ? Field($0.name, parameters[0].element ?? $0.type) : $0
