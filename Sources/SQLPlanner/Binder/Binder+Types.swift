@@ -81,6 +81,8 @@ extension Binder {
         let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
         hasTransientValues =
           hasTransientValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
+        // A time without an offset gets that of the current day.
+        if base == .timetz, context.timeZone !== SQLTimeZone.utc { hasTransientValues = true }
       }
       // The session resolves these names, and a plan has no means to notice that the object is gone.
       if base == .regrole || base == .regtype || base == .regproc || base == .regprocedure, !literal.isNull {
