@@ -79,7 +79,7 @@ package struct NameResolver {
   /// Returns a table that can be changed. Throws 42P01, 42501 or 42809.
   package func table(_ name: Syntax.Name) throws -> TableDescriptor {
     switch try relation(name) {
-    case .table(let table): return table
+    case .table(let table) where table.materialized == nil: return table
     case .view: throw SQLError.unsupported("changing the view \"\(name.name)\" as a table", at: name.location)
     case .system:
       throw SQLError(

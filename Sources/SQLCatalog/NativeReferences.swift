@@ -56,10 +56,7 @@ extension CatalogSnapshot {
   /// Returns the OIDs that an object's dependencies have in this cluster.
   func dependencies(of object: CatalogObject) -> [OID] {
     if let routine = object.routine { return rebound(routine).dependencies }
-    guard let storedView = object.view else { return object.dependencies }
-    let view = rebound(storedView)
-    let ofTriggers: [OID] = view.triggers.flatMap { $0.usedObjects }
-    return view.dependencies + view.primaryKeys + ofTriggers
+    return object.dependencies(withQuery: object.view.map { rebound($0) })
   }
 
   /// Returns the objects that depend on an OID of this cluster, sorted by their own.

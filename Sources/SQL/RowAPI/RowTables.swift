@@ -30,7 +30,7 @@ final class RowTables {
       return described
     }
 
-    /// Returns what the session's user may do with the rows without an audit record.
+    /// Returns what the session's user may do with all rows without an audit record.
     func unauditedPrivileges(of session: SessionState, in policy: AccessPolicy) -> Privileges {
       if let known = privileges.value(for: session.loginUser, in: policy) { return known }
       let access = session.access
@@ -38,7 +38,12 @@ final class RowTables {
       let usesSchema = usage.allSatisfy {
         access.unauditedPrivileges(on: $0.object, in: policy).isSuperset(of: $0.privileges)
       }
-      let held = usesSchema ? access.unauditedPrivileges(on: session.securable(.table(descriptor)), in: policy) : []
+      let isRestricted =
+        descriptor.rowSecurity.isEnabled
+        && access.principal(in: policy).policies(of: descriptor, in: session.transaction.database.oid) != nil
+      let held =
+        usesSchema && !isRestricted
+        ? access.unauditedPrivileges(on: session.securable(.table(descriptor)), in: policy) : []
       privileges.set(held, for: session.loginUser, in: policy)
       return held
     }
@@ -88,7 +93,7 @@ final class RowTables {
 
   private static func resolve(_ name: String, in schemaName: String, _ catalog: CatalogSnapshot) -> Entry? {
     guard let schema = catalog.schema(named: schemaName),
-      case .table(let table)? = catalog.relation(named: name, in: schema.oid)
+      case .table(let table)? = catalog.relation(named: name, in: schema.oid), table.materialized == nil
     else { return nil }
     return Entry(table)
   }

@@ -70,7 +70,9 @@ package struct Securable: Sendable {
     case .table(let table) where table.native != nil: self.init(nativeTable: table.name)
     case .index(_, let table): self.init(.table(table), in: database)
     case .table(let table): self.init(.table, table.oid, table.name, owner: table.owner, in: database)
-    case .view(let view): self.init(.view, view.oid, view.name, owner: view.owner, in: database)
+    case .view(let view):
+      self.init(.view, view.oid, view.name, owner: view.owner, in: database)
+      if view.extensionOID != nil { publicPrivileges = .select }
     case .sequence(let it): self.init(.sequence, it.oid, it.name, owner: it.owner, in: database)
     case .system(let table):
       self.init(.table, table.oid, table.name, owner: Role.administratorName, in: database)
@@ -123,6 +125,8 @@ package struct AccessList: Codable, Equatable, Sendable {
     package var privileges: Privileges
     /// Those that the grantee may grant to others.
     package var grantable: Privileges = []
+    /// The id of the only column to which the item applies. Needs cluster version 2.
+    package var column: UInt16?
 
     package init(grantee: String, grantor: String, privileges: Privileges, grantable: Privileges = []) {
       self.grantee = grantee
@@ -147,6 +151,7 @@ package struct AccessList: Codable, Equatable, Sendable {
   package var kind: SecurableKind
   package var database: OID
   package var owner: String
+  /// The grants on the object and on its columns.
   package var items: [Item]
   /// See `Securable.defaultsSchema`.
   package var defaultsSchema: OID?
@@ -165,42 +170,54 @@ package struct AccessList: Codable, Equatable, Sendable {
     }
   }
 
+  /// Returns the grants on one column, or for nil those on the whole object.
+  package func items(on column: UInt16?) -> [Item] { items.filter { $0.column == column } }
+
+  private func position(like item: Item) -> Int? {
+    items.firstIndex { $0.column == item.column && $0.grantee == item.grantee && $0.grantor == item.grantor }
+  }
+
   package mutating func add(_ item: Item) {
-    guard let position = items.firstIndex(where: { $0.grantee == item.grantee && $0.grantor == item.grantor }) else {
-      return items.append(item)
-    }
+    guard let position = position(like: item) else { return items.append(item) }
     items[position].privileges.formUnion(item.privileges)
     items[position].grantable.formUnion(item.grantable)
   }
 
   /// With `onlyOption`, the grantee keeps the privileges, but can no longer grant them.
-  package mutating func remove(_ privileges: Privileges, from grantee: String, by grantor: String, onlyOption: Bool) {
-    for position in items.indices where items[position].grantee == grantee && items[position].grantor == grantor {
-      items[position].grantable.subtract(privileges)
-      if !onlyOption { items[position].privileges.subtract(privileges) }
-    }
-    items.removeAll(where: \.privileges.isEmpty)
+  package mutating func remove(_ item: Item, onlyOption: Bool) {
+    guard let position = position(like: item) else { return }
+    items[position].grantable.subtract(item.privileges)
+    if !onlyOption { items[position].privileges.subtract(item.privileges) }
+    if items[position].privileges.isEmpty { items.remove(at: position) }
   }
 
   /// Removes the grants that no chain of grant options connects with the owner. Returns whether there were any.
   @discardableResult package mutating func removeAbandoned() -> Bool {
+    let before = items
+    let columns: [UInt16?] = Set(items.compactMap { $0.column }).sorted()
+    for column in [nil] + columns {
+      let options = grantOptions(on: column)
+      for var item in items(on: column) {
+        item.privileges.subtract(options[item.grantor] ?? [])
+        if !item.privileges.isEmpty { remove(item, onlyOption: false) }
+      }
+    }
+    return items != before
+  }
+
+  /// Returns what each role can grant. An option on the whole object includes its columns.
+  private func grantOptions(on column: UInt16?) -> [String: Privileges] {
     var options = [owner: kind.privileges]
     var hasGrown = true
     while exchange(&hasGrown, with: false) {
-      for item in items {
+      for item in items where item.column == nil || item.column == column {
         let passed = item.grantable.intersection(options[item.grantor] ?? [])
         guard !options[item.grantee, default: []].isSuperset(of: passed) else { continue }
         options[item.grantee, default: []].formUnion(passed)
         hasGrown = true
       }
     }
-    let before = items
-    for item in before {
-      remove(
-        item.privileges.subtracting(options[item.grantor] ?? []), from: item.grantee, by: item.grantor,
-        onlyOption: false)
-    }
-    return items != before
+    return options
   }
 
   /// Gives the owner's privileges, and the grants that it has made, to a new owner.
@@ -218,14 +235,40 @@ package struct AccessList: Codable, Equatable, Sendable {
   }
 }
 
+/// The columns of a relation that a statement uses, by their ids. It does not change once the statement has been bound.
+package final class UsedColumns: @unchecked Sendable {
+  /// These are iterated only where the order does not matter.
+  package var selected: Set<UInt16> = []
+  package var inserted: Set<UInt16> = []
+  package var updated: Set<UInt16> = []
+  package var referenced: Set<UInt16> = []
+
+  package init() {}
+
+  /// Returns the columns on which one privilege is needed. Without any, the privilege on some column suffices.
+  package subscript(privilege: Privileges) -> Set<UInt16> {
+    switch privilege {
+    case .select: selected
+    case .insert: inserted
+    case .update: updated
+    default: referenced
+    }
+  }
+}
+
 /// A privilege that a statement needs.
 package struct Requirement: Sendable {
   package var object: Securable
   package var privileges: Privileges
   /// The owner of the view through which the object is used. Nil stands for the current role.
   package var role: String?
+  /// If set, privileges on these columns can replace those on the whole relation.
+  package var columns: UsedColumns?
+  /// If set, the role must also be exempt from the policies of this table.
+  package var unfilteredTable: TableDescriptor?
 
-  package init(object: Securable, privileges: Privileges, role: String? = nil) {
+  package init(object: Securable, privileges: Privileges, role: String? = nil, columns: UsedColumns? = nil) {
+    self.columns = columns
     self.object = object
     self.privileges = privileges
     self.role = role

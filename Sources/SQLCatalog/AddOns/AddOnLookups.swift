@@ -10,7 +10,7 @@ extension CatalogSnapshot {
     guard kind != .extension else { return BuiltInExtension(rawValue: name).flatMap { addOn($0.oid) } }
     if schema == SchemaDescriptor.system.oid, let builtIn = BuiltInAddOns.find(kind, named: name) { return builtIn }
     let candidates = stored.index.candidates(for: AddOnDescriptor.objectName(name, kind, in: schema))
-    return candidates.compactMap { $0.addOn }.first { $0.kind == kind && $0.schema == schema && $0.name == name }
+    return candidates.compactMap { $0.addOn }.first { $0.kind == kind && $0.schema == schema && $0.uniqueName == name }
   }
 
   package func addOns(in schema: OID) -> [AddOnDescriptor] {
@@ -21,12 +21,14 @@ extension CatalogSnapshot {
     stored.index.members(of: .dependents(of: oid)).compactMap { $0.addOn }
   }
 
-  /// Returns the OIDs of the functions and dictionaries that an extension has created.
+  /// Returns the OIDs of the functions, views and dictionaries that an extension has created.
   package func members(ofExtension oid: OID) -> [OID] {
     stored.index.members(of: .dependents(of: oid)).map { $0.oid }.filter { owningExtension(of: $0) == oid }
   }
 
-  package func owningExtension(of member: OID) -> OID? { routine(member)?.extensionOID ?? addOn(member)?.extensionOID }
+  package func owningExtension(of member: OID) -> OID? {
+    routine(member)?.extensionOID ?? addOn(member)?.extensionOID ?? stored.index[member]?.view?.extensionOID
+  }
 
   /// Returns the schema of an extension's members, or nil unless it is installed. Without an extension, it is `pg_catalog`.
   package func schema(providedBy provider: BuiltInExtension?) -> OID? {
@@ -47,12 +49,16 @@ extension NameResolver {
   }
 
   package func isVisible(_ object: AddOnDescriptor) -> Bool {
-    (try? addOn(object.kind, Syntax.Name(name: object.name)))?.oid == object.oid
+    if object.kind == .operator, let types = object.operation?.types {
+      return (try? operatorOID(Syntax.Name(name: object.name), operands: types)) == object.oid
+    }
+    return (try? addOn(object.kind, Syntax.Name(name: object.name)))?.oid == object.oid
   }
 
   /// Returns the quoted name, with the schema if that is necessary.
   package func displayName(_ addOn: AddOnDescriptor) -> String {
-    (isVisible(addOn) ? "" : qualifier(of: addOn.schema)) + Quoting.identifier(addOn.name)
+    if let operation = addOn.operation { return displayName(addOn, operation) }
+    return (isVisible(addOn) ? "" : qualifier(of: addOn.schema)) + Quoting.identifier(addOn.name)
   }
 
   /// Whether a name can mean an object that this extension provides, or without an extension a built-in one.
@@ -66,7 +72,7 @@ extension NameResolver {
     return qualifier(of: schema)
   }
 
-  private func qualifier(of schema: OID) -> String {
+  func qualifier(of schema: OID) -> String {
     catalog.schema(schema).map { Quoting.identifier($0.name) + "." } ?? ""
   }
 }

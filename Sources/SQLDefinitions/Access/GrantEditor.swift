@@ -12,6 +12,10 @@ struct GrantEditor {
   init(_ session: SessionState) { self.session = session }
 
   func run(_ grant: Syntax.Grant) throws {
+    guard grant.grantor?.name(in: session) ?? session.user == session.user else {
+      throw SQLError(.featureNotSupported, "the grantor must be the current role")
+    }
+    if !grant.columns.isEmpty { try session.require(.second, for: "a privilege on a column") }
     let objects = try lockObjects(of: grant)
     let editor = try PolicyEditor(session)
     let grantees = grant.grantees.map { $0.name(in: session) }
@@ -19,33 +23,71 @@ struct GrantEditor {
     guard !grant.isGrant || !grant.concernsOption || !grantees.contains(AccessList.Item.everyone) else {
       throw SQLError(.invalidGrantOperation, "grant options can only be granted to roles")
     }
-    for object in objects { try apply(grant, to: object, grantees, editor) }
+    for (oid, object) in objects {
+      let parts = try parts(of: grant, on: object, oid: oid)
+      var items: [AccessList.Item] = parts.flatMap { self.items(grant, $0, on: object, grantees, editor, warns: true) }
+      // Revoking a privilege on a table also revokes it on each column.
+      let columns: [UInt16] = grant.isGrant ? [] : editor.policy.list(of: object).items.compactMap { $0.column }
+      for column in Set(columns).sorted() {
+        items += self.items(grant, (column, grant.privileges ?? .ofColumns), on: object, grantees, editor, warns: false)
+      }
+      if !items.isEmpty { try apply(grant, items, to: object, editor) }
+    }
   }
 
-  private func apply(_ grant: Syntax.Grant, to object: Securable, _ grantees: [String], _ editor: PolicyEditor) throws {
-    let wanted = grant.privileges ?? object.kind.privileges
-    if let invalid = wanted.subtracting(object.kind.privileges).names.first {
-      throw SQLError(.invalidGrantOperation, "invalid privilege type \(invalid) for \(object.kind.rawValue)")
+  /// Some privileges on one column, or on the whole object.
+  private typealias Part = (column: UInt16?, privileges: Privileges)
+
+  /// Throws 0LP01 or 42703.
+  private func parts(of grant: Syntax.Grant, on object: Securable, oid: OID?) throws -> [Part] {
+    func check(_ privileges: Privileges, areAmong valid: Privileges, for kind: String) throws {
+      guard let invalid = privileges.subtracting(valid).names.first else { return }
+      throw SQLError(.invalidGrantOperation, "invalid privilege type \(invalid) for \(kind)")
     }
-    let (grantor, privileges) = editor.principal.grantor(of: wanted, on: object)
-    if privileges.isEmpty || privileges != wanted && grant.privileges != nil {
+    let whole = grant.privileges ?? object.kind.privileges
+    try check(whole, areAmong: object.kind.privileges, for: object.kind.rawValue)
+    var parts: [Part] = whole.isEmpty ? [] : [(nil, whole)]
+    for (name, privileges) in grant.columns {
+      guard object.defaultsSchema == nil, let oid, let table = names.catalog.relation(oid)?.asTable else {
+        throw SQLError(.invalidGrantOperation, "only the columns of existing tables and views have privileges")
+      }
+      try check(privileges, areAmong: .ofColumns, for: "column")
+      try table.checkIsNoSystemColumn(name)
+      parts.append((table.columns[try table.position(of: Syntax.Name(name: name))].id, privileges))
+    }
+    return parts
+  }
+
+  /// Returns what the current role can grant or revoke of one part.
+  private func items(
+    _ grant: Syntax.Grant, _ part: Part, on object: Securable, _ grantees: [String], _ editor: PolicyEditor, warns: Bool
+  ) -> [AccessList.Item] {
+    let (grantor, privileges) = editor.principal.grantor(of: part.privileges, on: object, column: part.column)
+    if warns, privileges.isEmpty || privileges != part.privileges && grant.privileges != nil {
       session.notify(
         "\(privileges.isEmpty ? "no" : "not all") privileges \(grant.isGrant ? "were granted" : "could be revoked") "
           + "for \"\(object.name)\"", grant.isGrant ? .privilegeNotGranted : .privilegeNotRevoked, severity: .warning)
     }
-    guard !privileges.isEmpty else { return }
-    let startsAuditing = grantees.contains(PredefinedRole.audited.rawValue)
+    guard !privileges.isEmpty else { return [] }
+    return grantees.map { grantee in
+      var item = AccessList.Item(grantee: grantee, grantor: grantor, privileges: privileges)
+      if grant.concernsOption { item.grantable = privileges }
+      item.column = part.column
+      return item
+    }
+  }
+
+  private func apply(_ grant: Syntax.Grant, _ items: [AccessList.Item], to object: Securable, _ editor: PolicyEditor)
+    throws
+  {
+    let startsAuditing = items.contains { $0.grantee == PredefinedRole.audited.rawValue }
     try editor.update(object, isRestrictive: object.defaultsSchema == nil && (!grant.isGrant || startsAuditing)) {
       list in
-      for grantee in grantees where grant.isGrant {
-        list.add(
-          .init(
-            grantee: grantee, grantor: grantor, privileges: privileges,
-            grantable: grant.concernsOption ? privileges : []))
+      for item in items {
+        try session.checkInterrupt()
+        if grant.isGrant { list.add(item) } else { list.remove(item, onlyOption: grant.concernsOption) }
       }
-      guard !grant.isGrant else { return }
-      for grantee in grantees { list.remove(privileges, from: grantee, by: grantor, onlyOption: grant.concernsOption) }
-      if list.removeAbandoned(), !grant.cascades {
+      if !grant.isGrant, list.removeAbandoned(), !grant.cascades {
         throw SQLError(
           .dependentObjectsStillExist, "dependent privileges exist", hint: "Use CASCADE to revoke them too.")
       }
@@ -54,7 +96,7 @@ struct GrantEditor {
 
   /// Returns the objects, and keeps those whose privileges will change from being dropped or given away until the transaction
   /// ends. A role that can change nothing gets no lock, with which it could block the owner's schema changes.
-  private func lockObjects(of grant: Syntax.Grant) throws -> [Securable] {
+  private func lockObjects(of grant: Syntax.Grant) throws -> [(oid: OID?, object: Securable)] {
     let found = try resolve(grant.target)
     let changed = try grantableObjects(among: found, grant)
     try SchemaEditor(session).lock(changed.map { .object($0) }, SessionLock(.accessShare))
@@ -62,7 +104,7 @@ struct GrantEditor {
     guard current.map(\.oid) == found.map(\.oid), try grantableObjects(among: current, grant) == changed else {
       throw SQLError.droppedConcurrently
     }
-    return current.map(\.object)
+    return current
   }
 
   /// Returns the OIDs of the objects on which the current role can grant some of the privileges. Throws 42501 if it has no
@@ -71,10 +113,14 @@ struct GrantEditor {
   {
     let principal = session.access.principal(in: try session.access.currentPolicy())
     return try objects.compactMap { oid, object in
-      try session.access.require("permission denied for \(object.description)") {
-        $0.owns(object) || !$0.privileges(on: object).isEmpty
+      let parts = try parts(of: grant, on: object, oid: oid)
+      for (column, _) in parts {
+        try session.access.require("permission denied for \(object.description)") { role in
+          let held: Privileges = column.map { role.privileges(on: object, column: $0) } ?? role.privileges(on: object)
+          return role.owns(object) || !held.isEmpty
+        }
       }
-      return principal.grantor(of: grant.privileges ?? object.kind.privileges, on: object).privileges.isEmpty
+      return parts.allSatisfy { principal.grantor(of: $0.privileges, on: object, column: $0.column).privileges.isEmpty }
         ? nil : oid
     }
   }
@@ -101,7 +147,7 @@ struct GrantEditor {
       }
     case .contents(let schemas, let areSequences):
       let oids = try schemas.map { try schema($0).oid }
-      let kinds = areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view]
+      let kinds = areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view, .materializedView]
       return Set(oids).sorted().flatMap(names.catalog.relations(in:)).filter { kinds.contains($0.kind) }.map {
         ($0.identity.oid, session.securable($0))
       }
@@ -190,6 +236,7 @@ struct GrantEditor {
     let routines: [OID] = names.catalog.routines.filter { roles.contains($0.owner) }.map { $0.oid }
     try dropper.remove(addOns + routines + owned.filter { $0.object.kind != .schema }.map(\.oid))
     try dropper.drop(.schema, owned.filter { $0.object.kind == .schema }.map(\.object.name), ifExists: true)
+    try RowPolicyEditor(SchemaEditor(session)).remove(roles: roles)
     let editor = try PolicyEditor(session)
     for (key, old) in editor.policy.lists
     where old.database == session.transaction.database.oid || old.kind == .database {
@@ -213,11 +260,16 @@ extension Syntax.AccessChange {
     case .alterRole(let role, let options): try RoleEditor(PolicyEditor(session)).alter(role.name(in: session), options)
     case .dropRoles(let roles, let ifExists):
       for name in names(roles) { try RoleEditor(PolicyEditor(session)).drop(name, ifExists: ifExists) }
-    case .membership(let roles, let members, let isGrant, let concernsOption):
+    case .membership(let roles, let members, let isGrant, let concernsOption, let grantor):
       let editor = try RoleEditor(PolicyEditor(session))
       try isGrant
-        ? editor.grant(roles, to: names(members), asAdministrator: concernsOption)
+        ? editor.grant(roles, to: names(members), asAdministrator: concernsOption, by: grantor?.name(in: session))
         : editor.revoke(roles, from: names(members), onlyOption: concernsOption)
+    case .alterGroup(let group, let members, let adds):
+      let editor = try RoleEditor(PolicyEditor(session))
+      try adds
+        ? editor.grant(names([group]), to: names(members), asAdministrator: false)
+        : editor.revoke(names([group]), from: names(members), onlyOption: false)
     case .grant(let grant): try GrantEditor(session).run(grant)
     case .setDatabaseOwner(let database, let owner):
       try GrantEditor(session).setOwner(ofDatabase: database, to: owner.name(in: session))

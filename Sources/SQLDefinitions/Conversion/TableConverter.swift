@@ -93,13 +93,15 @@ struct TableConverter {
     let views = Set(oids.flatMap(editor.names.catalog.views(using:)).map(\.oid)).sorted()
     guard !views.isEmpty else { return }
     try editor.lock(views.map { .object($0) })
-    for case .view(let stored)? in views.map(editor.names.catalog.relation) {
+    for stored in views.compactMap({ editor.names.catalog.relation($0)?.definingView }) {
       var view = editor.names.catalog.rebound(stored)
       for (position, reference) in view.references.enumerated() {
         view.references[position].oid = redirected(reference.oid)
       }
       view.primaryKeys = view.primaryKeys.map(redirected)
-      try editor.save(.view(view))
+      var materialized = editor.names.catalog.table(view.oid)
+      materialized?.setQuery(from: view)
+      try editor.save(materialized.map(CatalogEntry.table) ?? .view(view))
     }
   }
 

@@ -21,7 +21,7 @@ extension SchemaEditor {
     return false
   }
 
-  func createSchema(_ name: String, owner: String, ifNotExists: Bool) throws {
+  func createSchema(_ name: String, owner: String, _ elements: [Syntax.SchemaElement], ifNotExists: Bool) throws {
     try session.access.requireMembership(in: owner)
     guard try claimSchema(name, ifNotExists: ifNotExists) else { return }
     let isStandard = name == SchemaDescriptor.standard.name
@@ -29,6 +29,7 @@ extension SchemaEditor {
       oid: try isStandard ? SchemaDescriptor.standard.oid : allocateOID(), name: name, owner: owner)
     try save(.schema(schema))
     try ObjectAccess(session).created(session.securable(schema), owner: owner)
+    if !elements.isEmpty { try SchemaElements(schema: name, editor: self).create(elements, owner: owner) }
   }
 
   /// Returns nil if there is no such schema and `ifExists` is set.
@@ -68,10 +69,8 @@ extension SchemaEditor {
       throw SQLError(.duplicateDatabase, "database \"\(name)\" already exists")
     }
     let template = try new.template.flatMap { try DatabaseTemplate(named: $0, self) }
-    var locale = template?.source.locale ?? DatabaseLocale()
-    locale.collate = new.collate ?? locale.collate
-    locale.ctype = new.ctype ?? locale.ctype
-    let customLocale = locale == DatabaseLocale() ? nil : locale
+    let locale = try CollationEditor.locale(of: new, template: template?.source.locale ?? TextLocale())
+    let customLocale = locale == TextLocale() ? nil : locale
     if customLocale != nil { try session.require(.second, for: "a database with another locale") }
     let database = DatabaseDescriptor(
       oid: try allocateOID(), name: name, token: randomToken(), customLocale: customLocale)

@@ -1,34 +1,41 @@
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 
-/// CREATE VIEW.
+/// CREATE VIEW and ALTER VIEW.
 struct ViewEditor {
   private let editor: SchemaEditor
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  func create(_ name: Syntax.Name, columns: [String], text: String, _ checkOption: CheckOption?, replaces: Bool) throws
-  {
-    // The query is bound again once nothing that it uses can change.
-    let dependencies = try define(columns: columns, text: text).references.map(\.oid)
-    let name = try TemporaryEditor(editor).name(ofView: name, using: dependencies)
+  func run(_ command: Syntax.ViewCommand) throws -> CommandTag {
+    switch command {
+    case .create(let view, let replaces): try create(view, replaces: replaces)
+    case .alter(let object, let changes): try alter(object, changes)
+    case .createMaterialized(let view, let hasData, let ifNotExists):
+      if let count = try MaterializedViewEditor(editor).create(view, hasData: hasData, ifNotExists: ifNotExists) {
+        return CommandTag("SELECT", count: count)
+      }
+    case .refresh(let name, let hasData, let isConcurrent):
+      try MaterializedViewEditor(editor).refresh(name, hasData: hasData, isConcurrent: isConcurrent)
+    }
+    return CommandTag(command.tag)
+  }
+
+  private func create(_ syntax: Syntax.View, replaces: Bool) throws {
+    let text = syntax.text
+    let draft = try define(columns: syntax.columns, text: text)
+    let name = try TemporaryEditor(editor).name(ofView: syntax.name, using: draft.references.map(\.oid))
     let target = Syntax.Name(schema: try editor.creationSchema(for: name).name, name: name.name)
     if replaces, let existing = try editor.names.find(target) { try editor.require(.ownership, to: existing) }
-    try editor.depend(on: dependencies.filter { $0 >= 16_384 })
-    var view = try define(columns: columns, text: text)
-    guard view.references.map(\.oid) == dependencies else { throw SQLError.droppedConcurrently }
-    if dependencies.contains(where: { editor.session.systemTables.withOID($0) != nil }) {
-      // A node of release 1.0 would find the columns by their positions, which have changed since.
-      try editor.session.require(.second, for: "a view of a system table")
-    }
+    var view = try lockDependencies(of: draft, columns: syntax.columns)
     try ColumnEditor(editor).check(view.columns, areStored: false)
     for column in view.columns where column.type.requiresSecondVersion {
       try editor.session.require(.second, for: "a column of type \(column.type.displayName)")
     }
-    view.checkOption = checkOption
-    if checkOption != nil { try checkIsUpdatable(view) }
+    try setOptions(syntax.parameters, of: &view)
     if replaces, let existing = try editor.lockRelation(target) {
       guard case .view(var old) = existing else { throw SQLError.wrongKind(name, .view) }
       try checkReplacement(of: old.columns, by: view.columns)
@@ -36,7 +43,7 @@ struct ViewEditor {
         old.columns + view.columns.dropFirst(old.columns.count), text, view.references
       )
       old.primaryKeys = view.primaryKeys
-      old.checkOption = checkOption
+      old.options = view.options
       try editor.transaction.triggers.checkHasNoEvents(existing, command: "CREATE OR REPLACE VIEW")
       guard !dependsOnItself(old) else {
         throw SQLError.unsupported("a view that refers to itself", hint: "Use WITH RECURSIVE in its query.")
@@ -48,9 +55,23 @@ struct ViewEditor {
     try editor.add(.view(view), as: .view(view))
   }
 
+  /// Returns the view after its query has been bound again, now that nothing that it uses can change.
+  func lockDependencies(of draft: ViewDescriptor, columns: [String]) throws -> ViewDescriptor {
+    let dependencies = draft.references.map(\.oid)
+    try editor.depend(on: dependencies.filter { $0 >= 16_384 })
+    let view = try define(columns: columns, text: draft.text)
+    guard view.references.map(\.oid) == dependencies else { throw SQLError.droppedConcurrently }
+    if dependencies.contains(where: { editor.session.systemTables.withOID($0) != nil }) {
+      // A node of release 1.0 would find the columns by their positions, which have changed since.
+      try editor.session.require(.second, for: "a view of a system table")
+    }
+    return view
+  }
+
   /// Returns a view without its identity.
-  private func define(columns: [String], text: String) throws -> ViewDescriptor {
+  func define(columns: [String], text: String) throws -> ViewDescriptor {
     let binder = Binder(editor.session.statement, names: editor.names)
+    binder.security.appliesPolicies = false
     let statement: StatementPlan
     do { statement = try binder.bind(.query(Parser.query(text: text))) } catch var error as SQLError {
       error.location = nil
@@ -66,10 +87,44 @@ struct ViewEditor {
       references: references, primaryKeys: binder.primaryKeys.sorted())
   }
 
-  /// The relation below the view need not be updatable yet: a dump creates its triggers later.
-  private func checkIsUpdatable(_ view: ViewDescriptor) throws {
-    try editor.session.require(.second, for: "a view with a check option")
-    guard try ViewDescriptor.selection(in: Parser.query(text: view.text)) != nil else {
+  /// Applies the actions of ALTER TABLE that a view or a materialized view has. Throws 42809 for any other.
+  func alter(_ object: Syntax.Object, _ changes: [Syntax.TableChange]) throws {
+    for change in changes {
+      guard let relation = try editor.lockRelation(object.name) else {
+        return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
+      }
+      guard object.kind == relation.kind else { throw SQLError.wrongKind(object.name, object.kind) }
+      switch (relation, change) {
+      case (_, .hint(let hint)): try HintEditor(editor).alter(object, [hint])
+      case (.view(var view), .alterColumn(let name, .setDefault(let value))):
+        try editor.session.require(.second, for: "a default for a column of a view")
+        let position = try view.asTable.position(of: Syntax.Name(name: name))
+        try ColumnEditor(editor).setDefault(value, of: &view.columns[position])
+        try editor.save(.view(view))
+      default: throw SQLError.wrongKind(object.name, .table)
+      }
+    }
+  }
+
+  /// Removes the defaults that use an object, after passing the description of each to `cascade`.
+  func removeDefaults(using object: OID, of oid: OID, cascade: (String) throws -> Void) throws {
+    try editor.lock([.object(oid)])
+    guard case .view(var view)? = editor.names.catalog.relation(oid) else { return }
+    for (position, column) in view.columns.enumerated() where column.defaultValue?.objects.contains(object) == true {
+      try cascade("default value for column \(column.name) of view \(view.name)")
+      view.columns[position].defaultValue = nil
+    }
+    try editor.save(.view(view))
+    try editor.refresh()
+  }
+
+  /// Throws 22023, or 0A000 for a check option that cannot apply.
+  func setOptions(_ parameters: [Syntax.StorageParameter], of view: inout ViewDescriptor) throws {
+    guard !parameters.isEmpty else { return }
+    try editor.session.require(.second, for: "a view with options")
+    try StorageParameters.view.apply(parameters, to: &view.options)
+    // The relation below the view need not be updatable yet: a dump creates its triggers later.
+    guard try view.checkOption == nil || ViewDescriptor.selection(in: Parser.query(text: view.text)) != nil else {
       throw SQLError(.featureNotSupported, "WITH CHECK OPTION is supported only on automatically updatable views")
     }
   }
@@ -89,9 +144,10 @@ struct ViewEditor {
       for expression in node.expressions { expression.forEach { if let column = $0.column { used.insert(column) } } }
     }
     let origins = used.compactMap { statement.columns[$0].origin }
-    var references = binder.references.sorted { $0.location < $1.location }
-    references = references.indices.filter { $0 == 0 || references[$0].location != references[$0 - 1].location }.map {
-      references[$0]
+    // Operators, casts and extensions have no location of their own.
+    var seen: Set<[Int]> = []
+    var references = binder.references.sorted { $0.location < $1.location }.filter {
+      seen.insert($0.location < 0 ? [$0.location, Int($0.oid)] : [$0.location]).inserted
     }
     for position in references.indices {
       references[position].usedColumns = Set(origins.filter { $0.table == references[position].oid }.map(\.column))

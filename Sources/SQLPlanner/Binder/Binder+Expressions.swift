@@ -24,21 +24,22 @@ extension Binder {
   func bind(_ syntax: Syntax.Expression, in scope: Scope) throws -> Expression {
     try StackGuard.check()
     do {
-      var expression = try bind(syntax.kind, at: syntax.location, in: scope)
+      var expression = try scope.level.interceptor?(syntax, scope) ?? bind(syntax.kind, at: syntax.location, in: scope)
       // A parameter is identified by its own location, also if it is the result of a cast.
       if syntax.location >= 0, expression.location < 0 || expression.type != .unknown {
         expression.location = syntax.location
       }
       try count(expression)
+      security.columns.note(expression)
       // Each field of a row has its own collation.
       if usesCollations, !isLenient, expression.operation != .row, expression.operation != .rowComparison {
-        try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit()
+        try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit(resolver)
       }
       return expression
     } catch let error as SQLError { throw error.located(at: syntax.location) }
   }
 
-  private func bind(_ kind: Syntax.Expression.Kind, at location: Int, in scope: Scope) throws -> Expression {
+  func bind(_ kind: Syntax.Expression.Kind, at location: Int, in scope: Scope) throws -> Expression {
     func bound(_ syntax: Syntax.Expression) throws -> Expression { try bind(syntax, in: scope) }
     func truth(_ syntax: Syntax.Expression, _ construct: String) throws -> Expression {
       try require(bound(syntax), toBe: .bool, in: construct)
@@ -65,10 +66,9 @@ extension Binder {
       return try inList(bound(value), list.map(bound), isNegated: isNegated, in: scope)
     case .isDistinct(let left, let right): return try isDistinct(bound(left), bound(right))
     case .nullIf(let left, let right):
-      let equality = try call("=", [bound(left), bound(right)])
-      return Expression(
-        .nullIf, [equality.arguments[0], equality], type: equality.arguments[0].type.base,
-        modifier: equality.arguments[0].modifier)
+      let equality = try equality(bound(left), bound(right), in: "NULLIF")
+      let value = equality.arguments[0].withoutCollationKey
+      return Expression(.nullIf, [value, equality], type: value.type.base, modifier: value.modifier)
     case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
     case .or(let operands): return Expression(.or, try operands.map { try truth($0, "OR") }, type: .bool)
     case .not(let operand): return Expression(.not, [try truth(operand, "NOT")], type: .bool)
@@ -80,9 +80,8 @@ extension Binder {
       return try conditional(operand, branches, otherwise, in: scope)
     case .coalesce(let operands): return try combining(.coalesce, operands.map(bound), in: "COALESCE")
     case .extremum(let operands, let isGreatest):
-      return try comparable(
-        combining(.extremum(isGreatest: isGreatest), operands.map(bound), in: isGreatest ? "GREATEST" : "LEAST"),
-        for: "a comparison")
+      let plain = try combining(.extremum(isGreatest: isGreatest), operands.map(bound), in: isGreatest ? "GREATEST" : "LEAST")
+      return try CollationBinder(self).extremum(comparable(plain, for: "a comparison"))
     case .array(let elements): return try array(elements.map(bound))
     case .row(let items):
       return row(
@@ -94,10 +93,12 @@ extension Binder {
     case .collate(let operand, let name):
       var value = try resolvingUnknown(bound(operand))
       try Collation.check(appliesTo: value.type)
-      value.collation = try Collation(name)
+      value.collation = try CollationBinder(self).collation(named: name, at: location)
       usesCollations = true
       return value
     case .call(let call): return try bind(call, in: scope)
+    case .groupingSet: throw SQLError(.syntaxError, "a grouping set is not allowed here")
+    case .grouping(let arguments): return try grouping(arguments.map(bound), in: scope)
     case .keyword(let keyword, let definition):
       let value = try bound(definition)
       return Expression(.keyword(keyword), [value], type: value.type, modifier: value.modifier)
@@ -155,10 +156,7 @@ extension Binder {
         return wholeRow(of: range)
       }
     }
-    if name == "tableoid" {
-      let ranges = parts.count > 1 ? [try scope.requireRange(named: parts.dropLast(), at: location)] : scope.ranges
-      if ranges.count == 1, let value = ranges[0].tableOID { return reference(value) }
-    }
+    if name == "tableoid", let value = try tableOID(of: parts.dropLast(), at: location, in: scope) { return value }
     guard !["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) else {
       throw SQLError.unsupported("the system column \(name)")
     }
@@ -175,7 +173,26 @@ extension Binder {
       "column \(parts.count > 1 ? parts.suffix(2).joined(separator: ".") : "\"\(name)\"") does not exist")
   }
 
-  private func row(_ items: [Output]) -> Expression {
+  /// Resolves the system column `tableoid`. Returns nil in a stored expression, which has no item in FROM. Throws 42702 or 42703.
+  private func tableOID(of qualifiers: [String], at location: Int, in scope: Scope) throws -> Expression? {
+    guard scope.level.clause.allowsSubqueries else { return nil }
+    func value(_ range: Scope.Range) -> Expression? {
+      if let column = range.tableOID ?? range.scan?.partitions?.tableOID { return reference(column) }
+      guard let table = range.scan?.table, !table.storage.isEmpty else { return nil }
+      let oid = Expression(.integer(table.oid), type: .oid)
+      guard let presence = range.presence else { return oid }
+      return Expression(.conditional, [reference(presence), oid, Expression(.null, type: .oid)], type: .oid)
+    }
+    let levels: [[Scope.Range]] =
+      try qualifiers.isEmpty ? scope.chain.map { $0.ranges } : [[scope.requireRange(named: qualifiers, at: location)]]
+    for ranges in levels {
+      let columns = ranges.compactMap(value).map { Output(name: "tableoid", value: $0) }
+      if let found = try Scope.find("tableoid", in: columns, at: location) { return found }
+    }
+    throw SQLError(.undefinedColumn, "column \"tableoid\" does not exist")
+  }
+
+  func row(_ items: [Output]) -> Expression {
     var row = Expression(.row, items.map(\.value), type: .record)
     row.fields = items.map { Field($0.name, $0.value.type) }
     return row
@@ -183,7 +200,7 @@ extension Binder {
 
   private func wholeRow(of range: Scope.Range) -> Expression {
     guard !range.isScalar else { return range.columns[0].value }
-    let items = range.rowFields ?? range.columns
+    let items = security.columns.noting(range.rowFields ?? range.columns)
     // In PostgreSQL 15, a join with an alias is a row of nulls even if it is missing.
     let presence = (range.isJoin ? nil : range.presence).map(reference) ?? Expression(.bool(true), type: .bool)
     var type = (range.relation ?? range.scan?.table.oid).flatMap(names.catalog.type(definedBy:)) ?? .record
@@ -216,8 +233,8 @@ extension Binder {
       guard !scope.ranges.isEmpty else {
         throw SQLError(.syntaxError, "SELECT * with no tables specified is not valid", at: syntax.location)
       }
-      return scope.visible
-    case .star(let qualifiers): return try scope.requireRange(named: qualifiers, at: syntax.location).columns
+      return security.columns.noting(scope.level.omittingCarried(scope.visible))
+    case .star(let qualifiers): return security.columns.noting(scope.level.omittingCarried(try scope.requireRange(named: qualifiers, at: syntax.location).columns))
     case .field(let record, nil): return try fields(of: record, in: scope)
     default: return [Output(name: syntax.columnName?.name ?? "?column?", value: try bind(syntax, in: scope))]
     }
@@ -240,29 +257,39 @@ extension Binder {
   /// Also compares two row constructors field by field.
   func operation(_ symbol: String, _ operands: [Expression]) throws -> Expression {
     try StackGuard.check()
+    let operators = UserOperators(self)
     guard let pairs = try fieldPairs(operands) else {
-      if operands.count == 2, operands[0].type.definition != nil || operands[1].type.definition != nil,
-        Comparison(rawValue: symbol) != nil
-      {
+      let result = try operators.apply(symbol, operands)
+      if result.function?.comparison != nil, operands[0].type.definition != nil || operands[1].type.definition != nil {
         try checkComparison(of: operands[0], with: operands[1])
       }
-      return try call(symbol, operands)
+      return result
     }
-    guard let comparison = Comparison(rawValue: symbol) else {
-      guard operands.allSatisfy({ $0.isAnonymousRow }) else { return try call(symbol, operands) }
-      for pair in pairs { _ = try require(call(symbol, pair), toBe: .bool, in: "a row comparison") }
+    func compare(_ symbol: String, _ pair: [Expression]) throws -> Expression {
+      try require(operators.apply(symbol, pair), toBe: .bool, in: "a row comparison")
+    }
+    let name = Syntax.Name(operator: symbol)
+    let areConstructors = operands.allSatisfy { $0.isAnonymousRow }
+    guard let comparison = Comparison(rawValue: areConstructors ? name.name.filter { $0 != "~" } : name.name) else {
+      guard areConstructors else { return try operators.apply(symbol, operands) }
+      for pair in pairs { _ = try compare(symbol, pair) }
       throw SQLError.unsupported("comparing rows with the operator \(symbol)")
     }
-    guard comparison != .equal else { return .all(try pairs.map { try operation(symbol, $0) }) }
-    guard comparison != .notEqual else { return .any(try pairs.map { try operation(symbol, $0) }) }
+    if comparison == .equal || comparison == .notEqual {
+      let tests = try pairs.map { try require(operation(symbol, $0), toBe: .bool, in: "a row comparison") }
+      return comparison == .equal ? .all(tests) : .any(tests)
+    }
     // (a, b) < (x, y) becomes a <= x AND (a < x OR b < y), whose first condition can use an index.
-    let strict = String(symbol.prefix(1))
-    let last = try call(symbol, pairs[pairs.count - 1])
+    func sibling(_ suffix: String) -> String {
+      let plain = String(comparison.rawValue.prefix(1)) + suffix
+      return Syntax.Name(schema: name.schema, name: name.name.hasPrefix("~") ? "~\(plain)~" : plain).description
+    }
+    let last = try compare(symbol, pairs[pairs.count - 1])
     var fields = last.arguments
     let test = try pairs.dropLast().reversed().reduce(last) { rest, pair in
-      let decisive = try call(strict, pair)
+      let decisive = try compare(sibling(""), pair)
       fields = decisive.arguments + fields
-      return .all([try call(strict + "=", pair), .any([decisive, rest])])
+      return .all([try compare(sibling("="), pair), .any([decisive, rest])])
     }
     return Expression(.rowComparison, [test] + fields, type: .bool)
   }
@@ -290,8 +317,23 @@ extension Binder {
       return Expression(.isDistinct, [other, Expression(.null, type: other.type)], type: .bool)
     }
     if let pairs = try fieldPairs([left, right]) { return .any(try pairs.map { try isDistinct($0[0], $0[1]) }) }
-    try checkComparison(of: left, with: right)
-    return Expression(.isDistinct, try call("=", [left, right]).arguments, type: .bool)
+    let test = try equality(left, right, in: "IS DISTINCT FROM")
+    guard test.routine != nil else {
+      try checkComparison(of: left, with: right)
+      return Expression(.isDistinct, test.arguments, type: .bool)
+    }
+    // A user's operator decides unless an operand is null.
+    let present = test.arguments.map { (value: Expression) -> Expression in
+      guard value.type.isRow else { return Expression(.isNull(isNegated: true), [value], type: .bool) }
+      return Expression(.isDistinct, [value, Expression(.null, type: value.type)], type: .bool)
+    }
+    return Expression(.conditional, [.all(present), Expression(.not, [test], type: .bool), .any(present)], type: .bool)
+  }
+
+  private func equality(_ left: Expression, _ right: Expression, in construct: String) throws -> Expression {
+    let test = try UserOperators(self).apply("=", [left, right])
+    guard test.type == .bool else { throw SQLError(.datatypeMismatch, "\(construct) requires = operator to yield boolean") }
+    return test
   }
 
   private func arrayComparison(_ symbol: String, _ value: Expression, _ array: Expression, isAll: Bool) throws
@@ -300,13 +342,19 @@ extension Binder {
     guard let element = array.type == .unknown ? .unknown : array.type.element else {
       throw SQLError(.wrongObjectType, "op ANY/ALL (array) requires array on right side")
     }
-    let comparison = try call(symbol, [value, Expression(.null, type: element)])
+    let comparison = try UserOperators(self).apply(symbol, [value, Expression(.null, type: element)], isCollated: false)
     guard comparison.type == .bool, let function = comparison.function else {
       throw SQLError(.wrongObjectType, "op ANY/ALL (array) requires operator to yield boolean")
     }
     let wanted = comparison.arguments[1].type
-    let list = try wanted == element ? array : coerce(array, to: wanted.base.arrayType()) ?? array
-    return Expression(.arrayComparison(function, isAll: isAll), [comparison.arguments[0], list], type: .bool)
+    guard UserOperators(self).cast(from: element, to: wanted) == nil else {
+      throw SQLError.unsupported("a user-defined cast of the elements of an array")
+    }
+    let keepsElements = wanted == element && (!wanted.isDomain || wanted.oid == element.oid)
+    let list = try keepsElements ? array : coerce(array, to: (function.definition == nil ? wanted.base : wanted).arrayType()) ?? array
+    var operands = [comparison.arguments[0], list]
+    let variant = usesCollations && function.definition == nil ? try CollationBinder(self).adapt(function, to: &operands) : function
+    return Expression(.arrayComparison(variant, isAll: isAll), operands, type: .bool)
   }
 
   /// The items that use no column of this query become one array if they have a common type with the value.
@@ -326,7 +374,7 @@ extension Binder {
       let array = Expression(.array, try fixed.compactMap { try coerce($0, to: type) }, type: arrayType)
       (tests, rest) = ([try arrayComparison(symbol, value, array, isAll: isNegated)], list.filter(usesColumn))
     }
-    tests += try rest.map { try operation(symbol, [value, $0]) }
+    tests += try rest.map { try require(operation(symbol, [value, $0]), toBe: .bool, in: "IN") }
     return isNegated ? .all(tests) : .any(tests)
   }
 
@@ -353,7 +401,7 @@ extension Binder {
     for branch in branches {
       let condition = try bind(branch.condition, in: scope)
       conditions.append(
-        try require(value.map { try call("=", [$0, condition]) } ?? condition, toBe: .bool, in: "CASE/WHEN"))
+        try require(value.map { try equality($0, condition, in: "CASE") } ?? condition, toBe: .bool, in: "CASE/WHEN"))
       results.append(try bind(branch.result, in: scope))
     }
     let (values, type, modifier) = try unify(

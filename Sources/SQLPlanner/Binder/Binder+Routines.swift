@@ -23,6 +23,7 @@ extension Binder {
     let table = try relation(syntax.table, hasAlias: true).0.identity
     var pinned = syntax
     pinned.table = Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: table.name)
+    pinned.table.isOnly = syntax.table.isOnly
     pinned.alias = syntax.alias ?? syntax.table.name
     return pinned
   }
@@ -90,15 +91,16 @@ extension Binder {
     } catch let error as SQLError { throw error.located(at: syntax.name.location) }
   }
 
-  /// Resolves a function that CREATE AGGREGATE names. The types may be polymorphic, and so may the result. Throws 42883, or 42804
+  /// Resolves a function of an aggregate, an operator or a cast. The types may be polymorphic, and so may the result. Throws 42883, or 42804
   /// if the function returns a set or needs a conversion.
-  package func supportFunction(_ name: Syntax.Name, taking types: [SQLType]) throws -> (
+  package func supportFunction(_ name: Syntax.Name, taking types: [SQLType], isExact: Bool = false) throws -> (
     support: AggregateDescriptor.Support, result: SQLType, isStrict: Bool
   ) {
     var routines = try names.routines(named: name).filter { $0.kind == .function }
     if names.routineSchemas(for: name).contains(SchemaDescriptor.system.oid) {
       routines += PostgresBuiltins.functions(named: name.name).compactMap { RoutineDescriptor(builtIn: $0) }
     }
+    if isExact { routines.removeAll { $0.inputOIDs != types.map { $0.oid } } }
     var overloads = Overloads<RoutineDescriptor>(
       candidates: routines.filter { $0.inputs.count == types.count }.map {
         .init(function: $0, parameters: $0.inputTypes)
@@ -111,6 +113,7 @@ extension Binder {
     if routine.inputTypes != types {
       routine = try routine.mappingTypes(Polymorphism(parameters: routine.inputTypes, arguments: types).actualType)
     }
+    if routine.returnsSet, isExact { throw SQLError.unsupported("an operator or a cast that returns a set") }
     guard !routine.returnsSet else { throw SQLError(.datatypeMismatch, "function \(signature) returns a set") }
     for (given, wanted) in zip(types, routine.inputTypes) where wanted != .any && given.oid != wanted.oid {
       guard !wanted.hasDomains, given == wanted || Cast.preservesValues(from: given, to: wanted) else {
@@ -128,6 +131,11 @@ extension Binder {
 extension Deparser {
   /// Writes the call of a user's function without the defaults that the binder has added. The catalog names it by its OID.
   func text(of routine: BoundRoutine, _ inputs: [Expression]) throws -> String {
+    let name = isStored ? "\"\(routine.declared.oid)\"" : context.cachedNames.displayName(routine.declared)
+    return "\(name)(\(try arguments(of: routine, inputs)))"
+  }
+
+  func arguments(of routine: BoundRoutine, _ inputs: [Expression]) throws -> String {
     let parameters = routine.declared.parameters
     let items = try routine.writtenArguments.map { argument -> String in
       let parameter = parameters[argument.parameter]
@@ -136,7 +144,6 @@ extension Deparser {
       let label = argument.isNamed ? Quoting.identifier(parameter.name ?? "") + " => " : ""
       return try keyword + label + text(value)
     }
-    let name = isStored ? "\"\(routine.declared.oid)\"" : context.cachedNames.displayName(routine.declared)
-    return "\(name)(\(items.joined(separator: ", ")))"
+    return items.joined(separator: ", ")
   }
 }

@@ -14,6 +14,8 @@ package struct TableRules {
   package var indexes: [IndexRule]
   /// The value of each generated column.
   package var generated: [(position: Int, value: Expression)] = []
+  /// Set by whoever writes new rows to a partition.
+  package var partition: PartitionConstraint?
 }
 
 /// An index with its expressions bound.
@@ -68,9 +70,10 @@ extension Binder {
     var newType: SQLType?
     expression.forEach { node in
       if node.type.requiresSecondVersion { newType = node.type }
-      if let routine = node.routine { objects.insert(routine.declared.oid) }
+      if let routine = node.routine, routine.operation == nil { objects.insert(routine.declared.oid) }
       if node.type == .regclass, case .int(let oid)? = node.constant, oid >= 16_384 { objects.insert(OID(oid)) }
       if let object = node.type.dependency { objects.insert(object) }
+      if let collation = node.collation?.dependency { objects.insert(collation) }
       if let addOn = addOn(usedBy: node) { objects.insert(addOn) }
     }
     if let newType { try context.require(.second, for: "the type \(newType.displayName) in a definition") }
@@ -205,7 +208,18 @@ extension Binder {
         hint: "Drop the view, and create it again.")
     }
     query.outputs = zip(expanded.columns, query.outputs).map { Output(name: $0.name, value: $1.value) }
-    return try materialize(query, as: alias, depth: depth)
+    let (plan, ids) = try materialize(query, as: alias, depth: depth)
+    return (expanded.isSecurityBarrier ? security.barrier(over: plan) : plan, ids)
+  }
+
+  /// Plans the insertion of a materialized view's rows.
+  package func bindRefresh(of table: TableDescriptor) throws -> StatementPlan {
+    guard let definition = table.definingView else { preconditionFailure("the table is a materialized view") }
+    usesCatalog = true
+    let (input, ids) = try expand(definition, as: table.name, depth: 0)
+    let change = Modification(rules: try rules(for: table), values: ids.map { reference($0) })
+    lockedTables.append(LockedTable(table: table, command: change.verb, isWritten: true))
+    return try finish(BoundQuery(plan: Plan(.modify(change), input), outputs: []), verb: change.verb)
   }
 
   package func query(of expanded: ViewDescriptor, depth: Int) throws -> BoundQuery {

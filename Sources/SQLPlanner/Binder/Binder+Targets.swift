@@ -8,13 +8,19 @@ import FSSQLTypes
 /// of which renames or computes columns, and adds conditions.
 struct ModificationTarget {
   /// Describes the base. For a view, it is not part of any plan.
-  let scan: Scan
+  var scan: Scan
   let isBaseView: Bool
   /// All rows of the base, with the named relation's columns as expressions over them.
   var source: BoundSource
   /// The relations from the base up to the named one.
   var relations: [Relation]
   var conditions: [Expression] = []
+  /// Set if a view has a default for a column that takes no value, so that every INSERT fails.
+  var defaultError: SQLError?
+  /// The conditions below a security barrier. Unlike the others, they are already in the plan of `source`.
+  var securedConditions: [Expression] = []
+  /// One for each of `relations`.
+  var usedColumns: [UsedColumns] = []
   var checks: [(view: String, condition: Expression)] = []
 
   var isThroughView: Bool { relations.count > 1 }
@@ -43,6 +49,22 @@ struct ModificationTarget {
     return Syntax.Name(name: scan.table.columns[position].name, location: name.location)
   }
 
+  /// Replaces the defaults of the base's columns with those of the named view. In an UPDATE, DEFAULT never means that of a relation below.
+  mutating func useDefaults(of view: ViewDescriptor, for event: TriggerEvent) {
+    for (column, output) in zip(view.columns, source.visible) where column.defaultValue != nil || event == .update {
+      guard let position = position(of: output) else {
+        defaultError = SQLError(.featureNotSupported, "cannot insert into column \"\(column.name)\" of view \"\(view.name)\"")
+        continue
+      }
+      guard scan.table.columns[position].identity != .always, scan.table.columns[position].generation == nil else {
+        defaultError = scan.table.columns[position].givenValueError
+        continue
+      }
+      scan.table.columns[position].defaultValue = column.defaultValue
+      scan.table.columns[position].identity = nil
+    }
+  }
+
   func forBase(_ assignments: [Syntax.Assignment]) throws -> [Syntax.Assignment] {
     guard isThroughView else { return assignments }
     return try assignments.map { original in
@@ -55,9 +77,10 @@ struct ModificationTarget {
   /// Returns the named relation's columns for another row of the base. A subquery cannot be redirected, and is left out.
   func columns(over row: [Expression]) -> [Output] {
     source.visible.filter { !$0.value.hasSubquery }.map { output in
-      let value = output.value.replacing { node in
+      var value = output.value.replacing { node in
         node.column.flatMap { scan.columns.firstIndex(of: $0) }.map { row[$0] }
       }
+      value.access = output.value.access
       return Output(name: output.name, value: value)
     }
   }
@@ -79,14 +102,14 @@ extension Binder {
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: event) {
       return try target(through: view, for: event, alias: alias, in: scope, isChecked: isChecked)
     }
-    guard let table = relation.asTable else { throw SQLError.notUpdatable(view?.name ?? relation.identity.name, event) }
+    guard let table = relation.asTable, table.materialized == nil else { throw SQLError.notUpdatable(view?.name ?? relation.identity.name, event) }
     var source = try scan(table, alias.map { Syntax.Alias(name: $0, columns: []) }, in: scope)
     guard let scan = source.ranges[0].scan else { preconditionFailure("the range of a table has its scan") }
     if case .view(let view) = relation, event != .insert {
       let (plan, ids) = try expand(view, as: scan.alias, depth: scope.depth)
       source.plan = plan.projecting(zip(scan.columns, ids).map { Projection(column: $0, value: reference($1)) })
     }
-    return ModificationTarget(scan: scan, isBaseView: relation.kind == .view, source: source, relations: [relation])
+    return security.columns.tracking(ModificationTarget(scan: scan, isBaseView: relation.kind == .view, source: source, relations: [relation]))
   }
 
   private func target(
@@ -127,47 +150,28 @@ extension Binder {
     if alias == nil { range.schema = names.catalog.schema(named.schema)?.name }
     target.source = BoundSource(source.plan, range)
     target.relations.append(.view(named))
-    return target
+    target.useDefaults(of: named, for: event)
+    if named.isSecurityBarrier {
+      target.source.plan = security.barrier(over: source.plan.filtered(by: target.conditions))
+      target.securedConditions += exchange(&target.conditions, with: [])
+    }
+    return security.columns.tracking(target)
   }
 
   /// Notes privileges on the named relation. The owner of each view needs the same ones on the relation below it.
   func need(_ privileges: Privileges, on target: ModificationTarget) {
     let enclosing = view
     defer { view = enclosing }
-    for relation in target.relations.reversed() {
-      need(privileges, on: relation)
+    for (relation, used) in zip(target.relations, target.usedColumns).reversed() {
+      need(privileges, on: relation, columns: used)
       if case .view(let above) = relation { view = above }
     }
-  }
-
-  /// Writes the query of an automatically updatable view with current names, so that a dump keeps it updatable. Returns nil for
-  /// any other view, and for one with a part that `Deparser` cannot write.
-  package func updatableQuery(of view: ViewDescriptor) throws -> String? {
-    let syntax = try Parser.query(text: view.text)
-    guard let name = ViewDescriptor.selection(in: syntax)?.name, syntax.order.isEmpty, syntax.locking.isEmpty,
-      try updatableColumns(of: .view(view), for: .delete, countsTriggers: false) != nil
-    else { return nil }
-    let bound = try query(of: view, depth: 0)
-    var conditions: [Expression] = []
-    if case .filter(let own) = bound.plan.operation { conditions = own }
-    let values: [Expression] = bound.outputs.map { $0.value }
-    for part in values + conditions where part.contains(where: { $0.subquery != nil || $0.operation == .wholeRow }) {
-      return nil
-    }
-    let enclosing = exchange(&self.view, with: view)
-    defer { self.view = enclosing }
-    let source = names.displayName(try relation(name, hasAlias: false).0)
-    let deparser = Deparser(self)
-    let items: [String] = try zip(values, view.columns).map {
-      "\(try deparser.text($0)) AS \(Quoting.identifier($1.name))"
-    }
-    let text = "SELECT \(items.joined(separator: ", ")) FROM \(source)"
-    return conditions.isEmpty ? text : "\(text) WHERE \(try deparser.text(.all(conditions)))"
   }
 
   /// Returns whether each column of a relation can be assigned, or nil if the relation cannot be changed in this way.
   package func updatableColumns(of relation: Relation, for event: TriggerEvent, countsTriggers: Bool) throws -> [Bool]?
   {
+    security.appliesPolicies = false
     var examined = relation
     if !countsTriggers, case .view(var view) = relation {
       view.triggers = []

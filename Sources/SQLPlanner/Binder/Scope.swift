@@ -31,9 +31,7 @@ package final class Scope {
   /// A query in a WITH clause.
   final class NamedQuery {
     struct Definition {
-      let alias: Syntax.Alias
-      let statement: Syntax.Statement
-      let location: Int
+      let syntax: Syntax.WithQuery
       /// Whether the clause has the keyword RECURSIVE, and whether it belongs to the outermost statement.
       let isRecursive: Bool
       let isTopLevel: Bool
@@ -54,9 +52,11 @@ package final class Scope {
     var state: State
     /// The names of the columns, with values that have their types.
     var columns: [Output] = []
+    /// How many of the last columns stem from SEARCH and CYCLE, and the depth of the recursive term.
+    var traversal: (columnCount: Int, depth: Int)?
 
     init(_ definition: Definition) {
-      name = definition.alias.name
+      name = definition.syntax.alias.name
       state = .unbound(definition)
     }
 
@@ -76,8 +76,27 @@ package final class Scope {
     var aggregates: [AggregateCall] = []
     var windows: [BoundWindow] = []
     var namedWindows: [Syntax.Window] = []
+    /// Set by `ExpressionPrinter`. It may bind a node of an expression instead of the binder.
+    var interceptor: ((Syntax.Expression, Scope) throws -> Expression?)?
+    var locking: [Syntax.Locking] = []
+    /// The columns of SEARCH and CYCLE in a work table. `*` omits them, and they follow the select list.
+    var carriedColumns: [ColumnID] = []
 
     init(depth: Int) { self.depth = depth }
+
+    var windowColumns: [ColumnID] { windows.flatMap { $0.calls.map { $0.column } } }
+
+    /// Returns the strongest lock that the query takes on an item in FROM.
+    func lock(for alias: String) -> RowLock? {
+      guard !locking.isEmpty else { return nil }
+      let clauses = locking.filter { $0.tables.isEmpty || $0.tables.contains { $0.name == alias } }
+      guard let strength = clauses.map({ $0.lock.strength }).max() else { return nil }
+      return RowLock(strength: strength, waiting: clauses.map { $0.lock.waiting }.max() ?? .waits)
+    }
+
+    func omittingCarried(_ outputs: [Output]) -> [Output] {
+      carriedColumns.isEmpty ? outputs : outputs.filter { !carriedColumns.contains($0.value.column ?? -1) }
+    }
   }
 
   let parent: Scope?

@@ -1,3 +1,4 @@
+import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
 
@@ -20,6 +21,7 @@ struct SelectBinder {
   }
 
   mutating func bind(_ select: Syntax.Select) throws -> BoundQuery {
+    scope.level.locking = query.locking
     let source = try binder.bind(select.from, in: scope)
     scope.add(source?.ranges ?? [], visible: source?.visible ?? [])
     for window in select.windows {
@@ -29,17 +31,29 @@ struct SelectBinder {
       scope.level.namedWindows.append(try binder.extend(window, in: scope.level))
     }
     items = try binder.bind(select.targets, in: scope, clause: .select)
+    for column in scope.level.carriedColumns { items.append(Output(name: "", value: binder.reference(column))) }
     outputCount = items.count
-    let conditions = try binder.bindCondition(select.condition, in: scope, clause: .condition)
+    var conditions = try binder.bindCondition(select.condition, in: scope, clause: .condition)
     let having = try binder.bindCondition(select.having, in: scope, clause: .having)
     let order = try bindOrder()
-    let groups = try select.groups.map { try groupKey($0) }
+    let groups = try GroupingSets(select) { try groupKey($0) }
+    for element in select.groups { if case .groupingSet = element.kind { binder.newFunction = "of grouping sets" } }
     let distinct = try select.distinct.map {
       try $0.isEmpty ? Array(0..<outputCount) : $0.map { try item(for: $0, in: "DISTINCT ON") }
     }
     let limit = try bindLimit()
-    plan = (source?.plan ?? .unit).filtered(by: conditions)
-    let isGrouped = !groups.isEmpty || select.having != nil || !scope.level.aggregates.isEmpty
+    plan = source?.plan ?? .unit
+    var joinConditions = source?.conditions ?? []
+    var inner = SubqueryLocks()
+    if !query.locking.isEmpty, scope.ranges.contains(where: { $0.isSubquery }) {
+      binder.newFunction = "that locks a subquery"
+      inner = try SubqueryLocks(from: &plan, usedBy: items.map { $0.value } + conditions, in: scope)
+      conditions = conditions.map(inner.inlined)
+      joinConditions = joinConditions.map(inner.inlined)
+      for position in items.indices { items[position].value = inner.inlined(items[position].value) }
+    }
+    plan = plan.filtered(by: conditions)
+    let isGrouped = !select.groups.isEmpty || select.having != nil || !scope.level.aggregates.isEmpty
     guard
       query.locking.isEmpty
         || !isGrouped && distinct == nil && scope.level.windows.isEmpty && !items.contains(where: \.value.returnsSet)
@@ -55,7 +69,7 @@ struct SelectBinder {
     if order.isEmpty, distinct != nil { computeVolatileOutputs() }
     let ties = try addOrder(order, distinct: distinct, isDistinctOn: select.distinct?.isEmpty == false)
     addSetReturningFunctions()
-    try addLocks(recheck: (source?.conditions ?? []) + conditions)
+    if !query.locking.isEmpty { try addLocks(inner, recheck: joinConditions + conditions) }
     // The rows that OFFSET skips and the row that ends the ties are computed too.
     if limit.offset != nil || query.includesTies { computeVolatileOutputs() }
     return finish(limit, ties: ties)
@@ -111,7 +125,7 @@ struct SelectBinder {
   private mutating func item(for syntax: Syntax.Expression, in clause: String) throws -> Int {
     if let position = try output(for: syntax, in: clause) { return position }
     let value = try binder.bind(syntax, in: scope, clause: .select)
-    if let position = items.firstIndex(where: { $0.value == value }) { return position }
+    if let position = items.firstIndex(where: { $0.value == value && CollationBinder(binder).agree($0.value, value) }) { return position }
     items.append(Output(name: "", value: value))
     return items.count - 1
   }
@@ -119,8 +133,13 @@ struct SelectBinder {
   private mutating func bindOrder() throws -> [(item: Int, order: SortOrder)] {
     var order: [(item: Int, order: SortOrder)] = []
     for key in query.order {
-      let position = try item(for: key.expression, in: "ORDER BY")
-      items[position].value = try binder.comparable(items[position].value, for: "an ordering")
+      var position = try item(for: key.expression, in: "ORDER BY")
+      let value = try binder.sortable(items[position].value, by: key)
+      if value.collation != items[position].value.collation {
+        items.append(items[position])
+        position = items.count - 1
+      }
+      items[position].value = value
       order.append((position, SortOrder(isDescending: key.isDescending, nullsFirst: key.nullsFirst)))
     }
     return order
@@ -154,85 +173,45 @@ struct SelectBinder {
     guard !scope.level.aggregates.contains(where: { used.contains($0.column) }) else {
       throw SQLError(.groupingError, "aggregate functions are not allowed in GROUP BY", at: value.location)
     }
-    guard !windowColumns.contains(where: used.contains) else {
+    guard !scope.level.windowColumns.contains(where: used.contains) else {
       throw SQLError(.windowingError, "window functions are not allowed in GROUP BY", at: value.location)
     }
-    guard !value.returnsSet else { throw SQLError.setNotAllowed(in: "GROUP BY") }
     return value
   }
 
-  private var windowColumns: [ColumnID] { scope.level.windows.flatMap { $0.calls.map(\.column) } }
-
-  private mutating func addGrouping(_ groups: [Expression], having: [Expression]) throws {
-    var projector = Projector(binder, depth: scope.depth)
-    let grouped = groups.map { (value: $0, column: projector.column(for: $0)) }
-    var keys: [ColumnID] = []
-    for key in grouped.map(\.column) where !keys.contains(key) { keys.append(key) }
-    // Grouping by a table's primary key determines its other columns.
-    let determined = scope.ranges.compactMap { range -> (key: OID, columns: [ColumnID])? in
-      guard let scan = range.scan, let index = scan.table.primaryKey, let key = index.constraint,
-        index.columns.allSatisfy({ keys.contains(scan.columns[scan.table.position(ofColumn: $0.id)]) })
-      else { return nil }
-      return (key, scan.columns + (range.presence.map { [$0] } ?? []))
-    }
-    let binder = binder
-    let depth = scope.depth
-    let computed = Set(scope.level.aggregates.map(\.column) + windowColumns)
-    func rewrite(_ expression: Expression) throws -> Expression {
-      try expression.replacing { node in
-        if let key = grouped.first(where: { $0.value == node }) { return binder.reference(key.column, replacing: node) }
-        for id in node.column.map({ [$0] }) ?? node.subquery?.outerColumns ?? [] where binder.columns[id].depth == depth
-        {
-          guard !computed.contains(id), !keys.contains(id) else { continue }
-          guard let key = determined.first(where: { $0.columns.contains(id) })?.key else {
-            let name = [binder.columns[id].qualifier, binder.columns[id].name].compactMap(\.self).joined(separator: ".")
-            throw SQLError(
-              .groupingError,
-              "column \"\(name)\" must appear in the GROUP BY clause or be used in an aggregate function",
-              at: node.location)
-          }
-          keys.append(id)
-          if binder.view == nil { binder.primaryKeys.insert(key) }
-        }
-        return nil
-      }
-    }
+  private mutating func addGrouping(_ groups: GroupingSets, having: [Expression]) throws {
+    if groups.keys.contains(where: { $0.returnsSet }) { binder.newFunction = "that returns a set in GROUP BY" }
+    let grouping = GroupingBinder(groups, over: plan, in: scope, binder)
+    let rewrite = grouping.rewrite
     for position in items.indices { items[position].value = try rewrite(items[position].value) }
     let conditions = try having.map(rewrite)
     // The windows may need further keys, which must be known before the aggregation is built.
     for window in scope.level.windows {
       _ = try ((window.partition + window.orderValues).map(rewrite), window.calls.map { try $0.updating(rewrite) })
     }
-    // With only HAVING, the one group does not depend on any row, so none is read.
-    if keys.isEmpty, scope.level.aggregates.isEmpty {
-      plan = plan.filtered(by: [Expression(.bool(false), type: .bool)])
-    }
-    plan = Plan(.aggregate(keys: keys, scope.level.aggregates), plan.projecting(projector.projections)).filtered(
-      by: conditions)
+    plan = try grouping.finish().filtered(by: conditions)
     try addWindows(rewrite: rewrite)
   }
 
   private mutating func addWindows(rewrite: (Expression) throws -> Expression) throws {
+    guard !scope.level.windows.isEmpty else { return }
+    // Set-returning functions in the keys come before all windows, and the select list shares their rows.
+    let sets: [Expression] = try scope.level.windows.flatMap { $0.partition + $0.orderValues }.map(rewrite).filter { $0.returnsSet }
+    var expanded = sets
+    Projector(binder, depth: scope.depth).expandSets(in: &expanded, over: &plan)
+    func sharing(_ value: Expression) -> Expression { value.replacing { sets.firstIndex(of: $0).map { expanded[$0] } } }
+    for position in items.indices { items[position].value = sharing(items[position].value) }
     for window in scope.level.windows {
       try binder.countRelation()
-      plan = try binder.addWindow(window, to: plan, depth: scope.depth, rewrite: rewrite)
+      plan = try binder.addWindow(window, to: plan, depth: scope.depth) { sharing(try rewrite($0)) }
     }
   }
 
-  /// Nested calls are computed from the inside out, and calls at the same depth side by side.
   private mutating func addSetReturningFunctions() {
-    while items.contains(where: \.value.returnsSet) {
-      var calls: [Projection] = []
-      for position in items.indices {
-        items[position].value = items[position].value.replacing { [binder, scope] node in
-          guard node.function?.returnsSet == true, !node.arguments.contains(where: \.returnsSet) else { return nil }
-          if let same = calls.first(where: { $0.value == node }) { return binder.reference(same.column) }
-          calls.append(Projection(column: binder.newColumn("?column?", like: node, depth: scope.depth), value: node))
-          return binder.reference(calls[calls.count - 1].column)
-        }
-      }
-      plan = Plan(.projectSet(calls), plan)
-    }
+    guard items.contains(where: { $0.value.returnsSet }) else { return }
+    var values: [Expression] = items.map { $0.value }
+    Projector(binder, depth: scope.depth).expandSets(in: &values, over: &plan)
+    for position in items.indices { items[position].value = values[position] }
   }
 
   /// If any output is volatile, computes all that can affect each other now, before a later step drops rows.
@@ -286,37 +265,36 @@ struct SelectBinder {
     return keys.map(\.column)
   }
 
-  private mutating func addLocks(recheck: [Expression]) throws {
+  private mutating func addLocks(_ inner: SubqueryLocks, recheck: [Expression]) throws {
     for name in query.locking.flatMap(\.tables) where !scope.ranges.contains(where: { $0.alias == name.name }) {
       throw SQLError(
         .undefinedTable, "relation \"\(name.name)\" in FOR UPDATE clause not found in FROM clause", at: name.location)
     }
+    var joinColumns: Set<ColumnID> = []
+    plan.forEach { node in
+      guard case .join(let join) = node.operation else { return }
+      let conditions = join.kind == .inner ? [] : join.conditions
+      for columns in conditions.map(\.freeColumns) + [node.inputs[1].freeColumns] { joinColumns.formUnion(columns) }
+    }
     let locks = try scope.ranges.compactMap { range -> (scan: Scan, lock: RowLock)? in
-      let clauses = query.locking.filter { $0.tables.isEmpty || $0.tables.contains { $0.name == range.alias } }.map(
-        \.lock)
-      guard let waiting = clauses.map(\.waiting).max(), let strength = clauses.map(\.strength).max() else { return nil }
-      guard !range.isSubquery else {
-        throw SQLError.unsupported(
-          "locking the rows of a subquery in FROM", hint: "Put the locking clause into the subquery.")
-      }
-      guard let scan = range.scan else { return nil }
-      var lock = RowLock(strength: strength, waiting: waiting)
-      plan.forEach { node in
-        guard case .join(let join) = node.operation else { return }
-        let conditions = join.kind == .inner ? [] : join.conditions
-        for columns in conditions.map(\.freeColumns) + [node.inputs[1].freeColumns] {
-          lock.joinColumns.formUnion(columns)
-        }
-      }
-      let clause = strength.clause
+      guard let lock = scope.level.lock(for: range.alias), range.isSubquery || range.scan != nil else { return nil }
+      guard !range.isJoin else { throw SQLError.unsupported("locking the rows of a join that has an alias") }
+      let clause = lock.strength.clause
       guard !range.isNullable else {
         throw SQLError(.featureNotSupported, "\(clause) cannot be applied to the nullable side of an outer join")
       }
-      binder.need(.update, on: .table(scan.table))
+      guard let scan = range.scan else { return nil }
+      try scan.table.checkIsNotMaterialized(to: "lock rows in")
+      binder.need(.update, on: .table(scan.table), columns: UsedColumns())
       binder.lockedTables.append(LockedTable(table: scan.table, command: "SELECT " + clause, isWritten: false))
       return (scan, lock)
     }
-    if !locks.isEmpty { plan = Plan(.lock(locks, recheck: recheck), plan) }
+    guard !locks.isEmpty || !inner.locks.isEmpty else { return }
+    plan = try PolicyBinder.locking(locks, recheck: inner.recheck + recheck, plan, binder)
+    guard case .lock(var all, let conditions) = plan.operation else { preconditionFailure("the plan ends with its locks") }
+    all += inner.locks
+    for position in all.indices { all[position].lock.joinColumns.formUnion(joinColumns) }
+    plan.operation = .lock(all, recheck: conditions)
   }
 }
 

@@ -126,7 +126,7 @@ package final class Optimizer {
       return true
     case .modify(let change):
       guard change.source != nil else { return change.onConflict == nil && isValues(plan.inputs[0]) }
-      guard case .filter(let conditions) = plan.inputs[0].operation,
+      guard !change.isRouted, case .filter(let conditions) = plan.inputs[0].operation,
         case .scan(let scan) = plan.inputs[0].inputs[0].operation,
         conditions.count == scan.access.prefix.count
       else { return false }
@@ -252,6 +252,7 @@ package final class Optimizer {
       return try optimize(plan.inputs[0], conjuncts + conditions, order: order, isLimited: isLimited)
     case .scan(var scan):
       estimator.add(plan)
+      try scan.table.checkIsPopulated()
       if let current = conditions.first(where: { $0.arguments.first?.column == scan.keyColumn }) {
         scan.access.storedKey = current.arguments[1]
         scan.access.isPoint = true
@@ -264,6 +265,7 @@ package final class Optimizer {
         }
       }
       scan = AccessChooser(scan, conditions: conditions, estimator).choose(order: order, isLimited: isLimited).scan
+      if order.isEmpty, scan.access.isWhole, conditions.isEmpty { scan.table = scan.table.ignoringCollatorVersions }
       return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
     case .catalogScan(var scan):
       scan.lookups = try scan.bestLookups(for: conditions)
@@ -277,12 +279,17 @@ package final class Optimizer {
       return join.kind == .inner
         ? try optimizeInnerJoins(plan, conditions)
         : try optimizeOuterJoin(join, plan, conditions, isLimited: isLimited && order.isEmpty)
+    case .barrier: return try optimizeBarrier(over: plan.inputs[0], conditions, order: order, isLimited: isLimited)
     case .project(let projections):
       return try optimizeProjection(projections, plan.inputs[0], conditions, order: order, isLimited: isLimited)
     case .sort(let keys):
       let input = try optimize(plan.inputs[0], conditions, order: keys, isLimited: isLimited)
       return Self.provides(input, keys) ? input : Plan(plan.operation, input)
     case .aggregate(let keys, _) where !keys.isEmpty: push { $0.isDisjoint(with: plan.newColumns) }
+    case .lock(let tables, let recheck) where !conditions.isEmpty:
+      // Only the rows that the enclosing query wants are locked.
+      push { _ in !conditions.contains { $0.hasSubquery } }
+      plan.operation = .lock(tables, recheck: recheck + pushed)
     case .modify(var modification):
       plan.inputs[0] = try optimize(plan.inputs[0])
       modification.buffersInput = modification.buffersInput || Self.movesRowsAhead(modification, plan.inputs[0])
@@ -300,6 +307,16 @@ package final class Optimizer {
     return plan.filtered(by: kept.cheapestFirst)
   }
 
+  private func optimizeBarrier(over input: Plan, _ conditions: [Expression], order: [SortColumn], isLimited: Bool) throws -> Plan {
+    let visible = try optimize(input, conditions.filter { $0.isLeakproof }, order: order, isLimited: isLimited)
+    var scanOrder = order
+    for list in (visible.tableScan?.projections ?? []).reversed() { scanOrder = Self.order(scanOrder, below: list) }
+    let barrier = SecurityBarrier { [self, scanOrder] scan, all in
+      try rewrite(Plan(.scan(scan)), all, order: scanOrder, isLimited: isLimited)
+    }
+    return try barrier.appending(conditions.filter { !$0.isLeakproof }.cheapestFirst, to: visible)
+  }
+
   /// Columns that only rename others do not stop conditions or an order.
   private func optimizeProjection(
     _ projections: [Projection], _ input: Plan, _ conditions: [Expression], order: [SortColumn], isLimited: Bool
@@ -315,7 +332,7 @@ package final class Optimizer {
         kept.append(condition)
       }
     }
-    let inner = try optimize(input, pushed, order: Self.rename(order, renamed), isLimited: isLimited)
+    let inner = try optimize(input, pushed, order: Self.order(order, below: projections), isLimited: isLimited)
     return inner.projecting(projections).filtered(by: kept.cheapestFirst)
   }
 
@@ -326,18 +343,28 @@ package final class Optimizer {
       })
   }
 
-  private static func rename(_ order: [SortColumn], _ renamed: [ColumnID: ColumnID]) -> [SortColumn] {
-    order.map {
-      SortColumn(column: renamed[$0.column] ?? $0.column, isDescending: $0.isDescending, nullsFirst: $0.nullsFirst)
+  /// Expresses an order by the columns from which projections compute copies or collation keys.
+  private static func order(_ order: [SortColumn], below projections: [Projection]) -> [SortColumn] {
+    order.map { original in
+      guard let value = projections.first(where: { $0.column == original.column })?.value else { return original }
+      var sort = original
+      if let column = value.column {
+        sort.column = column
+      } else if value.collationConversion == .key, let column = value.arguments[0].column {
+        sort.column = column
+        sort.collationKey = value.function
+      }
+      return sort
     }
   }
 
   private static func provides(_ plan: Plan, _ order: [SortColumn]) -> Bool {
     switch plan.operation {
+    case .scan(let scan) where scan.partitions != nil: scan.pruning?.order == order
     case .scan(let scan):
       scan.access.direction(providing: order, in: scan) == (scan.access.isBackward ? .backward : .forward)
     case .filter: provides(plan.inputs[0], order)
-    case .project(let projections): provides(plan.inputs[0], rename(order, renames(projections)))
+    case .project(let projections): provides(plan.inputs[0], Self.order(order, below: projections))
     default: false
     }
   }

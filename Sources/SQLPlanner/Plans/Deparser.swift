@@ -1,9 +1,19 @@
 import FSEncoding
+import FSSQLCatalog
+import FSSQLFunctions
 import FSSQLTypes
 
 /// Writes expressions as SQL, in the form that PostgreSQL's `pg_get_expr` uses. Without subqueries, the text can be parsed and
 /// bound again with the same result.
 package struct Deparser {
+  enum Layout {
+    case oneLine
+    /// Each branch of CASE has a line.
+    case lines
+    /// The same with the marks of `TextLayout`, which the caller replaces.
+    case marked
+  }
+
   package let columns: [ColumnInfo]
   package let context: any PlanningContext
   /// Whether parentheses that precedence makes unnecessary are omitted.
@@ -15,6 +25,9 @@ package struct Deparser {
   var isTriggerCondition = false
   /// The expressions to show in place of computed columns. Never iterated.
   package var definitions: [ColumnID: String] = [:]
+  /// The form of each definition that is a placeholder of `QueryPrinter`. Never iterated.
+  var placeholders: [ColumnID: OperandForm] = [:]
+  var layout = Layout.oneLine
 
   package init(
     columns: [ColumnInfo], context: any PlanningContext, isPretty: Bool = false, isStored: Bool = false,
@@ -28,7 +41,33 @@ package struct Deparser {
     self.definitions = definitions
   }
 
-  package func text(_ expression: Expression) throws -> String { try text(expression, within: 0) }
+  package func text(_ expression: Expression) throws -> String {
+    guard layout == .lines else { return try node(expression) }
+    var marking = self
+    marking.layout = .marked
+    return TextLayout(width: 0).finish(try marking.node(expression))
+  }
+
+  /// Writes an operand. Unless the text is pretty, every operation has its own parentheses.
+  func text(_ expression: Expression, within parent: OperandForm, isFirst: Bool = false) throws -> String {
+    let text = try text(expression)
+    return isPretty && form(of: expression).needsParentheses(within: parent, isFirst: isFirst) ? "(\(text))" : text
+  }
+
+  func form(of expression: Expression) -> OperandForm {
+    guard expression.collation == nil else { return .quantified }
+    let isInvisible =
+      expression.collationConversion != nil
+      || expression.operation == .domainCheck && expression.arguments[0].type.oid == expression.type.oid
+    if isInvisible { return form(of: expression.arguments[0]) }
+    return expression.column.flatMap { placeholders[$0] } ?? OperandForm(expression)
+  }
+
+  func hasSubquery(_ expression: Expression) -> Bool {
+    expression.contains { $0.column.flatMap { definitions[$0] }?.contains(TextLayout.margin) == true }
+  }
+
+  private func wrapped(_ text: String) -> String { isPretty ? text : "(\(text))" }
 
   package func list(_ expressions: some Sequence<Expression>) throws -> String {
     try expressions.map(text).joined(separator: ", ")
@@ -49,14 +88,17 @@ package struct Deparser {
     return definitions[column] ?? (qualifier ?? "") + Quoting.identifier(columns[column].name)
   }
 
-  /// `outer` is the precedence of the enclosing operator.
-  private func text(_ expression: Expression, within outer: Int) throws -> String {
+  private func node(_ expression: Expression) throws -> String {
     try StackGuard.check()
     if let collation = expression.collation {
       var operand = expression
       operand.collation = nil
-      return "(\(try text(operand, within: 9))\(collation.clause))"
+      let clause =
+        isStored && collation.dependency != nil
+        ? " COLLATE \"\(collation.oid)\"" : context.cachedNames.collateClause(collation)
+      return wrapped(try text(operand, within: .operation) + clause)
     }
+    if expression.collationConversion != nil { return try text(expression.arguments[0]) }
     var arguments = expression.arguments
     // PostgreSQL shows the conversion of a domain to the type of a parameter.
     for (position, parameter) in zip(arguments.indices, expression.function?.parameters ?? []) where !isStored {
@@ -68,22 +110,21 @@ package struct Deparser {
     if isTriggerCondition, expression.operation == .wholeRow, let id = arguments.last?.column {
       return (columns[id].qualifier ?? "") + ".*"
     }
-    func operand(_ position: Int) throws -> String { try text(arguments[position], within: 9) }
-    func wrapped(_ precedence: Int, _ text: String) -> String { isPretty && precedence > outer ? text : "(\(text))" }
-    func infix(_ symbol: String, _ precedence: Int) throws -> String {
-      wrapped(
-        precedence,
-        try arguments.enumerated().map { try text($1, within: $0 == 0 && precedence > 5 ? precedence - 1 : precedence) }
-          .joined(separator: " \(symbol) "))
+    let form = OperandForm(expression)
+    func operand(_ position: Int) throws -> String {
+      try text(arguments[position], within: form, isFirst: position == 0)
+    }
+    func infix(_ symbol: String) throws -> String {
+      wrapped(try arguments.indices.map(operand).joined(separator: " \(symbol) "))
     }
     switch expression.operation {
     case .constant(let constant): return try literal(constant.value, expression)
     case .column(let id): return name(of: id)
     case .parameter(let number): return "$\(number + 1)"
-    case .rowComparison: return try text(expression.arguments[0])
+    case .rowComparison: return try placeholders.isEmpty ? text(arguments[0]) : rowComparison(expression)
     case .keyword(let keyword):
       return keyword.uppercased() + (expression.modifier >= 0 ? "(\(expression.modifier))" : "")
-    case .call(let function) where !function.isOperator:
+    case .call(let function) where form == .call:
       if let routine = expression.routine { return try text(of: routine, arguments) }
       if function.traits.contains(.takesArray), let array = arguments.last {
         let items: [String] = try arguments.dropLast().map(text) + ["VARIADIC " + text(array)]
@@ -94,59 +135,92 @@ package struct Deparser {
       {
         return "EXTRACT(\(field.string) FROM \(try text(arguments[1])))"
       }
-      return "\(versionMarker(of: function))\(Quoting.identifier(function.name))(\(try list(arguments)))"
+      let schema =
+        FunctionTable.informationSchemaNames.contains(function.name)
+        ? "information_schema." : versionMarker(of: function)
+      return "\(schema)\(Quoting.identifier(function.name))(\(try list(arguments)))"
     case .call(let function):
-      guard arguments.count == 2 else { return "(\(function.name) \(try operand(0)))" }
-      // PostgreSQL has operators for integers of different widths, and so shows no cast.
-      if let narrow = arguments.firstIndex(where: \.widensInteger),
-        arguments[1 - narrow].type == arguments[narrow].type,
-        !arguments[1 - narrow].widensInteger
-      {
-        return try text(expression.with(arguments.map { $0.widensInteger ? $0.arguments[0] : $0 }), within: outer)
-      }
-      let symbol = symbol(of: function)
-      return try infix(symbol, ["+": 6, "-": 6, "*": 7, "/": 7, "%": 7][symbol] ?? 5)
-    case .domainCheck where arguments[0].type.oid == expression.type.oid: return try text(arguments[0], within: outer)
-    case .cast, .domainCheck:
-      let isBare =
-        isPretty && arguments[0].operation != .conditional
-        && !(arguments[0].constant != nil && arguments[0].type != .int4)
-      return (isBare ? try operand(0) : "(\(try text(arguments[0])))") + "::"
-        + name(ofType: expression)
-    case .and: return try infix("AND", 2)
-    case .or: return try infix("OR", 1)
-    case .not: return wrapped(3, "NOT " + (try text(arguments[0], within: 3)))
-    case .isNull(let isNegated): return wrapped(4, "\(try operand(0)) IS \(isNegated ? "NOT " : "")NULL")
+      guard arguments.count == 2 else { return wrapped("\(symbol(of: function)) \(try operand(0))") }
+      arguments = expression.with(arguments).writtenOperands
+      return try infix(symbol(of: function))
+    case .domainCheck where arguments[0].type.oid == expression.type.oid: return try text(arguments[0])
+    case .cast, .domainCheck: return try cast(arguments[0], to: expression)
+    case .and: return try infix("AND")
+    case .or: return try infix("OR")
+    case .not: return wrapped("NOT " + (try operand(0)))
+    case .isNull(let isNegated): return wrapped("\(try operand(0)) IS \(isNegated ? "NOT " : "")NULL")
     case .isTruth(let value, let isNegated):
       return wrapped(
-        4, "\(try operand(0)) IS \(isNegated ? "NOT " : "")\(value.map { $0 ? "TRUE" : "FALSE" } ?? "UNKNOWN")")
-    case .isDistinct: return try infix("IS DISTINCT FROM", 4)
+        "\(try operand(0)) IS \(isNegated ? "NOT " : "")\(value.map { $0 ? "TRUE" : "FALSE" } ?? "UNKNOWN")")
+    case .isDistinct: return try infix("IS DISTINCT FROM")
+    case .nullIf where isStored && arguments[1].routine != nil:
+      return "CASE WHEN \(try text(arguments[1])) THEN NULL ELSE \(try text(arguments[0])) END"
     case .nullIf: return "NULLIF(\(try list(arguments[1].arguments.count == 2 ? arguments[1].arguments : arguments)))"
-    case .conditional, .simpleCase:
-      let subject = expression.operation == .simpleCase ? try text(arguments.removeFirst()) + " " : ""
-      let branches = try stride(from: 0, to: arguments.count - 1, by: 2).map {
-        "WHEN \(try text(arguments[$0])) THEN \(try text(arguments[$0 + 1])) "
-      }
-      return "CASE \(subject)\(branches.joined())ELSE \(try text(arguments[arguments.count - 1])) END"
+    case .conditional: return try conditional("CASE", arguments)
+    case .simpleCase: return try conditional("CASE " + text(arguments[0]), Array(arguments.dropFirst()))
     case .coalesce: return "COALESCE(\(try list(arguments)))"
     case .extremum(let isGreatest): return "\(isGreatest ? "GREATEST" : "LEAST")(\(try list(arguments)))"
     case .array: return "ARRAY[\(try list(arguments))]" + (arguments.isEmpty ? "::" + name(ofType: expression) : "")
     case .row:
-      return "ROW(\(try list(arguments)))" + (expression.type == .record ? "" : "::" + name(ofType: expression))
+      return "ROW(\(try list(placeholders.isEmpty ? arguments : arguments.map { $0.unexpandable })))"
+        + (expression.type == .record ? "" : "::" + name(ofType: expression))
+    case .wholeRow where arguments[0].column.flatMap({ placeholders[$0] }) != nil: return try text(arguments[0])
     case .wholeRow: return "ROW(\(try list(arguments.dropFirst())))"
     case .field(let position):
       let field = arguments[0].recordFields.element(wrapping: position) ?? Field("f\(position + 1)", .unknown)
       let name = isStored && arguments[0].type.isComposite ? "\"\(field.id)\"" : Quoting.identifier(field.name)
-      return "(\(try text(arguments[0]))).\(name)"
+      switch arguments[0].operation {
+      case .field where !isStored, .element where !isStored: return "\(try text(arguments[0])).\(name)"
+      default: return "(\(try text(arguments[0]))).\(name)"
+      }
     case .element, .slice:
-      let array = arguments[0].column == nil ? "(\(try text(arguments[0])))" : try text(arguments[0])
+      var isBare = arguments[0].column != nil && self.form(of: arguments[0]) == .atom
+      if case .field = arguments[0].operation { isBare = !isStored && arguments[0].collation == nil }
+      let array = isBare ? try text(arguments[0]) : "(\(try text(arguments[0])))"
       return array + (try subscripts(of: expression))
     case .replacePart: return "\(try operand(0))[…] := \(try text(arguments[1]))"
     case .arrayComparison(let function, let isAll):
+      // Without a cast, the subquery would be taken for the list of values.
+      let isSubquery = arguments[1].column != nil && self.form(of: arguments[1]) == .operation
+      let array = try text(arguments[1]) + (isSubquery ? "::" + name(ofType: arguments[1]) : "")
       return wrapped(
-        5, "\(try operand(0)) \(symbol(of: function)) \(isAll ? "ALL" : "ANY") (\(try text(arguments[1])))")
+        "\(try operand(0)) \(symbol(of: function)) \(isAll ? "ALL" : "ANY") (\(array))")
     case .subquery: return "(SubPlan)"
     }
+  }
+
+  private func cast(_ operand: Expression, to result: Expression) throws -> String {
+    let suffix = "::" + name(ofType: result)
+    let text = try text(operand, within: .cast)
+    // A literal that only gets a length has one cast, and so does a whole row.
+    if !isStored, operand.type.oid == result.type.oid, operand.collation == nil,
+      operand.constant != nil || operand.operation == .wholeRow
+    {
+      let own = "::" + name(ofType: operand)
+      return (text.hasSuffix(own) ? String(text.dropLast(own.count)) : text) + suffix
+    }
+    return wrapped(text) + suffix
+  }
+
+  /// The arguments are pairs of a condition and a result, and finally the default.
+  private func conditional(_ start: String, _ arguments: [Expression]) throws -> String {
+    let line = layout == .oneLine ? " " : TextLayout.line()
+    var branches = start
+    for position in stride(from: 0, to: arguments.count - 1, by: 2) {
+      branches += try "\(line)WHEN \(text(arguments[position])) THEN \(text(arguments[position + 1]))"
+    }
+    branches += "\(line)ELSE \(try text(arguments[arguments.count - 1]))"
+    return layout == .oneLine ? branches + " END" : "\(line)\(TextLayout.indented(branches, by: 4))\(line)END"
+  }
+
+  /// The comparison of the last fields has the operator that was written.
+  private func rowComparison(_ expression: Expression) throws -> String {
+    var last = expression.arguments[0]
+    while last.function == nil, let next = last.arguments.last { last = next }
+    let rows: [String] = try [1, 2].map { (first: Int) -> String in
+      try list(stride(from: first, to: expression.arguments.count, by: 2).map { expression.arguments[$0].unexpandable })
+    }
+    return "(ROW(\(rows[0])) \(last.function.map(symbol) ?? "") ROW(\(rows[1])))"
   }
 
   private func subscripts(of expression: Expression) throws -> String {
@@ -194,12 +268,23 @@ package struct Deparser {
 extension Deparser {
   init(_ binder: Binder, isPretty: Bool = false, isStored: Bool = false) {
     self.init(columns: binder.columns, context: binder.context, isPretty: isPretty, isStored: isStored)
+    if !isStored { layout = .lines }
   }
 }
 
 extension Expression {
-  fileprivate var widensInteger: Bool {
-    operation == .cast(isExplicit: false) && type.isInteger && arguments[0].type.isInteger
-      && arguments[0].type.length < type.length
+  /// The operands of an infix operator. PostgreSQL has operators for some mixed types, and shows no cast for those.
+  var writtenOperands: [Expression] {
+    let plain: [Expression] = arguments.map {
+      $0.operation == .cast(isExplicit: false) && $0.collation == nil ? $0.arguments[0] : $0
+    }
+    let types: [OID] = plain.map { $0.type.oid }
+    guard types != arguments.map({ $0.type.oid }), let symbol = function?.name else { return arguments }
+    return PostgresBuiltins.operators(named: symbol).contains { $0.signature.inputs == types } ? plain : arguments
+  }
+
+  /// Casts a whole row to its own type, for a list in which `t.*` would stand for the columns.
+  var unexpandable: Expression {
+    operation == .wholeRow ? Expression(.cast(isExplicit: true), [self], type: type) : self
   }
 }

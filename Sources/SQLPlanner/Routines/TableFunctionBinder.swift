@@ -11,7 +11,7 @@ struct TableFunctionBinder {
   private let scope: Scope
   /// The name of the item.
   let name: String
-  private var calls: [(call: Expression, columns: [ColumnID])] = []
+  private(set) var calls: [(call: Expression, columns: [ColumnID])] = []
   private var projections: [Projection] = []
   private var ordinality: ColumnID?
   /// The columns that the query sees.
@@ -39,7 +39,7 @@ struct TableFunctionBinder {
   var type: SQLType? { calls.count == 1 && ordinality == nil ? calls[0].call.type : nil }
 
   /// `unnest(a, b)` stands for `ROWS FROM (unnest(a), unnest(b))`.
-  private static func splittingUnnest(_ item: Syntax.TableFunction) throws -> [Syntax.TableFunction] {
+  static func splittingUnnest(_ item: Syntax.TableFunction) throws -> [Syntax.TableFunction] {
     guard case .call(let call) = item.call.kind, call.name.name == "unnest", call.arguments.count > 1,
       call.isPositional, call.name.schema ?? "pg_catalog" == "pg_catalog"
     else { return [item] }

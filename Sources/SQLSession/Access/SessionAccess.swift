@@ -39,16 +39,19 @@ package final class SessionAccess {
     return try acting(as: table.owner, body)
   }
 
-  private func acting<Result>(as owner: String?, _ body: () throws -> Result) rethrows -> Result {
+  /// Runs `body` as another role, or for nil as the client.
+  package func acting<Result>(as owner: String?, _ body: () throws -> Result) rethrows -> Result {
     let statement = session.statement
     let outer = exchange(&statement.actingOwner, with: owner)
     defer { statement.actingOwner = outer }
     return try body()
   }
 
-  /// Whether the client may see the rows of an object, for example in an error. An acting owner's rights do not count.
-  func clientCanRead(_ object: Securable) throws -> Bool {
-    try acting(as: nil) { try allows { $0.privileges(on: object).contains(.select) } }
+  /// Whether the client may see all rows and columns of a table, for example in an error. An acting owner's rights do not count.
+  func clientCanRead(_ table: TableDescriptor) throws -> Bool {
+    var requirement = Requirement(object: session.securable(.table(table)), privileges: .select)
+    requirement.unfilteredTable = table
+    return try acting(as: nil) { try allows { $0.meets(requirement) } }
   }
 
   /// Throws while the session acts as an owner, whose expressions could otherwise choose any role of the client.
@@ -172,13 +175,29 @@ package final class SessionAccess {
     try require("must be member of role \"\(role)\"") { $0.isMember(of: role) }
   }
 
-  /// Requires that the user who logged in can use SET ROLE.
+  /// Requires that the session user can use SET ROLE.
   package func checkSetRole(_ role: String) throws {
     let policy = try currentPolicy()
     guard policy.role(named: role) != nil else { throw SQLError.noRole(role, state: .invalidParameterValue) }
-    guard Principal(session.loginUser, in: policy).isMember(of: role) else {
+    guard Principal(session.sessionUser, in: policy).isMember(of: role) else {
       throw SQLError(.insufficientPrivilege, "permission denied to set role \"\(role)\"")
     }
+  }
+
+  /// Implements SET SESSION AUTHORIZATION, which also resets the role. Nil stands for the user who has logged in.
+  func setAuthorization(to user: String?, isLocal: Bool) throws {
+    if let user, user != session.loginUser {
+      let policy = try currentPolicy()
+      guard policy.role(named: user) != nil else { throw SQLError.noRole(user, state: .invalidParameterValue) }
+      guard Principal(session.loginUser, in: policy).isSuperuser else {
+        throw SQLError(.insufficientPrivilege, "permission denied to set session authorization \"\(user)\"")
+      }
+    }
+    session.openTransaction()
+    let other = user == session.loginUser ? nil : user
+    if !isLocal { session.settings.committed = session.settings.committed.authorized(as: other) }
+    session.settings.current = session.settings.current.authorized(as: other)
+    try session.set("role", to: user == nil ? nil : "none", isLocal: isLocal)
   }
 
   /// Whether only superusers may set a parameter. A session's threshold can only add to the log, so anyone may set that.
@@ -229,7 +248,7 @@ package final class SessionAccess {
   private func unmet(_ requirements: [Requirement], in policy: AccessPolicy) -> Requirement? {
     requirements.first { requirement in
       let principal = requirement.role.map { Principal($0, in: policy) } ?? principal(in: policy)
-      return !principal.privileges(on: requirement.object).isSuperset(of: requirement.privileges)
+      return !principal.meets(requirement)
     }
   }
 
@@ -307,6 +326,11 @@ package final class SessionAccess {
   private func denial(_ requirement: Requirement) -> SQLError {
     let object = requirement.object
     let role = requirement.role ?? session.user
+    if requirement.unfilteredTable?.rowSecurity.isEnabled == true {
+      return SQLError(
+        .insufficientPrivilege, "permission denied for \(object.description), which has row-level security",
+        hint: "Role \"\(role)\" needs SELECT on the whole table, and the attribute BYPASSRLS.")
+    }
     return SQLError(
       .insufficientPrivilege, "permission denied for \(object.description)",
       hint:
@@ -327,8 +351,13 @@ package final class SessionAccess {
 
   // MARK: - Other sessions
 
-  /// Whether the session sees the statements and sessions of other users, and the cluster's events.
-  var canMonitor: Bool { (try? allows { $0.has(.monitor) }) ?? false }
+  /// Throws 53300 if this session exceeds the user's CONNECTION LIMIT, which applies to each node.
+  package func checkConnectionLimit() throws {
+    guard let role = try policy().role(named: session.loginUser), !role.isSuperuser, let limit = role.connectionLimit,
+      session.engine.monitor.sessionCount(of: role.name) > limit
+    else { return }
+    throw SQLError(.tooManyConnections, "too many connections for role \"\(role.name)\"")
+  }
 
   /// Returns whether the session may cancel the statements of this user's sessions, and terminate them.
   package func canSignal(_ user: String) throws -> Bool {
@@ -341,7 +370,10 @@ package final class SessionAccess {
 
   /// Returns whether the session sees a row of a monitoring table that belongs to this user, or to no user if it is nil.
   package func canSee(rowOf owner: String?) -> Bool {
-    canMonitor || [session.user, session.loginUser].contains { owner?.utf8.elementsEqual($0.utf8) == true }
+    if [session.user, session.sessionUser].contains(where: { owner?.utf8.elementsEqual($0.utf8) == true }) {
+      return true
+    }
+    return (try? allows { $0.has(owner == nil ? .monitor : .readAllStatistics) }) ?? false
   }
 }
 
@@ -358,7 +390,7 @@ extension Syntax.RoleName {
     switch self {
     case .named(let name): name
     case .current: session.user
-    case .session: session.loginUser
+    case .session: session.sessionUser
     }
   }
 }

@@ -145,6 +145,7 @@ extension NestedStatements {
       try session.routines.run(block: source, language: language, controlsTransaction: passesControl(frame))
       return StatementResult(tag: "DO")
     case .cursor(.declare(let name, let query, let scrolling, let isHeld, let isBinary))?:
+      if isHeld { try frame.context.routineAccess.checkCanLeave("a cursor WITH HOLD") }
       // The next call of that session may come from another user.
       guard !isHeld || session.hasClient else { throw SQLError.unsupported("WITH HOLD in a call of the row API") }
       try session.cursors.checkIsFree(name)
@@ -160,7 +161,10 @@ extension NestedStatements {
       .access? where frame.context.routineAccess != .everything,
       .discard? where frame.context.routineAccess != .everything:
       throw SQLError.unsupported("a schema change in a function that another schema change calls")
-    case .prepare?, .deallocate?, .cursor?: noteLastingEffect()
+    case .prepare?, .deallocate?:
+      try frame.context.routineAccess.checkCanLeave("PREPARE or DEALLOCATE")
+      noteLastingEffect()
+    case .cursor?: noteLastingEffect()
     default: break
     }
     // The plan of EXPLAIN may have been made for variables of other types.

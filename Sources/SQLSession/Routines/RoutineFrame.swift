@@ -6,6 +6,15 @@ import FSSQLTypes
 /// What the routines that a statement calls may change. A schema change works on descriptors and rows that it has read before.
 package enum RoutineAccess {
   case everything, rows, nothing
+  /// The routines run as the owner of a materialized view. They must leave nothing in the session that runs later with the
+  /// rights of the client.
+  case rowsAsOwner
+
+  /// Throws 42501 for `rowsAsOwner`.
+  func checkCanLeave(_ object: String) throws {
+    guard self == .rowsAsOwner else { return }
+    throw SQLError(.insufficientPrivilege, "cannot use \(object) within security-restricted operation")
+  }
 }
 
 /// One running routine or DO block.

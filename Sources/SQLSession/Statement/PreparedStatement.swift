@@ -13,7 +13,7 @@ import FSTables
 /// always keeps its own text, so every error comes from parsing and planning that text.
 package final class PreparedStatement {
   package enum Kind: Sendable {
-    case query, insert, update, delete
+    case query, insert, update, delete, merge
     /// Any other statement.
     case utility
     /// The text has no statement.
@@ -28,6 +28,15 @@ package final class PreparedStatement {
     let shared: SharedPlan?
     /// Whether the plan is too large to run on the lane.
     let isLarge: Bool
+    let needsPreparation: Bool
+
+    init(scope: PlanningScope, instance: PlanInstance, shared: SharedPlan?, isLarge: Bool) {
+      self.scope = scope
+      self.instance = instance
+      self.shared = shared
+      self.isLarge = isLarge
+      needsPreparation = isLarge || !instance.plan.policySelections.isEmpty
+    }
   }
 
   package let text: [UInt8]
@@ -264,8 +273,20 @@ package final class PreparedStatement {
     let scope = session.planningScope()
     if planned?.scope !== scope { try replan(in: scope, session) }
     guard let plan = planned?.instance.plan else { return try makePlan(in: scope, session) }
-    if planned?.isLarge == true { session.leaveLane() }
+    if planned?.needsPreparation == true { return try prepare(plan, in: scope, session) }
     return plan
+  }
+
+  /// Leaves the lane for a large plan, and replaces one that has the policies of another role.
+  @inline(never) private func prepare(_ kept: StatementPlan, in scope: PlanningScope, _ session: SessionState) throws
+    -> StatementPlan
+  {
+    if !PolicySelector(session).allows(kept) {
+      releasePlan()
+      try replan(in: scope, session)
+    }
+    if planned?.isLarge == true { session.leaveLane() }
+    return try planned?.instance.plan ?? makePlan(in: scope, session)
   }
 
   /// Keeps the plan if it is valid in a new scope, and otherwise looks for a shared one.
@@ -297,6 +318,7 @@ package final class PreparedStatement {
   )? {
     guard let shape, let (_, plans) = engine.plans.find(shape) else { return nil }
     for shared in plans where shared.isValid(in: scope) && fits(shared) {
+      guard shared.plan.policySelections.isEmpty || PolicySelector(session).allows(shared.plan) else { continue }
       if let values = shared.template.parameters(for: text, literals: shape.literals, session.statement) {
         return (shared, values)
       }
@@ -368,12 +390,18 @@ package final class PreparedStatement {
     return shared
   }
 
+  /// Returns the query or the modification that is planned.
+  package func parsed(_ session: SessionState) throws -> Syntax.Statement {
+    let parsed = try syntax ?? Self.parseText(text, Self.measure(text, session), session)[0].statement
+    syntax = parsed
+    return parsed
+  }
+
   /// Calls `body` with a binder for the cached catalog. Throws `StaleCatalog` if a newer one may not cause the same error.
   private func binding<Result>(
     _ session: SessionState, literals: LiteralTracker? = nil, _ body: (Binder, Syntax.Statement) throws -> Result
   ) throws -> Result {
-    let parsed = try syntax ?? Self.parseText(text, Self.measure(text, session), session)[0].statement
-    syntax = parsed
+    let parsed = try parsed(session)
     let names = session.cachedNames
     let binder = Binder(session.statement, names: names, parameterTypes: parameterTypes, literals: literals)
     binder.returnsRowKeys = returnsRowKeys
@@ -468,6 +496,7 @@ extension PreparedStatement.Kind {
       case .insert: self = .insert
       case .update: self = .update
       case .delete: self = .delete
+      case .merge: self = .merge
       }
     default: self = .utility
     }

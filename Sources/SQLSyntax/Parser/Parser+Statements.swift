@@ -9,11 +9,12 @@ extension Parser {
     case PG_QUERY__NODE__NODE_SELECT_STMT:
       let query = try query(node.select_stmt, allowsInto: true)
       return try node.select_stmt.pointee.into_clause.map {
-        .definition(try createTable($0.pointee, as: query, ifNotExists: false))
+        .definition(try createTable($0.pointee, as: .query(query), ifNotExists: false))
       } ?? .query(query)
     case PG_QUERY__NODE__NODE_INSERT_STMT: return .modification(try modification(node.insert_stmt.pointee))
     case PG_QUERY__NODE__NODE_UPDATE_STMT: return .modification(try modification(node.update_stmt.pointee))
     case PG_QUERY__NODE__NODE_DELETE_STMT: return .modification(try modification(node.delete_stmt.pointee))
+    case PG_QUERY__NODE__NODE_MERGE_STMT: return .modification(try modification(node.merge_stmt.pointee))
     case PG_QUERY__NODE__NODE_COPY_STMT: return .copy(try copy(node.copy_stmt.pointee))
     case PG_QUERY__NODE__NODE_EXPLAIN_STMT:
       let explain = node.explain_stmt.pointee
@@ -58,7 +59,7 @@ extension Parser {
       throw SQLError.unsupported(
         "COPY with a file or a program on the server", hint: "Use STDIN or STDOUT, or psql's \\copy.")
     }
-    guard copy.where_clause == nil else { throw unsupported("COPY … WHERE") }
+    guard copy.query?.pointee.node_case != PG_QUERY__NODE__NODE_MERGE_STMT else { throw unsupported("MERGE in COPY") }
     let options = try options(copy.n_options, copy.options)
     let columns = try words(copy.n_attlist, copy.attlist)
     guard let relation = copy.relation else {
@@ -66,7 +67,8 @@ extension Parser {
     }
     guard copy.is_from == 0 else {
       return Syntax.Copy(
-        direction: .from(try name(relation), columns: columns.map { Syntax.Name(name: $0) }), options: options)
+        direction: .from(try name(relation), columns: columns.map { Syntax.Name(name: $0) }), options: options,
+        condition: try optionalExpression(copy.where_clause))
     }
     let source = try name(relation)
     return Syntax.Copy(

@@ -39,7 +39,7 @@ final class ColumnDefaults {
   private func numberDefaults() -> [OID: OID] {
     var firsts: [OID: OID] = [:]
     var next = Self.numberedOIDs.lowerBound
-    for table in catalog.tables {
+    for table in catalog.userRelations.compactMap({ $0.asTable }) {
       firsts[table.oid] = next
       let count = table.columns.count { $0.shownDefault != nil }
       for number in 0..<OID(count) where Self.packed(table.oid, number: number) == nil { next += 1 }

@@ -42,6 +42,9 @@ struct RowSources {
   var views: [ViewDescriptor] {
     userRelations.compactMap { if case .view(let view) = $0 { catalog.rebound(view) } else { nil } }
   }
+  var materializedViews: [ViewDescriptor] { tables.compactMap { $0.definingView }.map { catalog.rebound($0) } }
+  /// The tables without the materialized views.
+  var baseTables: [TableDescriptor] { tables.filter { $0.materialized == nil } }
   var sequences: [SequenceDescriptor] {
     userRelations.compactMap { if case .sequence(let sequence) = $0 { sequence } else { nil } }
   }

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
@@ -55,9 +56,7 @@ struct RoutinePrinter {
   /// Returns nil if the body is a string.
   func standardBody() throws -> String? {
     guard routine.bodyForm != .string else { return nil }
-    let text = try view.currentText(of: routine.body)
-    guard routine.bodyForm == .atomic else { return "RETURN" + text.dropFirst("SELECT".count) }
-    return "BEGIN ATOMIC\n" + (text.isEmpty ? "" : " \(text)\n") + "END"
+    return try QueryPrinter.body(of: routine, view.session.routines.binder(forBodyOf: routine))
   }
 
   /// Returns the whole statement. Throws 42809 for an aggregate.

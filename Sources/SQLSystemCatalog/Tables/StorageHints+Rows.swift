@@ -31,7 +31,8 @@ extension Relation {
       isUnlogged = table.hints?[.persistence] != nil
       row["reloptions"] = index.hints?.options
     case .sequence(let sequence): isUnlogged = sequence.isUnlogged == true
-    default: break
+    case .view(let view): row["reloptions"] = view.options?.options
+    case .system: break
     }
     if isUnlogged { row["relpersistence"] = .text("u") }
   }

@@ -82,7 +82,7 @@ extension SystemTable {
       return provider.versions.map { version -> Row in
         [
           "name": .text(provider.rawValue), "version": .text(version), "installed": .bool(version == installed),
-          "superuser": .bool(true), "trusted": .bool(true), "relocatable": .bool(provider.isRelocatable),
+          "superuser": .bool(true), "trusted": .bool(provider.isTrusted), "relocatable": .bool(provider.isRelocatable),
           "schema": schema,
           "comment": .text(provider.summary),
         ]
@@ -97,7 +97,16 @@ extension SystemView {
 
 extension AddOnKind {
   /// The OID of the system table that lists objects of this kind.
-  var list: OID { self == .extension ? 3_079 : self == .configuration ? 3_602 : 3_600 }
+  var list: OID {
+    switch self {
+    case .extension: 3_079
+    case .configuration: 3_602
+    case .dictionary: 3_600
+    case .operator: 2_617
+    case .cast: 2_605
+    case .collation: 3_456
+    }
+  }
 }
 
 /// A member of an extension that is built in, and only becomes visible with it.

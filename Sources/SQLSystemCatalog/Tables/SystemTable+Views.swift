@@ -25,6 +25,9 @@ extension SystemTable {
     SystemTable(
       "pg_views", oid: 12_004, keys: ["schemaname": .containingSchemaName, "viewname": .relationName], rows: viewRows),
     SystemTable(
+      "pg_matviews", oid: 12_007, keys: ["schemaname": .containingSchemaName, "matviewname": .relationName],
+      rows: materializedViewRows),
+    SystemTable(
       "pg_sequences", keys: ["schemaname": .containingSchemaName, "sequencename": .relationName], rows: sequenceRows),
   ]
 
@@ -36,11 +39,11 @@ extension SystemTable {
       ]
     }
     return try system
-      + view.sources.tables.map { table -> Row in
+      + view.sources.baseTables.map { table -> Row in
         [
           "schemaname": view.schemaName(table.schema), "tablename": .text(table.name),
           "tableowner": .text(try view.owner(of: .table(table))), "hasindexes": .bool(!table.allIndexes.isEmpty),
-          "hastriggers": .bool(table.showsTriggers),
+          "hastriggers": .bool(table.showsTriggers), "rowsecurity": .bool(table.rowSecurity.isEnabled),
         ]
       }
   }
@@ -60,6 +63,17 @@ extension SystemTable {
           "viewowner": .text(stored.owner), "definition": .text(try view.definition(stored)),
         ]
       }
+  }
+
+  @Sendable private static func materializedViewRows(_ view: SystemView) throws -> [Row] {
+    try view.sources.tables.compactMap { table -> Row? in
+      guard let stored = table.definingView else { return nil }
+      return [
+        "schemaname": view.schemaName(table.schema), "matviewname": .text(table.name), "matviewowner": .text(table.owner),
+        "hasindexes": .bool(!table.indexes.isEmpty), "ispopulated": .bool(table.materialized?.isPopulated == true),
+        "definition": .text(try view.definition(stored)),
+      ]
+    }
   }
 
   /// The last value is null if the sequence is unused, or if the user may not read it.

@@ -1,0 +1,43 @@
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Runs the statements within CREATE SCHEMA: as the schema's owner, and with the schema first in the search path.
+struct SchemaElements {
+  let schema: String
+  let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+
+  /// Throws 42P15 or 42P16 if an element belongs in another schema.
+  func create(_ elements: [Syntax.SchemaElement], owner: String) throws {
+    for given in elements.compactMap({ $0.relation?.schema }) where given != schema {
+      throw given == "pg_temp"
+        ? SQLError(.invalidTableDefinition, "cannot create temporary relation in non-temporary schema")
+        : SQLError(SQLState("42P15"), "an element of schema \"\(schema)\" cannot be created in schema \"\(given)\"")
+    }
+    let settings = session.settings
+    defer {
+      session.settings = settings
+      session.settingsVersion += 1
+    }
+    let path: [String] = [schema] + settings.current.searchPath.filter { !$0.isEmpty }
+    try session.set("search_path", to: path.map(Quoting.identifier).joined(separator: ", "), isLocal: true)
+    try session.access.acting(as: owner) {
+      for element in elements.sorted(by: { $0.kind < $1.kind }) { try create(element) }
+    }
+  }
+
+  private func create(_ element: Syntax.SchemaElement) throws {
+    try editor.refresh()
+    if element.kind == .index || element.kind == .trigger, let table = element.relation {
+      _ = try editor.names.relation(Syntax.Name(schema: schema, name: table.name, location: table.location))
+    }
+    switch element.statement {
+    case .definition(let definition) where definition.isConcurrent:
+      throw SQLError(.activeTransaction, "CREATE INDEX CONCURRENTLY cannot run inside CREATE SCHEMA")
+    case .definition(let definition): _ = try editor.run(definition)
+    case .access(let change): try AuditLog(session).recording(.privilegeChange, change.tag) { try change.run(session) }
+    default: throw SQLError.unsupported("this element of a schema")
+    }
+  }
+}

@@ -1,0 +1,164 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Prints an INSERT, UPDATE, DELETE or MERGE in the body of a routine.
+struct ModificationPrinter {
+  private let syntax: Syntax.Modification
+  private let target: FromItem
+  private let sources: [FromItem]
+  private let with: String
+  /// These see the target with the sources, and neither of them.
+  private let expressions: ExpressionPrinter
+  private let independent: ExpressionPrinter
+  private var printer: QueryPrinter { expressions.printer }
+
+  init(_ syntax: Syntax.Modification, _ printer: QueryPrinter, _ outer: QueryPrinter.Surroundings, in parent: Scope)
+    throws
+  {
+    var surroundings = outer
+    self.syntax = syntax
+    target = try FromItem(
+      .table(syntax.table, syntax.alias.map { Syntax.Alias(name: $0, columns: []) }), printer, &surroundings)
+    sources = try syntax.from.map { try FromItem($0, printer, &surroundings) }
+    with = try WithPrinter(printer: printer, scope: parent).text(syntax.with, &surroundings)
+    expressions = ExpressionPrinter(printer, surroundings, inside: parent)
+    independent = ExpressionPrinter(printer, surroundings, inside: parent)
+  }
+
+  func print(returning select: SelectPrinter) throws -> PrintedQuery {
+    let from = FromPrinter(expressions)
+    try from.bind([target] + sources)
+    let text: String
+    switch syntax.action {
+    case .insert(_, _, _, let onConflict):
+      let rows = try insertion(syntax.action, paths: syntax.paths, independent)
+      text = "INSERT INTO \(from.text(target, separator: " AS ")) \(rows)\(try onConflict.map(conflictClause) ?? "")"
+    case .update(let list):
+      text = try
+        "UPDATE \(from.text(target)) SET \(assignments(list, expressions))\(from.clause("FROM", sources))\(condition())"
+    case .delete: text = "DELETE FROM \(from.text(target))\(from.clause("USING", sources))\(try condition())"
+    case .merge(let clauses):
+      let join = try from.clause("USING", sources) + expressions.clause("ON", syntax.condition, spaces: 3)
+      text = "MERGE INTO \(from.text(target))\(join)\(try clauses.map(mergeClause).joined())"
+    }
+    let outputs = try printer.binder.bind(syntax.returning, in: expressions.scope, clause: .select)
+    return PrintedQuery(outputs: outputs) { values in
+      let returning: String =
+        try outputs.isEmpty ? "" : TextLayout.clause("RETURNING", 2) + select.targets(outputs, values)
+      return with + TextLayout.margin + TextLayout.indented(text + returning)
+    }
+  }
+
+  private func condition() throws -> String {
+    guard let cursor = syntax.cursor else { return try expressions.clause("WHERE", syntax.condition) }
+    return TextLayout.clause("WHERE CURRENT OF ", 2) + Quoting.identifier(cursor)
+  }
+
+  /// Returns the text of an assigned column or of a part of one. Only a whole column has a type for its literals.
+  private func destination(_ name: String, _ path: [Syntax.Indirection], _ expressions: ExpressionPrinter) throws -> (
+    text: String, type: SQLType?
+  ) {
+    func bound(_ value: Syntax.Expression?) throws -> String {
+      try value.map { try expressions.text($0, as: nil) } ?? ""
+    }
+    var text = Quoting.identifier(name)
+    for step in path {
+      if case .field(let field?) = step { text += "." + Quoting.identifier(field) }
+      guard case .subscripts(let subscripts) = step else { continue }
+      for item in subscripts {
+        switch item {
+        case .index(let index): text += "[\(try bound(index))]"
+        case .slice(let lower, let upper): text += try "[\(bound(lower)):\(bound(upper))]"
+        }
+      }
+    }
+    return (text, path.isEmpty ? target.visible.first { $0.name == name }?.column.value.type : nil)
+  }
+
+  /// A nil value stands for DEFAULT.
+  private func texts(_ values: [Expression?], as types: [SQLType?]) throws -> [String] {
+    try zip(values, types).map { (value: Expression?, type: SQLType?) -> String in
+      try value.map { try printer.text(expressions.typing($0, as: type).unexpandable) } ?? "DEFAULT"
+    }
+  }
+
+  /// Returns the columns and the source of an INSERT.
+  private func insertion(
+    _ action: Syntax.Modification.Action, paths: [[Syntax.Indirection]], _ expressions: ExpressionPrinter
+  ) throws -> String {
+    guard case .insert(let listed, let query?, let overriding, _) = action else { return "DEFAULT VALUES" }
+    let names: [String] = listed.isEmpty ? target.visible.map { $0.name } : listed.map { $0.name }
+    let columns = try names.indices.map { try destination(names[$0], paths.isEmpty ? [] : paths[$0], expressions) }
+    let types: [SQLType?] = columns.map { $0.type }
+    let count: Int
+    let source: String
+    if query.isPlain, case .values(let lists) = query.body {
+      let rows: [[String]] = try printer.binder.bind(rows: lists, in: expressions.scope).map {
+        try texts($0, as: types)
+      }
+      let list = rows.map { "(\($0.joined(separator: rows.count == 1 ? ", " : ",")))" }.joined(separator: ", ")
+      count = rows[0].count
+      source = (rows.count == 1 ? TextLayout.clause("VALUES ", 2) : "VALUES ") + list
+    } else {
+      let printed = try SelectPrinter(printer, expressions.surroundings, in: expressions.scope, labels: .hidden).print(
+        query)
+      count = printed.outputs.count
+      source = try printed.write(printed.outputs.map { $0.value })
+    }
+    let list = count == 0 ? "" : "(\(columns.prefix(count).map { $0.text }.joined(separator: ", "))) "
+    return list + (overriding.map { "OVERRIDING \($0 == .systemValue ? "SYSTEM" : "USER") VALUE " } ?? "") + source
+  }
+
+  private func assignments(_ list: [Syntax.Assignment], _ expressions: ExpressionPrinter) throws -> String {
+    try list.flatMap { (assignment: Syntax.Assignment) -> [String] in
+      let columns = try zip(assignment.columns, assignment.paths).map { try destination($0.name, $1, expressions) }
+      let values: [Expression?]
+      switch assignment.value.kind {
+      case .scalarSubquery(let query) where assignment.isMultiple:
+        return ["(\(columns.map { $0.text }.joined(separator: ", "))) = (\(try expressions.subquery(query).text))"]
+      case .row(let items) where assignment.isMultiple:
+        values = try printer.binder.bind(rows: [items], in: expressions.scope)[0]
+      case .defaultValue: values = [nil]
+      default: values = [try expressions.bind(assignment.value)]
+      }
+      return zip(columns, try texts(values, as: columns.map { $0.type })).map { "\($0.text) = \($1)" }
+    }.joined(separator: ", ")
+  }
+
+  private func conflictClause(_ conflict: Syntax.OnConflict) throws -> String {
+    var text = " ON CONFLICT" + (conflict.constraint.map { " ON CONSTRAINT " + Quoting.identifier($0) } ?? "")
+    let keys: [String] = try conflict.columns.map { (key: Syntax.IndexColumn) -> String in
+      let value = printer.unqualified(try expressions.bind(key.value))
+      if case .column = key.value.kind { return try printer.text(value) }
+      return "(\(try printer.text(value)))"
+    }
+    if !keys.isEmpty { text += "(\(keys.joined(separator: ", ")))" }
+    if let predicate = conflict.predicate {
+      text += try TextLayout.clause("WHERE ", 2) + printer.text(printer.unqualified(expressions.bind(predicate)))
+    }
+    guard let list = conflict.assignments else { return text + " DO NOTHING" }
+    let excluded: [Output] = target.outputs.map {
+      Output(
+        name: $0.name,
+        value: printer.newColumn(named: $0.name, of: "excluded", like: $0.value, in: expressions.scope).value)
+    }
+    let both = expressions.extended(with: [Scope.Range(alias: "excluded", columns: excluded)], visible: [])
+    return try "\(text) DO UPDATE SET \(assignments(list, both))\(both.clause("WHERE", conflict.condition))"
+  }
+
+  private func mergeClause(_ clause: Syntax.MergeClause) throws -> String {
+    let visible =
+      clause.isMatched
+      ? expressions : independent.extended(with: sources.flatMap { $0.ranges }, visible: sources.flatMap { $0.outputs })
+    var text = TextLayout.clause(clause.isMatched ? "WHEN MATCHED" : "WHEN NOT MATCHED", 3)
+    text += try visible.clause("AND", clause.condition, spaces: 4) + TextLayout.clause("THEN ", 4)
+    switch clause.action {
+    case nil: return text + "DO NOTHING"
+    case .delete?: return text + "DELETE"
+    case .update(let list)?: return "\(text)UPDATE SET \(try assignments(list, visible))"
+    case let action?:
+      return "\(text)INSERT \(TextLayout.indented(try insertion(action, paths: clause.paths, visible), by: 3))"
+    }
+  }
+}
