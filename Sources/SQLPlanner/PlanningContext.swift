@@ -10,6 +10,9 @@ package typealias ConstantEvaluator = (Expression) throws -> Datum
 package protocol PlanningContext: FunctionContext {
   /// The database of the current transaction.
   var database: DatabaseDescriptor { get }
+  /// The locale of the database on which the session is working, and whether it has an `order`.
+  var locale: TextLocale { get }
+  var sortsWithICU: Bool { get }
   var clusterVersion: ClusterVersion { get }
   /// Resolves names with the cached catalog, which may be out of date.
   var cachedNames: NameResolver { get }
@@ -22,6 +25,9 @@ package protocol PlanningContext: FunctionContext {
   var currentRowKey: Function { get }
   var routineInvoker: any RoutineInvoker { get }
 
+  /// Returns the OIDs of a table's policies that apply to a role, or nil if it is exempt. A nil role is the current one. Throws
+  /// 42501 if the role is not exempt and `row_security` is off.
+  func policies(of table: TableDescriptor, for role: String?) throws -> [OID]?
   /// Whether the current role is a superuser. It may have to read the access policy.
   func isSuperuser() throws -> Bool
   /// Returns the executor's evaluator, so that a folded constant has the value that execution would give it.

@@ -29,23 +29,28 @@ struct ExplainOptions {
 struct PlanExplainer {
   private let options: ExplainOptions
   private let profile: Profile?
+  private let parameters: [Datum]
+  private let context: StatementContext
   private var deparser: Deparser
+  /// Set if estimates, and the counts of all nodes but this one, would describe hidden rows.
+  private var onlyMeasuredNode: Int?
   private var lines: [String] = []
   private var explained: [ObjectIdentifier] = []
 
   static func explain(
-    _ statement: StatementPlan, _ options: ExplainOptions, _ profile: Profile?, _ session: SessionState
+    _ statement: StatementPlan, _ options: ExplainOptions, _ profile: Profile?, parameters: [Datum], _ session: SessionState
   ) throws -> [String] {
     var explainer = PlanExplainer(
-      options: options, profile: profile, deparser: Deparser(columns: statement.columns, context: session.statement))
+      options: options, profile: profile, parameters: parameters, context: session.statement, deparser: Deparser(columns: statement.columns, context: session.statement))
     explainer.deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
+    if statement.hidesRows, try !session.statement.isSuperuser() { explainer.onlyMeasuredNode = statement.plan.id }
     try explainer.add(statement.plan, indent: 0)
     for table in statement.sideEffects {
       try explainer.add(table.plan, titled: "CTE \(table.name)", id: table, indent: 2)
     }
     guard let total = profile?.total else { return explainer.lines }
-    return explainer.lines + ["Shards: \(total.shards.count)"]
-      + (options.showsTime ? ["Execution Time: \(text(total.time)) ms"] : [])
+    if explainer.onlyMeasuredNode == nil { explainer.lines.append("Shards: \(total.shards.count)") }
+    return explainer.lines + (options.showsTime ? ["Execution Time: \(text(total.time)) ms"] : [])
   }
 
   /// In milliseconds.
@@ -55,6 +60,10 @@ struct PlanExplainer {
 
   /// The actual rows and time are those of all loops together.
   private func numbers(of plan: Plan) -> String {
+    if let onlyMeasuredNode {
+      guard plan.id == onlyMeasuredNode, let actual = profile?.measurements[plan.id] else { return "" }
+      return " (actual rows=\(actual.rows) loops=\(actual.loops))"
+    }
     let estimate =
       options.showsEstimates ?? options.analyzes ? "  (rows=\(Int(min(plan.estimatedRows ?? 1, 1e15).rounded())))" : ""
     guard let profile else { return estimate }
@@ -89,7 +98,7 @@ struct PlanExplainer {
     }
     var pushdown: Pushdown?
     if case .scan(let scan) = plan.operation {
-      filters.removeAll { scan.access.conditions.contains($0) && $0.function?.name != "~~" }
+      filters.removeAll { scan.partitions == nil && scan.access.conditions.contains($0) && $0.function?.name != "~~" }
       pushdown = scan.pushdown
     }
     for (label, isPushed) in [("Shard Filter: ", true), ("Filter: ", false)] {
@@ -101,6 +110,7 @@ struct PlanExplainer {
         "Shard Aggregate: "
           + (partials.isEmpty ? "keys" : try partials.map { try text(of: $0.call) }.joined(separator: ", ")))
     }
+    if case .scan(let scan) = plan.operation, let tree = scan.partitions { details += try describeLeaves(of: scan, tree) }
     title += numbers(of: top)
     title = indent == 0 ? title : String(repeating: " ", count: indent) + "->  " + title
     lines.insert(contentsOf: [title] + details.map { String(repeating: " ", count: inner) + $0 }, at: start)
@@ -139,11 +149,13 @@ struct PlanExplainer {
     switch plan.operation {
     case .values(_, let rows):
       return (rows.count > 1 ? "Values Scan" : "Result", rows.isEmpty ? ["One-Time Filter: false"] : [])
+    case .scan(let scan) where scan.partitions != nil:
+      return ("\(scan.pruning?.order.isEmpty == false ? "Merge Append" : "Append") on \(Quoting.identifier(scan.table.name))", [])
     case .scan(let scan): return try describe(scan)
     case .catalogScan(let scan): return try describe(scan)
     case .functions(let calls, _):
       return ("Function Scan on \(calls[0].call.function.map(BoundRoutine.displayName) ?? "expression")", [])
-    case .filter, .project: return ("Result", [])
+    case .filter, .barrier, .project: return ("Result", [])
     case .projectSet: return ("ProjectSet", [])
     case .join(let join):
       let keys = try join.keys.map { "(\(try deparser.text($0.left)) = \(try deparser.text($0.right)))" }
@@ -184,6 +196,19 @@ struct PlanExplainer {
         conflict ?? []
       )
     }
+  }
+
+  /// Lists the partitions that the constants and the parameters leave. Each run may prune further ones.
+  private func describeLeaves(of scan: Scan, _ tree: PartitionTree) throws -> [String] {
+    var lines: [String] = []
+    for leaf in try PartitionPruner.leaves(of: scan, tree, parameters: parameters, context) {
+      try context.checkInterrupt()
+      var own = try tree.scan(of: leaf, for: scan, context)
+      own.alias = leaf.name
+      let (title, details) = try describe(own)
+      lines += ["->  " + title] + details.map { "      " + $0 }
+    }
+    return lines
   }
 
   private func describe(_ scan: CatalogScan) throws -> (title: String, details: [String]) {

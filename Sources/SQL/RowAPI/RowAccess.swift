@@ -36,7 +36,7 @@ extension Operation {
 
 extension Privileges {
   /// A put without a condition may insert or update.
-  fileprivate init(_ kind: OperationKind, _ condition: Condition) {
+  init(_ kind: OperationKind, _ condition: Condition) {
     switch (kind, condition) {
     case (.put, .none), (.put, .ifInline): self = Privileges.insert.union(.update)
     case (.put, .ifNoneMatch): self = .insert
@@ -53,6 +53,7 @@ extension RowCall {
   func authorizeRows() throws {
     // The call may have waited for longer than the policy's lease.
     policy = try session.access.policy()
+    if restrictions != nil { restrictions = nil }
     guard !isAllowedWithoutAudit(), !session.access.isAdministrator || policy.isAuditing else { return }
     var needed: [(table: Name, privileges: Privileges)] = []
     let isWellFormed = request.operation.allSatisfyTables { table, privileges in
@@ -61,10 +62,15 @@ extension RowCall {
       return true
     }
     guard isWellFormed else { throw Problem(.invalidArgument, "This call cannot be used with a table of SQL.") }
-    try session.access.authorize(
-      needed.flatMap { name, privileges in
-        try requirements(privileges, on: find(name.text) ?? table(name.text).descriptor)
-      })
+    var required = try needed.flatMap { name, privileges in
+      try requirements(privileges, on: find(name.text) ?? table(name.text).descriptor)
+    }
+    if try session.access.unmet(required) != nil {
+      // The columns and the rows are checked once the call has been parsed.
+      restrictions = RowRestrictions(session)
+      required = required.map { Requirement(object: $0.object, privileges: $0.privileges, columns: UsedColumns()) }
+    }
+    try session.access.authorize(required)
   }
 
   /// Returns whether the user has the privileges for the call's rows, and no access is audited. It has no effect that a client
@@ -79,8 +85,10 @@ extension RowCall {
     request.transaction?.lock == nil ? privileges : privileges.union(.update)
   }
 
+  /// Returns what a user needs in order to access all rows and columns of a table.
   func requirements(_ privileges: Privileges, on table: TableDescriptor) -> [Requirement] {
-    session.cachedNames.usage(ofSchemaOf: .table(table), in: session.transaction.database)
-      + [Requirement(object: session.securable(.table(table)), privileges: privileges)]
+    var own = Requirement(object: session.securable(.table(table)), privileges: privileges)
+    own.unfilteredTable = table
+    return session.cachedNames.usage(ofSchemaOf: .table(table), in: session.transaction.database) + [own]
   }
 }

@@ -17,6 +17,8 @@ final class RowCall {
   let database: DatabaseDescriptor
   /// The access policy when the call began, or when its rows were last authorized.
   var policy: AccessPolicy
+  /// Set by `authorizeRows` if the privileges on whole tables do not decide the call.
+  var restrictions: RowRestrictions?
 
   /// Throws `not-found` if the database does not exist.
   init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
@@ -136,7 +138,9 @@ final class RowCall {
 
   /// Throws `NoSQLTable` if the node can serve a call about these tables.
   func requireSQL(among names: [String]) throws {
-    guard hasNativeTables, request.transaction == nil, names.allSatisfy({ find($0)?.native != nil }) else { return }
+    guard hasNativeTables, request.transaction == nil, restrictions == nil,
+      names.allSatisfy({ find($0)?.native != nil })
+    else { return }
     throw NoSQLTable()
   }
 }

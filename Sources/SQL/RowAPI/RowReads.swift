@@ -5,6 +5,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLSession
 import FSSQLStorage
+import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -34,6 +35,8 @@ struct RowReads {
 
   /// A page ends at this size. Admission control reserves no more for one row, since a larger one is charged to SQL's memory.
   private static let pageBytes = TableLimits.pageBytesMax / 4
+  /// The rows that a scan under row-level security reads at a time.
+  private static let testedRows = 256
 
   init(_ call: RowCall) { self.call = call }
 
@@ -198,6 +201,8 @@ struct RowReads {
 
   /// `earlier` is the size of the response so far, in bytes.
   private func read(_ query: Query, after earlier: Int) throws -> Reply {
+    // The existence of a row and the cursor of a page reveal keys.
+    try call.restrictions?.require(.select, at: query.columns + query.table.keyPositions, of: query.table.descriptor)
     let layout = try query.table.layout()
     var reply = Reply(outcome: .result)
     func append(_ row: KeyedRow, to body: inout [UInt8]) throws {
@@ -206,17 +211,18 @@ struct RowReads {
     switch query.target {
     case .page(let scan): return try page(scan, of: query, layout, append)
     case .row(let values):
-      guard let key = layout.uniqueKey(values), case let state = try states([key])[0], let row = state.row else {
+      guard let key = layout.uniqueKey(values), let state = try states([key], of: query.table)[0], let row = state.row
+      else {
         throw Self.rowNotFound
       }
       return try self.reply(with: KeyedRow(key: key, row: row), etag: state.etag, to: query, layout)
     case .rows(let list):
       query.printer.openList(&reply.body)
       for (number, part) in list.map(layout.uniqueKey).chunks(ofCount: Batch.sizeMax).enumerated() {
-        var found = try states(part.compactMap(\.self))[...]
+        var found = try states(part.compactMap(\.self), of: query.table)[...]
         for (position, key) in part.enumerated() {
           if number > 0 || position > 0 { query.printer.separate(&reply.body) }
-          if let key, let row = found.popFirst()?.row {
+          if let key, let row = found.removeFirst()?.row {
             try append(KeyedRow(key: key, row: row), to: &reply.body)
           } else {
             query.printer.appendMissing(to: &reply.body)
@@ -232,8 +238,53 @@ struct RowReads {
     return reply
   }
 
-  private func states(_ keys: [[UInt8]]) throws -> [RowState] {
-    try transaction.storage.inspect(keys, call.request.transaction?.lock.map(SessionRead.locked) ?? .snapshot)
+  /// Returns nil for a row that a policy hides. Such a row is not locked.
+  private func states(_ keys: [[UInt8]], of table: RowTable) throws -> [RowState?] {
+    let read = call.request.transaction?.lock.map(SessionRead.locked) ?? .snapshot
+    guard call.restrictions != nil else { return try transaction.storage.inspect(keys, read) }
+    var states = try visibleStates(keys, of: table, .snapshot, from: .snapshot)
+    guard call.request.transaction?.lock != nil else { return states }
+    let positions: [Int] = keys.indices.filter { states[$0] != nil }
+    let locked = try visibleStates(positions.map { keys[$0] }, of: table, read, from: .lockedRow)
+    for (position, state) in zip(positions, locked) { states[position] = state }
+    return states
+  }
+
+  private func visibleStates(
+    _ keys: [[UInt8]], of table: RowTable, _ read: SessionRead, from source: LargeValueReader.Source
+  ) throws -> [RowState?] {
+    let event: PolicyEvent = call.request.transaction?.lock == nil ? .select : .update
+    return try zip(keys, transaction.storage.inspect(keys, read)).map { (key: [UInt8], state: RowState) -> RowState? in
+      guard let row = state.row else { return state }
+      let violation = try call.restrictions?.violation(
+        by: KeyedRow(key: key, row: row), of: table.descriptor, in: table.layout(), for: event, from: source)
+      return violation == nil ? state : nil
+    }
+  }
+
+  /// Returns a page of a table's or an index's entries without those of hidden rows. The rest starts after a visible row, so neither
+  /// the cursor nor the size of the page depends on a hidden one.
+  private func visiblePage(_ range: KeyRange, limit: Int, of table: RowTable, isIndex: Bool) throws -> (
+    [KeyedRow], KeyRange?
+  ) {
+    var visible: [KeyedRow] = []
+    var bytes = 0
+    var next: KeyRange? = range
+    while let part = next, !part.isEmpty {
+      let (entries, rest) = try transaction.storage.execute([.scan(part, limit: Self.testedRows, .ifSerializable)])[0]
+        .page
+      let keys: [[UInt8]] = try entries.map { isIndex ? try table.layout().rowKey(in: $0.row) : $0.key }
+      for (entry, state) in zip(entries, try visibleStates(keys, of: table, .snapshot, from: .snapshot))
+      where state?.row != nil {
+        visible.append(entry)
+        bytes += entry.row.count
+        if visible.count >= limit || bytes >= Self.pageBytes {
+          return (visible, range.rest(after: range.through(entry.key)))
+        }
+      }
+      next = rest
+    }
+    return (visible, nil)
   }
 
   private func page(
@@ -249,8 +300,15 @@ struct RowReads {
     }
     let range = try self.range(scan, types: types ?? table.keyTypes, table, layout)
     let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
-    var (entries, rest) =
-      range.isEmpty ? ([], nil) : try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
+    var entries: [KeyedRow] = []
+    var rest: KeyRange?
+    if let restrictions = call.restrictions {
+      try restrictions.require(
+        .select, at: (index?.usedColumns ?? []).map(table.descriptor.position(ofColumn:)), of: table.descriptor)
+      (entries, rest) = try visiblePage(range, limit: limit, of: table, isIndex: index != nil)
+    } else if !range.isEmpty {
+      (entries, rest) = try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
+    }
     call.session.charge(work: 4 * entries.count)
     let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0.row) }
     var reply = Reply(outcome: .result)
@@ -263,7 +321,7 @@ struct RowReads {
         rest = range.rest(after: range.through(entries[position - 1].key))
         break
       }
-      if rows.isEmpty { rows = try states(Array(keys[position...].prefix(256))).map(\.row)[...] }
+      if rows.isEmpty { rows = try states(Array(keys[position...].prefix(256)), of: table).map { $0?.row }[...] }
       guard let row = rows.removeFirst() else { continue }
       if count > 0, primary.hasPointers(row), try size(of: row, in: query, primary) > Self.pageBytes {
         rest = range.rest(after: range.through(entries[position - 1].key))
@@ -312,6 +370,9 @@ struct RowReads {
       let leading = try key(prefix.dropLast())
       var bounds = (exact, prefixEnd(exact))
       if [.text, .varchar, .bytea].contains(types[prefix.count - 1]) {
+        guard layout.index?.columns[prefix.count - 1].collator == nil else {
+          throw SQLError.unsupported("a prefix of a column that has a linguistic collation", hint: "Use start and end.")
+        }
         let next =
           last.bytes.allSatisfy { $0 == 0xFF } ? nil : try key(prefix.dropLast() + [.bytes(prefixEnd(last.bytes))])
         let isReversed = layout.index?.columns[prefix.count - 1].isDescending == true

@@ -6,6 +6,7 @@ import FSSQLDefinitions
 import FSSQLExecutor
 import FSSQLSession
 import FSSQLStorage
+import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -142,6 +143,7 @@ struct RowWrites {
     return try items.enumerated().map { position, item in
       try attributing(to: position) {
         let step = try step(item)
+        if let restrictions = call.restrictions { try requireColumns(of: step, restrictions) }
         if position == 0 { anchor(step.key) }
         return step
       }
@@ -232,6 +234,12 @@ struct RowWrites {
         if row.count > SQLLimits.smallValueBytes { session.noteValue(bytes: row.count) }
         return try table.writer.primary.decodeInline(key: step.key, row: row)
       }
+      if let restrictions = call.restrictions, let stored,
+        let hidden = try outcome(of: step, ifHidden: stored, restrictions)
+      {
+        outcomes.append(hidden)
+        if hidden.isSuccess { continue } else { return }
+      }
       let etag = needsVersions ? states[position - steps.startIndex].etag : nil
       let outcome = Self.outcome(of: step, exists: old != nil, etag: etag)
       outcomes.append(outcome)
@@ -254,6 +262,8 @@ struct RowWrites {
           table.withLargeValues(change, session), key: step.key, stored: stored, given: step.assignments,
           isPatch: step.kind == .patch)
       }
+      try call.restrictions?.check(
+        table.withLargeValues(change, session), isInsertion: old == nil, of: step.table.descriptor)
       changes.append(try table.writer.prepare(change, checking: table.checker, table.largeValues))
     }
     // A check has no change.
@@ -280,6 +290,32 @@ struct RowWrites {
     case .delete: .deleted(.zero)
     case .check: .checked(etag ?? .zero)
     }
+  }
+
+  // MARK: - Column privileges and policies
+
+  /// A put that may replace a row changes all columns outside the key.
+  private func requireColumns(of step: Step, _ restrictions: RowRestrictions) throws {
+    let table = step.table
+    let needed = Privileges(step.kind, step.condition)
+    let given: [Int] = step.assignments.map { $0.position }
+    let updated: [Int] = step.kind == .put ? table.allPositions.filter { !table.keyPositions.contains($0) } : given
+    if needed.contains(.select) { try restrictions.require(.select, at: table.keyPositions, of: table.descriptor) }
+    if needed.contains(.insert) { try restrictions.require(.insert, at: given, of: table.descriptor) }
+    if needed.contains(.update) { try restrictions.require(.update, at: updated, of: table.descriptor) }
+  }
+
+  /// Returns the outcome for a missing row if a policy hides the locked one. Throws 42501 if a put would then replace that row.
+  private func outcome(of step: Step, ifHidden stored: [UInt8], _ restrictions: RowRestrictions) throws -> RowOutcome? {
+    let onlyReads = step.kind == .check || step.condition == .ifNoneMatch
+    let event: PolicyEvent = onlyReads ? .select : step.kind == .delete ? .delete : .update
+    let violation = try restrictions.violation(
+      by: KeyedRow(key: step.key, row: stored), of: step.table.descriptor, in: step.table.layout(), for: event,
+      from: .lockedRow)
+    guard let violation else { return nil }
+    let outcome = Self.outcome(of: step, exists: false, etag: nil)
+    if step.kind == .put, outcome.isSuccess { throw violation }
+    return outcome
   }
 
   // MARK: - Replies

@@ -53,6 +53,7 @@ package final class Session {
       throw SQLError(
         .objectNotInPrerequisiteState, "database \"\(state.database.name)\" is not currently accepting connections")
     }
+    try state.access.checkConnectionLimit()
     state.access.checksSearchPath = true
     state.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.database.oid)
     state.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) } }
@@ -196,7 +197,7 @@ package final class Session {
     dispatcher.statements[""] = nil
     portals[""] = nil
     finishedPortal = nil
-    let statements = try PreparedStatement.parse(text, state)
+    let statements = try statements(in: text)
     for statement in statements {
       let isLast = statement === statements.last
       blocks.isInMultipleStatements = statements.count > 1
@@ -206,12 +207,20 @@ package final class Session {
     }
   }
 
+  @inline(__always) private func statements(in text: [UInt8]) throws -> [PreparedStatement] {
+    guard !state.settings.current.hasStandardStrings else { return try PreparedStatement.parse(text, state) }
+    state.charge(work: text.count)
+    let copy = try MemoryReservation(state.memory, bytes: 2 * text.count)
+    defer { copy.releaseAll() }
+    return try PreparedStatement.parse(LegacyStrings.standardized(text), state)
+  }
+
   // MARK: - Extended queries
 
   /// A parameter type of 0 is inferred.
   package func parse(name: String, text: [UInt8], parameterTypes: [OID]) throws {
     if name.isEmpty { close(statement: name) }
-    let statements = try PreparedStatement.parse(text, state)
+    let statements = try statements(in: text)
     guard statements.count == 1 else {
       throw SQLError(.syntaxError, "cannot insert multiple commands into a prepared statement")
     }
@@ -339,6 +348,8 @@ package final class Session {
     }
     state.startStatementTimer()
     defer { state.timer.stop() }
+    state.clientStatement = statement
+    defer { state.clientStatement = nil }
     if portal.largestValueBytes > SQLLimits.smallValueBytes { state.noteValue(bytes: portal.largestValueBytes) }
     return try state.statements.run {
       try tracker.track(statement, isResumed: !portal.isReady) { start in

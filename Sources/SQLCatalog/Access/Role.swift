@@ -31,6 +31,11 @@ package struct Role: Codable, Sendable {
   package var memberships: [Membership] = []
   /// Needs cluster version 2.
   package var comment: String?
+  /// These also need cluster version 2, and are nil instead of false or unlimited.
+  package var replicates: Bool?
+  package var bypassesRowSecurity: Bool?
+  /// The number of sessions on one node.
+  package var connectionLimit: Int?
 
   package init(
     name: String, incarnation: UInt64 = 0, isSuperuser: Bool = false, createsRoles: Bool = false,
@@ -52,6 +57,8 @@ package struct Role: Codable, Sendable {
   package static let administrator = Role(
     name: administratorName, isSuperuser: true, createsRoles: true, createsDatabases: true, canLogIn: true)
 
+  /// Whether it has an attribute that policies do not restrict, and that only a superuser can give.
+  package var readsAllRows: Bool { replicates == true || bypassesRowSecurity == true }
   package var isPredefined: Bool { PredefinedRole(rawValue: name) != nil }
 
   /// `now` is in seconds since 1970.
@@ -71,6 +78,10 @@ package enum PredefinedRole: String, CaseIterable, Sendable {
   case readAllData = "pg_read_all_data"
   case writeAllData = "pg_write_all_data"
   case monitor = "pg_monitor"
+  /// Everyone can read all settings, so its members need nothing more.
+  case readAllSettings = "pg_read_all_settings"
+  /// Sees the sessions and the statements of other users.
+  case readAllStatistics = "pg_read_all_stats"
   case signalBackend = "pg_signal_backend"
   /// Changes nodes, shards and jobs, and switches datacenters.
   case administration = "fs_admin"
@@ -81,10 +92,13 @@ package enum PredefinedRole: String, CaseIterable, Sendable {
   /// Has no use for its privileges on a table: they select the accesses that are audited.
   case audited = "fs_audited"
 
+  package var requiresSecondVersion: Bool { self == .readAllSettings || self == .readAllStatistics }
+
   package var role: Role {
     let included: [PredefinedRole] =
       switch self {
       case .administration: [.monitor, .signalBackend]
+      case .monitor: [.readAllSettings, .readAllStatistics]
       case .backup: [.readAllData, .changes]
       default: []
       }

@@ -35,6 +35,9 @@ struct RoleEditor {
     var role = Role(name: name, incarnation: session.host.random(), canLogIn: canLogIn)
     try apply(options, to: &role)
     try require("must be superuser to create superusers") { $0.isSuperuser || !role.isSuperuser }
+    try require("must be superuser to create roles with REPLICATION or BYPASSRLS") {
+      $0.isSuperuser || !role.readsAllRows
+    }
     try editor.save(role, isRestrictive: false)
     for option in options {
       switch option {
@@ -53,6 +56,10 @@ struct RoleEditor {
     let setsSuperuser = options.contains { if case .attribute(.superuser, _) = $0 { true } else { false } }
     try require("must be superuser to alter superuser roles or change superuser attribute") {
       $0.isSuperuser || !role.isSuperuser && !setsSuperuser
+    }
+    for case .attribute(let attribute, _) in options where attribute == .replication || attribute == .bypassRowSecurity
+    {
+      try require("must be superuser to change the attribute REPLICATION or BYPASSRLS") { $0.isSuperuser }
     }
     try require("permission denied") {
       $0.isSuperuser || $0.manages(name) || setsOnlyPassword && $0.name == name
@@ -87,12 +94,19 @@ struct RoleEditor {
       case .attribute(.createRole, let isOn): role.createsRoles = isOn
       case .attribute(.createDatabase, let isOn): role.createsDatabases = isOn
       case .attribute(.login, let isOn): role.canLogIn = isOn
+      case .attribute(.replication, let isOn): role.replicates = isOn ? true : nil
+      case .attribute(.bypassRowSecurity, let isOn): role.bypassesRowSecurity = isOn ? true : nil
+      case .connectionLimit(let limit):
+        guard limit >= -1 else { throw SQLError.invalidParameter("invalid connection limit: \(limit)") }
+        role.connectionLimit = limit < 0 ? nil : limit
       case .password(let text): role.password = try text.flatMap(verifier)
       case .validUntil(let text):
         role.validUntil = try TextFormat.parse(Array(text.utf8), as: .timestamptz, session).int
       case .inRoles, .members: break
       }
     }
+    guard role.readsAllRows || role.connectionLimit != nil else { return }
+    try session.require(.second, for: "REPLICATION, BYPASSRLS or CONNECTION LIMIT")
   }
 
   /// Clients normalize other passwords with SASLprep before they hash them, which leaves ASCII unchanged.
@@ -133,7 +147,12 @@ struct RoleEditor {
     return role
   }
 
-  func grant(_ roles: [String], to members: [String], asAdministrator: Bool) throws {
+  func grant(_ roles: [String], to members: [String], asAdministrator: Bool, by grantor: String? = nil) throws {
+    if let grantor {
+      _ = try editor.role(named: grantor)
+      try require("must be superuser to set grantor") { $0.isSuperuser || $0.name == grantor }
+    }
+    if try affectsPolicies(roles) { editor.restrict() }
     for role in try roles.map(administered) {
       guard ![.databaseOwner, .audited].contains(PredefinedRole(rawValue: role.name)) else {
         throw SQLError(.invalidGrantOperation, "role \"\(role.name)\" cannot have explicit members")
@@ -148,10 +167,27 @@ struct RoleEditor {
           continue
         }
         member.memberships.removeAll { $0.role == role.name }
-        member.memberships.append(.init(role: role.name, grantor: session.user, isAdministrator: asAdministrator))
+        member.memberships.append(
+          .init(role: role.name, grantor: grantor ?? session.user, isAdministrator: asAdministrator))
         try editor.save(member, isRestrictive: false)
       }
     }
+  }
+
+  /// Whether new members of these roles can get other policies. No denial would make a node notice that.
+  private func affectsPolicies(_ granted: [String]) throws -> Bool {
+    var roles: [String] = granted.flatMap { editor.policy.roles(of: $0, onlyInherited: true).sorted() }
+    roles.append(PredefinedRole.databaseOwner.rawValue)
+    return try session.databases().contains { database in
+      let tables: [TableDescriptor] = try catalog(of: database)?.securedTables ?? []
+      return tables.contains { roles.contains($0.owner) || roles.contains(where: $0.rowSecurity.mentions) }
+    }
+  }
+
+  private func catalog(of database: DatabaseDescriptor) throws -> StoredCatalog? {
+    guard let table = CatalogTable(database, in: session.engine.directory) else { return nil }
+    guard database != session.transaction.database else { return try session.names().catalog.stored }
+    return try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
   }
 
   func revoke(_ roles: [String], from members: [String], onlyOption: Bool) throws {
@@ -181,7 +217,7 @@ struct RoleEditor {
     guard let role = editor.policy.role(named: name) else {
       return try SchemaEditor(session).skip(.noRole(name), if: ifExists)
     }
-    guard name != session.user, name != session.loginUser else {
+    guard name != session.user, name != session.loginUser, name != session.sessionUser else {
       throw SQLError(.objectInUse, "\(name == session.user ? "current" : "session") user cannot be dropped")
     }
     try require("must be superuser to drop superusers") { $0.isSuperuser || !role.isSuperuser }
@@ -192,7 +228,7 @@ struct RoleEditor {
     if let database = try databaseThatDepends(on: name) {
       throw SQLError(
         .dependentObjectsStillExist, "role \"\(name)\" cannot be dropped because some objects depend on it",
-        detail: "It owns objects, or has privileges, in database \(database).",
+        detail: "It owns objects, or has privileges or policies, in database \(database).",
         hint: "Run REASSIGN OWNED and DROP OWNED in that database.")
     }
     if session.transaction.storage.isolation != .readCommitted,
@@ -228,13 +264,8 @@ struct RoleEditor {
     let listed = Set(editor.policy.lists.filter { $0.value.mentions(role) }.map(\.value.database))
     return try session.databases().first { database in
       guard !listed.contains(database.oid) else { return true }
-      guard let table = CatalogTable(database, in: session.engine.directory) else { return false }
-      let catalog =
-        try database == session.transaction.database
-        ? session.names().catalog.stored
-        : session.autonomously {
-          try CatalogReader(table, in: $0, session).loadCommitted(database)
-        }
+      guard let catalog = try catalog(of: database) else { return false }
+      if catalog.securedTables.contains(where: { $0.rowSecurity.mentions(role) }) { return true }
       if catalog.addOns.contains(where: { $0.owner == role }) { return true }
       return catalog.relations.contains { $0.owner == role } || catalog.schemas.contains { $0.owner == role }
         || catalog.types.contains { $0.owner == role } || catalog.routines.contains { $0.owner == role }

@@ -41,6 +41,12 @@ struct EnumEditor {
           "renaming an enum label that view \"\(view.name)\" may use",
           hint: "Drop the view and create it again afterwards.")
       }
+      let catalog = editor.names.catalog
+      for (policy, _) in ([type.oid] + catalog.containers(ofType: type.oid)).flatMap(catalog.policies(using:))
+      where policy.conditions.contains(where: { $0.text.contains(old) }) {
+        throw SQLError.unsupported(
+          "renaming an enum label that policy \"\(policy.name)\" may use", hint: "Drop the policy and create it again afterwards.")
+      }
       type.labels[position].name = new
     }
     try editor.save(.enumeration(type))

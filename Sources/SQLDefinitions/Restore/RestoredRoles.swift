@@ -26,6 +26,14 @@ final class RestoredRoles {
     return editor.session.user
   }
 
+  /// Returns a policy without the missing roles, or nil if it has no other.
+  func restoring(_ source: RowPolicy) -> RowPolicy? {
+    var policy = source
+    policy.roles = source.roles.filter(exists)
+    for role in source.roles where !exists(role) { warn(role, "its policies were not restored") }
+    return policy.roles.isEmpty ? nil : policy
+  }
+
   /// Writes the access lists of the created objects, and the default privileges of the created schemas. A new database also
   /// gets the lists of its built-in objects, and its own.
   ///

@@ -42,6 +42,13 @@ final class PlanCompiler {
   /// Returns the operator of a modification whose input is replaced by rows from outside the plan.
   func compile(_ plan: Plan, reading source: any FieldSource) throws -> Operator {
     guard case .modify(let modification) = plan.operation else { preconditionFailure("only COPY has a source") }
+    if case .filter(let conditions) = plan.inputs[0].operation, case let rows = plan.inputs[0].inputs[0],
+      case .project(let projections) = rows.operation
+    {
+      let complete = try project(FieldScanOperator(source, columns: rows.inputs[0].outputColumns, context), projections)
+      let filter = CopyFilterOperator(complete, try Conjunction(conditions, expressions(for: complete.output)), source: source)
+      return try modify(modification, filter, copying: filter)
+    }
     let input = FieldScanOperator(source, columns: plan.inputs[0].outputColumns, context)
     return try modify(modification, input, copying: source)
   }
@@ -83,12 +90,15 @@ final class PlanCompiler {
   private func makeOperator(_ plan: Plan) throws -> Operator {
     switch plan.operation {
     case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
-    case .scan(let scan): return try TableScanOperator(scan, expressions(for: VectorSet([])))
+    case .scan(let scan):
+      if let tree = scan.partitions { return try PartitionScanOperator(scan, tree, self) }
+      return try TableScanOperator(scan, expressions(for: VectorSet([])))
     case .catalogScan(let scan): return try CatalogScanOperator(scan, expressions(for: VectorSet([])))
     case .functions(let calls, let ordinality):
       return try FunctionScanOperator(calls, ordinality: ordinality, expressions(for: VectorSet([])))
     case .workTable(let id, let columns): return WorkTableScanOperator(id, columns: columns, context)
     case .commonTable(let table, let columns): return try scan(table, as: columns)
+    case .barrier: return try compile(plan.inputs[0])
     case .filter(let conditions): return try filter(plan.inputs[0], by: conditions)
     case .project(let projections): return try project(compile(plan.inputs[0]), projections)
     case .projectSet(let calls):
@@ -211,6 +221,7 @@ final class PlanCompiler {
       triggers = runner
     } else {
       let writer = try write(modification, input, copying: fields)
+      writer.policies = try PolicyChecker(modification.policyChecks, columns: modification.columns, self)
       result = writer
       triggers = writer.triggers
     }
@@ -222,6 +233,13 @@ final class PlanCompiler {
   private func write(_ modification: Modification, _ input: Operator, copying fields: (any FieldSource)?) throws
     -> ModifyOperator
   {
+    if modification.isRouted, let scan = modification.source { return try MergeOperator(input, modification, scan, self) }
+    if let tree = modification.partitions {
+      guard let conflict = modification.onConflict else {
+        return try PartitionInsertOperator(input, modification, tree, source: fields, self)
+      }
+      return try PartitionUpsertOperator(input, modification, conflict, tree, self)
+    }
     if modification.isIntercepted, modification.onConflict == nil {
       return try InterceptedModifyOperator(input, modification, source: fields, self)
     }

@@ -43,7 +43,10 @@ extension Binder {
     try countRelation()
     switch item {
     case .table(let name, let alias): return try table(name, alias, in: scope)
+    case .sample(let name, let alias, let sample):
+      return try TableSampler.sample(bind(.table(name, alias), in: scope, lateral: lateral), by: sample, in: lateral, self)
     case .subquery(let query, let alias, let isLateral):
+      inheritedLock = scope.level.lock(for: alias.name)
       scope.level.clause = .from
       let (plan, outputs) = try materialize(
         bind(query, in: isLateral ? lateral : scope), as: alias.name, depth: scope.depth)
@@ -92,8 +95,11 @@ extension Binder {
       return BoundSource(plan, try range(plan.newColumns, named: name.name, alias))
     }
     let (relation, reference) = try relation(name, hasAlias: alias != nil)
-    need(.select, on: relation)
-    let source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
+    let used = UsedColumns()
+    need(.select, on: relation, columns: used)
+    var source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
+    security.columns.track(&source, of: relation, in: used)
+    try PolicyBinder(source.ranges[0].scan, self)?.restrict(&source.plan, to: [.select])
     return try naming(source, of: relation, reference, name, alias)
   }
 
@@ -104,6 +110,7 @@ extension Binder {
   ) throws -> BoundSource {
     var source = original
     var outputs = source.visible
+    if name.isOnly { source.ranges[0].scan?.partitions?.excludesPartitions = true }
     source.ranges[0].rowFields = outputs
     source.ranges[0].relation = relation.identity.oid
     if let frozen = reference?.columns {
@@ -123,6 +130,10 @@ extension Binder {
     case .table(let table): return try scan(table, Syntax.Alias(name: name, columns: []), in: scope)
     case .index(let index, _): throw SQLError(.wrongObjectType, "\"\(index.name)\" is an index", at: location)
     case .view(let view):
+      if let lock = scope.level.lock(for: name) {
+        need(.update, on: relation, columns: UsedColumns())
+        inheritedLock = lock
+      }
       let (plan, ids) = try expand(view, as: name, depth: scope.depth)
       var source = BoundSource(plan, try range(ids, named: name, nil))
       source.ranges[0].isSubquery = true
@@ -149,6 +160,10 @@ extension Binder {
       rowColumn: newColumn("row", type: .bytea, depth: scope.depth))
     scan.indexes = try table.allIndexes.filter(\.isValid).map { try rule(for: $0, of: table, columns: scan.columns) }
     scan.statistics = names.catalog.stored.statistics(of: table.oid)
+    if table.isPartitioned {
+      scan.partitions = try PartitionTree(table, columns: scan.columns, alias: name, depth: scope.depth, self)
+    }
+    try PolicyBinder.select(for: scan, self)
     var range = try range(scan.columns, named: name, alias)
     (range.scan, range.schema) = (scan, alias == nil ? names.catalog.schema(table.schema)?.name : nil)
     return BoundSource(Plan(.scan(scan)), range)
@@ -167,6 +182,12 @@ extension Binder {
       plan = Plan(.commonTable(table, ids))
     case .workTable(let id, references: 0):
       query.state = .workTable(id, references: 1)
+      if let traversal = query.traversal {
+        guard traversal.depth == scope.depth else {
+          throw SQLError.unsupported("SEARCH or CYCLE with the recursive reference in a subquery", at: location)
+        }
+        scope.level.carriedColumns = Array(ids.suffix(traversal.columnCount))
+      }
       plan = Plan(.workTable(id, ids))
     case .workTable:
       throw SQLError(
@@ -230,6 +251,12 @@ extension Binder {
     result.plan = join.kind == .right ? Plan(operation, right.plan, left.plan) : Plan(operation, left.plan, right.plan)
     (result.ranges, result.visible) = (left.ranges + right.ranges, try Self.rename(visible, join.alias))
     result.conditions += right.conditions + (join.kind == .inner ? conditions : [])
+    if let alias = join.usingAlias, case .using(let names) = join.condition {
+      let merged = Scope.Range(alias: alias, columns: Array(visible.prefix(names.count)), isJoin: true)
+      try Scope.checkAliases(result.ranges, [merged])
+      result.ranges.append(merged)
+      newFunction = "of an alias for USING"
+    }
     if let alias = join.alias {
       result.ranges = [Scope.Range(alias: alias.name, columns: result.visible, isSubquery: true, isJoin: true)]
     }
@@ -261,13 +288,14 @@ extension Binder {
           throw SQLError(
             .undefinedColumn, "column \"\(name)\" specified in USING clause does not exist in \(side) table")
         }
+        security.columns.note(value)
         return value
       }
       guard !merged.contains(where: { $0.name == name }) else {
         throw SQLError(.duplicateColumn, "column name \"\(name)\" appears more than once in USING clause")
       }
       let (values, type, modifier) = try unify(pair, in: "JOIN/USING")
-      conditions.append(try call("=", pair))
+      conditions.append(try require(UserOperators(self).apply("=", pair), toBe: .bool, in: "JOIN/USING"))
       let value =
         kind == .full ? Expression(.coalesce, values, type: type, modifier: modifier) : values[kind == .right ? 1 : 0]
       merged.append(Output(name: name, value: value))

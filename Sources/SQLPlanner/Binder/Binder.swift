@@ -12,11 +12,13 @@ package final class Binder {
     case from = "functions in FROM", values = "VALUES", update = "UPDATE", returning = "RETURNING"
     case check = "check constraints", defaultValue = "DEFAULT expressions", parameter = "EXECUTE parameters"
     case index = "index expressions", transform = "transform expressions", callArgument = "CALL arguments"
+    case sample = "TABLESAMPLE"
     case trigger = "trigger WHEN conditions", generation = "column generation expressions"
+    case mergeCondition = "MERGE WHEN conditions", copyCondition = "COPY FROM WHERE conditions"
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
     var allowsSubqueries: Bool {
-      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument].contains(self)
+      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition].contains(self)
     }
   }
 
@@ -38,6 +40,7 @@ package final class Binder {
   /// One element for each reference to a table.
   package var referencedTables: [OID] = []
   var requirements: [Requirement] = []
+  package var security = StatementSecurity()
   package internal(set) var usesCatalog = false
   var readsSystemTables = false
   var hasTransientValues = false
@@ -52,8 +55,9 @@ package final class Binder {
   package internal(set) var variables: [Variable] = []
   /// Whether the rows of the result end with `StatementPlan.rowKeys`.
   package var returnsRowKeys = false
-  /// Whether a COLLATE clause or a column with a collation has been seen. Until then, collations need not be derived.
-  var usesCollations = false
+  /// Whether a COLLATE clause or a column with a collation has been seen, or the database has a collator. Until then,
+  /// collations need not be derived.
+  var usesCollations: Bool
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
   var isBindingStored = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.
@@ -62,6 +66,10 @@ package final class Binder {
   package var references: [ViewDescriptor.Reference] = []
   /// The primary key constraints on which its GROUP BY clauses rely. Iterated only if followed by a sort.
   package var primaryKeys: Set<OID> = []
+  /// See `UserOperators`.
+  lazy var operatorsAndCasts: [AddOnDescriptor] = resolver.catalog.operatorsAndCasts
+  /// The lock that an enclosing query applies to the view or subquery that is about to be bound.
+  var inheritedLock: RowLock?
   private var relationCount = 0
   private var nodeCount = 0
   /// The estimated size of the expressions, with their constants.
@@ -80,6 +88,7 @@ package final class Binder {
     self.literals = literals
     self.context = context
     resolver = names
+    usesCollations = context.sortsWithICU
     self.parameterTypes = parameterTypes
   }
 
@@ -105,10 +114,11 @@ package final class Binder {
       }
       return result
     }
-    let (plan, outputs) = try materialize(query)
+    var (plan, outputs) = try materialize(query)
+    if usesCollations { plan = try CollationRewriter.rewrite(plan, self) }
     try checkParameters()
     try chargeMemory()
-    let rereads = lockedTables.contains { locked in referencedTables.count { $0 == locked.table.oid } > 1 }
+    let rereads = lockedTables.contains { isReadAgain($0.table) }
     var readsWhileWriting = query.outputs.contains(where: \.value.hasSubquery)
     if case .modify = query.plan.operation {
       readsWhileWriting = readsWhileWriting || query.plan.expressions.contains(where: \.hasSubquery)
@@ -126,6 +136,8 @@ package final class Binder {
     statement.routineCalls = routineCalls
     if routineCalls.areAny { statement.routineCalls.tablesInUse = referencedTables + lockedTables.map { $0.table.oid } }
     statement.variables = variables
+    statement.policySelections = security.selections
+    statement.hidesRows = security.hidesRows
     statement.rowKeys = keyed.map { $0.table.oid }
     return statement
   }
@@ -142,6 +154,14 @@ package final class Binder {
     }
   }
 
+  /// Whether the statement has several references to a table, or to the tables of its partition tree.
+  func isReadAgain(_ table: TableDescriptor) -> Bool {
+    guard table.isPartitioned || table.partitionOf != nil else { return referencedTables.count { $0 == table.oid } > 1 }
+    let catalog = names.catalog
+    func root(_ member: TableDescriptor) -> OID { catalog.stored.ancestors(of: member).last?.oid ?? member.oid }
+    return referencedTables.count { catalog.table($0).map(root) == root(table) } > 1
+  }
+
   private func checkParameters() throws {
     if let (location, number) = untypedParameters.min(by: { $0.key < $1.key }), parameterTypes?[number] != .unknown {
       throw SQLError(.ambiguousParameter, "could not determine data type of parameter $\(number + 1)", at: location)
@@ -151,14 +171,16 @@ package final class Binder {
     }
   }
 
-  /// Notes privileges that the statement needs. Within a view, the view's owner needs them.
-  func need(_ privileges: Privileges, on relation: Relation) {
+  /// The role whose privileges and policies apply to the relations that are being bound. Nil stands for the current role.
+  var checkedRole: String? { isInView && view?.isSecurityInvoker == false ? view?.owner : nil }
+
+  /// Notes privileges that the statement needs. If `columns` is set, the privileges on those suffice.
+  func need(_ privileges: Privileges, on relation: Relation, columns: UsedColumns? = nil) {
     // The current role's right to a restricted system table is checked when that is read.
     if case .system(let table) = relation, !table.isRestricted || !isInView { return }
     if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
-    let role = isInView ? view?.owner : nil
     requirements.append(
-      Requirement(object: Securable(relation, in: context.database), privileges: privileges, role: role))
+      Requirement(object: Securable(relation, in: context.database), privileges: privileges, role: checkedRole, columns: columns))
   }
 
   /// Whether to accept what release 1.0 accepted and PostgreSQL rejects. A stored view was checked when it was created, and
@@ -208,6 +230,9 @@ package final class Binder {
 
   // MARK: - Columns
 
+  /// Lets a new binder make expressions over the columns of a statement that has been planned.
+  func continueStatement(with known: [ColumnInfo]) { columns = known }
+
   func newColumn(_ name: String, of qualifier: String? = nil, like value: Expression, depth: Int) -> ColumnID {
     columns.append(
       ColumnInfo(
@@ -227,7 +252,8 @@ package final class Binder {
   /// Gives a text column the collation of the values from which it is computed.
   func inheritCollation(of id: ColumnID, from values: [Expression]) {
     guard usesCollations, Collation(of: columns[id].type) != nil else { return }
-    columns[id].collation = CollationDerivation(of: values, columns: columns).collation
+    let derivation = CollationDerivation(of: values, columns: columns)
+    columns[id].collation = Collation(of: columns[id].type) == .c ? derivation.collation : derivation.effective
   }
 
   func newColumn(_ name: String, of qualifier: String? = nil, type: SQLType, modifier: Int32 = -1, depth: Int)
@@ -257,8 +283,9 @@ package final class Binder {
   func reference(_ id: ColumnID, replacing value: Expression) -> Expression {
     var result = reference(id)
     guard usesCollations else { return result }
-    let collation = CollationDerivation(of: [value], columns: columns).collation
-    if collation != columns[id].collation { result.collation = collation ?? .default }
+    if !CollationBinder(self).agree(value, result) {
+      result.collation = CollationDerivation(of: [value], columns: columns).effective ?? .default
+    }
     return result
   }
 

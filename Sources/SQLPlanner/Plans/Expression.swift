@@ -71,6 +71,8 @@ package struct Expression: Equatable {
   /// The fields of a record, if they are known.
   package var fields: [Field] = []
   var location = -1
+  /// Set for a column that a table or a view offers to a query.
+  var access: ColumnTracker.Tag?
   /// Set for a parameter that stands for a literal.
   var literals: LiteralTracker?
   /// The number of nodes, counting shared ones repeatedly.
@@ -116,6 +118,13 @@ package struct Expression: Equatable {
   }
   @inline(never) package var column: ColumnID? { if case .column(let id) = operation { id } else { nil } }
   @inline(never) package var function: Function? { if case .call(let function) = operation { function } else { nil } }
+  /// The function of a call, or the operator of ANY or ALL.
+  @inline(never) var appliedFunction: Function? {
+    switch operation {
+    case .call(let function), .arrayComparison(let function, _): function
+    default: nil
+    }
+  }
   @inline(never) package var subquery: Subquery? {
     if case .subquery(let subquery) = operation { subquery } else { nil }
   }
@@ -180,14 +189,14 @@ package struct Expression: Equatable {
   }
 
   package var isVolatile: Bool {
-    contains { $0.function?.traits.contains(.volatile) == true || $0.subquery?.isVolatile == true }
+    contains { $0.appliedFunction?.traits.contains(.volatile) == true || $0.subquery?.isVolatile == true }
   }
   /// Whether the result depends only on the values of the columns.
   package var isImmutable: Bool { !contains { $0.subquery != nil || $0.dependsOnSession } }
 
   /// Whether this node itself is a stable or volatile operation.
   package var dependsOnSession: Bool {
-    guard case .cast = operation else { return function?.traits.isDisjoint(with: [.stable, .volatile]) == false }
+    guard case .cast = operation else { return appliedFunction?.traits.isDisjoint(with: [.stable, .volatile]) == false }
     return Cast.isStable(from: arguments[0].type, to: type)
   }
 
@@ -200,7 +209,7 @@ package struct Expression: Equatable {
     default: break
     }
     // Folding raises the errors of constants in any case.
-    if !contains(where: { $0.column != nil || $0.function?.definition != nil }), isImmutable { return true }
+    if !contains(where: { $0.column != nil || $0.appliedFunction?.definition != nil }), isImmutable { return true }
     let isSafe: Bool =
       switch operation {
       case .and, .or, .not, .isNull, .isTruth, .isDistinct, .conditional, .coalesce: true

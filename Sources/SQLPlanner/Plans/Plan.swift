@@ -14,6 +14,8 @@ package struct Plan {
     /// Calls functions side by side. Each has one or more columns.
     case functions([(call: Expression, columns: [ColumnID])], ordinality: ColumnID?)
     case filter([Expression])
+    /// Returns its input. Only leakproof conditions may move below it. The optimizer removes it (`SecurityBarrier`).
+    case barrier
     /// Adds columns to the input's.
     case project([Projection])
     /// Adds the results of set-returning functions, and repeats the input row for each.
@@ -71,8 +73,8 @@ package struct Plan {
     case .project(let projections), .projectSet(let projections): projections.map(\.column)
     case .aggregate(_, let calls), .window(_, let calls): calls.map(\.column)
     case .setOperation(_, _, let columns), .recursion(_, _, let columns): columns.output
-    case .modify(let modification): modification.columns
-    case .filter, .join, .hashedRows, .sort, .distinct, .limit, .lock: []
+    case .modify(let modification): modification.partitions.map { $0.columns + [$0.tableOID] } ?? modification.columns
+    case .filter, .barrier, .join, .hashedRows, .sort, .distinct, .limit, .lock: []
     }
   }
 
@@ -132,7 +134,7 @@ package struct Plan {
       operation = .limit(count: try count.map(update), offset: try offset.map(update), ties: ties)
     case .lock(let tables, let recheck): operation = .lock(tables, recheck: try recheck.map(update))
     case .modify(let modification): operation = .modify(try modification.updating(update))
-    case .scan, .catalogScan, .sort, .distinct, .setOperation, .recursion, .workTable, .commonTable: break
+    case .scan, .catalogScan, .barrier, .sort, .distinct, .setOperation, .recursion, .workTable, .commonTable: break
     }
   }
 
@@ -195,7 +197,7 @@ package struct Plan {
     switch operation {
     case .lock(let tables, _): tables.map { $0.scan }
     case .scan(let scan): [scan]
-    case .project, .filter, .limit: inputs[0].identifiedScans
+    case .project, .filter, .barrier, .limit: inputs[0].identifiedScans
     default: []
     }
   }
@@ -218,6 +220,8 @@ package struct SortColumn: Equatable {
   package var column: ColumnID
   package var isDescending = false
   package var nullsFirst = false
+  /// Only in an order that the optimizer asks of a scan: the function that computes the collation keys of the column.
+  var collationKey: Function?
 }
 
 package struct SortOrder: Equatable {
@@ -262,9 +266,13 @@ package struct Scan {
   package var rowLock: RowLock.Strength?
   /// Set by the optimizer if the shards can do more than return stored rows.
   package var pushdown: Pushdown?
+  /// Set for a partitioned table. The optimizer adds the pruning.
+  package var partitions: PartitionTree?
+  package var pruning: PartitionPruning?
 
   package var outputColumns: [ColumnID] {
-    positions.map { columns[$0] } + (returnsStoredRow ? [keyColumn, rowColumn] : [])
+    let read = positions.map { columns[$0] } + (returnsStoredRow ? [keyColumn, rowColumn] : [])
+    return partitions.map { read + [$0.tableOID] } ?? read
   }
 }
 
@@ -351,6 +359,8 @@ package struct AggregateCall {
   package var orderValues: [Expression] = []
   package var order: [SortOrder] = []
   package var filter: Expression?
+  /// For WITHIN GROUP: the number of leading arguments that are the same for all rows of a group.
+  var directArgumentCount = 0
 
   func updating(_ update: (Expression) throws -> Expression) rethrows -> AggregateCall {
     var call = self
@@ -401,7 +411,7 @@ package final class CommonTable {
   }
 }
 
-/// An INSERT, an UPDATE or a DELETE. It returns its input rows with the table's new values, or the old ones for DELETE.
+/// An INSERT, an UPDATE, a DELETE or a MERGE. It returns its input rows with the table's new values, or the old ones for DELETE.
 package struct Modification {
   package struct OnConflict {
     /// The unique indexes whose conflicts are handled.
@@ -430,8 +440,13 @@ package struct Modification {
   package var triggers: TriggerRules?
   /// Set if the table stands for a view, whose INSTEAD OF triggers make the changes.
   package var viewEvent: TriggerEvent?
+  /// Set for MERGE, which has no `values`.
+  package var merge: [MergeAction]?
+  /// Set for a partitioned table. Then `triggers` has only those for the statement, and the leaves compute the generated columns.
+  package var partitions: PartitionTree?
   /// The conditions of views that each new row must satisfy.
   package var viewChecks: [(view: String, condition: Expression)] = []
+  package var policyChecks: [PolicyCheck] = []
 
   package var table: TableDescriptor { rules.table }
   /// One column for each of the table's.
@@ -450,32 +465,42 @@ package struct Modification {
       (list ?? []).enumerated().filter { !unchanged.contains($0.offset) }.map { $0.element }
     }
     var conditions: [Expression] = recheck + viewChecks.map { $0.condition }
+    conditions += policyChecks.map { $0.condition }
+    if let merge { conditions += merge.flatMap { $0.expressions } }
     guard let onConflict else { return assigned(values) + conditions }
     if let condition = onConflict.condition { conditions.append(condition) }
     return (values ?? []) + assigned(onConflict.values) + conditions
   }
 
   package var event: TriggerEvent { viewEvent ?? (source == nil ? .insert : values == nil ? .delete : .update) }
-  package var events: [TriggerEvent] { onConflict?.values == nil ? [event] : [.insert, .update] }
-  package var verb: String { event.rawValue }
+  package var events: [TriggerEvent] {
+    guard let merge else { return onConflict?.values == nil ? [event] : [.insert, .update] }
+    return [TriggerEvent.insert, .update, .delete].filter { event in merge.contains { $0.event == event } }
+  }
+  package var verb: String { merge == nil ? event.rawValue : "MERGE" }
+  /// Whether rows are written whole, and each to the table and in the way that its values decide.
+  package var isRouted: Bool { merge != nil || partitions != nil }
 
   /// Whether triggers can change a row between the time at which it is read or computed, and its write.
   package var isIntercepted: Bool {
-    triggers.map { source == nil ? $0.interceptsRows : $0.interruptsStatement } ?? false
+    if partitions?.interceptsRows == true { return true }
+    return triggers.map { source == nil ? $0.interceptsRows : $0.interruptsStatement } ?? false
   }
 
   /// The columns that are needed apart from those in expressions.
   var usedColumns: [ColumnID] {
     let stored: [ColumnID] = source.map { [$0.keyColumn, $0.rowColumn] } ?? []
-    let usesRows = triggers?.usesRows == true || isIntercepted || !viewChecks.isEmpty
+    let usesRows = triggers?.usesRows == true || isRouted || isIntercepted || !viewChecks.isEmpty
     return usesRows ? stored + columns : stored
   }
 
   func updating(_ update: (Expression) throws -> Expression) rethrows -> Modification {
     var copy = self
     (copy.values, copy.recheck) = (try values?.map(update), try recheck.map(update))
+    copy.merge = try merge?.map { try $0.updating(update) }
     copy.onConflict?.values = try onConflict?.values?.map(update)
     copy.onConflict?.condition = try onConflict?.condition.map(update)
+    copy.policyChecks = try policyChecks.map { try $0.updating(update) }
     copy.viewChecks = try viewChecks.map { ($0.view, try update($0.condition)) }
     return copy
   }

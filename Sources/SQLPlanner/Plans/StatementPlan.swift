@@ -59,6 +59,10 @@ package final class StatementPlan {
   /// Nil if the statement may read more than stored tables, or reads none.
   package internal(set) var scannedTables: ScannedTables?
   package internal(set) var routineCalls = RoutineCalls()
+  /// One for each table with row-level security, and each role that uses it.
+  package internal(set) var policySelections: [PolicySelection] = []
+  /// Whether a policy or a security barrier view hides rows.
+  package internal(set) var hidesRows = false
   /// For a statement of a routine: what each parameter stands for.
   package internal(set) var variables: [Variable] = []
   /// For a cursor: the tables whose stored keys follow the columns of the result in each row.
@@ -99,6 +103,8 @@ package final class StatementPlan {
     copy.isCacheable = isCacheable
     copy.scannedTables = scannedTables
     copy.routineCalls = routineCalls
+    copy.policySelections = policySelections
+    copy.hidesRows = hidesRows
     copy.variables = variables
     copy.rowKeys = rowKeys
     return copy

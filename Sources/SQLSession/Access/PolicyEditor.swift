@@ -120,6 +120,9 @@ package struct PolicyEditor {
   /// Throws 42704.
   package func role(named name: String) throws -> Role {
     guard let role = policy.role(named: name) else { throw SQLError.noRole(name) }
+    if PredefinedRole(rawValue: name)?.requiresSecondVersion == true {
+      try session.require(.second, for: "the role \(name)")
+    }
     return role
   }
 
@@ -185,6 +188,11 @@ package struct ObjectAccess {
     try editor.write(new.key, .init(list: list), isRestrictive: false)
     try editor.write(old.key, nil, isRestrictive: true)
     return list.owner
+  }
+
+  package func dropped(column: UInt16, of object: Securable) throws {
+    guard try session.access.currentPolicy()[object.key]?.list?.items(on: column).isEmpty == false else { return }
+    try PolicyEditor(session).update(object, isRestrictive: false) { $0.items.removeAll { $0.column == column } }
   }
 
   /// Also removes the settings of a database and the lists of what it contained, and the default privileges of a schema.

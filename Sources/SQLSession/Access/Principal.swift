@@ -54,13 +54,22 @@ package final class Principal {
   package func owns(_ object: Securable) -> Bool { inherits(policy.owner(of: object), in: object.database) }
 
   /// Returns the privileges that it has on an object, by any means.
-  package func privileges(on object: Securable) -> Privileges {
+  package func privileges(on object: Securable) -> Privileges { privileges(on: object) { _ in false } }
+
+  /// Returns the privileges on a column, including those on its relation.
+  package func privileges(on object: Securable, column: UInt16) -> Privileges {
+    privileges(on: object) { $0 == column }
+  }
+
+  /// Returns the privileges that it has on a relation, or on at least one of its columns.
+  package func privileges(onAnyColumnOf object: Securable) -> Privileges { privileges(on: object) { _ in true } }
+
+  private func privileges(on object: Securable, includingColumns isIncluded: (UInt16) -> Bool) -> Privileges {
     guard role != nil else { return [] }
     guard !isSuperuser else { return object.kind.privileges }
     var held: Privileges = []
-    for item in policy.list(of: object).items
-    where item.grantee == AccessList.Item.everyone || inherits(item.grantee, in: object.database) {
-      held.formUnion(item.privileges)
+    for item in policy.list(of: object).items where isAmong(item.grantee, in: object.database) {
+      if item.column.map(isIncluded) ?? true { held.formUnion(item.privileges) }
     }
     let implied: Privileges = object.kind == .schema ? .usage : []
     if has(.readAllData) { held.formUnion([implied, .select]) }
@@ -68,10 +77,39 @@ package final class Principal {
     return held.intersection(object.kind.privileges)
   }
 
+  func meets(_ requirement: Requirement) -> Bool {
+    let object = requirement.object
+    if let table = requirement.unfilteredTable, policies(of: table, in: object.database) != nil { return false }
+    let missing = requirement.privileges.subtracting(privileges(on: object))
+    guard !missing.isEmpty else { return true }
+    guard let columns = requirement.columns, role != nil else { return false }
+    let grants = policy.list(of: object).items.filter { isAmong($0.grantee, in: object.database) }
+    for (privilege, _, _) in Privileges.all where missing.contains(privilege) {
+      let granted = Set(grants.compactMap { $0.privileges.contains(privilege) ? $0.column : nil })
+      guard !granted.isEmpty, columns[privilege].isSubset(of: granted) else { return false }
+    }
+    return true
+  }
+
+  private func isAmong(_ grantee: String, in database: OID) -> Bool {
+    grantee == AccessList.Item.everyone || inherits(grantee, in: database)
+  }
+
+  /// Returns the OIDs of a table's policies that apply to this role, or nil if row-level security does not restrict the role.
+  package func policies(of table: TableDescriptor, in database: OID) -> [OID]? {
+    let security = table.rowSecurity
+    guard security.isEnabled, !isSuperuser, role?.bypassesRowSecurity != true,
+      security.isForced || !inherits(table.owner, in: database)
+    else { return nil }
+    return security.policies.filter { $0.roles.contains { isAmong($0, in: database) } }.map { $0.oid }
+  }
+
   /// Returns the role in whose name it grants some privileges, and those of them that this role can grant.
-  package func grantor(of wanted: Privileges, on object: Securable) -> (role: String, privileges: Privileges) {
+  package func grantor(of wanted: Privileges, on object: Securable, column: UInt16? = nil) -> (
+    role: String, privileges: Privileges
+  ) {
     guard !owns(object) else { return (policy.owner(of: object), wanted) }
-    let items = policy.list(of: object).items
+    let items = policy.list(of: object).items.filter { $0.column == nil || $0.column == column }
     var best = (role: name, privileges: Privileges())
     for candidate in [name] + inheritedRoles {
       let options = Privileges(items.filter { $0.grantee == candidate }.map(\.grantable)).intersection(wanted)
@@ -103,12 +141,12 @@ package final class Principal {
     return privileges(on: object).subtracting(policy.audited(on: object))
   }
 
-  /// Returns whether CREATEROLE lets this role change or grant another. It does not if that would lead to a superuser or to a
-  /// predefined role of which this role is not a member.
+  /// Returns whether CREATEROLE lets this role change or grant another. It does not if that would lead to a superuser, a
+  /// predefined role, REPLICATION or BYPASSRLS, unless this role is already a member of the role in question.
   package func manages(_ other: String) -> Bool {
     role?.createsRoles == true
       && policy.roles(of: other, onlyInherited: false).compactMap(policy.role(named:)).allSatisfy {
-        !$0.isSuperuser && !$0.isPredefined || isMember(of: $0.name)
+        !$0.isSuperuser && !$0.isPredefined && !$0.readsAllRows || isMember(of: $0.name)
       }
   }
 }

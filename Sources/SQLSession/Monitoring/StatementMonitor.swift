@@ -30,7 +30,7 @@ package final class StatementMonitor: Sendable {
   }
 
   private struct Registry {
-    /// By order of registration. Iterated only if followed by a sort.
+    /// By order of registration. Iterated only if followed by a sort, or for a count.
     var sessions: [UInt64: SessionActivity] = [:]
     var lastNumber: UInt64 = 0
   }
@@ -92,6 +92,11 @@ package final class StatementMonitor: Sendable {
       registry.sessions[registry.lastNumber] = session
       return registry.lastNumber
     }
+  }
+
+  func sessionCount(of user: String) -> Int {
+    let sessions: [SessionActivity] = registry.withLock { Array($0.sessions.values) }
+    return sessions.count { session in session.state.withLock { $0.user == user } }
   }
 
   package func unregister(_ number: UInt64) { registry.withLock { $0.sessions[number] = nil } }

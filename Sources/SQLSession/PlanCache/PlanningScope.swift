@@ -5,7 +5,7 @@ import FSSQLTypes
 
 /// Everything that a plan depends on, besides its statement. A plan is valid in every scope with the same `Key`.
 ///
-/// The role is not part of the key, because privileges are checked for each execution.
+/// The role is not part of the key, because privileges and the selection of policies are checked for each execution.
 final class PlanningScope {
   struct Key: Sendable {
     let catalog: StoredCatalog

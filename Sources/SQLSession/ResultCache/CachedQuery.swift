@@ -1,5 +1,7 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
+import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
 import FSSQLStorage
@@ -31,7 +33,12 @@ package final class CachedQuery: ResultCollector {
       case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= keyBytesMax
     else { return nil }
     let values = OuterValues(values: parameters)
-    let scope = session.planningScope().bytesWithUsers
+    var scope = session.planningScope().bytesWithUsers
+    // A role can get other policies without a change of the catalog.
+    for selection in plan.policySelections {
+      scope.appendLittleEndian(selection.policies?.count ?? -1)
+      for oid in selection.policies ?? [] { scope.appendLittleEndian(oid) }
+    }
     let seed = scope.withBytes {
       stableHash($0, seed: UInt64(truncatingIfNeeded: values.hashValue &+ statement.position))
     }

@@ -16,6 +16,8 @@ package final class SessionState: CatalogContext, StorageSession {
   package unowned(unsafe) let host: any SessionHost
   /// The user who has logged in.
   package var loginUser: String { didSet { lastScope = nil } }
+  /// It differs from `loginUser` after SET SESSION AUTHORIZATION.
+  package var sessionUser: String { settings.current.sessionUser ?? loginUser }
   /// The role whose privileges apply.
   package var user: String { statement.actingOwner ?? settings.current.role ?? loginUser }
   /// What `loginUser` has presented.
@@ -67,6 +69,10 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Increases when a reported parameter may have changed.
   package var settingsVersion = 0
   package var notices: [SQLError] = []
+  /// The statement that the client is running. Its portal keeps it alive.
+  package unowned(unsafe) var clientStatement: PreparedStatement?
+  /// The generator of `random()` after `setseed`. It is never used for secrets or UUIDs.
+  package var seededRandom: SeededRandom?
   package var currentTransaction: SQLTransaction?
 
   /// The last one that a statement has used.
@@ -169,8 +175,8 @@ package final class SessionState: CatalogContext, StorageSession {
 
   package var isStandby: Bool { shared.isStandby(in: engine) }
   package var databaseName: String { database.name }
-  /// The letters of the database on which the session is working.
-  var letters: Letters { (currentTransaction?.database ?? database).locale.letters }
+  /// The database on which the session is working.
+  var workingDatabase: DatabaseDescriptor { currentTransaction?.database ?? database }
 
   package func checkWritable(_ command: String) throws {
     guard transaction.isReadOnly || isStandby else { return }
@@ -434,7 +440,7 @@ package final class SessionState: CatalogContext, StorageSession {
     case "lc_ctype": return (key, database.locale.ctype)
     case "max_connections": return (key, String(engine.monitor.node.connectionsMax))
     case "server_version": return (key, engine.serverVersion)
-    case "session_authorization": return (key, loginUser)
+    case "session_authorization": return (key, sessionUser)
     case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")
     case "audit_log": return (key, try access.currentPolicy().isAuditing ? "on" : "off")
     case "audit_fail_closed": return (key, try access.currentPolicy().auditOptions.failsClosed ? "on" : "off")
@@ -453,7 +459,7 @@ package final class SessionState: CatalogContext, StorageSession {
       return try transaction.configure(key, value ?? settings.current.get("default_" + key).value)
     }
     if key == "role" || key == "session_authorization" { try access.checkRoleCanChange(key) }
-    if value == nil, key == "session_authorization" { return try set("role", to: nil, isLocal: isLocal) }
+    if key == "session_authorization" { return try access.setAuthorization(to: value, isLocal: isLocal) }
     // A parameter that FileStore lacks was never set, so it already has its default.
     if value == nil, !Settings.isDefined(key), PostgresBuiltins.parameter(named: key)?.isSettable == true { return }
     if key == "role", let value, value != "none" { try access.checkSetRole(value) }

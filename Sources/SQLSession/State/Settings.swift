@@ -57,9 +57,14 @@ package final class Settings {
   /// Whether `session_replication_role` is `replica`.
   private(set) var isReplica = false
   private(set) var usesKernels = true
+  package private(set) var hasStandardStrings = true
   private(set) var parallelWorkers = (perScan: 2, perLane: 8)
-  /// The role of SET ROLE. `SessionAccess` checks that the user may act as it.
+  /// The role of SET ROLE, or else `sessionUser`. `SessionAccess` checks that the user may act as it.
   package private(set) var role: String?
+  /// The user of SET SESSION AUTHORIZATION.
+  private(set) var sessionUser: String?
+  /// False if a policy is an error instead of a filter.
+  private(set) var allowsRowSecurity = true
   private(set) var traceParent: TraceParent?
   /// In bytes.
   private(set) var workMemory = 64 << 20
@@ -85,8 +90,11 @@ package final class Settings {
     usesResultCache = other.usesResultCache
     isReplica = other.isReplica
     usesKernels = other.usesKernels
+    hasStandardStrings = other.hasStandardStrings
     parallelWorkers = other.parallelWorkers
     role = other.role
+    sessionUser = other.sessionUser
+    allowsRowSecurity = other.allowsRowSecurity
     traceParent = other.traceParent
     workMemory = other.workMemory
   }
@@ -143,6 +151,7 @@ package final class Settings {
     Definition("plpgsql.variable_conflict", "error") { value in
       ["error", "use_variable", "use_column"].first { $0 == value.asciiLowercased }
     },
+    Definition("row_security", "on", boolean),
     Definition("role", "none") { $0 },
     Definition("log_min_duration_statement", "-1") { $0 == "-1" ? $0 : duration($0) },
     Definition("session_replication_role", "origin") { value in replicationRoles.first { $0 == value.asciiLowercased }
@@ -160,13 +169,12 @@ package final class Settings {
     Definition("default_table_access_method", only: "heap"),
     Definition("default_tablespace", only: ""),
     Definition("password_encryption", only: "scram-sha-256"),
-    Definition("standard_conforming_strings", only: "on") { TextFormat.boolean($0) == true },
+    Definition("standard_conforming_strings", "on", boolean),
     Definition("transaction_timeout", only: "0"),
     Definition("xmloption", only: "content"),
     Definition("check_function_bodies", "on", boolean),
-    // These control features that FileStore does not have, so both values behave alike.
+    // FileStore never gives this warning, so both values behave alike.
     Definition("escape_string_warning", "on", boolean),
-    Definition("row_security", "on", boolean),
 
     Definition("integer_datetimes", "on"),
     Definition("max_identifier_length", "63"), Definition("max_index_keys", "32"),
@@ -283,7 +291,9 @@ package final class Settings {
   /// The error for setting a parameter that has no definition: 0A000 if PostgreSQL would allow it, and otherwise its error.
   private static func unchangeable(_ name: String) -> SQLError {
     let key = name.asciiLowercased
-    if key == "session_authorization" { return .unsupported("SET SESSION AUTHORIZATION", hint: "Use SET ROLE.") }
+    if key == "session_authorization" {
+      return .unsupported("a default for session_authorization", hint: "Set role instead.")
+    }
     let parameter = PostgresBuiltins.parameter(named: key)
     if parameter?.isChosenByClient == true { return .unsupported("setting the parameter \"\(name)\"") }
     guard parameter != nil || isDefined(key) else { return unknown(name) }
@@ -305,6 +315,20 @@ package final class Settings {
     return changed
   }
 
+  /// Returns the settings with another session user, and without a role.
+  func authorized(as user: String?) -> Settings {
+    let changed = Settings(copying: self)
+    changed.sessionUser = user
+    changed.role = user
+    changed.values["role"] = nil
+    return changed
+  }
+
+  /// Returns the settings with the session user and the role of others, which RESET ALL keeps.
+  package func withUsers(of other: Settings) throws -> Settings {
+    try authorized(as: other.sessionUser).setting("role", to: other.get("role").value)
+  }
+
   private func set(_ name: String, to value: String) throws {
     let key = name.asciiLowercased
     guard let definition = Self.byName[key] else {
@@ -314,6 +338,10 @@ package final class Settings {
         throw SQLError(
           .invalidName, "invalid configuration parameter name \"\(name)\"",
           detail: "The name of a custom parameter consists of simple identifiers that are separated by dots.")
+      }
+      guard !key.hasPrefix("plpgsql.") else {
+        throw SQLError(
+          .invalidName, "invalid configuration parameter name \"\(name)\"", detail: "Its prefix is reserved.")
       }
       guard values[key] != nil || values.count < Self.customMax, key.utf8.count + value.utf8.count <= 8_192 else {
         throw SQLError(
@@ -340,13 +368,15 @@ package final class Settings {
     case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
     case "bytea_output": escapesBytes = canonical == "escape"
     case "client_encoding": transcoder = try TextEncoding(name: canonical).flatMap { try Transcoder($0) }
+    case "standard_conforming_strings": hasStandardStrings = canonical == "on"
     case "enable_kernels": usesKernels = canonical == "on"
     case "max_parallel_workers": parallelWorkers.perLane = Int(canonical) ?? 0
     case "max_parallel_workers_per_gather": parallelWorkers.perScan = Int(canonical) ?? 0
     case "session_replication_role": isReplica = canonical == "replica"
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
-    case "role": role = canonical == "none" ? nil : canonical
+    case "role": role = canonical == "none" ? sessionUser : canonical
+    case "row_security": allowsRowSecurity = canonical == "on"
     case "statement_timeout": statementTimeout = timeout
     case "traceparent": traceParent = TraceParent(canonical.utf8)
     case "lock_timeout": lockTimeout = timeout

@@ -14,8 +14,11 @@ extension Parser {
     case PG_QUERY__NODE__NODE_ALTER_ROLE_STMT:
       let alter = node.alter_role_stmt.pointee
       let options = try roleOptions(alter.n_options, alter.options)
-      for case .members in options {
-        throw SQLError.unsupported("changing members with ALTER", hint: "Use GRANT or REVOKE.")
+      for case .members(let members, _) in options {
+        guard options.count == 1 else {
+          throw unsupported("changing the members of a role together with its attributes")
+        }
+        return .alterGroup(role(alter.role), members: members, adds: alter.action > 0)
       }
       return .alterRole(role(alter.role), options)
     case PG_QUERY__NODE__NODE_DROP_ROLE_STMT:
@@ -29,11 +32,10 @@ extension Parser {
       return .dropRoles(roles(specifiers), ifExists: drop.missing_ok != 0)
     case PG_QUERY__NODE__NODE_GRANT_ROLE_STMT:
       let grant = node.grant_role_stmt.pointee
-      guard grant.grantor == nil else { throw unsupported("GRANTED BY") }
       return .membership(
-        roles: try privilegeNames(grant.n_granted_roles, grant.granted_roles),
+        roles: try roleNames(grant.n_granted_roles, grant.granted_roles),
         members: roles(nodes(grant.n_grantee_roles, grant.grantee_roles)), isGrant: grant.is_grant != 0,
-        concernsOption: grant.admin_opt != 0)
+        concernsOption: grant.admin_opt != 0, grantor: grant.grantor.map(role))
     case PG_QUERY__NODE__NODE_GRANT_STMT:
       return .grant(try grant(node.grant_stmt.pointee, on: target(node.grant_stmt.pointee)))
     case PG_QUERY__NODE__NODE_ALTER_DEFAULT_PRIVILEGES_STMT:
@@ -93,33 +95,41 @@ extension Parser {
       switch (name, value) {
       case ("password", _): return .password(value)
       case ("validUntil", let time?): return .validUntil(time)
-      case ("isreplication", "false"), ("bypassrls", "false"), ("connectionlimit", "-1"): return nil
-      default: throw unsupported("REPLICATION, BYPASSRLS, CONNECTION LIMIT or SYSID for a role", element.location)
+      case ("connectionlimit", let limit?): return .connectionLimit(Int(limit) ?? -1)
+      // PostgreSQL ignores it too.
+      case ("sysid", _): return nil
+      default: throw unsupported("the option \(name) of a role", element.location)
       }
     }
   }
 
-  private static func privilegeNames(_ count: Int, _ list: NodeList) throws -> [String] {
-    try nodes(count, list).map(\.pointee.access_priv.pointee).map { privilege in
-      guard privilege.n_cols == 0 else {
-        throw SQLError.unsupported("a privilege on a column", hint: "Grant it on a view that has the columns.")
-      }
-      return string(privilege.priv_name) ?? ""
+  private static func roleNames(_ count: Int, _ list: NodeList) throws -> [String] {
+    try nodes(count, list).map(\.pointee.access_priv.pointee).map { role in
+      guard role.n_cols == 0 else { throw SQLError(.invalidGrantOperation, "a role cannot be granted on columns") }
+      return string(role.priv_name) ?? ""
     }
   }
 
   private static func grant(_ grant: PgQuery__GrantStmt, on target: Syntax.Grant.Target) throws -> Syntax.Grant {
-    guard grant.grantor == nil else { throw unsupported("GRANTED BY") }
-    let privileges = try privilegeNames(grant.n_privileges, grant.privileges).map { name in
-      guard let privilege = Privileges(name: name) else {
-        throw SQLError(.syntaxError, "unrecognized privilege type \"\(name)\"")
-      }
-      return privilege
-    }
-    return Syntax.Grant(
-      isGrant: grant.is_grant != 0, privileges: privileges.isEmpty ? nil : Privileges(privileges), target: target,
+    var result = Syntax.Grant(
+      isGrant: grant.is_grant != 0, privileges: grant.n_privileges == 0 ? nil : Privileges(), target: target,
       grantees: roles(nodes(grant.n_grantees, grant.grantees)), concernsOption: grant.grant_option != 0,
       cascades: grant.behavior == PG_QUERY__DROP_BEHAVIOR__DROP_CASCADE)
+    result.grantor = grant.grantor.map(role)
+    for node in nodes(grant.n_privileges, grant.privileges) {
+      let item = node.pointee.access_priv.pointee
+      // ALL with a list of columns has no name.
+      var privileges = Privileges.ofColumns
+      if let name = string(item.priv_name) {
+        guard let named = Privileges(name: name) else {
+          throw SQLError(.syntaxError, "unrecognized privilege type \"\(name)\"")
+        }
+        privileges = named
+      }
+      if item.n_cols == 0 { result.privileges?.formUnion(privileges) }
+      for column in try words(item.n_cols, item.cols) { result.columns.append((column, privileges)) }
+    }
+    return result
   }
 
   private static func securableKind(_ grant: PgQuery__GrantStmt) throws -> SecurableKind {

@@ -18,11 +18,15 @@ extension Syntax {
       case createRole = "createrole"
       case createDatabase = "createdb"
       case login = "canlogin"
+      case replication = "isreplication"
+      case bypassRowSecurity = "bypassrls"
     }
 
     case attribute(Attribute, Bool)
     case password(String?)
     case validUntil(String)
+    /// -1 stands for no limit.
+    case connectionLimit(Int)
     case inRoles([RoleName])
     case members([RoleName], areAdministrators: Bool)
   }
@@ -50,6 +54,10 @@ extension Syntax {
     /// WITH GRANT OPTION, or GRANT OPTION FOR.
     package var concernsOption: Bool
     package var cascades: Bool
+    /// The privileges that were written with columns. They are not part of `privileges`.
+    package var columns: [(name: String, privileges: Privileges)] = []
+    /// GRANTED BY.
+    package var grantor: RoleName?
   }
 
   /// Nil stands for an option that was not written.
@@ -65,6 +73,8 @@ extension Syntax {
     /// Nil for the locale of the template.
     package var collate: String?
     package var ctype: String?
+    package var usesICU: Bool?
+    package var icuLocale: String?
     package var options = DatabaseOptions()
   }
 
@@ -86,7 +96,9 @@ extension Syntax {
     case alterRole(RoleName, [RoleOption])
     case dropRoles([RoleName], ifExists: Bool)
     /// The option is WITH ADMIN OPTION, or ADMIN OPTION FOR.
-    case membership(roles: [String], members: [RoleName], isGrant: Bool, concernsOption: Bool)
+    case membership(roles: [String], members: [RoleName], isGrant: Bool, concernsOption: Bool, grantor: RoleName?)
+    /// ALTER GROUP with ADD USER or DROP USER.
+    case alterGroup(RoleName, members: [RoleName], adds: Bool)
     case grant(Grant)
     case setDatabaseOwner(String, RoleName)
     case reassignOwned([RoleName], to: RoleName)
@@ -98,9 +110,9 @@ extension Syntax {
     package var tag: String {
       switch self {
       case .createRole: return "CREATE ROLE"
-      case .alterRole: return "ALTER ROLE"
+      case .alterRole, .alterGroup: return "ALTER ROLE"
       case .dropRoles: return "DROP ROLE"
-      case .membership(_, _, let isGrant, _): return isGrant ? "GRANT ROLE" : "REVOKE ROLE"
+      case .membership(_, _, let isGrant, _, _): return isGrant ? "GRANT ROLE" : "REVOKE ROLE"
       case .grant(let grant):
         if case .defaults = grant.target { return "ALTER DEFAULT PRIVILEGES" }
         return grant.isGrant ? "GRANT" : "REVOKE"
@@ -133,6 +145,8 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
   package static let temporary = Privileges(rawValue: 1 << 9)
   package static let connect = Privileges(rawValue: 1 << 10)
   package static let execute = Privileges(rawValue: 1 << 11)
+  /// Those that can be granted on single columns.
+  package static let ofColumns: Privileges = [.insert, .select, .update, .references]
 
   /// Each privilege with its keyword and its letter in an access list, in PostgreSQL's order.
   package static let all: [(privilege: Privileges, name: String, letter: Character)] = [

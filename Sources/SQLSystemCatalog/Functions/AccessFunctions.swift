@@ -13,26 +13,24 @@ extension FunctionTable {
     ]
     addRows("aclexplode", [.textArray], .record, fields: grant) { try $0[0].array.elements.flatMap(Self.explode) }
     for kind in [SecurableKind.table, .sequence, .schema, .database, .type, .function] {
-      addInquiry("has_\(kind.rawValue)_privilege") { principal, value, type, request, session in
-        guard let object = try Securable.find(kind, value, type, session) else { return nil }
-        let name = request.hasSuffix(Self.grantOption) ? String(request.dropLast(Self.grantOption.count)) : request
+      addInquiry("has_\(kind.rawValue)_privilege") { principal, values, type, request, session in
+        guard let object = try Securable.find(kind, values[0], type, session) else { return nil }
         // PostgreSQL still accepts this former privilege, which nobody has.
-        guard kind != .table || name != "rule" else { return false }
-        guard let privilege = Privileges(name: name), kind.privileges.contains(privilege) else {
-          throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
-        }
-        guard principal.name != AccessList.Item.everyone else {
-          return name == request
-            && principal.policy.list(of: object).items.contains {
-              $0.grantee == principal.name && $0.privileges.contains(privilege)
-            }
-        }
-        return name == request
-          ? principal.privileges(on: object).contains(privilege)
-          : !principal.grantor(of: privilege, on: object).privileges.isEmpty
+        guard kind != .table || request != "rule" && request != "rule" + Self.grantOption else { return false }
+        return try Self.holds(request, among: kind.privileges, principal, on: object, column: nil)
       }
     }
-    addInquiry("has_language_privilege") { principal, value, type, request, _ in
+    addColumnInquiries()
+    for type in [SQLType.oid, .text] {
+      add("row_security_active", [type], .bool, .stable) { call in
+        guard case .table(let table)? = try Relation.find(call[0], type, call.session) else { return .bool(false) }
+        let access = call.session.access
+        return .bool(
+          access.principal(in: try access.currentPolicy()).policies(of: table, in: call.session.database.oid) != nil)
+      }
+    }
+    addInquiry("has_language_privilege") { principal, values, type, request, _ in
+      let value = values[0]
       let language = BuiltInLanguage.allCases.first {
         type == .oid ? $0.rawValue == value.int : $0.name == value.string
       }
@@ -44,8 +42,8 @@ extension FunctionTable {
       }
       return language.map { _ in principal.isSuperuser || request == "usage" }
     }
-    addInquiry("pg_has_role") { principal, value, type, request, session in
-      guard let role = try principal.policy.role(value, type) else { return nil }
+    addInquiry("pg_has_role") { principal, values, type, request, session in
+      guard let role = try principal.policy.role(values[0], type) else { return nil }
       let adminOptions = ["usage", "member"].flatMap { [$0 + Self.grantOption, $0 + " with admin option"] }
       guard !adminOptions.contains(request) else { return principal.hasAdminOption(on: role.name) }
       guard request == "usage" || request == "member" else {
@@ -54,6 +52,54 @@ extension FunctionTable {
       return principal.inherits(role.name, in: session.database.oid)
         || request == "member" && principal.isMember(of: role.name)
     }
+  }
+
+  private mutating func addColumnInquiries() {
+    addInquiry("has_any_column_privilege") { principal, values, type, request, session in
+      guard let relation = try Relation.find(values[0], type, session) else { return nil }
+      let object = session.securable(relation)
+      let columns: [UInt16?] = relation.columns.map { $0.id }
+      return try ([nil] + columns).contains {
+        try Self.holds(request, among: .ofColumns, principal, on: object, column: $0)
+      }
+    }
+    for columnType in [SQLType.text, .int2] {
+      addInquiry("has_column_privilege", part: [columnType]) { principal, values, type, request, session in
+        guard let relation = try Relation.find(values[0], type, session) else { return nil }
+        let wanted = values[1]
+        let column = relation.columns.first {
+          columnType == .text ? $0.name == wanted.string : Int64($0.id) == wanted.int
+        }
+        guard let column else {
+          guard columnType == .text, !wanted.string.hasPrefix("........pg.dropped.") else { return nil }
+          throw SQLError(
+            .undefinedColumn, "column \"\(wanted.string)\" of relation \"\(relation.identity.name)\" does not exist")
+        }
+        return try Self.holds(request, among: .ofColumns, principal, on: session.securable(relation), column: column.id)
+      }
+    }
+  }
+
+  /// `request` is a privilege in lower case, which can have the grant option. Throws 22023 unless it is one of the `valid` ones.
+  private static func holds(
+    _ request: String, among valid: Privileges, _ principal: Principal, on object: Securable, column: UInt16?
+  ) throws -> Bool {
+    let name = request.hasSuffix(grantOption) ? String(request.dropLast(grantOption.count)) : request
+    guard let privilege = Privileges(name: name), valid.contains(privilege) else {
+      throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
+    }
+    guard name == request else {
+      return !principal.grantor(of: privilege, on: object, column: column).privileges.isEmpty
+    }
+    guard principal.name != AccessList.Item.everyone else {
+      let list = principal.policy.list(of: object)
+      return (list.items(on: nil) + list.items(on: column)).contains {
+        $0.grantee == principal.name && $0.privileges.contains(privilege)
+      }
+    }
+    let held: Privileges =
+      column.map { principal.privileges(on: object, column: $0) } ?? principal.privileges(on: object)
+    return held.contains(privilege)
   }
 
   /// Returns a row for each privilege of an item such as `alice=r*w/admin`. Throws 22P02.
@@ -85,14 +131,16 @@ extension FunctionTable {
   private static let grantOption = " with grant option"
 
   /// Adds the forms `(user, object, privileges)` and `(object, privileges)`, in which the user and the object are names or OIDs.
-  /// The result is true if `test` is for any of the privileges, and null if the object's OID does not exist.
+  /// The result is true if `test` is for any of the privileges, and null if the object's OID does not exist. `test` gets the object,
+  /// followed by the arguments that name a `part` of it.
   private mutating func addInquiry(
-    _ name: String,
-    _ test: @escaping @Sendable (Principal, Datum, SQLType, _ request: String, SessionState) throws -> Bool?
+    _ name: String, part: [SQLType] = [],
+    _ test: @escaping @Sendable (Principal, [Datum], SQLType, _ request: String, SessionState) throws -> Bool?
   ) {
     for user in [[], [SQLType.name], [.oid]] {
       for object in [name == "pg_has_role" ? SQLType.name : .text, .oid] {
-        add(name, user + [object, .text], .bool, .stable) { call in
+        let subject: [SQLType] = [object] + part
+        add(name, user + subject + [.text], .bool, .stable) { call in
           let policy = try call.session.access.currentPolicy()
           let role: String
           if user.isEmpty {
@@ -103,9 +151,10 @@ extension FunctionTable {
             // An OID that is no role's has only the privileges of PUBLIC.
             role = try policy.role(call[0], user[0])?.name ?? AccessList.Item.everyone
           }
-          let results = try call[user.count + 1].string.split(separator: ",").map { request in
+          let values: [Datum] = subject.indices.map { call[user.count + $0] }
+          let results = try call[user.count + subject.count].string.split(separator: ",").map { request in
             let words = request.split(separator: " ").joined(separator: " ").asciiLowercased
-            return try test(Principal(role, in: policy), call[user.count], object, words, call.session)
+            return try test(Principal(role, in: policy), values, object, words, call.session)
           }
           return results.contains(nil) ? .null : .bool(results.contains(true))
         }
@@ -120,6 +169,14 @@ extension AccessPolicy {
     guard type != .oid else { return roles.first { Role.oid($0.name) == value.int } }
     guard let role = role(named: value.string) else { throw SQLError.noRole(value.string) }
     return role
+  }
+}
+
+extension Relation {
+  /// Returns nil for an OID that does not exist, and throws for such a name.
+  fileprivate static func find(_ value: Datum, _ type: SQLType, _ session: SessionState) throws -> Relation? {
+    let names = try session.names()
+    return try type == .oid ? names.catalog.relation(OID(value.int)) : names.relation(Syntax.Name(text: value.string))
   }
 }
 
@@ -151,8 +208,7 @@ extension Securable {
       let oid = try type == .oid ? OID(value.int) : session.oid(named: value.string, as: .regtype)
       return names.catalog.type(oid).map { Securable($0, in: session.transaction.database) }
     case .table, .view, .sequence:
-      let relation =
-        try type == .oid ? names.catalog.relation(OID(value.int)) : names.relation(Syntax.Name(text: value.string))
+      let relation = try Relation.find(value, type, session)
       if let relation, kind == .sequence, relation.kind != .sequence {
         throw SQLError.wrongKind(Syntax.Name(name: relation.identity.name), .sequence)
       }

@@ -87,7 +87,7 @@ package struct ParameterListing {
     "max_connections": "The most connections that this node accepts.",
     "max_parallel_workers": "The number of helpers from which a scan starts no further one on its lane.",
     "max_parallel_workers_per_gather": "The most helpers that one scan may have. 0 turns parallel scans off.",
-    "row_security": withoutEffect,
+    "row_security": "If off, a statement that a policy would restrict is an error.",
     "plpgsql.check_asserts": "Whether ASSERT checks its condition.",
     "plpgsql.extra_errors": "The optional checks of PL/pgSQL that raise errors.",
     "plpgsql.extra_warnings": "The optional checks of PL/pgSQL that send warnings.",

@@ -51,7 +51,9 @@ extension SystemTable {
       "rolconfig": SessionDefaults(database: 0, role: role.name, in: try view.policy).datum,
       "oid": SystemView.roleOID(role.name), "rolname": .text(role.name), "rolsuper": .bool(role.isSuperuser),
       "rolinherit": .bool(role.inherits), "rolcreaterole": .bool(role.createsRoles),
-      "rolcreatedb": .bool(role.createsDatabases), "rolcanlogin": .bool(role.canLogIn), "rolconnlimit": .int(-1),
+      "rolcreatedb": .bool(role.createsDatabases), "rolcanlogin": .bool(role.canLogIn),
+      "rolconnlimit": .integer(role.connectionLimit ?? -1), "rolreplication": .bool(role.replicates == true),
+      "rolbypassrls": .bool(role.bypassesRowSecurity == true),
       "rolpassword": password.map(Datum.text) ?? .null, "rolvaliduntil": role.validUntil.map(Datum.int) ?? .null,
     ]
   }
@@ -61,6 +63,7 @@ extension SystemTable {
       "useconfig": SessionDefaults(database: 0, role: role.name, in: try view.policy).datum,
       "usename": .text(role.name), "usesysid": SystemView.roleOID(role.name),
       "usecreatedb": .bool(role.createsDatabases), "usesuper": .bool(role.isSuperuser),
+      "userepl": .bool(role.replicates == true), "usebypassrls": .bool(role.bypassesRowSecurity == true),
       "passwd": password.map(Datum.text) ?? .null, "valuntil": role.validUntil.map(Datum.int) ?? .null,
     ]
   }
@@ -109,6 +112,18 @@ extension SystemView {
     try policy[object.key]?.list?.datum ?? Self.initialAccessList(of: object) ?? .null
   }
 
+  /// Adds `attacl` to a relation's rows of `pg_attribute`.
+  func addingAccessLists(to rows: [SystemTable.Row], of relation: Relation) throws -> [SystemTable.Row] {
+    guard relation.kind != .index, let list = try policy[session.securable(relation).key]?.list else { return rows }
+    return rows.map { original in
+      var row = original
+      if let id = row["attnum"].flatMap({ UInt16(exactly: $0.int) }), !list.items(on: id).isEmpty {
+        row["attacl"] = list.datum(on: id)
+      }
+      return row
+    }
+  }
+
   /// Returns nil unless this is a built-in object that starts with more than the default privileges of its kind.
   static func initialAccessList(of object: Securable) -> Datum? {
     guard !object.publicPrivileges.isEmpty, object.kind != .function, object.kind != .type, let owner = object.owner
@@ -118,5 +133,6 @@ extension SystemView {
 }
 
 extension AccessList {
-  fileprivate var datum: Datum { .list(items.map { .text($0.text) }, of: .text) }
+  fileprivate var datum: Datum { datum(on: nil) }
+  fileprivate func datum(on column: UInt16?) -> Datum { .list(items(on: column).map { .text($0.text) }, of: .text) }
 }

@@ -41,7 +41,7 @@ extension SystemTable {
           "dbid": .integer(list == SystemOID.database ? 0 : database.oid), "classid": .integer(list),
           "objid": .integer(oid),
           "refclassid": .integer(SystemOID.role), "refobjid": SystemView.roleOID(name),
-          "deptype": .text(name == owner ? "o" : "a"),
+          "deptype": .text(name == owner ? "o" : list == SystemOID.policy ? "r" : "a"),
         ])
       }
     }
@@ -56,6 +56,9 @@ extension SystemTable {
     for schema in catalog.schemas { add(Securable(schema, in: database), schema.oid, in: SystemOID.namespace) }
     for relation in relations where relation.kind != .index {
       add(Securable(relation, in: database), relation.identity.oid, in: SystemOID.relation)
+    }
+    for rule in catalog.securedTables.flatMap({ $0.rowSecurity.policies }) {
+      add(rule.oid, in: SystemOID.policy, owner: Role.administratorName, mentioned: rule.roles)
     }
     for type in catalog.types { add(Securable(type, in: database), type.oid, in: SystemOID.type) }
     for addOn in catalog.addOns { add(addOn.oid, in: addOn.kind.list, owner: addOn.owner, mentioned: []) }

@@ -116,7 +116,7 @@ private struct UsageViews {
   /// Counts the rows of a small table. For another one, returns the result of ANALYZE, or until then the balance of the writes.
   private func liveRows(of table: TableDescriptor, _ counts: Counts) throws -> Int64 {
     try session.checkInterrupt()
-    let range = try session.transaction.layout(of: table).wholeRange
+    let range = try session.transaction.layout(of: table.ignoringCollatorVersions).wholeRange
     let page = try session.autonomously { try $0.execute([.scan(range, limit: Self.countedRowsMax, .never)])[0].page }
     guard page.rest != nil else { return Int64(page.rows.count) }
     let analyzed = view.catalog.stored.statistics(of: table.oid).flatMap { Int64(exactly: $0.rows.rounded()) }
@@ -139,15 +139,15 @@ private struct UsageViews {
 
   func sequenceRows() -> [Row] { view.sources.sequences.map { naming(.sequence($0)) } }
 
-  /// Returns the rows of `pg_stats` for the tables that the user may read. The planner keeps only the starts of common values and
+  /// Returns the rows of `pg_stats` for the columns that the user may read in all rows. The planner keeps only the starts of common values and
   /// of bounds, so those are not shown.
   func distributions() throws -> [Row] {
     let principal = try view.principal
     var rows: [Row] = []
-    for table in view.sources.tables where principal.privileges(on: session.securable(.table(table))).contains(.select)
-    {
+    for table in view.sources.tables where principal.policies(of: table, in: session.database.oid) == nil {
+      let object = session.securable(.table(table))
       guard let statistics = view.catalog.stored.statistics(of: table.oid), statistics.rows > 0 else { continue }
-      for known in statistics.columns {
+      for known in statistics.columns where principal.privileges(on: object, column: known.id).contains(.select) {
         guard let column = table.columns.first(where: { $0.id == known.id }) else { continue }
         // A number of values that is likely to grow with the table is shown as a negative share of its rows.
         let share = known.distinctValues / statistics.rows

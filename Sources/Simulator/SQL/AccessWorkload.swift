@@ -4,6 +4,7 @@ import FSPrimitives
 import FSSQL
 import FSSQLSession
 import FSSQLTypes
+import FSTables
 
 /// What the clients of one cluster, or of two linked ones, know about their changes of roles.
 final class AccessLog {
@@ -11,11 +12,14 @@ final class AccessLog {
   fileprivate var roles: [Bool?] = []
   /// Whether each numbered record of a node's queue is known to be in the audit log.
   fileprivate var queued: [Bool] = []
+  /// Whether the table `accounts` is known to have its policies.
+  fileprivate var hasPolicies = false
 }
 
 /// Changes of roles and privileges with auditing on, and their checks.
 ///
 /// - A grant is in force on every node once it is acknowledged, and so is a revocation, also for open sessions.
+/// - So is a restrictive policy that a role gets through a membership, also for cached plans and results.
 /// - A role exists exactly if its creation has committed, and then has exactly one record in the audit log.
 /// - A queued record is in the log once, however often its node had to repeat it.
 final class AccessWorkload {
@@ -49,12 +53,31 @@ final class AccessWorkload {
     log.roles[number] = true
     _ = clients.connected(connection.coroutine, as: "r\(number)") { (reader) throws(SQLError) in
       require(try mayRead(reader), "an acknowledged grant is in force", "r\(number) was denied")
+      if number % 2 == 0 { try checkPolicies(of: "r\(number)", reader, administrator: connection) }
       try connection.query("revoke select on accounts from r\(number)")
       // A session that ends cannot wait, and its client gets no acknowledgement.
       guard connection.isUsable else { return }
       require(try !mayRead(reader), "an acknowledged revocation is in force", "r\(number) could still read")
       world.counters.count(.revocationChecked)
     }
+  }
+
+  private func checkPolicies(of role: String, _ reader: SQLConnection, administrator: SQLConnection) throws(SQLError) {
+    guard administrator.engine.directory.clusterVersion >= .second else { return }
+    if !log.hasPolicies {
+      try administrator.query(
+        """
+        alter table accounts enable row level security;
+        drop policy if exists shown on accounts; create policy shown on accounts using (true);
+        drop policy if exists hidden on accounts; create policy hidden on accounts as restrictive to pg_signal_backend using (false)
+        """)
+      log.hasPolicies = true
+    }
+    let query = "select * from accounts"
+    require(try !reader.query(query).isEmpty, "a policy applies only to its roles", "\(role) saw no row")
+    try administrator.query("grant pg_signal_backend to \(role)")
+    guard administrator.isUsable else { return }
+    require(try reader.query(query).isEmpty, "an acknowledged policy is in force", "\(role) saw hidden rows")
   }
 
   private func mayRead(_ connection: SQLConnection) throws(SQLError) -> Bool {

@@ -10,6 +10,8 @@ class ModifyOperator: UnaryOperator {
   let writer: TableWriter
   let constraints: ConstraintChecker
   let triggers: TriggerRunner?
+  /// Set by the compiler if row-level security restricts the new rows.
+  final var policies: PolicyChecker?
   /// Whether the input could see the statement's writes, and whether it can name a row more than once.
   private let mayReadWrites: Bool
   private let mayRepeatRows: Bool
@@ -24,6 +26,7 @@ class ModifyOperator: UnaryOperator {
     mayReadWrites = modification.buffersInput && !modification.isIntercepted
     mayRepeatRows = modification.mayRepeatRows
     super.init(input, passingOn: output)
+    triggers?.partition = constraints.partition
   }
 
   /// Applies the modification to the input's `count` rows. Leaves the affected rows in the output, and returns their number.
@@ -49,6 +52,7 @@ class ModifyOperator: UnaryOperator {
   /// Checks the constraints for the new rows in `changes`, and writes the changes.
   final func applyChanges() throws {
     defer { changes.recycle() }
+    try policies?.check(changes)
     try writer.apply(changes, checking: constraints)
     try triggers?.record(changes)
   }

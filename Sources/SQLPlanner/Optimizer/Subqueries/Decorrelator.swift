@@ -226,7 +226,7 @@ extension Plan {
   fileprivate var isSorted: Bool {
     switch operation {
     case .sort: true
-    case .project, .projectSet, .filter, .limit, .distinct, .lock: inputs[0].isSorted
+    case .project, .projectSet, .filter, .barrier, .limit, .distinct, .lock: inputs[0].isSorted
     default: false
     }
   }

@@ -1,0 +1,143 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Creates, changes and drops the policies of row-level security. Each change rewrites the descriptor of the policy's table.
+struct RowPolicyEditor {
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
+
+  init(_ editor: SchemaEditor) { self.editor = editor }
+
+  func run(_ command: Syntax.PolicyCommand) throws {
+    var ifExists = false
+    if case .drop(ifExists: true) = command.action { ifExists = true }
+    if case .create(let event, let isPermissive, let clauses) = command.action {
+      return try create(command, event, isPermissive: isPermissive, clauses)
+    }
+    guard let relation = try editor.lockRelation(command.table) else {
+      let names = editor.names
+      return try editor.skip(
+        names.missingSchema(of: command.table) ?? names.missingRelation(command.table), if: ifExists)
+    }
+    guard case .table(let table) = relation,
+      var policy = table.rowSecurity.policies.first(where: { $0.name == command.name })
+    else {
+      let message = "policy \"\(command.name)\" for table \"\(command.table.name)\" does not exist"
+      return try editor.skip(SQLError(.undefinedObject, message), if: ifExists)
+    }
+    switch command.action {
+    case .drop: return try replace(policy.oid, of: table.oid, with: nil)
+    case .create(_, _, let clauses), .alter(let clauses): try apply(clauses, to: &policy, of: table)
+    case .comment(let text): policy.comment = text
+    case .rename(let name):
+      try Self.checkIsFree(name, in: table)
+      policy.name = name
+    }
+    try replace(policy.oid, of: table.oid, with: policy)
+  }
+
+  private func create(
+    _ command: Syntax.PolicyCommand, _ event: PolicyEvent, isPermissive: Bool, _ clauses: Syntax.PolicyClauses
+  ) throws {
+    try session.require(.second, for: "row-level security")
+    guard let table = try editor.lockTable(command.table) else { preconditionFailure("a missing table is an error") }
+    var policy = RowPolicy(
+      oid: try editor.allocateOID(in: table.oid), name: command.name, event: event, isPermissive: isPermissive)
+    try apply(clauses, to: &policy, of: table)
+    try Self.checkIsFree(command.name, in: table)
+    try replace(policy.oid, of: table.oid, with: policy)
+  }
+
+  func apply(_ change: Syntax.RowSecurityChange, to oid: OID) throws {
+    try session.require(.second, for: "row-level security")
+    try editor.updateTable(oid) { table in
+      switch change {
+      case .setEnabled(let isOn): table.rowSecurity.isEnabled = isOn
+      case .setForced(let isOn): table.rowSecurity.isForced = isOn
+      }
+    }
+  }
+
+  /// Drops the policies that use an object, or one of its columns, unless their tables are `dropped` too. The description of each
+  /// is first passed to `cascade`.
+  func dropPolicies(
+    using oid: OID, column: UInt16? = nil, outside dropped: Set<OID> = [], cascade: (String) throws -> Void
+  ) throws {
+    for (policy, table) in editor.names.catalog.policies(using: oid) where !dropped.contains(table.oid) {
+      if let column, !policy.uses(column: column, of: oid) { continue }
+      try cascade("policy \(policy.name) on table \(table.name)")
+      try replace(policy.oid, of: table.oid, with: nil)
+    }
+  }
+
+  /// Removes roles from all policies, and drops those that have no other role.
+  func remove(roles: [String]) throws {
+    for found in editor.names.catalog.stored.securedTables where roles.contains(where: found.rowSecurity.mentions) {
+      // A role must not free itself from a restrictive policy.
+      if found.rowSecurity.policies.contains(where: { !$0.isPermissive && $0.roles.contains(where: roles.contains) }) {
+        try editor.require(.ownership, to: .table(found))
+      }
+      for var policy in try editor.lockTable(found.oid).rowSecurity.policies
+      where policy.roles.contains(where: roles.contains) {
+        policy.roles.removeAll(where: roles.contains)
+        try replace(policy.oid, of: found.oid, with: policy.roles.isEmpty ? nil : policy)
+      }
+    }
+  }
+
+  private static func checkIsFree(_ name: String, in table: TableDescriptor) throws {
+    guard table.rowSecurity.policies.contains(where: { $0.name == name }) else { return }
+    throw SQLError(.duplicateObject, "policy \"\(name)\" for table \"\(table.name)\" already exists")
+  }
+
+  private func replace(_ oid: OID, of table: OID, with policy: RowPolicy?) throws {
+    try editor.updateTable(table) { table in
+      var policies = table.rowSecurity.policies.filter { $0.oid != oid }
+      if let policy { policies.append(policy) }
+      table.rowSecurity.policies = policies.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+    }
+    try editor.refresh()
+  }
+
+  private func apply(_ clauses: Syntax.PolicyClauses, to policy: inout RowPolicy, of table: TableDescriptor) throws {
+    guard clauses.check == nil || policy.event != .select && policy.event != .delete else {
+      throw SQLError(.syntaxError, "a policy for SELECT or DELETE cannot have WITH CHECK")
+    }
+    guard clauses.using == nil || policy.event != .insert else {
+      throw SQLError(.syntaxError, "a policy for INSERT cannot have USING")
+    }
+    if !clauses.roles.isEmpty { policy.roles = try roles(clauses.roles) }
+    if let text = clauses.using { policy.using = try condition(text, on: table) }
+    if let text = clauses.check { policy.check = try condition(text, on: table) }
+  }
+
+  private func roles(_ list: [Syntax.RoleName]) throws -> [String] {
+    let names: [String] = list.map { $0.name(in: session) }
+    guard !names.contains(AccessList.Item.everyone) else { return [AccessList.Item.everyone] }
+    let policy = try session.access.currentPolicy()
+    for name in names where policy.role(named: name) == nil { throw SQLError.noRole(name) }
+    return names
+  }
+
+  private func condition(_ text: String, on table: TableDescriptor) throws -> RowPolicy.Condition {
+    let views = ViewEditor(editor)
+    let query = "SELECT FROM \(editor.names.displayName(Relation.table(table), isQualified: true)) WHERE \(text)"
+    let view = try views.lockDependencies(of: views.define(columns: [], text: query), columns: [])
+    // Operators and casts have no location.
+    let references = view.references.filter { $0.location >= 0 } + view.references.filter { $0.location < 0 }
+    guard references.first?.oid == table.oid else { throw SQLError.droppedConcurrently }
+    for reference in view.references {
+      guard table.oid.isTemporary || !reference.oid.isTemporary else {
+        throw SQLError.unsupported("a policy of a permanent table that uses a temporary object")
+      }
+      guard editor.names.catalog.table(reference.oid)?.native == nil else {
+        throw SQLError.unsupported(
+          "a policy that reads a table of the row API", hint: "Read it through a view, or convert it with ALTER TABLE.")
+      }
+    }
+    return RowPolicy.Condition(text: query, references: references, primaryKeys: view.primaryKeys)
+  }
+}
