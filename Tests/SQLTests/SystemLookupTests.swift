@@ -35,6 +35,10 @@ import Testing
       "create domain amount as int check (value > 0)", "create table bill (total amount)",
       "create function keep() returns trigger language plpgsql as 'begin return new; end'",
       "create trigger keep before insert on bill for each row execute function keep()",
+      "create policy shown on bill using (true)",
+      "create table visit (id int primary key references owner) partition by range (id)",
+      "create table other.visit partition of visit default",
+      "create trigger keep before insert on visit for each row execute function keep()",
       "insert into bill values (1)", "analyze bill",
     ])
     try #require(!results.joined().contains { $0.hasPrefix("ERROR") }, "\(results)")

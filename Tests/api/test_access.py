@@ -135,8 +135,10 @@ STATEMENTS = {
     "setConstraints": ("set constraints all deferred", None), "notification": ("listen x; notify x", None),
     "createTable": ("create table n (id integer)", CREATE), "createTableAs": ("create table n as select 1", CREATE),
     "createSequence": ("create sequence n", CREATE), "createView": ("create view n as select 1", CREATE),
+    "operatorOrCast": ("create operator === (function = int4eq, leftarg = int, rightarg = int)", CREATE),
     "createEnum": ("create type n as enum ()", CREATE), "createIndex": ("create index on t (id)", f"{OWN_TABLE}; {CREATE}"),
     "alterTable": ("alter table t add v integer", OWN_TABLE), "reindex": ("reindex table t", OWN_TABLE),
+    "alterPartition": ("alter table whole attach partition t default", f"{OWN_TABLE}; alter table whole owner to x"),
     "alterSequence": ("alter sequence s cache 2", "alter sequence s owner to x"),
     "alterEnum": ("alter type e add value 'b'", "alter type e owner to x"),
     "createSchema": ("create schema n", "grant create on database filestore to x"),
@@ -160,6 +162,8 @@ STATEMENTS = {
     "addOn": ("create extension citext", f"grant create on database filestore to x; {CREATE}"),
     "trigger": (
         "create trigger n before update on t for each row execute function suppress_redundant_updates_trigger()", "grant trigger on t to x"),
+    "policy": ("create policy n on t using (true)", OWN_TABLE),
+    "alterGroup": ("alter group other add user none_", "grant other to x with admin option"),
     "call": ("call closed()", "grant execute on procedure closed to x"),
     "anonymousBlock": ("do 'begin perform from t; end'", "grant select on t to x"),
     # These cannot run in a transaction block, and have a test of their own.
@@ -310,6 +314,7 @@ class Matrices(unittest.TestCase):
         with self.assertRaisesRegex(psycopg.OperationalError, "password"):
             postgres.connect(cluster, user=role("none"), password="nothing")
         admin.execute("create role x login; create role other; create table t (id integer); create sequence s; create type e as enum ('a')")
+        admin.execute("create table whole (id integer) partition by list (id)")
         admin.execute("create procedure closed() language sql as 'select 1'; revoke execute on procedure closed from public")
         unprivileged = postgres.connect(cluster, 2, user="x", password=cluster.make_token("x"))
         self.addCleanup(unprivileged.close)
