@@ -27,6 +27,7 @@
 //
 // - Plans/: `Plan`, `Expression`, and their form as SQL text.
 // - Binder/, Optimizer/, Pushdown/ and Literals/: the steps above.
+// - Queries/: grouping, SEARCH and CYCLE, sampling, and the locks of subqueries, which all become ordinary nodes.
 //
 // # Invariants
 //

@@ -1,8 +1,10 @@
 import FSSQLSyntax
 import FSSQLTypes
 
-/// An installed extension, or a configuration or a dictionary of text search. Exactly one of `version`, `mappings` and `dictionary`
-/// is set. It is stored as JSON, so renaming a property changes the format. Needs cluster version 2.
+/// An installed extension, a collation, an operator, a cast, or a configuration or a dictionary of text search. Exactly one of
+/// `version`, `collation`, `operation`, `mappings` and `dictionary` is set.
+///
+/// It is stored as JSON, so renaming a property changes the format. Needs cluster version 2.
 package struct AddOnDescriptor: Codable, Sendable {
   package var oid: OID
   /// For an extension, the schema of its members.
@@ -16,6 +18,9 @@ package struct AddOnDescriptor: Codable, Sendable {
   /// For each token type in the order of their numbers, the OIDs of its dictionaries.
   package var mappings: [[OID]]?
   package var dictionary: DictionaryDefinition?
+  /// Set for an operator or a cast.
+  package var operation: OperatorDescriptor?
+  package var collation: CollationDefinition?
 
   package static let tokenTypeCount = 23
 
@@ -26,16 +31,26 @@ package struct AddOnDescriptor: Codable, Sendable {
     self.owner = owner
   }
 
-  package var kind: AddOnKind { mappings != nil ? .configuration : dictionary != nil ? .dictionary : .extension }
+  package var kind: AddOnKind {
+    if let operation { return operation.castContext == nil ? .operator : .cast }
+    return collation != nil
+      ? .collation : mappings != nil ? .configuration : dictionary != nil ? .dictionary : .extension
+  }
 
   /// The distinct OIDs of the add-ons that this one uses, without the built-in ones.
   package var dependencies: [OID] {
+    if let operation { return operation.dependencies }
     if let provider = dictionary?.template.provider { return [provider.oid] }
     return Set((mappings ?? []).joined()).filter { $0 >= 16_384 }.sorted()
   }
 
+  /// The name by which the catalog finds the object. For an operator or a cast, it includes the types.
+  package var uniqueName: String { operation.map { Self.uniqueName(name, $0.typeOIDs) } ?? name }
+
+  static func uniqueName(_ symbol: String, _ types: [OID]) -> String { "\(symbol)\(types)" }
+
   /// Each kind has names of its own. Those of extensions belong to no schema.
-  var objectName: ObjectName { Self.objectName(name, kind, in: schema) }
+  var objectName: ObjectName { Self.objectName(uniqueName, kind, in: schema) }
   package var nameKey: CatalogKey { .name(schema: objectName.namespace, objectName.text) }
 
   static func objectName(_ name: String, _ kind: AddOnKind, in schema: OID) -> ObjectName {
@@ -43,8 +58,9 @@ package struct AddOnDescriptor: Codable, Sendable {
   }
 
   var isConsistent: Bool {
-    [version != nil, mappings != nil, dictionary != nil].count { $0 } == 1
+    [version != nil, operation != nil, collation != nil, mappings != nil, dictionary != nil].count { $0 } == 1
       && mappings?.count ?? Self.tokenTypeCount == Self.tokenTypeCount
+      && (kind == .cast ? 2...2 : 1...2).contains(operation?.types.count ?? 1)
   }
 }
 

@@ -24,16 +24,32 @@ package struct AggregateDescriptor: Codable, Sendable {
   package var combineFunction: Support?
   /// The text form of the first state.
   package var initialValue: String?
+  /// For moving frames: removes a row from the state.
+  package var inverse: Support?
+  /// Nil means READ_ONLY.
+  package var finalEffect: FinalEffect?
+  /// SSPACE and SORTOP, which are hints for PostgreSQL's planner. Kept for dumps.
+  package var stateBytes: Int32?
+  package var sortOperator: OID?
 
   package init(stateType: SQLType, transition: Support) {
     self.stateType = stateType
     self.transition = transition
   }
 
-  /// The OIDs of the functions that are not built in.
-  package var userFunctions: [OID] {
-    let all: [Support?] = [transition, finalFunction, combineFunction]
-    return all.compactMap { $0?.builtInName == nil ? $0?.oid : nil }
+  /// The OIDs of the functions and of the operator, which may be built in.
+  package var usedObjects: [OID] {
+    let all: [OID?] = [transition.oid, finalFunction?.oid, combineFunction?.oid, inverse?.oid, sortOperator]
+    return all.compactMap { $0 }
+  }
+
+  /// Replaces the `usedObjects`.
+  package mutating func mapOIDs(_ map: (OID) -> OID) {
+    transition.oid = map(transition.oid)
+    if let function = finalFunction { finalFunction?.oid = map(function.oid) }
+    if let function = combineFunction { combineFunction?.oid = map(function.oid) }
+    if let function = inverse { inverse?.oid = map(function.oid) }
+    sortOperator = sortOperator.map(map)
   }
 
   /// Throws 42P13 if the first input would have to become the state, but has another type.

@@ -163,7 +163,8 @@ extension SQLType {
   package var polymorphicFamily: SQLType? {
     switch self {
     case .anyElement, .anyArray, .anyNonArray, .anyEnum, .anyRange, .anyMultirange: .anyElement
-    case .anyCompatible, .anyCompatibleArray, .anyCompatibleNonArray, .anyCompatibleRange, .anyCompatibleMultirange: .anyCompatible
+    case .anyCompatible, .anyCompatibleArray, .anyCompatibleNonArray, .anyCompatibleRange, .anyCompatibleMultirange:
+      .anyCompatible
     default: nil
     }
   }

@@ -98,7 +98,9 @@ final class CatalogObject: Sendable {
     return query.dependencies + query.primaryKeys + dependenciesOutsideQuery
   }
 
-  private var dependenciesOutsideQuery: [OID] { ownDependencies + objectsOfPolicies + triggers.flatMap { $0.usedObjects } + partitioningDependencies }
+  private var dependenciesOutsideQuery: [OID] {
+    ownDependencies + objectsOfPolicies + triggers.flatMap { $0.usedObjects } + partitioningDependencies
+  }
 
   private var partitioningDependencies: [OID] {
     let collations: [OID] = table?.partitionKey?.asIndex.extensionOIDs ?? []

@@ -85,6 +85,8 @@ extension CatalogSnapshot {
   /// enter or leave the temporary schema.
   package func checkPersistence(of oid: OID, row: [UInt8]) throws {
     let object = CatalogObject(row: row, try stored.decode(row, of: oid), among: stored.index)
+    // A routine of any schema is stored with the temporary objects that it uses.
+    if oid.isTemporary, object.routine != nil, object.dependencies.contains(where: isTemporary) { return }
     let schemas = object.routine.map { [$0.schema] } ?? object.names.map(\.namespace)
     guard oid == .temporarySchema || schemas.allSatisfy({ $0.isTemporary == oid.isTemporary }) else {
       throw SQLError(.featureNotSupported, "cannot move objects into or out of temporary schemas")

@@ -17,9 +17,12 @@ struct AddOnEditor {
     case .create(let name, let options, let ifNotExists):
       if definition.kind == .extension {
         try ExtensionEditor(editor).create(name.name, options, ifNotExists: ifNotExists)
+      } else if definition.kind == .collation {
+        try CollationEditor(editor).create(name, options, ifNotExists: ifNotExists)
       } else {
         try TextSearchEditor(editor).create(definition.kind, name, options)
       }
+    case .alter(let name, .setLanguageOwner(let role)): try confirmOwner(role.name(in: session), ofLanguage: name.name)
     case .alter(let name, let change):
       // Old dumps set the comment that plpgsql already has.
       if case .comment(let text) = change,
@@ -27,6 +30,10 @@ struct AddOnEditor {
         builtIn.comment == text
       {
         return
+      }
+      // A predefined collation records no version.
+      if case .refreshVersion = change, try editor.names.collation(name).dependency == nil {
+        return session.notify("version has not changed")
       }
       try alter(lock(definition.kind, name), change)
     case .drop(let names, let ifExists, let cascades):
@@ -40,6 +47,17 @@ struct AddOnEditor {
       }
       for oid in oids.sorted() { try checkIsNoMember(oid) }
       try ObjectDropper(editor, cascades: cascades).remove(oids.sorted())
+    }
+  }
+
+  /// The languages are built in, and belong to all superusers. Old dumps give plpgsql to one of these.
+  private func confirmOwner(_ role: String, ofLanguage name: String) throws {
+    guard ["plpgsql", "sql", "c", "internal"].contains(name) else {
+      throw SQLError(.undefinedObject, "language \"\(name)\" does not exist")
+    }
+    try session.access.require("must be owner of language \(name)") { $0.isSuperuser }
+    guard try PolicyEditor(session).role(named: role).isSuperuser else {
+      throw SQLError.unsupported("a language whose owner is not a superuser")
     }
   }
 
@@ -64,7 +82,7 @@ struct AddOnEditor {
   /// Reserves the name, and keeps the schema from being dropped. Throws `state` if the name is taken.
   func claimName(of addOn: AddOnDescriptor, orThrow state: SQLState = .duplicateObject) throws {
     try lock(addOn.nameKey, in: addOn.schema)
-    guard catalog.addOn(addOn.kind, named: addOn.name, in: addOn.schema) != nil else { return }
+    guard catalog.addOn(addOn.kind, named: addOn.uniqueName, in: addOn.schema) != nil else { return }
     throw SQLError(state, "\(addOn.kind.rawValue) \"\(addOn.name)\" already exists")
   }
 
@@ -94,10 +112,12 @@ struct AddOnEditor {
     }
   }
 
-  private func alter(_ old: AddOnDescriptor, _ change: Syntax.AddOnChange) throws {
+  func alter(_ old: AddOnDescriptor, _ change: Syntax.AddOnChange) throws {
     var addOn = old
     switch change {
     case .comment(let text): addOn.comment = text
+    case .setLanguageOwner: preconditionFailure("a language is not stored")
+    case .refreshVersion: try CollationEditor(editor).refreshVersion(of: &addOn)
     case .rename(let name):
       addOn.name = name
       _ = try editor.creationSchema(for: Syntax.Name(schema: catalog.schema(old.schema)?.name, name: name))
@@ -131,13 +151,26 @@ extension AddOnDescriptor: RestorableObject {
   mutating func mapOIDs(_ map: (OID) -> OID) {
     oid = map(oid)
     mappings = mappings?.map { $0.map(map) }
+    if let old = operation {
+      operation?.types = old.types.map { $0.mappingOIDs(map) }
+      if let function = old.function { operation?.function?.oid = map(function.oid) }
+    }
     if let provider = dictionary?.template.provider { _ = map(provider.oid) }
   }
 
   /// Restored indexes contain lexemes, so the definitions must agree.
   func counterpart(in schema: OID, of live: CatalogSnapshot, isSame: (SQLType, SQLType) -> Bool) -> [(OID, OID)] {
+    if let operation {
+      let other = live.operatorsAndCasts.first { other in
+        other.schema == schema && other.name == name && trusts(other)
+          && other.operation?.function?.oid == operation.function?.oid
+          && other.operation?.types.elementsEqual(operation.types, by: { isSame($1, $0) }) == true
+      }
+      return other.map { [(oid, $0.oid)] } ?? []
+    }
     guard let other = live.addOn(kind, named: name, in: schema), other.dictionary == dictionary,
-      other.mappings == mappings
+      other.mappings == mappings, other.collation?.locale == collation?.locale,
+      other.collation?.isDeterministic == collation?.isDeterministic
     else { return [] }
     return [(oid, other.oid)]
   }

@@ -50,7 +50,8 @@ package struct SchemaEditor {
     case .createTable(let name, let columns, let likes, let constraints, let partitioning, let ifNotExists):
       try tables.create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)
     case .createTypedTable(let name, let type, let columns, let constraints, let partitioning, let ifNotExists):
-      try tables.create(name, columns, [], constraints, partitioning, of: TypedTables(self).lockType(type), ifNotExists: ifNotExists)
+      try tables.create(
+        name, columns, [], constraints, partitioning, of: TypedTables(self).lockType(type), ifNotExists: ifNotExists)
     case .createTableAs(let name, let columns, let query, let hasData, let ifNotExists):
       if let count = try tables.create(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
         return CommandTag("SELECT", count: count)
@@ -81,7 +82,8 @@ package struct SchemaEditor {
     case .addOn(let definition): try AddOnEditor(self).run(definition)
     case .operatorOrCast(let definition): try OperatorEditor(self).run(definition)
     case .createSchema(let name, let owner, let elements, let ifNotExists):
-      try createSchema(name ?? owner.name(in: session), owner: owner.name(in: session), elements, ifNotExists: ifNotExists)
+      try createSchema(
+        name ?? owner.name(in: session), owner: owner.name(in: session), elements, ifNotExists: ifNotExists)
     case .policy(let command): try RowPolicyEditor(self).run(command)
     case .trigger(let command): try TriggerEditor(self).run(command)
     case .rename(let object, let name):
@@ -92,7 +94,9 @@ package struct SchemaEditor {
     case .comment(let object, let text):
       try ObjectEditor(locking(.besideWriters(removesStorage: false))).comment(on: object, text)
     case .drop(let kind, let names, let ifExists, let cascades, let isConcurrent):
-      if isConcurrent, case .index(_, let table)? = try self.names.find(names[0]), table.isPartitioned, !table.oid.isTemporary {
+      if isConcurrent, case .index(_, let table)? = try self.names.find(names[0]), table.isPartitioned,
+        !table.oid.isTemporary
+      {
         throw SQLError(.featureNotSupported, "cannot drop partitioned index \"\(names[0].name)\" concurrently")
       }
       let editor = isConcurrent ? locking(.besideWriters(removesStorage: true)) : self
@@ -138,7 +142,8 @@ package struct SchemaEditor {
     case .privilege(let privileges): try session.access.authorize([Requirement(object: object, privileges: privileges)])
     case .references(let names):
       let used = UsedColumns()
-      used.referenced = Set(relation.columns.filter { column in names.contains { $0.name == column.name } }.map { $0.id })
+      used.referenced = Set(
+        relation.columns.filter { column in names.contains { $0.name == column.name } }.map { $0.id })
       if names.isEmpty { used.referenced = Set(relation.asTable?.primaryKey?.columns.map { $0.id } ?? []) }
       try session.access.authorize([Requirement(object: object, privileges: .references, columns: used)])
     case .drop where try session.access.allows({ schema.map($0.owns) ?? false }): break
@@ -171,7 +176,9 @@ package struct SchemaEditor {
       try skip(names.missingRelation(name), if: ifExists)
       return nil
     }
-    guard case .table(let table) = relation, table.materialized == nil else { throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table") }
+    guard case .table(let table) = relation, table.materialized == nil else {
+      throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table")
+    }
     return try TableConverter(self).convert(table)
   }
 

@@ -109,7 +109,9 @@ struct RoutineDeclaration {
     else { return }
     throw SQLError.invalidRoutine(
       "cannot determine result data type",
-      detail: "The type \(type.displayName) requires \(type.isPolymorphicRange ? "a range" : "an") input of the \(family.displayName) family.")
+      detail:
+        "The type \(type.displayName) requires \(type.isPolymorphicRange ? "a range" : "an") input of the \(family.displayName) family."
+    )
   }
 
   private func checkPseudoTypes(of routine: RoutineDescriptor) throws {
@@ -213,7 +215,8 @@ struct RoutineDeclaration {
 
   // MARK: - Aggregates
 
-  private func define(_ syntax: Syntax.Aggregate, moving: Syntax.Aggregate?, in routine: inout RoutineDescriptor) throws {
+  private func define(_ syntax: Syntax.Aggregate, moving: Syntax.Aggregate?, in routine: inout RoutineDescriptor) throws
+  {
     let ordinary = try implementation(syntax, of: routine)
     routine.aggregate = ordinary.aggregate
     routine.result = ordinary.result
@@ -227,7 +230,9 @@ struct RoutineDeclaration {
     routine.movingAggregate = other.aggregate
   }
 
-  private func implementation(_ syntax: Syntax.Aggregate, of routine: RoutineDescriptor) throws -> (aggregate: AggregateDescriptor, result: SQLType) {
+  private func implementation(_ syntax: Syntax.Aggregate, of routine: RoutineDescriptor) throws -> (
+    aggregate: AggregateDescriptor, result: SQLType
+  ) {
     for type in routine.inputTypes where type.isPseudoType && type.polymorphicFamily == nil && type != .record {
       throw SQLError.unsupported("an aggregate of the type \(type.displayName)")
     }

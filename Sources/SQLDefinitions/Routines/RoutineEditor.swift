@@ -59,7 +59,9 @@ struct RoutineEditor {
       routine.comment = old.comment
       routine.extensionOID = old.extensionOID
     } else {
-      routine.oid = try editor.allocateOID(in: schema)
+      // A routine that uses a temporary object ends with the session, so the session stores it.
+      let isLocal = routine.dependencies.contains(where: catalog.isTemporary)
+      routine.oid = try editor.allocateOID(in: isLocal ? .temporarySchema : schema)
       try ObjectAccess(session).created(securable(routine), schema: schema, owner: routine.owner)
     }
     try editor.save(.routine(routine))
@@ -254,10 +256,8 @@ extension RoutineDescriptor: RestorableObject {
     extensionOID = extensionOID.map(map)
     for position in parameters.indices { parameters[position].defaultValue?.mapOIDs(map) }
     for position in references.indices { references[position].oid = map(references[position].oid) }
-    guard let old = aggregate else { return }
-    aggregate?.transition.oid = map(old.transition.oid)
-    if let function = old.finalFunction { aggregate?.finalFunction?.oid = map(function.oid) }
-    if let function = old.combineFunction { aggregate?.combineFunction?.oid = map(function.oid) }
+    aggregate?.mapOIDs(map)
+    movingAggregate?.mapOIDs(map)
   }
 
   /// Restored indexes contain the results of immutable functions, so those must also have the same body.

@@ -30,7 +30,7 @@ struct ListComparison {
     call.values[0] = value
     for element in list {
       call.values[1] = element
-      let test = value.isNull || element.isNull ? .null : try body(call)
+      let test = site.isStrict && (value.isNull || element.isNull) ? .null : try body(call)
       if test.isNull { result = .null } else if test.isTrue != isAll { return test }
       try environment.checkInterruptOccasionally()
     }

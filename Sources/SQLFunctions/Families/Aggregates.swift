@@ -255,7 +255,6 @@ extension FunctionTable {
     }
   }
 
-  
 }
 
 /// The functions that can be used only with OVER. `WindowEvaluation` computes them.

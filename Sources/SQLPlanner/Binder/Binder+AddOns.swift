@@ -16,7 +16,8 @@ extension Binder {
       let function = candidates[0].function
       if !isInDefinition { references.append(.init(location: -1, oid: provider.oid)) }
       let (parameters, result) = try candidates[0].concreteTypes(operands.map(\.type))
-      return Expression(.call(function), try zip(operands, parameters).map { try coerce($0, to: $1) ?? $0 }, type: result)
+      return Expression(
+        .call(function), try zip(operands, parameters).map { try coerce($0, to: $1) ?? $0 }, type: result)
     }
     return nil
   }

@@ -63,16 +63,19 @@ extension Binder {
       ? names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
       : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
     guard isFound else { return try callInOtherSchema(syntax, arguments) }
-    if arguments.count == 1, !syntax.isWithinGroup, !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
+    if arguments.count == 1, !syntax.isWithinGroup,
+      !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
       let value = try castOrField(named: syntax.name, of: arguments[0])
     {
       return value
     }
     let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
-    let rank = syntax.isWithinGroup ? try HypotheticalRank.bind(syntax, direct: arguments, sorted: sortValues, self) : nil
+    let rank =
+      syntax.isWithinGroup ? try HypotheticalRank.bind(syntax, direct: arguments, sorted: sortValues, self) : nil
     var result = try rank ?? call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
     guard rank != nil || syntax.isWithinGroup == OrderedSets.names.contains(name) else {
-      throw SQLError(.wrongObjectType, "WITHIN GROUP is \(syntax.isWithinGroup ? "not allowed" : "required") for \(name)")
+      throw SQLError(
+        .wrongObjectType, "WITHIN GROUP is \(syntax.isWithinGroup ? "not allowed" : "required") for \(name)")
     }
     guard rank != nil || !syntax.isWithinGroup || sortValues.count == 1 else {
       throw SQLError(.undefinedFunction, "function \(name) takes one ordering column")
@@ -115,7 +118,8 @@ extension Binder {
     case "<", ">": break
     case "~<~", "~>~": if usesCollations { value.collation = .c }
     case "*<", "*>": throw SQLError.unsupported("ORDER BY … USING \(written)")
-    default: throw SQLError(.wrongObjectType, "operator \(written) is not a valid ordering operator", at: value.location)
+    default:
+      throw SQLError(.wrongObjectType, "operator \(written) is not a valid ordering operator", at: value.location)
     }
     return value
   }
@@ -170,7 +174,8 @@ extension Binder {
     if syntax.isWithinGroup, !isLenient {
       let aggregated: [ColumnID] = inputs.dropFirst(call.directArgumentCount).flatMap { $0.freeColumns }
       guard aggregated.isEmpty || aggregated.contains(where: { columns[$0].depth == depth }) else {
-        throw SQLError(.groupingError, "outer-level aggregate cannot contain a lower-level variable in its direct arguments")
+        throw SQLError(
+          .groupingError, "outer-level aggregate cannot contain a lower-level variable in its direct arguments")
       }
     }
     let level = scope.chain.first { $0.depth == depth }?.level ?? scope.level
@@ -222,7 +227,8 @@ extension Binder {
     let same = level.windows.firstIndex {
       $0.partition == window.partition && $0.orderValues == window.orderValues && $0.order == window.order
         && $0.frame == nil && window.frame == nil
-        && ($0.partition + $0.orderValues).elementsEqual(window.partition + window.orderValues, by: CollationBinder(self).agree)
+        && ($0.partition + $0.orderValues).elementsEqual(
+          window.partition + window.orderValues, by: CollationBinder(self).agree)
     }
     if same == nil { level.windows.append(window) }
     var framed = call
@@ -296,7 +302,8 @@ extension Binder {
       orderValues[0] = try coerce(orderValues[0], to: wide) ?? orderValues[0]
       if type == .timetz {
         let seconds = try call("date_part", [Expression(.text("epoch"), type: .text), orderValues[0]])
-        orderValues[0] = try call("*", [Expression(.interval(Interval(microseconds: 1_000_000)), type: .interval), seconds])
+        orderValues[0] = try call(
+          "*", [Expression(.interval(Interval(microseconds: 1_000_000)), type: .interval), seconds])
       }
       if type == .timetz {
         // The boundary is a time in UTC, but peers also have the same zone.
@@ -368,7 +375,11 @@ struct Projector {
     {
       return column
     }
-    if let same = projections.first(where: { $0.value == value && CollationBinder(binder).agree($0.value, value) }), !value.isVolatile { return same.column }
+    if let same = projections.first(where: { $0.value == value && CollationBinder(binder).agree($0.value, value) }),
+      !value.isVolatile
+    {
+      return same.column
+    }
     projections.append(Projection(column: binder.newColumn("?column?", like: value, depth: depth), value: value))
     return projections[projections.count - 1].column
   }

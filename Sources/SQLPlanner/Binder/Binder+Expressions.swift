@@ -80,7 +80,8 @@ extension Binder {
       return try conditional(operand, branches, otherwise, in: scope)
     case .coalesce(let operands): return try combining(.coalesce, operands.map(bound), in: "COALESCE")
     case .extremum(let operands, let isGreatest):
-      let plain = try combining(.extremum(isGreatest: isGreatest), operands.map(bound), in: isGreatest ? "GREATEST" : "LEAST")
+      let plain = try combining(
+        .extremum(isGreatest: isGreatest), operands.map(bound), in: isGreatest ? "GREATEST" : "LEAST")
       return try CollationBinder(self).extremum(comparable(plain, for: "a comparison"))
     case .array(let elements): return try array(elements.map(bound))
     case .row(let items):
@@ -234,7 +235,9 @@ extension Binder {
         throw SQLError(.syntaxError, "SELECT * with no tables specified is not valid", at: syntax.location)
       }
       return security.columns.noting(scope.level.omittingCarried(scope.visible))
-    case .star(let qualifiers): return security.columns.noting(scope.level.omittingCarried(try scope.requireRange(named: qualifiers, at: syntax.location).columns))
+    case .star(let qualifiers):
+      return security.columns.noting(
+        scope.level.omittingCarried(try scope.requireRange(named: qualifiers, at: syntax.location).columns))
     case .field(let record, nil): return try fields(of: record, in: scope)
     default: return [Output(name: syntax.columnName?.name ?? "?column?", value: try bind(syntax, in: scope))]
     }
@@ -332,7 +335,9 @@ extension Binder {
 
   private func equality(_ left: Expression, _ right: Expression, in construct: String) throws -> Expression {
     let test = try UserOperators(self).apply("=", [left, right])
-    guard test.type == .bool else { throw SQLError(.datatypeMismatch, "\(construct) requires = operator to yield boolean") }
+    guard test.type == .bool else {
+      throw SQLError(.datatypeMismatch, "\(construct) requires = operator to yield boolean")
+    }
     return test
   }
 
@@ -342,7 +347,8 @@ extension Binder {
     guard let element = array.type == .unknown ? .unknown : array.type.element else {
       throw SQLError(.wrongObjectType, "op ANY/ALL (array) requires array on right side")
     }
-    let comparison = try UserOperators(self).apply(symbol, [value, Expression(.null, type: element)], isCollated: false)
+    let comparison = try UserOperators(self).apply(
+      symbol, [value, Expression(.null, type: element)], isCollated: false)
     guard comparison.type == .bool, let function = comparison.function else {
       throw SQLError(.wrongObjectType, "op ANY/ALL (array) requires operator to yield boolean")
     }
@@ -351,9 +357,12 @@ extension Binder {
       throw SQLError.unsupported("a user-defined cast of the elements of an array")
     }
     let keepsElements = wanted == element && (!wanted.isDomain || wanted.oid == element.oid)
-    let list = try keepsElements ? array : coerce(array, to: (function.definition == nil ? wanted.base : wanted).arrayType()) ?? array
+    let list =
+      try keepsElements
+      ? array : coerce(array, to: (function.definition == nil ? wanted.base : wanted).arrayType()) ?? array
     var operands = [comparison.arguments[0], list]
-    let variant = usesCollations && function.definition == nil ? try CollationBinder(self).adapt(function, to: &operands) : function
+    let variant =
+      usesCollations && function.definition == nil ? try CollationBinder(self).adapt(function, to: &operands) : function
     return Expression(.arrayComparison(variant, isAll: isAll), operands, type: .bool)
   }
 

@@ -44,7 +44,8 @@ extension Binder {
     switch item {
     case .table(let name, let alias): return try table(name, alias, in: scope)
     case .sample(let name, let alias, let sample):
-      return try TableSampler.sample(bind(.table(name, alias), in: scope, lateral: lateral), by: sample, in: lateral, self)
+      return try TableSampler.sample(
+        bind(.table(name, alias), in: scope, lateral: lateral), by: sample, in: lateral, self)
     case .subquery(let query, let alias, let isLateral):
       inheritedLock = scope.level.lock(for: alias.name)
       scope.level.clause = .from

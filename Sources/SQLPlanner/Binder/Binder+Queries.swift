@@ -6,6 +6,7 @@ import FSSQLTypes
 extension Binder {
   func bind(_ query: Syntax.Query, in parent: Scope, isTopLevel: Bool = false) throws -> BoundQuery {
     try countRelation()
+    if let lock = inheritedLock.take() { return try bind(query.adding(lock), in: parent) }
     let outer = try bind(query.with, in: parent, isTopLevel: isTopLevel)
     let body: BoundQuery
     switch query.body {
@@ -94,12 +95,14 @@ extension Binder {
     let scope = parent.extended(with: [], visible: [])
     guard with.tables.count <= SQLLimits.relationsMax else { throw SQLError.tooComplex }
     var queries: [Scope.NamedQuery] = []
-    for (alias, statement, location) in with.tables {
+    for syntax in with.tables {
+      let alias = syntax.alias
       guard !queries.contains(where: { $0.name == alias.name }) else {
-        throw SQLError(.duplicateAlias, "WITH query name \"\(alias.name)\" specified more than once", at: location)
+        throw SQLError(
+          .duplicateAlias, "WITH query name \"\(alias.name)\" specified more than once", at: syntax.location)
       }
       let definition = Scope.NamedQuery.Definition(
-        alias: alias, statement: statement, location: location, isRecursive: with.isRecursive, isTopLevel: isTopLevel)
+        syntax: syntax, isRecursive: with.isRecursive, isTopLevel: isTopLevel)
       queries.append(Scope.NamedQuery(definition))
     }
     // With RECURSIVE, a query can also use itself and later ones, which are then bound when they are first used.
@@ -118,49 +121,61 @@ extension Binder {
     let outer = exchange(&scope.currentQuery, with: named)
     defer { scope.currentQuery = outer }
     let recursion =
-      definition.isRecursive ? try recursive(definition.statement, as: named, definition.alias, in: scope) : nil
-    let (query, verb) = try recursion.map { ($0, "SELECT") } ?? bind(definition.statement, in: scope, isTopLevel: false)
+      definition.isRecursive ? try recursive(definition.syntax, as: named, in: scope) : nil
+    let (query, verb) =
+      try recursion.map { ($0, "SELECT") } ?? bind(definition.syntax.statement, in: scope, isTopLevel: false)
+    if definition.syntax.search != nil || definition.syntax.cycle != nil, named.traversal == nil {
+      throw SQLError(.syntaxError, "WITH query is not recursive", at: definition.syntax.location)
+    }
     guard verb == "SELECT" || definition.isTopLevel else {
       throw SQLError(
         .featureNotSupported, "WITH clause containing a data-modifying statement must be at the top level",
-        at: definition.location)
+        at: definition.syntax.location)
     }
     let (plan, outputs) = try materialize(query)
     let table = CommonTable(named.name, plan, columns: outputs)
     guard table.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
     named.columns = try Self.rename(
-      outputs.map { Output(name: columns[$0].name, value: reference($0)) }, definition.alias)
+      outputs.map { Output(name: columns[$0].name, value: reference($0)) }, definition.syntax.alias)
     named.state = verb != "SELECT" && outputs.isEmpty ? .withoutResult : .bound(table)
     if verb != "SELECT" { sideEffects.append(table) }
   }
 
   /// Binds a query of the form `first UNION second`, in whose second part the name stands for the previous round's rows.
   private func recursive(
-    _ statement: Syntax.Statement, as named: Scope.NamedQuery, _ alias: Syntax.Alias, in parent: Scope
+    _ syntax: Syntax.WithQuery, as named: Scope.NamedQuery, in parent: Scope
   ) throws -> BoundQuery? {
-    guard case .query(let query) = statement,
+    guard case .query(let query) = syntax.statement,
       case .setOperation(.union, let isAll, let leftSyntax, let rightSyntax) = query.body
     else { return nil }
     try StackGuard.check()
     let scope = try bind(query.with, in: parent, isTopLevel: false)
     var left = try bind(leftSyntax, in: scope)
+    let traversal = try TraversalColumns(syntax, firstTerm: left.outputs, in: scope, self)
+    if let traversal {
+      try TraversalColumns.checkTerms(leftSyntax, rightSyntax)
+      left = try traversal.firstTerm(left)
+      named.traversal = (traversal.count, scope.depth + 1)
+    }
     let workTable = newColumn(named.name, type: .int8, depth: -1)
     let typed = left.outputs.map { output -> Output in
       let type: SQLType = output.value.type == .unknown ? .text : output.value.type
       var value = Expression(.null, type: type, modifier: output.value.modifier)
-      value.collation = CollationDerivation(of: [output.value], columns: columns).collation
+      if usesCollations { value.collation = CollationDerivation(of: [output.value], columns: columns).effective }
       return Output(name: output.name, value: value)
     }
-    (named.columns, named.state) = (try Self.rename(typed, alias), .workTable(workTable, references: 0))
-    let right = try bind(rightSyntax, in: scope)
+    (named.columns, named.state) = (try Self.rename(typed, syntax.alias), .workTable(workTable, references: 0))
+    var right = try bind(rightSyntax, in: scope)
     var binder = SelectBinder(self, query, in: scope)
     guard case .workTable(_, references: 1) = named.state else {
+      guard traversal == nil else { throw SQLError(.syntaxError, "WITH query is not recursive", at: syntax.location) }
       return try binder.bindOrderAndLimit(of: setOperation(.union, isAll: isAll, left, right, depth: scope.depth + 1))
     }
     guard query.order.isEmpty, query.limit == nil, query.offset == nil, query.locking.isEmpty else {
       throw SQLError.unsupported("ORDER BY, LIMIT, OFFSET or a locking clause in a recursive query")
     }
     try checkRecursiveTerm(right.plan, workTable, named.name)
+    if let traversal { right = try traversal.recursiveTerm(right, after: left) }
     for position in left.outputs.indices {
       left.outputs[position].value = try resolvingUnknown(left.outputs[position].value)
     }
@@ -171,6 +186,11 @@ extension Binder {
         .datatypeMismatch,
         "recursive query \"\(named.name)\" column \(position + 1) has type \(first.value.type.displayName) in non-recursive term but type \(output.value.type.displayName) overall",
         hint: "Cast the output of the non-recursive term to the correct type.")
+    }
+    guard zip(result.outputs, typed).allSatisfy({ CollationBinder(self).agree($0.value, $1.value) }) || isLenient else {
+      throw SQLError(
+        SQLState("42P21"), "the terms of recursive query \"\(named.name)\" have different collations",
+        hint: "Use the COLLATE clause to set the collation of the non-recursive term.")
     }
     if case .setOperation(_, _, let columns) = result.plan.operation {
       result.plan.operation = .recursion(workTable: workTable, isAll: isAll, columns)

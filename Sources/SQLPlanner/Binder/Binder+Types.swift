@@ -128,7 +128,8 @@ extension Binder {
   /// A view is stored as it was written, so every session reads its literals in the standard style.
   private func styleContext(for literal: Datum, as type: SQLType, modifier: Int32) -> any TypeContext {
     let category = (type.element ?? type).category
-    guard category == .dateTime || category == .range || category == .timespan || type.hasStoredLiterals, context.dateTimeStyle != .standard,
+    guard category == .dateTime || category == .range || category == .timespan || type.hasStoredLiterals,
+      context.dateTimeStyle != .standard,
       !literal.isNull
     else {
       return context

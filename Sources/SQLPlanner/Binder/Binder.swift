@@ -18,7 +18,8 @@ package final class Binder {
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
     var allowsSubqueries: Bool {
-      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition].contains(self)
+      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition]
+        .contains(self)
     }
   }
 
@@ -180,7 +181,8 @@ package final class Binder {
     if case .system(let table) = relation, !table.isRestricted || !isInView { return }
     if view == nil { requirements += resolver.usage(ofSchemaOf: relation, in: context.database) }
     requirements.append(
-      Requirement(object: Securable(relation, in: context.database), privileges: privileges, role: checkedRole, columns: columns))
+      Requirement(
+        object: Securable(relation, in: context.database), privileges: privileges, role: checkedRole, columns: columns))
   }
 
   /// Whether to accept what release 1.0 accepted and PostgreSQL rejects. A stored view was checked when it was created, and

@@ -88,7 +88,10 @@ extension Overloads where Target == Function {
 
 extension Overloads.Candidate {
   fileprivate func accepts(_ arguments: [SQLType], _ userCasts: [[OID]]) -> Bool {
-    zip(arguments, parameters).allSatisfy { $1.isPolymorphic || Cast.isAllowed(from: $0, to: $1, in: .implicit) || !userCasts.isEmpty && userCasts.contains([$0.base.oid, $1.base.oid]) }
+    zip(arguments, parameters).allSatisfy {
+      $1.isPolymorphic || Cast.isAllowed(from: $0, to: $1, in: .implicit)
+        || !userCasts.isEmpty && userCasts.contains([$0.base.oid, $1.base.oid])
+    }
       && elementTypes(arguments) != nil
   }
 
@@ -155,7 +158,8 @@ extension Overloads.Candidate where Target == Function {
     func concrete(_ declared: SQLType, _ argument: SQLType) throws -> SQLType {
       switch declared {
       case .any: return argument
-      case .anyRange, .anyMultirange: return argument.hasRanges ? argument.base : try actualRangeType(declared, arguments)
+      case .anyRange, .anyMultirange:
+        return argument.hasRanges ? argument.base : try actualRangeType(declared, arguments)
       case .anyCompatible: return compatible
       case .anyCompatibleArray: return try compatible.arrayType()
       case .anyElement, .anyNonArray, .anyEnum, .anyArray:

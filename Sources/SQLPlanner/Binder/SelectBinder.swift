@@ -125,7 +125,9 @@ struct SelectBinder {
   private mutating func item(for syntax: Syntax.Expression, in clause: String) throws -> Int {
     if let position = try output(for: syntax, in: clause) { return position }
     let value = try binder.bind(syntax, in: scope, clause: .select)
-    if let position = items.firstIndex(where: { $0.value == value && CollationBinder(binder).agree($0.value, value) }) { return position }
+    if let position = items.firstIndex(where: { $0.value == value && CollationBinder(binder).agree($0.value, value) }) {
+      return position
+    }
     items.append(Output(name: "", value: value))
     return items.count - 1
   }
@@ -196,7 +198,9 @@ struct SelectBinder {
   private mutating func addWindows(rewrite: (Expression) throws -> Expression) throws {
     guard !scope.level.windows.isEmpty else { return }
     // Set-returning functions in the keys come before all windows, and the select list shares their rows.
-    let sets: [Expression] = try scope.level.windows.flatMap { $0.partition + $0.orderValues }.map(rewrite).filter { $0.returnsSet }
+    let sets: [Expression] = try scope.level.windows.flatMap { $0.partition + $0.orderValues }.map(rewrite).filter {
+      $0.returnsSet
+    }
     var expanded = sets
     Projector(binder, depth: scope.depth).expandSets(in: &expanded, over: &plan)
     func sharing(_ value: Expression) -> Expression { value.replacing { sets.firstIndex(of: $0).map { expanded[$0] } } }
@@ -291,7 +295,9 @@ struct SelectBinder {
     }
     guard !locks.isEmpty || !inner.locks.isEmpty else { return }
     plan = try PolicyBinder.locking(locks, recheck: inner.recheck + recheck, plan, binder)
-    guard case .lock(var all, let conditions) = plan.operation else { preconditionFailure("the plan ends with its locks") }
+    guard case .lock(var all, let conditions) = plan.operation else {
+      preconditionFailure("the plan ends with its locks")
+    }
     all += inner.locks
     for position in all.indices { all[position].lock.joinColumns.formUnion(joinColumns) }
     plan.operation = .lock(all, recheck: conditions)

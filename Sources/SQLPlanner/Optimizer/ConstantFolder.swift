@@ -45,6 +45,7 @@ struct ConstantFolder {
     let isNull = folded.arguments.contains { $0.constant?.isNull == true }
     switch folded.operation {
     case .subquery, .domainCheck, .replacePart: return folded
+    case .arrayComparison(let function, _) where function.definition != nil: return folded
     case .call(let function):
       guard !function.returnsSet else { return folded }
       if function.comparison != nil, let dates = Self.comparingDates(folded) { return dates }

@@ -307,7 +307,9 @@ package final class Optimizer {
     return plan.filtered(by: kept.cheapestFirst)
   }
 
-  private func optimizeBarrier(over input: Plan, _ conditions: [Expression], order: [SortColumn], isLimited: Bool) throws -> Plan {
+  private func optimizeBarrier(over input: Plan, _ conditions: [Expression], order: [SortColumn], isLimited: Bool)
+    throws -> Plan
+  {
     let visible = try optimize(input, conditions.filter { $0.isLeakproof }, order: order, isLimited: isLimited)
     var scanOrder = order
     for list in (visible.tableScan?.projections ?? []).reversed() { scanOrder = Self.order(scanOrder, below: list) }

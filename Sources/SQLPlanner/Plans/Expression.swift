@@ -196,7 +196,9 @@ package struct Expression: Equatable {
 
   /// Whether this node itself is a stable or volatile operation.
   package var dependsOnSession: Bool {
-    guard case .cast = operation else { return appliedFunction?.traits.isDisjoint(with: [.stable, .volatile]) == false }
+    guard case .cast = operation else {
+      return appliedFunction?.traits.isDisjoint(with: [.stable, .volatile]) == false
+    }
     return Cast.isStable(from: arguments[0].type, to: type)
   }
 

@@ -45,7 +45,8 @@ package final class BoundRoutine: Sendable {
 
   /// The optimizer and the executor recognize built-in functions by their names, so the name is one that none of them has.
   func function(aggregate: UserAggregate?, builtIn: Function?, invoker: any RoutineInvoker) -> Function {
-    var traits: Function.Traits = builtIn?.traits.intersection(.acceptsNull) ?? (descriptor.isStrict ? [] : .acceptsNull)
+    var traits: Function.Traits =
+      builtIn?.traits.intersection(.acceptsNull) ?? (descriptor.isStrict ? [] : .acceptsNull)
     if descriptor.volatility == .stable { traits.insert(.stable) }
     if descriptor.volatility == .volatile { traits.insert(.volatile) }
     let body: Function.Body

@@ -61,9 +61,10 @@ struct CallResolver {
     }
   }
 
-  func resolve() -> Outcome {
+  func resolve(userCasts: [[OID]]) -> Outcome {
     let candidates = matches.map { Overloads<Match>.Candidate(function: $0, parameters: $0.types) }
     var overloads = Overloads(candidates: candidates, arguments: arguments, isOperator: false)
+    overloads.userCasts = userCasts
     let best = overloads.resolve()
     guard let match = best.first?.function else { return .missing }
     return best.count > 1 || match.isAmbiguous ? .ambiguous : .found(match)

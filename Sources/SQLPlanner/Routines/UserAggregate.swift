@@ -26,6 +26,8 @@ struct UserAggregate: Sendable {
     /// Nil until there is an initial value or a row.
     private var value: Datum?
     private var chargedBytes = 0
+    /// The number of rows in the state.
+    private var count = 0
 
     init(_ aggregate: UserAggregate) {
       self.aggregate = aggregate
@@ -38,6 +40,28 @@ struct UserAggregate: Sendable {
       try call.context.checkInterruptOccasionally()
       let isFirst = transition.isStrict && value == nil
       let next = try isFirst ? call[0] : transition.apply([value ?? .null] + call.values, call.context)
+      guard !next.isNull || aggregate.inverse == nil else {
+        throw SQLError(SQLState("22004"), "the transition function of a moving aggregate must not return null")
+      }
+      count += 1
+      try keep(next, call)
+    }
+
+    /// The inverse function returns null if it cannot remove a row.
+    func remove(_ call: Call) throws -> Bool {
+      guard let inverse = aggregate.inverse else { return false }
+      if inverse.isStrict, call.values.contains(where: { $0.isNull }) { return true }
+      count -= 1
+      guard count > 0 else {
+        value = aggregate.initialValue
+        return true
+      }
+      let next = try inverse.apply([value ?? .null] + call.values, call.context)
+      try keep(next, call)
+      return !next.isNull
+    }
+
+    private func keep(_ next: Datum, _ call: Call) throws {
       let growth = max(next.byteCount - chargedBytes, 0)
       try call.memory?.add(growth)
       chargedBytes += growth
@@ -52,6 +76,7 @@ struct UserAggregate: Sendable {
   }
 
   private let transition: Step
+  private let inverse: Step?
   private let finalStep: Step?
   private let initialValue: Datum?
 
@@ -62,6 +87,7 @@ struct UserAggregate: Sendable {
     let transition = try Self.step(definition.transition, types, result: state, of: routine, binder)
     try definition.checkInitialValue(inputs: routine.inputTypes, isStrict: transition.isStrict)
     self.transition = transition
+    inverse = try definition.inverse.map { try Self.step($0, types, result: state, of: routine, binder) }
     finalStep = try definition.finalFunction.map {
       try Self.step($0, definition.passesInputsToFinal ? types : [state], result: routine.result, of: routine, binder)
     }
@@ -70,6 +96,28 @@ struct UserAggregate: Sendable {
 
   func makeAccumulator() -> any Accumulator { State(self) }
 
+  /// Returns the function that computes a call over a window. Throws 0A000 if the aggregate cannot continue after a result.
+  static func function(for call: AggregateCall, over frame: WindowFrame<Expression>?, _ binder: Binder) throws
+    -> Function
+  {
+    guard let routine = call.function.definition as? BoundRoutine, var chosen = routine.descriptor.aggregate else {
+      return call.function
+    }
+    func isReadOnly(_ aggregate: AggregateDescriptor) -> Bool { aggregate.finalEffect ?? .readOnly == .readOnly }
+    // As in PostgreSQL, the inverse function is not used for volatile arguments.
+    var removesRows = !call.arguments.contains { $0.isVolatile } && call.filter?.isVolatile != true
+    if case .unbounded = frame?.start ?? .unbounded { removesRows = false }
+    if let moving = routine.descriptor.movingAggregate, isReadOnly(moving), removesRows || !isReadOnly(chosen) {
+      chosen = moving
+    }
+    guard isReadOnly(chosen) else {
+      throw SQLError.unsupported(
+        "OVER for the aggregate \(routine.declared.name), whose final function changes its state,")
+    }
+    let aggregate = try UserAggregate(chosen, of: routine.descriptor, binder)
+    return routine.function(aggregate: aggregate, builtIn: nil, invoker: binder.context.routineInvoker)
+  }
+
   private static func step(
     _ support: AggregateDescriptor.Support, _ types: [SQLType], result: SQLType, of aggregate: RoutineDescriptor,
     _ binder: Binder
@@ -77,7 +125,8 @@ struct UserAggregate: Sendable {
     let arguments = types.map { Expression(.null, type: $0) }
     var call: Expression?
     if let name = support.builtInName {
-      call = try binder.call(name, arguments)
+      let function = try UserOperators(binder).builtIn(name, taking: types)
+      call = Expression(.call(function), arguments, type: function.result)
     } else if let declared = binder.names.catalog.routine(support.oid) {
       binder.noteRoutine(declared.volatility)
       let polymorphism = try Polymorphism(parameters: declared.inputTypes, arguments: types)

@@ -14,7 +14,9 @@ extension Parser {
       return try hinted(createTable(create), create.relation, nodes(create.n_options, create.options))
     case PG_QUERY__NODE__NODE_CREATE_TABLE_AS_STMT:
       let create = node.create_table_as_stmt.pointee
-      guard create.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else { throw unsupported("a materialized view in this place") }
+      guard create.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_TABLE else {
+        throw unsupported("a materialized view in this place")
+      }
       let query: Syntax.TableSource =
         switch try statement(create.query) {
         case .query(let query): .query(query)

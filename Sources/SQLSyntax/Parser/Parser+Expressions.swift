@@ -95,7 +95,7 @@ extension Parser {
     case PG_QUERY__A__CONST__VAL_FVAL: .number(string(constant.fval.pointee.fval) ?? "")
     case PG_QUERY__A__CONST__VAL_BOOLVAL: .bool(constant.boolval.pointee.boolval != 0)
     case PG_QUERY__A__CONST__VAL_SVAL: .string(bytes(constant.sval.pointee.sval))
-    case PG_QUERY__A__CONST__VAL_BSVAL: 
+    case PG_QUERY__A__CONST__VAL_BSVAL:
       .cast(
         Syntax.Expression(.string(bytes(constant.bsval.pointee.bsval))),
         Syntax.TypeName(name: Syntax.Name(schema: "pg_catalog", name: "bit")))

@@ -43,7 +43,8 @@ extension Parser {
         targets: try targets(select.n_target_list, select.target_list),
         from: try nodes(select.n_from_clause, select.from_clause).map(source),
         condition: try optionalExpression(select.where_clause),
-        groups: try expressions(select.n_group_clause, select.group_clause),
+        groups: try nodes(select.n_group_clause, select.group_clause).map(groupingElement),
+        hasDistinctGroups: select.group_distinct != 0,
         having: try optionalExpression(select.having_clause),
         windows: try nodes(select.n_window_clause, select.window_clause).map {
           try window($0.pointee.window_def.pointee)
@@ -56,17 +57,53 @@ extension Parser {
     }
   }
 
-  private static func with(_ clause: UnsafeMutablePointer<PgQuery__WithClause>?) throws -> Syntax.With? {
+  static func with(_ clause: UnsafeMutablePointer<PgQuery__WithClause>?) throws -> Syntax.With? {
     guard let clause = clause?.pointee else { return nil }
-    let tables = try nodes(clause.n_ctes, clause.ctes).map(\.pointee.common_table_expr.pointee).map { table in
-      guard table.search_clause == nil, table.cycle_clause == nil else {
-        throw unsupported("SEARCH or CYCLE", table.location)
-      }
-      let alias = Syntax.Alias(
-        name: string(table.ctename) ?? "", columns: try words(table.n_aliascolnames, table.aliascolnames))
-      return (alias: alias, statement: try statement(table.ctequery), location: Int(table.location))
-    }
+    let tables = try nodes(clause.n_ctes, clause.ctes).map { try withQuery($0.pointee.common_table_expr.pointee) }
     return Syntax.With(isRecursive: clause.recursive != 0, tables: tables)
+  }
+
+  private static func withQuery(_ table: PgQuery__CommonTableExpr) throws -> Syntax.WithQuery {
+    let alias = Syntax.Alias(
+      name: string(table.ctename) ?? "", columns: try words(table.n_aliascolnames, table.aliascolnames))
+    var result = Syntax.WithQuery(alias: alias, statement: try statement(table.ctequery), location: Int(table.location))
+    if table.ctematerialized != PG_QUERY__CTEMATERIALIZE__CTEMaterializeDefault {
+      result.isMaterialized = table.ctematerialized == PG_QUERY__CTEMATERIALIZE__CTEMaterializeAlways
+    }
+    if let search = table.search_clause?.pointee {
+      result.search = Syntax.SearchClause(
+        isBreadthFirst: search.search_breadth_first != 0,
+        columns: try words(search.n_search_col_list, search.search_col_list),
+        sequenceColumn: string(search.search_seq_column) ?? "")
+    }
+    if let cycle = table.cycle_clause?.pointee {
+      result.cycle = Syntax.CycleClause(
+        columns: try words(cycle.n_cycle_col_list, cycle.cycle_col_list),
+        markColumn: string(cycle.cycle_mark_column) ?? "", markValue: try expression(cycle.cycle_mark_value),
+        markDefault: try expression(cycle.cycle_mark_default), pathColumn: string(cycle.cycle_path_column) ?? "")
+    }
+    return result
+  }
+
+  /// In GROUP BY, `(a, b)` is a list, and only `ROW(a, b)` is a row.
+  private static func groupingElement(_ pointer: Node) throws -> Syntax.Expression {
+    try StackGuard.check()
+    let node = pointer.pointee
+    if node.node_case == PG_QUERY__NODE__NODE_ROW_EXPR, case let row = node.row_expr.pointee,
+      row.row_format == PG_QUERY__COERCION_FORM__COERCE_IMPLICIT_CAST
+    {
+      return .init(.groupingSet(.list, try nodes(row.n_args, row.args).map(groupingElement)), at: Int(row.location))
+    }
+    guard node.node_case == PG_QUERY__NODE__NODE_GROUPING_SET else { return try expression(pointer) }
+    let set = node.grouping_set.pointee
+    let kind: Syntax.GroupingKind =
+      switch set.kind {
+      case PG_QUERY__GROUPING_SET_KIND__GROUPING_SET_ROLLUP: .rollup
+      case PG_QUERY__GROUPING_SET_KIND__GROUPING_SET_CUBE: .cube
+      case PG_QUERY__GROUPING_SET_KIND__GROUPING_SET_SETS: .sets
+      default: .list
+      }
+    return .init(.groupingSet(kind, try nodes(set.n_content, set.content).map(groupingElement)), at: Int(set.location))
   }
 
   private static func locking(_ clause: PgQuery__LockingClause) throws -> Syntax.Locking {
@@ -88,12 +125,19 @@ extension Parser {
       lock: RowLock(strength: strength, waiting: waiting))
   }
 
-  private static func source(_ pointer: Node) throws -> Syntax.Source {
+  static func source(_ pointer: Node) throws -> Syntax.Source {
     try StackGuard.check()
     let node = pointer.pointee
     switch node.node_case {
     case PG_QUERY__NODE__NODE_RANGE_VAR:
       return .table(try name(node.range_var), try alias(node.range_var.pointee.alias))
+    case PG_QUERY__NODE__NODE_RANGE_TABLE_SAMPLE:
+      let range = node.range_table_sample.pointee
+      let table: UnsafeMutablePointer<PgQuery__RangeVar> = range.relation.pointee.range_var
+      let sample = Syntax.TableSample(
+        method: try name(words(range.n_method, range.method), at: range.location),
+        arguments: try expressions(range.n_args, range.args), seed: try optionalExpression(range.repeatable))
+      return .sample(try name(table), try alias(table.pointee.alias), sample)
     case PG_QUERY__NODE__NODE_RANGE_SUBSELECT:
       let subquery = node.range_subselect.pointee
       return .subquery(
@@ -109,7 +153,6 @@ extension Parser {
   }
 
   private static func join(_ join: PgQuery__JoinExpr) throws -> Syntax.Join {
-    guard join.join_using_alias == nil else { throw unsupported("an alias for USING") }
     let kind: JoinKind =
       switch join.jointype {
       case PG_QUERY__JOIN_TYPE__JOIN_LEFT: .left
@@ -123,29 +166,23 @@ extension Parser {
       ? .natural : using.isEmpty ? try optionalExpression(join.quals).map { .on($0) } ?? .none : .using(using)
     return Syntax.Join(
       kind: kind, left: try source(join.larg), right: try source(join.rarg), condition: condition,
-      alias: try alias(join.alias))
+      alias: try alias(join.alias), usingAlias: try alias(join.join_using_alias)?.name)
   }
 
   // MARK: - INSERT, UPDATE and DELETE
 
-  private static func columnName(_ target: PgQuery__ResTarget) -> Syntax.Name {
+  static func columnName(_ target: PgQuery__ResTarget) -> Syntax.Name {
     Syntax.Name(name: string(target.name) ?? "", location: Int(target.location))
   }
 
   static func modification(_ insert: PgQuery__InsertStmt) throws -> Syntax.Modification {
     let columns = nodes(insert.n_cols, insert.cols).map(\.pointee.res_target.pointee)
-    let overriding: Syntax.Modification.Overriding? =
-      switch insert.override {
-      case PG_QUERY__OVERRIDING_KIND__OVERRIDING_SYSTEM_VALUE: .systemValue
-      case PG_QUERY__OVERRIDING_KIND__OVERRIDING_USER_VALUE: .userValue
-      default: nil
-      }
     let source = try items(insert.select_stmt).first.map { try query($0.pointee.select_stmt) }
     var result = Syntax.Modification(
       with: try with(insert.with_clause), table: try name(insert.relation),
       alias: try alias(insert.relation.pointee.alias)?.name,
       action: .insert(
-        columns: columns.map(columnName), source, overriding,
+        columns: columns.map(columnName), source, overriding(insert.override),
         try insert.on_conflict_clause.map { try onConflict($0.pointee) }),
       returning: try targets(insert.n_returning_list, insert.returning_list))
     if columns.contains(where: { $0.n_indirection > 0 }) {
@@ -195,7 +232,7 @@ extension Parser {
       returning: try targets(delete.n_returning_list, delete.returning_list))
   }
 
-  private static func assignments(_ count: Int, _ items: NodeList) throws -> [Syntax.Assignment] {
+  static func assignments(_ count: Int, _ items: NodeList) throws -> [Syntax.Assignment] {
     var list: [Syntax.Assignment] = []
     for target in nodes(count, items).map(\.pointee.res_target.pointee) {
       let multiple =

@@ -75,45 +75,36 @@ extension Parser {
     guard try signature.count < 2 || word(signature[1]) == "-1" else {
       throw unsupported("a user-defined ordered-set aggregate")
     }
-    var options = nodes(create.n_definition, create.definition).map { $0.pointee.def_elem.pointee }
-    func take(_ key: String) throws -> PgQuery__DefElem? {
-      let spellings: [String?] = [key, key + "1"]
-      let option = options.last { spellings.contains(string($0.defname)) }
-      options.removeAll { spellings.contains(string($0.defname)) }
-      guard let option, option.arg == nil, key != "finalfunc_extra" else { return option }
-      throw SQLError(.syntaxError, "\(key) requires a parameter")
-    }
-    // The grammar reads the name of a function as that of a type.
-    func takeName(_ key: String) throws -> Syntax.TypeName? {
-      guard let value = try take(key)?.arg else { return nil }
-      if value.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_NAME { return try typeName(value.pointee.type_name) }
-      return Syntax.TypeName(name: Syntax.Name(name: try word(value)))
-    }
-    guard let state = try takeName("stype"), let transition = try takeName("sfunc") else {
-      throw SQLError.invalidRoutine("aggregate stype and sfunc must be specified")
-    }
-    var aggregate = Syntax.Aggregate(stateType: .named(state), transition: transition.name)
-    aggregate.finalFunction = try takeName("finalfunc")?.name
-    aggregate.combineFunction = try takeName("combinefunc")?.name
-    aggregate.initialValue = try take("initcond").map { try word($0.arg) }
-    if let extra = try take("finalfunc_extra") {
-      guard let isOn = TextFormat.boolean(try items(extra.arg).first.map(word) ?? "on") else {
-        throw SQLError(.syntaxError, "finalfunc_extra requires a Boolean value")
+    var options = DefinitionOptions(create.n_definition, create.definition)
+    var aggregate = try options.aggregate(prefix: "")
+    aggregate.combineFunction = try options.name("combinefunc")
+    aggregate.sortOperator = try options.name("sortop")
+    var moving: Syntax.Aggregate?
+    if options.remaining.contains(where: { $0.hasPrefix("m") }) {
+      guard let inverse = try options.name("minvfunc") else {
+        throw SQLError.invalidRoutine("a moving aggregate needs mstype, msfunc and minvfunc")
       }
-      aggregate.passesInputsToFinal = isOn
+      moving = try options.aggregate(prefix: "m")
+      moving?.inverse = inverse
+    }
+    guard try !options.flag("hypothetical") else {
+      throw SQLError.invalidRoutine("only ordered-set aggregates can be hypothetical")
     }
     var parameters = try routineParameters(items(signature.first))
-    let base = try takeName("basetype")
+    let base = try options.type("basetype")
     guard (base != nil) == (create.oldstyle != 0) else {
       throw SQLError.invalidRoutine("an aggregate needs either a list of input types or BASETYPE")
     }
     if let base, base.name.name.asciiLowercased != "any" { parameters = [.init(type: .named(base))] }
-    let parallel = try take("parallel").flatMap { try routineAttribute($0, of: .aggregate) }
-    if let other = options.first { throw unsupported("the aggregate option \(string(other.defname) ?? "")") }
+    let parallel = try options.take("parallel").flatMap { option -> Syntax.RoutineAttribute? in
+      guard option.arg != nil else { throw SQLError(.syntaxError, "parallel requires a parameter") }
+      return try routineAttribute(option, of: .aggregate)
+    }
+    if let other = options.remaining.first { throw unsupported("the aggregate option \(other)") }
     let routine = Syntax.Routine(
       kind: .aggregate, name: try name(words(create.n_defnames, create.defnames)), parameters: parameters,
       returnsSet: false, language: "sql", source: "", bodyForm: .string, attributes: parallel.map { [$0] } ?? [],
-      aggregate: aggregate)
+      aggregate: aggregate, movingAggregate: moving)
     return .create(routine, replaces: create.replace != 0)
   }
 
@@ -178,7 +169,7 @@ extension Parser {
     try nodes(count, list).map { try routineName($0.pointee.object_with_args.pointee, type) }
   }
 
-  private static func routineName(_ object: PgQuery__ObjectWithArgs, _ type: PgQuery__ObjectType) throws
+  static func routineName(_ object: PgQuery__ObjectWithArgs, _ type: PgQuery__ObjectType) throws
     -> Syntax.RoutineName
   {
     let parameters = try routineParameters(nodes(object.n_objfuncargs, object.objfuncargs))

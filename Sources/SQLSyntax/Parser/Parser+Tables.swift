@@ -53,7 +53,8 @@ extension Parser {
       }
     }
     if let type = try create.of_typename.map(typeName) {
-      return .createTypedTable(name, type: type.name, columns, constraints, partitioning, ifNotExists: create.if_not_exists != 0)
+      return .createTypedTable(
+        name, type: type.name, columns, constraints, partitioning, ifNotExists: create.if_not_exists != 0)
     }
     return .createTable(name, columns, likes, constraints, partitioning, ifNotExists: create.if_not_exists != 0)
   }
@@ -160,7 +161,8 @@ extension Parser {
         .foreignKey(
           Syntax.ForeignKey(
             columns: try column.map { [$0] } ?? names(item.n_fk_attrs, item.fk_attrs), parent: try name(item.pktable),
-            parentColumns: try names(item.n_pk_attrs, item.pk_attrs), options: foreignKeyOptions(item), assignedColumns: try names(item.n_fk_del_set_cols, item.fk_del_set_cols)))
+            parentColumns: try names(item.n_pk_attrs, item.pk_attrs), options: foreignKeyOptions(item),
+            assignedColumns: try names(item.n_fk_del_set_cols, item.fk_del_set_cols)))
       case PG_QUERY__CONSTR_TYPE__CONSTR_EXCLUSION: .unique(try exclusion(item, completing: index))
       default: throw unsupported("this kind of constraint", item.location)
       }

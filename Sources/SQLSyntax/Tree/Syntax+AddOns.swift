@@ -1,8 +1,10 @@
-/// The kinds of *add-ons*: the extensions and the objects of text search. The raw values are their keywords.
+/// The kinds of *add-ons*: extensions, collations, operators, casts and the objects of text search. The raw values are their keywords.
 package enum AddOnKind: String, Sendable {
   case `extension`
+  case collation
   case configuration = "text search configuration"
   case dictionary = "text search dictionary"
+  case `operator`, cast
 }
 
 extension Syntax {
@@ -21,6 +23,7 @@ extension Syntax {
       switch action {
       case .create: "CREATE " + kind.rawValue.uppercased()
       case .alter(_, .comment): "COMMENT"
+      case .alter(_, .setLanguageOwner): "ALTER LANGUAGE"
       case .alter: "ALTER " + kind.rawValue.uppercased()
       case .drop: "DROP " + kind.rawValue.uppercased()
       }
@@ -32,6 +35,9 @@ extension Syntax {
     case setSchema(String)
     case setOwner(RoleName)
     case comment(String?)
+    case refreshVersion
+    /// For the language that an extension of the same name provides.
+    case setLanguageOwner(RoleName)
     /// The new version of an extension, or options of a dictionary.
     case options([Option])
     /// Without token types, the change applies to all.

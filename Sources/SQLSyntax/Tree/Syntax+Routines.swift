@@ -51,6 +51,8 @@ extension Syntax {
     package var bodyForm: RoutineBodyForm
     package var attributes: [RoutineAttribute]
     package var aggregate: Aggregate?
+    /// The options for moving frames, whose names start with M.
+    package var movingAggregate: Aggregate?
   }
 
   /// The options of CREATE AGGREGATE. See `AggregateDescriptor`.
@@ -61,6 +63,10 @@ extension Syntax {
     package var passesInputsToFinal = false
     package var combineFunction: Name?
     package var initialValue: String?
+    package var inverse: Name?
+    package var stateBytes: Int32?
+    package var finalEffect: FinalEffect?
+    package var sortOperator: Name?
   }
 
   package enum RoutineChange: Sendable {
@@ -98,6 +104,13 @@ extension Syntax {
 package enum RoutineKind: String, Codable, Sendable { case function, procedure, aggregate }
 package enum Volatility: String, Codable, Sendable { case immutable, stable, volatile }
 package enum ParallelSafety: String, Codable, Sendable { case safe, restricted, unsafe }
+
+/// What the final function of an aggregate does to the state (FINALFUNC_MODIFY).
+package enum FinalEffect: String, Codable, Sendable {
+  case readOnly = "read_only"
+  case shareable
+  case readWrite = "read_write"
+}
 
 /// How a body was written: `AS '…'`, `BEGIN ATOMIC … END`, or `RETURN …`.
 package enum RoutineBodyForm: String, Codable, Sendable { case string, atomic, expression }

@@ -111,7 +111,7 @@ struct ObjectAliases {
     let kind = type.namesOperator ? "operator" : "function"
     guard name.schema != SchemaDescriptor.information.name else { throw SQLError.unsupported("the \(kind) \(text)") }
     let all = name.schema ?? "pg_catalog" == "pg_catalog" ? Self.routines(named: name.name, as: type) : []
-    let own = try type.namesOperator ? [] : userRoutines(named: name)
+    let own = try type.namesOperator ? userOperators(named: name) : userRoutines(named: name)
     let visible = own + all.filter { builtIn in !own.contains { $0.inputs == builtIn.inputs } }
     let matches = visible.filter { inputs == nil || $0.inputs == inputs }
     guard let match = matches.first else {
@@ -134,8 +134,26 @@ struct ObjectAliases {
     }
   }
 
+  private func userOperators(named name: Syntax.Name) throws -> [Routine] {
+    let names = try session.names()
+    let schemas = names.routineSchemas(for: name)
+    return names.catalog.operatorsAndCasts.compactMap { addOn -> Routine? in
+      guard addOn.name == name.name, schemas.contains(addOn.schema), name.schema != nil || names.isVisible(addOn),
+        let types = addOn.operation?.typeOIDs
+      else { return nil }
+      return Routine(oid: addOn.oid, name: addOn.name, inputs: types.count == 1 ? [0] + types : types)
+    }
+  }
+
   private func nameOfUserRoutine(_ oid: OID, as type: SQLType) throws -> String? {
     let names = try session.names()
+    if type.namesOperator, let addOn = names.catalog.addOn(oid), addOn.kind == .operator {
+      let namesakes =
+        try userOperators(named: Syntax.Name(name: addOn.name)) + Self.routines(named: addOn.name, as: type)
+      return type == .regoper ? names.symbol(of: addOn, isQualified: namesakes.count > 1) : names.displayName(addOn)
+    }
+    // An operator can name a selectivity function, which FileStore does not have.
+    if type == .regproc, oid < 16_384 { return PostgresBuiltins.functions.first { $0.oid == oid }?.name }
     guard !type.namesOperator, let routine = names.catalog.routine(oid) else { return nil }
     guard type == .regproc else { return names.signature(routine) }
     let namesakes =

@@ -28,8 +28,10 @@ extension FunctionTable {
       let names = try call.session.names()
       return names.catalog.routine(OID(call[0].int)).map { .bool(names.isVisible($0)) } ?? .null
     }
-    add("pg_operator_is_visible", [.oid], .bool, .stable) {
-      ImplementedBuiltins.operator(OID($0[0].int)) == nil ? .null : .bool(true)
+    add("pg_operator_is_visible", [.oid], .bool, .stable) { call in
+      guard ImplementedBuiltins.operator(OID(call[0].int)) == nil else { return .bool(true) }
+      let names = try call.session.names()
+      return names.catalog.addOn(OID(call[0].int)).map { .bool(names.isVisible($0)) } ?? .null
     }
     add("oidvectortypes", [.oidvector], .text, .stable) { call in
       let names = try call[0].array.elements.map { try call.session.name(of: OID($0.int), as: .regtype) ?? "???" }

@@ -78,16 +78,26 @@ struct RoutineListing {
   private func aggregates() -> [Row] {
     view.sources.routines.compactMap { routine -> Row? in
       guard let aggregate = routine.aggregate else { return nil }
-      var row: Row = ["aggkind": .text("n"), "aggfinalmodify": .text("r"), "aggmfinalmodify": .text("r")]
+      var row: Row = ["aggkind": .text("n"), "aggmfinalmodify": .text("r")]
       row["aggfnoid"] = .integer(routine.oid)
-      row["aggtransfn"] = .integer(aggregate.transition.oid)
-      row["aggfinalfn"] = aggregate.finalFunction.map { .integer($0.oid) }
       row["aggcombinefn"] = aggregate.combineFunction.map { .integer($0.oid) }
-      row["aggfinalextra"] = .bool(aggregate.passesInputsToFinal)
-      row["aggtranstype"] = .integer(aggregate.stateType.oid)
-      row["agginitval"] = aggregate.initialValue.map(Datum.text)
+      row["aggsortop"] = aggregate.sortOperator.map { .integer($0) }
+      row["aggminvtransfn"] = routine.movingAggregate?.inverse.map { .integer($0.oid) }
+      describe(aggregate, prefix: "agg", in: &row)
+      if let moving = routine.movingAggregate { describe(moving, prefix: "aggm", in: &row) }
       return row
     }
+  }
+
+  private func describe(_ aggregate: AggregateDescriptor, prefix: String, in row: inout Row) {
+    let effect: FinalEffect = aggregate.finalEffect ?? .readOnly
+    row[prefix + "transfn"] = .integer(aggregate.transition.oid)
+    row[prefix + "finalfn"] = aggregate.finalFunction.map { .integer($0.oid) }
+    row[prefix + "finalextra"] = .bool(aggregate.passesInputsToFinal)
+    row[prefix + "finalmodify"] = .text(effect == .readOnly ? "r" : effect == .shareable ? "s" : "w")
+    row[prefix + "transtype"] = .integer(aggregate.stateType.oid)
+    row[prefix + "transspace"] = .integer(aggregate.stateBytes ?? 0)
+    row[prefix + "initval"] = aggregate.initialValue.map(Datum.text)
   }
 
   // MARK: - information_schema

@@ -41,7 +41,8 @@ struct Dependencies {
   /// The system tables that list the objects on either side of a dependency.
   static let classes: [OID] = [
     AddOnKind.extension.list, AddOnKind.configuration.list, AddOnKind.dictionary.list, SystemOID.operatorClass,
-    SystemOID.operatorFamily, AddOnKind.collation.list, SystemOID.template, AddOnKind.operator.list, AddOnKind.cast.list,
+    SystemOID.operatorFamily, AddOnKind.collation.list, SystemOID.template, AddOnKind.operator.list,
+    AddOnKind.cast.list,
     SystemOID.type, SystemOID.relation, SystemOID.defaultValue, SystemOID.constraint, SystemOID.namespace,
     SystemOID.rule, SystemOID.trigger, SystemOID.policy, SystemOID.routine,
   ]
@@ -138,7 +139,9 @@ struct Dependencies {
     add(.type(type.oid), onObjects: type.usedFunctions)
     for column in type.columns {
       let address: Address = type.kind != .composite ? .type(type.oid) : .relation(type.relationOID, column: column.id)
-      if column.type.dependency != nil { add(address, on: .type(column.type.oid), type.kind == .multirange ? .internal : .normal) }
+      if column.type.dependency != nil {
+        add(address, on: .type(column.type.oid), type.kind == .multirange ? .internal : .normal)
+      }
       if let oid = column.collation?.dependency { add(address, onObjects: [oid]) }
       add(address, onObjects: column.defaultValue?.objects ?? [])
     }
@@ -200,7 +203,9 @@ struct Dependencies {
     }
     guard let link = table.partitionOf else { return }
     add(whole, on: .relation(link.parent), .automatic)
-    var copies: [(list: OID, oid: OID, original: OID?)] = table.allIndexes.map { (SystemOID.relation, $0.oid, $0.inheritedFrom) }
+    var copies: [(list: OID, oid: OID, original: OID?)] = table.allIndexes.map {
+      (SystemOID.relation, $0.oid, $0.inheritedFrom)
+    }
     for key in table.foreignKeys { copies.append((SystemOID.constraint, key.oid, key.inheritedFrom)) }
     for trigger in table.triggers { copies.append((SystemOID.trigger, trigger.oid, trigger.inheritedFrom)) }
     for case (let list, let oid, let original?) in copies {

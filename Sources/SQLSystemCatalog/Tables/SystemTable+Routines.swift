@@ -12,16 +12,12 @@ extension SystemTable {
         let routines = view.sources.routines
         return try routines.isEmpty ? [] : routines.map(RoutineListing(view).row)
       }),
-    builtIn("pg_operator") { _ in ImplementedBuiltins.operators.map(operatorRow) },
-    builtIn("pg_cast") { _ in
-      ImplementedBuiltins.casts.map { cast -> Row in
-        [
-          "oid": .integer(cast.oid), "castsource": .integer(cast.source), "casttarget": .integer(cast.target),
-          "castfunc": .integer(cast.function), "castcontext": .text(cast.contextLetter),
-          "castmethod": .text(cast.method),
-        ]
-      }
-    },
+    SystemTable(
+      "pg_operator", builtInRows: { _ in ImplementedBuiltins.operators.map(operatorRow) },
+      rows: { OperatorListing($0.catalog).operators }),
+    SystemTable(
+      "pg_cast", builtInRows: { _ in ImplementedBuiltins.casts.map(castRow) },
+      rows: { OperatorListing($0.catalog).casts }),
     builtIn("pg_language") { _ in
       BuiltInLanguage.allCases.map { language -> Row in
         func function(_ role: String) -> Datum {
@@ -67,6 +63,13 @@ extension SystemTable {
     }
     if !defaults.isEmpty { row["proargdefaults"] = .text(defaults.joined(separator: ", ")) }
     return row
+  }
+
+  private static func castRow(_ cast: PostgresCast) -> Row {
+    [
+      "oid": .integer(cast.oid), "castsource": .integer(cast.source), "casttarget": .integer(cast.target),
+      "castfunc": .integer(cast.function), "castcontext": .text(cast.contextLetter), "castmethod": .text(cast.method),
+    ]
   }
 
   private static func operatorRow(_ operation: PostgresOperator) -> Row {

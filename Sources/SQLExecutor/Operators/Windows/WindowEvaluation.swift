@@ -107,7 +107,7 @@ final class WindowEvaluation {
   }
 }
 
-/// An aggregate over a moving frame. It continues from the previous frame if the new one only has more rows at its end.
+/// An aggregate over a moving frame. It continues from the previous frame if it can remove the rows that have left.
 private final class RunningAggregate {
   private let compiled: CompiledWindow.FunctionCall
   private let store: RowStore
@@ -128,7 +128,7 @@ private final class RunningAggregate {
   func result(for frame: FrameRows) throws -> Datum {
     let rows = frame.onlyPart
     let accumulator: any Accumulator
-    if let rows, let state, state.rows.lowerBound == rows.lowerBound, state.rows.count <= rows.count {
+    if let rows, let state, try shorten(state.rows, toStartOf: rows, in: state.accumulator) {
       if state.rows == rows { return state.result }
       accumulator = state.accumulator
       try add(state.rows.upperBound..<rows.upperBound, to: accumulator)
@@ -145,16 +145,29 @@ private final class RunningAggregate {
     return result
   }
 
-  private func add(_ rows: Range<Int>, to accumulator: any Accumulator) throws {
-    for row in rows {
-      try call.context.checkInterruptOccasionally()
-      if let filter = compiled.filterColumn, try !store.value(filter, at: row).isTrue { continue }
-      var hasNull = false
-      for position in compiled.argumentColumns.indices {
-        call.values[position] = try store.value(compiled.argumentColumns[position], at: row)
-        hasNull = hasNull || call.values[position].isNull
-      }
-      if !hasNull || !compiled.site.isStrict { try accumulator.add(call) }
+  /// Returns false if the accumulator has to be replaced.
+  private func shorten(_ old: Range<Int>, toStartOf new: Range<Int>, in accumulator: any Accumulator) throws -> Bool {
+    guard old.upperBound <= new.upperBound else { return false }
+    guard old.contains(new.lowerBound) else { return old.lowerBound == new.lowerBound }
+    for row in old.lowerBound..<new.lowerBound where try loadArguments(of: row) {
+      guard try accumulator.remove(call) else { return false }
     }
+    return true
+  }
+
+  private func add(_ rows: Range<Int>, to accumulator: any Accumulator) throws {
+    for row in rows where try loadArguments(of: row) { try accumulator.add(call) }
+  }
+
+  /// Returns false if the aggregate skips the row.
+  @inline(__always) private func loadArguments(of row: Int) throws -> Bool {
+    try call.context.checkInterruptOccasionally()
+    if let filter = compiled.filterColumn, try !store.value(filter, at: row).isTrue { return false }
+    var hasNull = false
+    for position in compiled.argumentColumns.indices {
+      call.values[position] = try store.value(compiled.argumentColumns[position], at: row)
+      hasNull = hasNull || call.values[position].isNull
+    }
+    return !hasNull || !compiled.site.isStrict
   }
 }
