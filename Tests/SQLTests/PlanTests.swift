@@ -119,7 +119,7 @@ import Testing
 
   @Test(arguments: [
     "create materialized view v as select 1", "alter table t set tablespace other",
-    "select * from t tablesample system (1)", "create index on t using gist (b)",
+    "create rule r as on insert to t do nothing", "create index on t using gist (b)",
   ])
   func unsupportedSyntaxIsRejected(statement: String) { #expect(node.run(statement) == ["ERROR 0A000"]) }
 

@@ -89,6 +89,33 @@ class RoutineObjects(RestoreCase):
         self.restore("--database squatted --table t")
         self.assertEqual(session.execute("insert into t default values returning a").fetchone(), (1,))
 
+    def test_other_nodes_dumps_and_restores_have_operators_and_casts(self):
+        session = self.new_database("symbols", """create type mood as enum ('sad', 'glad');
+            create function score(mood) returns int immutable return ($1 = 'glad')::int;
+            create function near(int, int) returns bool immutable return abs($1 - $2) < 2""")
+        other = self.connect("symbols", node=2)
+        self.assertRaises(psycopg.errors.UndefinedFunction, other.execute, "select 1 =~= 2")
+        session.execute("""
+            create operator =~= (function = near, leftarg = int, rightarg = int, commutator = =~=, restrict = eqsel);
+            create cast (mood as int) with function score as implicit;
+            create cast (varchar as mood) with inout;
+            comment on operator =~= (int, int) is 'close'; comment on cast (mood as int) is 'for sums';
+            create aggregate total(int) (stype = int, sfunc = int4pl, mstype = int, msfunc = int4pl, minvfunc = int4mi, sortop = >);
+            create table diary (mood mood check (mood =~= 2)); insert into diary values ('glad');
+            create view report as select total(mood) from diary where mood =~= any (select 1) group by rollup (mood)""")
+        self.assertEqual(other.execute("select 1 =~= 2").fetchone(), (True,))
+        definitions = self.definitions("symbols")
+        self.new_database("symbols_loaded", "\n".join(definitions))
+        self.create()
+        self.restore("--database symbols --as symbols_restored")
+        for name in "symbols_loaded", "symbols_restored":
+            self.assertEqual(self.definitions(name), definitions)
+        self.assertEqual(self.connect("symbols_restored").execute("table report").fetchall(), [(1,), (1,)])
+        self.restore("--database symbols --table diary --as same")
+        session.execute("drop operator =~= (int, int) cascade")
+        self.restore("--database symbols --table diary --as older")
+        self.assertRaises(psycopg.errors.CheckViolation, session.execute, "insert into older values ('sad')")
+
     def test_dumps_and_restores_keep_the_definitions(self):
         session = self.new_database("kept", PRICES + """;
             create procedure raise_by(amount int) begin atomic update prices set v = rounded(v + amount); end;

@@ -122,6 +122,18 @@ class Scenarios:
         self.check_all_pairs("repeatable read")
         self.check_all_pairs("serializable")
 
+    def test_a_lock_through_a_subquery_takes_only_the_returned_rows(self):
+        for query in ("(select id + 1 as k from p) s order by k limit 1 for update", "(select * from p for update) s where id = 1",
+                      "(select * from (table p) t) s join (values (1)) v(k) on k = id for update"):
+            with self.subTest(query), self.holding(self.a, f"select from {query}"):
+                self.assertEqual(self.b.execute("select id from p for update skip locked").fetchall(), [(8,)])
+
+    def test_a_lock_through_a_subquery_returns_the_latest_rows_that_match(self):
+        self.a.execute("begin; update p set n = id")
+        waiting = self.start_waiting("select * from (select n, n * 2 as twice from p) s where twice < 10 order by n for update")
+        self.a.execute("commit")
+        self.assertEqual(waiting.result().fetchall(), [(1, 2)])
+
     def test_the_modes_of_further_statements(self):
         for statement, mode in FURTHER_STATEMENTS.items():
             with self.subTest(statement), self.holding(self.a, statement):
