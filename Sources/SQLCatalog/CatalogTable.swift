@@ -36,6 +36,9 @@ package enum CatalogKey: Hashable, Sendable {
   /// A page of the queue of notifications, or without a slot its head. Needs cluster version 2.
   case notifications(slot: Int?)
 
+  /// The counter of `txid_current`, which has no claim. Needs cluster version 2.
+  package static var transactionCounter: CatalogKey { .counter(0) }
+
   fileprivate var text: String {
     switch self {
     case .version: "version"

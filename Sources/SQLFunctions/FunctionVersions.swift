@@ -34,7 +34,7 @@ enum FunctionVersions {
     _pg_char_max_length _pg_char_octet_length _pg_numeric_precision _pg_numeric_precision_radix _pg_numeric_scale
     _pg_datetime_precision aclexplode convert pg_column_size pg_database_size pg_get_partition_constraintdef
     pg_get_partkeydef pg_get_statisticsobjdef pg_index_column_has_property pg_index_has_property
-    pg_indexam_has_property pg_indexes_size pg_partition_root satisfies_hash_partition
+    pg_indexam_has_property pg_indexes_size pg_partition_root satisfies_hash_partition pg_relation_filenode
     pg_partition_tree pg_postmaster_start_time
     pg_relation_size pg_size_bytes pg_size_pretty pg_stat_clear_snapshot pg_stat_force_next_flush pg_stat_reset
     pg_stat_reset_single_table_counters pg_table_size pg_tablespace_size pg_total_relation_size

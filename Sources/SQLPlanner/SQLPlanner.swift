@@ -27,6 +27,8 @@
 //
 // - Plans/: `Plan`, `Expression`, and their form as SQL text.
 // - Binder/, Optimizer/, Pushdown/ and Literals/: the steps above.
+// - Collations/: how expressions and plans obey collators.
+// - Merge/ and Partitions/: MERGE, and the plans of partitions, which the executor requests as it reaches them.
 // - Queries/: grouping, SEARCH and CYCLE, sampling, and the locks of subqueries, which all become ordinary nodes.
 //
 // # Invariants

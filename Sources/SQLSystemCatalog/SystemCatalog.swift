@@ -43,6 +43,8 @@ extension FunctionTable {
     table.addAdvisoryLockFunctions()
     table.addMonitoringFunctions()
     table.addSizeFunctions()
+    StatementFunctions.add(to: &table)
+    CollationListing.addFunctions(to: &table)
     return table
   }()
 }

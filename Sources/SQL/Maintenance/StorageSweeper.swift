@@ -154,6 +154,7 @@ package final class StorageSweeper {
           for (key, value) in page.compactMap(table.decode) {
             switch key {
             case .claim where !hasPassed(value): inUse.insert(key)
+            case .transactionCounter: break
             case .counter(let id), .retired(let id): candidates.append(.claim(id))
             default: candidates.append(key)
             }

@@ -7,6 +7,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
+import FSSQLSyntax
 import FSSQLTypes
 
 /// One client's session. Its methods correspond to the messages of PostgreSQL's protocol, and must be called on one thread with

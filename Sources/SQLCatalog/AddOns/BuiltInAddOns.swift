@@ -37,7 +37,7 @@ package enum BuiltInAddOns {
 
   package static func find(_ oid: OID) -> AddOnDescriptor? { byOID[oid]?.first }
   package static func find(_ kind: AddOnKind, named name: String) -> AddOnDescriptor? {
-    byName[name]?.first { $0.kind == kind }
+    kind == .collation ? PredefinedCollations.named(name) : byName[name]?.first { $0.kind == kind }
   }
 
   /// Throws 42704 unless this is the name of the parser.

@@ -6,7 +6,7 @@ package struct DatabaseDescriptor: Codable, Hashable, Sendable {
     var oid: OID
     var name: String
     var token: String?
-    var customLocale: DatabaseLocale?
+    var customLocale: TextLocale?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -25,12 +25,12 @@ package struct DatabaseDescriptor: Codable, Hashable, Sendable {
     set { fields.value.token = newValue }
   }
   /// Nil for the default locale. Needs cluster version 2.
-  package var customLocale: DatabaseLocale? {
+  package var customLocale: TextLocale? {
     get { fields.value.customLocale }
     set { fields.value.customLocale = newValue }
   }
 
-  package init(oid: OID, name: String, token: String? = nil, customLocale: DatabaseLocale? = nil) {
+  package init(oid: OID, name: String, token: String? = nil, customLocale: TextLocale? = nil) {
     fields = CopyOnWrite(Fields(oid: oid, name: name, token: token, customLocale: customLocale))
   }
 
@@ -46,7 +46,8 @@ package struct DatabaseDescriptor: Codable, Hashable, Sendable {
   /// The default database, which always exists. Its catalog also lists the other databases.
   package static let standard = DatabaseDescriptor(oid: 5, name: "filestore")
 
-  package var locale: DatabaseLocale { customLocale ?? DatabaseLocale() }
+  package var locale: TextLocale { customLocale ?? TextLocale() }
+  package var sortsWithICU: Bool { fields.value.customLocale?.order != nil }
   package var catalogName: String { StorageName.prefix + (token.map { $0 + "." } ?? "") + "catalog" }
   package var colocationGroup: String { StorageName.prefix + (token ?? name) }
 }

@@ -45,6 +45,10 @@ struct PropertyEditor {
         defaults.set(assignment.name, to: nil)
       }
     }
+    // pg_dump would announce that setting, but definitions are always printed with standard strings.
+    for own in defaults.assignments where own.name == "standard_conforming_strings" && TextFormat.boolean(own.value) != true {
+      throw SQLError.unsupported("standard_conforming_strings = off as a default", hint: "Use SET in the session.")
+    }
     var entry = AccessPolicy.Entry()
     entry.defaults = defaults
     try editor.write(defaults.key, defaults.assignments.isEmpty ? nil : entry, isRestrictive: true)

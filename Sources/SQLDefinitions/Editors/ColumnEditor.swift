@@ -87,6 +87,9 @@ struct ColumnEditor {
           throw SQLError.unsupported("a column with the row type of a system table or a table of the row API")
         }
       }
+      guard scalar.category != .pseudo && scalar != .unknown || !areStored else {
+        throw SQLError(.invalidTableDefinition, "column \"\(column.name)\" has pseudo-type \(column.type.displayName)")
+      }
       guard areStored ? column.type.isStorable : column.type.category != .pseudo else {
         throw SQLError.unsupported("a column of type \(column.type.displayName)")
       }
@@ -126,7 +129,7 @@ struct ColumnEditor {
   }
 
   /// Adds the columns of one statement together, so that their defaults are computed row by row. Rows are rewritten only for a
-  /// default that differs between them, or has a domain. Returns the constraints of the columns that did not exist.
+  /// default that differs between them, or has a domain with constraints. Returns the constraints of the columns that did not exist.
   func add(_ requests: [Addition], to oid: OID) throws -> [Syntax.Constraint] {
     let old = try editor.lockTable(oid)
     var table = old
@@ -181,7 +184,7 @@ struct ColumnEditor {
     let positions = old.columns.count..<table.columns.count
     let values = try table.columns[positions].map(binder.defaultValue)
     // A default that violates a domain is an error only if there is a row.
-    guard !values.contains(where: { $0.isVolatile || $0.type.isDomain }) else {
+    guard !values.contains(where: { $0.isVolatile || hasConstraints($0.type) }) else {
       return try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + values))
     }
     for (position, value) in zip(positions, values) {
@@ -194,6 +197,12 @@ struct ColumnEditor {
     if table.columns[positions].contains(where: { $0.isNotNull && $0.missingValue == nil }) {
       try TableRebuilder(session).validate(table, checks: [])
     }
+  }
+
+  /// Whether a type is a domain that can reject a value.
+  private func hasConstraints(_ type: SQLType) -> Bool {
+    guard type.isDomain, let domain = editor.names.catalog.typeDescriptor(type.oid) else { return false }
+    return !domain.checks.isEmpty || domain.columns.contains { $0.isNotNull || hasConstraints($0.type) }
   }
 
   func alter(_ name: String, of oid: OID, _ change: Syntax.ColumnChange) throws {

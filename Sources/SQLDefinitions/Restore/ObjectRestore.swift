@@ -152,7 +152,7 @@ package struct ObjectRestore {
     if let name = record.database?.name {
       guard catalog.stored.database(named: name) == nil else { throw SQLError.taken("database", name) }
       catalog = CatalogSnapshot(stored: .empty, directory: nil, hidden: [], context: session)
-    } else if backup.database.locale.letters != home.locale.letters {
+    } else if !backup.database.locale.behaves(like: home.locale) {
       // The entries of an index on `lower(name)` would not match.
       throw SQLError.unsupported(
         "restoring into a database with another LC_CTYPE", hint: "Restore the whole database under another name.")

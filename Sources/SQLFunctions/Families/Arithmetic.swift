@@ -98,7 +98,7 @@ extension FunctionTable {
     addRounding()
     addPowers()
     addTrigonometry()
-    add("random", [], .float8, .volatile) { .float(Double($0.context.random() >> 11) * 0x1p-53) }
+    DegreeFunctions.add(to: &self)
     add("factorial", [.int8], .numeric) { call in
       guard call[0].int >= 0 else {
         throw SQLError(.numericValueOutOfRange, "factorial of a negative number is undefined")

@@ -135,7 +135,7 @@ package final class Binder {
       namedObjects: references.map(\.oid), requirements: requirements, memory: memory,
       runsRowByRow: volatileCalls.dependOnOrder)
     statement.routineCalls = routineCalls
-    if routineCalls.areAny { statement.routineCalls.tablesInUse = referencedTables + lockedTables.map { $0.table.oid } }
+    if routineCalls.areAny { statement.routineCalls.tablesInUse = tablesInUse }
     statement.variables = variables
     statement.policySelections = security.selections
     statement.hidesRows = security.hidesRows
@@ -153,6 +153,15 @@ package final class Binder {
     case .unsupported(let error): throw error
     default: throw SQLError.unsupported("this kind of statement in this place")
     }
+  }
+
+  /// The statement's tables, and the partitions that it may write.
+  private var tablesInUse: [OID] {
+    var tables: [OID] = referencedTables + lockedTables.map { $0.table.oid }
+    for locked in lockedTables where locked.table.isPartitioned {
+      tables += names.catalog.stored.descendants(of: locked.table.oid).map { $0.oid }
+    }
+    return tables
   }
 
   /// Whether the statement has several references to a table, or to the tables of its partition tree.

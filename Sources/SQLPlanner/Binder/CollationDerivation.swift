@@ -1,4 +1,4 @@
-import FSSQLFunctions
+import FSSQLCatalog
 import FSSQLTypes
 
 /// Finds the collation of expressions (PostgreSQL's manual, section 24.2.1).
@@ -8,11 +8,14 @@ import FSSQLTypes
 package struct CollationDerivation {
   private var explicit: [Collation] = []
   private var implicit: [Collation] = []
+  private var hasName = false
 
   package init(of inputs: [Expression], columns: [ColumnInfo]) {
     var waiting = inputs
     while let input = waiting.popLast() {
-      guard Collation(of: input.type) != nil else { continue }
+      if input.collationConversion == .value { waiting += input.arguments[0].arguments.map { $0.withoutCollationKey } }
+      guard let ofType = Collation(of: input.type) else { continue }
+      if ofType == .c { hasName = true }
       if let collation = input.collation {
         if !explicit.contains(collation) { explicit.append(collation) }
       } else if let column = input.column ?? input.subquery?.columns.first {
@@ -25,67 +28,35 @@ package struct CollationDerivation {
     }
   }
 
-  /// Nil for the default collation, and if the inputs disagree.
+  /// Nil for the default collation of the inputs' types, and `indeterminate` if the inputs disagree.
   package var collation: Collation? {
     let candidates = explicit.isEmpty ? implicit : explicit
-    return candidates.count == 1 && candidates[0] != .default ? candidates[0] : nil
+    return candidates.count > 1 ? .indeterminate : candidates.first == .default ? nil : candidates.first
   }
 
+  /// Like `collation`, but nil only for that of the database. The type `name` has the collation "C".
+  package var effective: Collation? { collation ?? (hasName && explicit.isEmpty ? .c : nil) }
+
   /// Throws 42P21 if the inputs have different explicit collations.
-  func checkExplicit() throws {
+  func checkExplicit(_ names: NameResolver) throws {
     guard explicit.count > 1 else { return }
     throw SQLError(
       SQLState("42P21"),
-      "collation mismatch between explicit collations \"\(explicit[1].rawValue)\" and \"\(explicit[0].rawValue)\"",
+      "collation mismatch between explicit collations \(names.name(of: explicit[1])) and \(names.name(of: explicit[0]))",
       hint: "Use the same COLLATE clause for both, or remove one.")
   }
+}
 
-  /// Throws 42P21 if explicit collations disagree, and 42P22 if implicit ones do and the function needs a collation.
-  func checkAgreement(for function: Function) throws {
-    try checkExplicit()
-    guard !explicit.isEmpty || implicit.count < 2 || Self.variants[ObjectIdentifier(function)] == nil else {
-      throw SQLError(
-        SQLState("42P22"), "could not determine which collation to use for \(function.name)",
-        hint: "Use the COLLATE clause to set the collation explicitly.")
-    }
+extension SQLError {
+  package static func indeterminateCollation(for purpose: String) -> SQLError {
+    SQLError(
+      SQLState("42P22"), "could not determine which collation to use for \(purpose)",
+      hint: "Use the COLLATE clause to set the collation explicitly.")
   }
 
-  /// Returns the variant of a function that obeys the inputs' collation.
-  func variant(of function: Function) -> Function {
-    collation?.letters.flatMap { Self.variants[ObjectIdentifier(function)]?[$0] } ?? function
-  }
-
-  /// The functions and operators that read `Call.letters`.
-  private static let sensitiveNames = """
-    lower upper initcap ~~* !~~* ~ !~ ~* !~* substring regexp_count regexp_instr regexp_like regexp_match
-    regexp_matches regexp_replace regexp_split_to_array regexp_split_to_table regexp_substr
-    """
-
-  /// Each variant exists once, so that equal calls compare as equal. Never iterated.
-  private static let variants: [ObjectIdentifier: [Letters: Function]] = {
-    var variants: [ObjectIdentifier: [Letters: Function]] = [:]
-    for function in sensitiveNames.split(whereSeparator: \.isWhitespace).flatMap({
-      FunctionTable.standard.named(String($0))
-    }) {
-      for letters in Letters.allCases {
-        variants[ObjectIdentifier(function), default: [:]][letters] = variant(of: function, with: letters)
-      }
-    }
-    return variants
-  }()
-
-  private static func variant(of function: Function, with letters: Letters) -> Function {
-    @Sendable func collated(_ call: Call) -> Call {
-      var call = call
-      call.collationLetters = letters
-      return call
-    }
-    let body: Function.Body =
-      switch function.body {
-      case .scalar(let scalar): .scalar { try scalar(collated($0)) }
-      case .rows(let fields, let start): .rows(fields: fields) { try start(collated($0)) }
-      case .aggregate, .window: function.body
-      }
-    return Function(function.name, function.parameters, function.result, function.traits, body)
+  static var implicitCollationMismatch: SQLError {
+    SQLError(
+      SQLState("42P21"), "collation mismatch between implicit collations",
+      hint: "Use the COLLATE clause to set the collation explicitly.")
   }
 }

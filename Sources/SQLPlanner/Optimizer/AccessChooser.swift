@@ -21,7 +21,8 @@ struct AccessChooser {
 
   init(_ scan: Scan, conditions: [Expression], _ estimator: Estimator) {
     self.scan = scan
-    self.conditions = scan.partitions.map { tree in conditions.filter { !$0.freeColumns.contains(tree.tableOID) } } ?? conditions
+    self.conditions =
+      scan.partitions.map { tree in conditions.filter { !$0.freeColumns.contains(tree.tableOID) } } ?? conditions
     self.estimator = estimator
     for condition in self.conditions where condition.arguments.count == 2 { add(condition) }
   }
@@ -66,7 +67,7 @@ struct AccessChooser {
     var best = (scan: scan, cost: Double.infinity)
     let matching = max(1, estimator.rows(of: scan) * estimator.selectivity(of: conditions))
     let disabled = estimator.disabled
-    let triesWholeTable = scan.table.primaryKey == nil || disabled.contains(.indexScan)
+    let triesWholeTable = scan.table.primaryKey?.isValid != true || disabled.contains(.indexScan)
     let rules: [IndexRule?] = (triesWholeTable ? [nil] : []) + scan.indexes.map { $0 }
     var candidates = 0
     var contenders = 0
@@ -162,7 +163,8 @@ struct AccessChooser {
   /// An index of collation keys serves the comparisons of such keys. If each string has a key of its own, it also finds equal bytes.
   private func restrictions(on key: Expression, under collator: CollatorIdentity) -> [Restriction] {
     restrictions.filter {
-      $0.target.operand(ofKeyBy: collator) == key || collator.isDeterministic && $0.comparison == .equal && $0.target == key
+      $0.target.operand(ofKeyBy: collator) == key
+        || collator.isDeterministic && $0.comparison == .equal && $0.target == key
     }
   }
 
@@ -248,20 +250,27 @@ extension Access {
 
   /// Returns the direction in which this access returns rows in the given order, or nil if there is none.
   func direction(providing order: [SortColumn], in scan: Scan) -> Direction? {
-    guard let index = index ?? scan.table.primaryKey, !scan.table.isHashed || prefix.first?.isList == false else {
+    guard let index = index ?? scan.table.primaryKey, index.isValid,
+      !scan.table.isHashed || prefix.first?.isList == false
+    else {
       return nil
     }
     guard index.method == .btree else { return nil }
     var keys = index.columns.prefix { $0.id != 0 }.map { (key: $0, position: scan.table.position(ofColumn: $0.id)) }
-    let fixed = zip(keys, prefix).filter { !$1.isList && $0.key.collator?.isDeterministic != false }.map { scan.columns[$0.0.position] }
+    let fixed = zip(keys, prefix).filter { !$1.isList && $0.key.collator?.isDeterministic != false }.map {
+      scan.columns[$0.0.position]
+    }
     keys.removeAll { fixed.contains(scan.columns[$0.position]) }
     let wanted = order.filter { !fixed.contains($0.column) }
     guard wanted.count <= keys.count else { return nil }
     let isBackward = zip(wanted, keys).first { _ in true }.map { $0.isDescending != $1.key.isDescending } ?? false
     let matches = zip(wanted, keys).allSatisfy { sort, column in
       let collator = column.key.collator
-      guard collator?.hasRules(of: sort.collationKey?.collator?.identity) ?? (sort.collationKey == nil) else { return false }
-      return sort.column == scan.columns[column.position] && (sort.isDescending != column.key.isDescending) == isBackward
+      guard collator?.hasRules(of: sort.collationKey?.collator?.identity) ?? (sort.collationKey == nil) else {
+        return false
+      }
+      return sort.column == scan.columns[column.position]
+        && (sort.isDescending != column.key.isDescending) == isBackward
         && ((sort.nullsFirst != column.key.nullsFirst) == isBackward || scan.table.columns[column.position].isNotNull)
     }
     return !matches ? nil : isBackward ? .backward : .forward

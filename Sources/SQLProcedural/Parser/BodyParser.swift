@@ -200,7 +200,7 @@ struct BodyParser {
     var collation: Collation?
     if tokens.take("collate") {
       try Collation.check(appliesTo: type.type)
-      collation = try Collation(Parser.name(tokens.qualifiedName()))
+      collation = try nested.names().collation(Parser.name(tokens.qualifiedName()))
     }
     let isNotNull = tokens.take("not", "null")
     let initial = tokens.takeAssignmentSign() || tokens.take("default") ? try expression(until: ";") : nil

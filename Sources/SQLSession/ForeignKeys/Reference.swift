@@ -157,7 +157,9 @@ package final class Reference {
   }
 
   /// `read` also gets the reference to the table that has the keys.
-  private func missingInLeaves(among list: [[Datum]], read: (Reference, [[UInt8]]) throws -> [[UInt8]?]) throws -> [[Datum]] {
+  private func missingInLeaves(among list: [[Datum]], read: (Reference, [[UInt8]]) throws -> [[UInt8]?]) throws
+    -> [[Datum]]
+  {
     guard let partitions else { return try missingInTable(among: list) { try read(self, $0) } }
     let catalog = session.transaction.catalog
     var groups: [OID: [[Datum]]] = [:]
@@ -263,7 +265,9 @@ package final class Reference {
     let conditions = key.columns.enumerated().map { position, id in
       var column = "c." + Quoting.identifier(child.column(id).name)
       // The referenced column decides which values are equal.
-      if case let collation = parent.column(key.parentColumns[position]).collation, collation != child.column(id).collation {
+      if case let collation = parent.column(key.parentColumns[position]).collation,
+        collation != child.column(id).collation
+      {
         column += session.cachedNames.collateClause(collation ?? .default)
       }
       return "\(column) = k.v\(position)" + (position == 0 ? " AND \(column) = ANY($1)" : "")

@@ -21,10 +21,10 @@ package struct StoredRelation {
   /// `name`, `schema.name` or `database.schema.name`, whichever is the shortest.
   package var name: String { RelationName(index?.name ?? table.name, schema: schemaName, in: database).text }
 
-  /// The leading key columns that are stored as their values, rather than as an expression or a hash.
+  /// The leading key columns that are stored as their values, rather than as an expression, a hash or a collation key.
   private var keyColumns: [IndexDescriptor.Column] {
     guard let order = index ?? table.primaryKey, order.method == .btree else { return [] }
-    return Array(order.columns.prefix { $0.id != 0 })
+    return Array(order.columns.prefix { $0.id != 0 && $0.collator == nil })
   }
 
   /// Formats the column `key` of a stored row, or its start.

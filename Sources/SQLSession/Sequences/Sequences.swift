@@ -117,6 +117,23 @@ package final class Sequences {
     }
   }
 
+  /// Implements `txid_current`. A transaction takes a number from a counter of its database when it first needs one.
+  package static func transactionNumber(_ session: SessionState) throws -> Int64 {
+    let transaction = session.transaction
+    guard transaction.number == 0 else { return transaction.number }
+    if session.isStandby { try session.checkWritable("txid_current()") }
+    try session.require(.second, for: "txid_current()")
+    // PostgreSQL reserves the numbers below 3.
+    guard let rule = SequenceRule(first: 3, increment: 1, minimum: 3, maximum: .max, cycles: false) else {
+      preconditionFailure("the rule is valid")
+    }
+    try transaction.confirmCatalog()
+    var values = try send(.take(rule, count: 1), to: transaction.catalogTable().key(.transactionCounter), session)
+    guard let number = values.removeFirst(following: rule) else { throw SQLError.invalidCatalog }
+    transaction.number = number
+    return number
+  }
+
   /// Sends an operation to the counter's leader. Repeating it at most skips values.
   private static func send(_ operation: SequenceOperation, to key: [UInt8], _ session: SessionState) throws
     -> SequenceValues

@@ -37,6 +37,8 @@ package final class SQLTransaction {
   private var deferral: Bool?
   /// The number of statements that have run with a snapshot.
   var statementCount = 0
+  /// The result of `txid_current`, or 0 until that is called.
+  package internal(set) var number: Int64 = 0
   /// Whether the directory is known to have all native tables of the snapshot. Never set at read committed.
   package var hasDirectoryOfSnapshot = false
   private var initialSettings: Settings
@@ -116,6 +118,7 @@ package final class SQLTransaction {
     startTime = session.timer.startTime
     isReadOnly = settings.isReadOnly
     deferral = nil
+    number = 0
     statementCount = 0
     hasDirectoryOfSnapshot = false
     stored = session.catalog(of: database)
@@ -251,24 +254,38 @@ package final class SQLTransaction {
     if readsLatest, hasCheckedVersion, !callsRoutines, locksAllObjects(of: plan) { isCatalogChecked = true }
     expectCatalog(at: location)
     for locked in plan.lockedTables where locked.table.native == nil {
-      let mode: LockMode = locked.isWritten ? .share : .keyShare
-      // A transaction that may hold a descriptor must not wait for a schema key.
-      if location.directory.hasDetachedTables, !catalogLocks.isUsed,
-        let id = location.directory.detachedTable(named: locked.table.storage)
-      {
-        try descriptorLocks.lock(locked.table.oid, mode, bySchemaKeyOf: id, in: location.table, as: stored, storage)
-      } else {
-        descriptorLocks.lock(locked.table.oid, mode, in: location.table, as: stored, storage)
-      }
+      try lock(locked.table, locked.isWritten ? .share : .keyShare, at: location, storage)
     }
+  }
+
+  @inline(__always) private func lock(
+    _ table: TableDescriptor, _ mode: LockMode, at location: CatalogLocation, _ storage: StorageTransaction
+  ) throws {
+    // A transaction that may hold a descriptor must not wait for a schema key.
+    if location.directory.hasDetachedTables, !catalogLocks.isUsed,
+      let id = location.directory.detachedTable(named: table.storage)
+    {
+      try descriptorLocks.lock(table.oid, mode, bySchemaKeyOf: id, in: location.table, as: stored, storage)
+    } else {
+      descriptorLocks.lock(table.oid, mode, in: location.table, as: stored, storage)
+    }
+  }
+
+  /// Locks a partition in the middle of a statement. Throws `StaleCatalog`.
+  func lock(partition: TableDescriptor, _ mode: LockMode) throws {
+    notePendingLocks()
+    if let location = try catalogLocation() { try lock(partition, mode, at: location, storage) }
+    try checkPreconditions()
   }
 
   /// Whether the descriptor of each object that a plan names is locked, or will be by the plan.
   private func locksAllObjects(of plan: StatementPlan) -> Bool {
-    plan.namedObjects.allSatisfy { oid in
-      plan.lockedTables.contains { $0.table.oid == oid && $0.table.native == nil }
-        || descriptorLocks.isLocked(oid, in: stored)
-    }
+    // A plan without `scannedTables` can reach partitions that it does not name.
+    plan.scannedTables != nil
+      && plan.namedObjects.allSatisfy { oid in
+        plan.lockedTables.contains { $0.table.oid == oid && $0.table.native == nil }
+          || descriptorLocks.isLocked(oid, in: stored)
+      }
   }
 
   /// Spares the statement the oracle if all that its plan reads is in one shard.
@@ -448,7 +465,9 @@ package final class SQLTransaction {
         .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
         detail: "There is no key-value table \(name).")
     }
-    return TableLayout(table, index: index ?? table.primaryKey, in: stored)
+    let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)
+    try layout.checkCollators()
+    return layout
   }
 
   /// Reads rows at the statement's snapshot. A statement that reads only one row needs no snapshot, and checks the catalog in

@@ -239,7 +239,6 @@ extension StatementContext: ExecutionEnvironment {
     do { try transaction.lock(partition: partition, mode) } catch is StaleCatalog where !isRestartable || cause != nil {
       throw SQLError.concurrentSchemaChange
     }
-    if tablesInUse?.contains(partition.oid) == false { tablesInUse?.append(partition.oid)  }
   }
 
   package func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows {

@@ -60,7 +60,7 @@ package struct VectorEncoder {
   {
     let table = layout.table
     let index = layout.index
-    guard table.native == nil, index?.method ?? .btree == .btree, index?.expressions.isEmpty ?? true else { return nil }
+    guard layout.hasPlainKeys, index?.method ?? .btree == .btree, index?.expressions.isEmpty ?? true else { return nil }
     self.rowKeys = rowKeys
     self.rowBytesMax = min(rowBytesMax, Int(UInt16.max))
     keyPrefix = StateKey.rowPrefix(layout.stored.id)

@@ -25,6 +25,10 @@ package final class TableLayout: Sendable {
   /// The position in the table of each key column that is not an expression.
   package let keyPositions: [Int]
   private let keyColumns: [KeyColumn]
+  /// One for each key column. Nil if none has a collator.
+  private let collators: [Collator?]?
+  /// Whether `KeyCodec` encodes the values as they are.
+  let hasPlainKeys: Bool
   /// Whether the table was created through the row API, and so has that API's formats.
   private let isNative: Bool
   private let isSecondary: Bool
@@ -44,6 +48,8 @@ package final class TableLayout: Sendable {
     keyPositions = columns.compactMap { $0.id == 0 ? nil : table.position(ofColumn: $0.id) }
     keyColumns = columns.map { KeyColumn(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
     isNative = table.native != nil
+    collators = index?.hasCollators == true ? columns.map { try? $0.collator?.open() } : nil
+    hasPlainKeys = !isNative && collators == nil
     isSecondary = index?.storage != nil
     isHashed = index?.method == .hash
     hasUniqueKeys = index?.isUnique ?? false
@@ -79,6 +85,15 @@ package final class TableLayout: Sendable {
 
   // MARK: - Keys
 
+  /// Throws 55000 if this node would compute other collation keys than those that are stored.
+  package func checkCollators() throws {
+    guard let collators, let index else { return }
+    for (column, collator) in zip(index.columns, collators) {
+      try column.collator?.checkVersion(
+        of: collator, for: "index \"\(index.name)\"", remedy: "run REINDEX TABLE \(Quoting.identifier(table.name))")
+    }
+  }
+
   /// Returns the bytes with which all keys start that have these leading values. Returns nil if no key can have them.
   package func keyPrefix(_ values: [Datum]) -> [UInt8]? {
     var key = makeKeyBuffer(for: values)
@@ -95,7 +110,17 @@ package final class TableLayout: Sendable {
   package func encodeKeyPrefix(_ values: [Datum], in key: inout [UInt8]) -> Bool {
     startKey(in: &key)
     guard !values.isEmpty else { return true }
-    guard !isNative else { return appendNativeKey(values, to: &key) }
+    guard hasPlainKeys else { return isNative ? appendNativeKey(values, to: &key) : appendCollated(values, to: &key) }
+    return appendComponents(values, to: &key)
+  }
+
+  /// Each value may be a string, or its collation key already.
+  @inline(never) private func appendCollated(_ values: [Datum], to key: inout [UInt8]) -> Bool {
+    guard let keys = try? zip(values, collators ?? []).map({ try $1?.key(of: $0) ?? $0 }) else { return false }
+    return appendComponents(keys, to: &key)
+  }
+
+  @inline(__always) private func appendComponents(_ values: [Datum], to key: inout [UInt8]) -> Bool {
     for position in 0..<min(values.count, keyColumns.count) {
       let column = keyColumns[position]
       KeyCodec.append(values[position], isDescending: column.isDescending, nullsFirst: column.nullsFirst, to: &key)

@@ -80,7 +80,7 @@ struct NestingEstimate {
     case "\"": skipQuoted(byte)
     case "$": skipDollarQuoted()
     case "-" where scanner.next.is("-"): _ = scanner.take { $0 != 10 && $0 != 13 }
-    case "/" where scanner.next.is("*"): skipComment()
+    case "/" where scanner.next.is("*"): scanner.skipComment()
     default: if !byte.isSpace, !byte.isDigit, !byte.is(".") { current.operators += 1 }
     }
   }
@@ -128,7 +128,7 @@ struct NestingEstimate {
       guard byte.is("'"), !scanner.take("'") else { continue }
       let end = scanner.offset - 1
       // The string continues in a literal on a later line.
-      skipSpacesAndLineComments()
+      scanner.skipSpacesAndLineComments()
       guard scanner.take("'") else {
         if isSimple { noteString(contents: start..<end, opening: 2, closing: 1, .escaped) }
         return
@@ -149,34 +149,47 @@ struct NestingEstimate {
     longStringBytes += token.count
   }
 
-  private mutating func skipSpacesAndLineComments() {
-    scanner.skipSpaces()
-    while scanner.next.is("-"), scanner.peek(1).is("-") {
-      _ = scanner.take { $0 != 10 && $0 != 13 }
-      scanner.skipSpaces()
+  private mutating func skipDollarQuoted() {
+    guard let contents = scanner.skipDollarQuoted() else { return }
+    let tagLength = scanner.offset - contents.upperBound
+    noteString(contents: contents, opening: tagLength, closing: tagLength, .dollar)
+  }
+}
+
+extension TextScanner {
+  mutating func skipSpacesAndLineComments() {
+    skipSpaces()
+    while next.is("-"), peek(1).is("-") {
+      _ = take { $0 != 10 && $0 != 13 }
+      skipSpaces()
     }
   }
 
-  private mutating func skipDollarQuoted() {
-    guard !scanner.next.isDigit else { return }
-    let start = scanner.offset - 1
-    _ = scanner.take { $0.isLetter || $0.isDigit || $0.is("_") || $0 >= 0x80 }
-    guard scanner.take("$") else { return }
-    let tag = Array(scanner.text[start..<scanner.offset])
-    let first = scanner.offset
-    guard let end = scanner.text.find(tag, from: first) else { return scanner.offset = scanner.text.count }
-    scanner.offset = end + tag.count
-    noteString(contents: first..<end, opening: tag.count, closing: tag.count, .dollar)
+  /// Follows a `$`. Returns the contents if that has started a complete string.
+  mutating func skipDollarQuoted() -> Range<Int>? {
+    guard !next.isDigit else { return nil }
+    let start = offset - 1
+    _ = take { $0.isLetter || $0.isDigit || $0.is("_") || $0 >= 0x80 }
+    guard take("$") else { return nil }
+    let tag = Array(text[start..<offset])
+    let first = offset
+    guard let end = text.find(tag, from: first) else {
+      offset = text.count
+      return nil
+    }
+    offset = end + tag.count
+    return first..<end
   }
 
-  private mutating func skipComment() {
+  /// Follows the `/` that starts the comment.
+  mutating func skipComment() {
     var open = 1
-    scanner.offset += 1
-    while open > 0, !scanner.isAtEnd {
+    offset += 1
+    while open > 0, !isAtEnd {
       let change =
-        scanner.next.is("/") && scanner.peek(1).is("*") ? 1 : scanner.next.is("*") && scanner.peek(1).is("/") ? -1 : 0
+        next.is("/") && peek(1).is("*") ? 1 : next.is("*") && peek(1).is("/") ? -1 : 0
       open += change
-      scanner.offset += 1 + abs(change)
+      offset += 1 + abs(change)
     }
   }
 }

@@ -20,7 +20,10 @@ extension Parser {
       guard let kind = addOnKind(create.kind) else { return nil }
       let list = try optionsWithNames(create.n_definition, create.definition)
       return .init(
-        kind: kind, action: .create(try name(words(create.n_defnames, create.defnames)), list, ifNotExists: false))
+        kind: kind, action: .create(try name(words(create.n_defnames, create.defnames)), list, ifNotExists: create.if_not_exists != 0))
+    case PG_QUERY__NODE__NODE_ALTER_COLLATION_STMT:
+      let alter = node.alter_collation_stmt.pointee
+      return .init(kind: .collation, action: .alter(try name(words(alter.n_collname, alter.collname)), .refreshVersion))
     case PG_QUERY__NODE__NODE_ALTER_TSDICTIONARY_STMT:
       let alter = node.alter_tsdictionary_stmt.pointee
       let list = try optionsWithNames(alter.n_options, alter.options)
@@ -52,6 +55,9 @@ extension Parser {
       return try change(alter.object_type, alter.object, .setSchema(string(alter.newschema) ?? ""))
     case PG_QUERY__NODE__NODE_ALTER_OWNER_STMT:
       let alter = node.alter_owner_stmt.pointee
+      if alter.object_type == PG_QUERY__OBJECT_TYPE__OBJECT_LANGUAGE {
+        return try change(PG_QUERY__OBJECT_TYPE__OBJECT_EXTENSION, alter.object, .setLanguageOwner(role(alter.newowner)))
+      }
       return try change(alter.object_type, alter.object, .setOwner(role(alter.newowner)))
     case PG_QUERY__NODE__NODE_COMMENT_STMT:
       let comment = node.comment_stmt.pointee
@@ -77,6 +83,7 @@ extension Parser {
   private static func addOnKind(_ type: PgQuery__ObjectType) -> AddOnKind? {
     switch type {
     case PG_QUERY__OBJECT_TYPE__OBJECT_EXTENSION: .extension
+    case PG_QUERY__OBJECT_TYPE__OBJECT_COLLATION: .collation
     case PG_QUERY__OBJECT_TYPE__OBJECT_TSCONFIGURATION: .configuration
     case PG_QUERY__OBJECT_TYPE__OBJECT_TSDICTIONARY: .dictionary
     default: nil

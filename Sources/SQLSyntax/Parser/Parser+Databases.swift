@@ -8,7 +8,13 @@ extension Parser {
     var database = Syntax.NewDatabase(name: string(create.dbname) ?? "")
     for option in try distinctOptions(create.n_options, create.options) {
       guard let value = option.values.first else { continue }
-      func locale() throws -> String { try DatabaseLocale.canonicalName(value, at: option.location) }
+      func locale() throws -> String {
+        guard TextLocale.exists(value) else {
+          throw SQLError(
+            .wrongObjectType, "invalid locale name: \"\(value)\"", hint: "Use 'C', 'C.UTF-8' or a name like 'en_US.UTF-8'.")
+        }
+        return value == "POSIX" ? "C" : value
+      }
       switch option.name {
       case "owner": database.owner = .named(value)
       case "template": database.template = value
@@ -18,9 +24,14 @@ extension Parser {
         let name = try locale()
         database.collate = database.collate ?? name
         database.ctype = database.ctype ?? name
+      case "icu_locale": database.icuLocale = value
+      case "locale_provider":
+        guard ["libc", "icu"].contains(value.asciiLowercased) else {
+          throw SQLError(.invalidObjectDefinition, "unrecognized locale provider: \(value)")
+        }
+        database.usesICU = value.asciiLowercased == "icu"
       // These ask for what every database has anyway.
       case "encoding" where TextEncoding(name: value)?.isUTF8 == true: break
-      case "locale_provider" where value.asciiLowercased == "libc": break
       case "strategy" where ["wal_log", "file_copy"].contains(value.asciiLowercased): break
       default: try apply(option, to: &database.options, in: "CREATE DATABASE")
       }

@@ -13,8 +13,8 @@ extension InformationSchema {
       naming(prefix, type.definition?.schema ?? view.catalog.schema(providedBy: type.provider) ?? 0, type.name),
       dimensions(type, field.modifier))
     row["data_type"] = .text(type.isPlainArray ? "ARRAY" : type.dependency != nil ? "USER-DEFINED" : type.displayName)
-    guard let collation = field.collation else { return row }
-    return merged(row, naming("collation", SchemaDescriptor.system.oid, collation.rawValue))
+    guard let collation = field.collation.flatMap({ view.catalog.descriptor(of: $0) }) else { return row }
+    return merged(row, naming("collation", collation.schema, collation.name))
   }
 
   /// The column of a domain shows the underlying type, and names the domain separately.

@@ -20,8 +20,8 @@ extension InformationSchema {
       "is_grantable": answer(false),
     ]
     var rows: [Row] = []
-    for collation in Collation.allCases where includesPublic || principal.inherits(Role.administratorName) {
-      rows.append(merged(object("COLLATION", SchemaDescriptor.system.oid, collation.rawValue), everyone))
+    for collation in CollationListing.all(in: view.catalog) where includesPublic || principal.inherits(Role.administratorName) {
+      rows.append(merged(object("COLLATION", collation.schema, collation.name), everyone))
     }
     for type in view.catalog.stored.types where isDomain(type) {
       let name = object("DOMAIN", type.schema, type.name)

@@ -13,11 +13,13 @@ extension SystemTable {
     SystemTable("pg_database") { view in
       try view.session.databases().map { database -> Row in
         let properties = DatabaseProperties(of: database, in: try view.policy)
+        let icu: Datum = database.locale.icu.map(Datum.text) ?? .null
         return [
           "oid": .integer(database.oid), "datname": .text(database.name),
           "datdba": SystemView.roleOID(try view.policy.owner(of: Securable(database))),
           "datacl": try view.accessList(of: Securable(database)), "encoding": utf8Encoding,
-          "datlocprovider": .text("c"), "datistemplate": .bool(properties.isTemplate),
+          "datlocprovider": .text(icu.isNull ? "c" : "i"), "daticulocale": icu,
+ "datistemplate": .bool(properties.isTemplate),
           "datallowconn": .bool(properties.allowsConnections), "datconnlimit": .int(-1),
           "dattablespace": .integer(defaultTablespace),
           "datcollate": .text(database.locale.collate), "datctype": .text(database.locale.ctype),

@@ -1,12 +1,22 @@
-/// A collation. All of them sort by code point, so they differ only in which characters are letters.
-/// The raw values are the names in `pg_collation`, and are stored in the catalog.
-package enum Collation: String, Codable, CaseIterable, Sendable {
+/// A reference to a row of `pg_collation`. Its `CollationDefinition` is in the catalog.
+///
+/// It is stored as its OID, or as its name if it is one of `basic`.
+package struct Collation: Codable, Hashable, Sendable {
+  package let oid: OID
+
+  package init(oid: OID) { self.oid = oid }
+
   /// That of the database.
-  case `default`
-  case c = "C"
-  case posix = "POSIX"
-  case ucsBasic = "ucs_basic"
-  case utf8 = "C.utf8"
+  package static var `default`: Collation { Collation(oid: 100) }
+  package static var c: Collation { Collation(oid: 950) }
+  /// That of a column which is computed from values with different collations. It is never stored.
+  package static var indeterminate: Collation { Collation(oid: 0) }
+
+  /// The collations that do not depend on ICU.
+  package static let basic: [(oid: OID, name: String, locale: String)] = [
+    (100, "default", "C"), (950, "C", "C"), (951, "POSIX", "POSIX"), (12_340, "ucs_basic", "C"),
+    (12_341, "C.utf8", "C.utf8"),
+  ]
 
   /// Returns the collation that values of a type have by default, or nil if the type is not collatable.
   package init?(of type: SQLType) {
@@ -15,21 +25,18 @@ package enum Collation: String, Codable, CaseIterable, Sendable {
     self = base == .name ? .c : .default
   }
 
-  package var oid: OID {
-    switch self {
-    case .default: 100
-    case .c: 950
-    case .posix: 951
-    case .ucsBasic: 12_340
-    case .utf8: 12_341
-    }
+  package init(from decoder: any Decoder) throws {
+    let name = try? String(from: decoder)
+    oid = try Self.basic.first { $0.name == name }?.oid ?? OID(from: decoder)
   }
 
-  /// Nil if the database decides.
-  package var letters: Letters? { self == .default ? nil : self == .utf8 ? .unicode : .ascii }
+  package func encode(to encoder: any Encoder) throws {
+    guard let name = Self.basic.first(where: { $0.oid == oid })?.name else { return try oid.encode(to: encoder) }
+    try name.encode(to: encoder)
+  }
 
-  /// The clause that selects it, with a leading space.
-  package var clause: String { " COLLATE " + Quoting.identifier(rawValue) }
+  /// The OID if a user has created the collation, and so can drop it.
+  package var dependency: OID? { oid >= 16_384 ? oid : nil }
 
   /// Throws 42804 unless values of this type can have a collation.
   package static func check(appliesTo type: SQLType) throws {
@@ -62,23 +69,63 @@ package enum Letters: CaseIterable, Sendable {
   private func uppercased(_ scalar: Unicode.Scalar) -> Unicode.Scalar { covers(scalar) ? scalar.uppercased : scalar }
 }
 
-/// The locale of a database, as `pg_database` reports it.
-package struct DatabaseLocale: Codable, Hashable, Sendable {
-  package var collate = DatabaseLocale.unicode
-  package var ctype = DatabaseLocale.unicode
+/// The locale of a database or a collation.
+package struct TextLocale: Codable, Hashable, Sendable {
+  /// Names in the style of the C library, such as `C` or `en_US.UTF-8`.
+  package var collate = TextLocale.unicode
+  package var ctype = TextLocale.unicode
+  /// Set if the provider is ICU. It overrides the other two.
+  package var icu: String?
 
   package init() {}
 
+  package init(libc name: String) {
+    collate = name
+    ctype = name
+  }
+
+  package init(icu: String) { self.icu = icu }
+
   package static let unicode = "C.UTF-8"
 
-  package var letters: Letters { ctype == Collation.c.rawValue ? .ascii : .unicode }
+  package var letters: Letters { icu == nil && (ctype == "C" || ctype == "POSIX") ? .ascii : .unicode }
 
-  /// Returns the name under which a locale is stored. Throws 0A000 unless the locale sorts by code point.
-  package static func canonicalName(_ name: String, at location: Int) throws -> String {
-    if name == Collation.c.rawValue || name == Collation.posix.rawValue { return Collation.c.rawValue }
-    guard name == unicode || name == Collation.utf8.rawValue else {
-      throw SQLError.unsupported("the locale \"\(name)\"", hint: "Use 'C.UTF-8' or 'C'.", at: location)
-    }
-    return name
+  /// The locale of ICU by which text sorts. Nil if it sorts by code point.
+  package var order: String? { icu ?? Self.languageTag(of: collate) }
+
+  package func behaves(like other: TextLocale) -> Bool { letters == other.letters && order == other.order && icu == other.icu }
+
+  /// Returns `en-US` for `en_US` and for `en_US.UTF-8`. Returns nil for a name of another form, or an unknown locale.
+  package static func languageTag(of name: String) -> String? {
+    let parts = withoutEncoding(name).split(separator: "_", omittingEmptySubsequences: false)
+    guard parts.count == 2 else { return nil }
+    let tag = parts.joined(separator: "-")
+    return LanguageTags.regional.position(of: tag) == nil ? nil : tag
+  }
+
+  /// Whether this is the name of a locale in the style of the C library.
+  package static func exists(_ name: String) -> Bool {
+    name == "POSIX" || withoutEncoding(name) == "C" || languageTag(of: name) != nil
+  }
+
+  private static func withoutEncoding(_ name: String) -> Substring {
+    let suffix = [".utf-8", ".utf8"].first { name.asciiLowercased.hasSuffix($0) }
+    return name.dropLast(suffix?.count ?? 0)
+  }
+}
+
+/// The rules of a collation. It is stored as JSON, so renaming a property changes the format.
+package struct CollationDefinition: Codable, Equatable, Sendable {
+  package var locale: TextLocale
+  /// Whether only identical strings are equal.
+  package var isDeterministic = true
+  /// What `pg_collation` reports. Each index records the version on which it relies by itself.
+  package var version: String?
+
+  package init(_ locale: TextLocale) { self.locale = locale }
+
+  /// Returns nil if text sorts by code point. Throws 22023 if ICU rejects the locale.
+  package func makeCollator() throws -> Collator? {
+    try locale.order.map { try Collator(locale: $0, isDeterministic: isDeterministic) }
   }
 }

@@ -3,7 +3,7 @@ import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 
-/// Compares and sorts rows by some of their vectors. All collations order text by its bytes.
+/// Compares and sorts rows by some of their vectors. Text is ordered by its bytes (see `CollationRewriter`).
 ///
 /// The leading keys that are typed are sorted by a `ColumnSorter`. Only the rows that are equal in those are compared value by value.
 final class RowComparator {

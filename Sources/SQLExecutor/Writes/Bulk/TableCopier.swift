@@ -27,7 +27,7 @@ package struct TableCopier {
   private let context: ExecutionContext
 
   package init(from table: TableDescriptor, _ environment: any ExecutionEnvironment) throws {
-    layout = try environment.layout(of: table, index: nil)
+    layout = try environment.layout(of: table.ignoringCollatorVersions, index: nil)
     context = ExecutionContext(environment, parameters: [])
   }
 

@@ -1,0 +1,188 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Resolves collations, and makes expressions obey them (Docs/Decisions/0147).
+///
+/// All comparisons of values are by bytes. Under a collator, `a < b` therefore becomes `key(a) < key(b)`. So does `a = b`, but only
+/// if the collator is nondeterministic. Joins, lists, subqueries and pushdown then need no knowledge of collations.
+package struct CollationBinder {
+  private let binder: Binder
+
+  package init(_ binder: Binder) { self.binder = binder }
+
+  /// Resolves the name in a COLLATE clause. A view keeps the collation that the name had when it was created.
+  func collation(named name: Syntax.Name, at location: Int) throws -> Collation {
+    if binder.isBindingStored, let oid = OID(name.name) { return Collation(oid: oid) }
+    if let known = binder.view?.references.first(where: { $0.location == location }) {
+      return Collation(oid: known.oid)
+    }
+    let predefined = name.schema ?? "pg_catalog" == "pg_catalog" ? PredefinedCollations.named(name.name) : nil
+    let collation = try predefined.map { Collation(oid: $0.oid) } ?? binder.names.collation(name)
+    if let oid = collation.dependency { binder.references.append(.init(location: location, oid: oid)) }
+    if predefined?.collation?.locale.order != nil { binder.newFunction = "COLLATE" }
+    return collation
+  }
+
+  /// Nil stands for the collation of the database.
+  private func definition(of collation: Collation?) throws -> CollationDefinition {
+    guard let collation, collation != .default else { return CollationDefinition(binder.context.locale) }
+    let catalog = (collation.dependency == nil ? binder.resolver : binder.names).catalog
+    guard let definition = catalog.descriptor(of: collation)?.collation else {
+      throw SQLError(.undefinedObject, "collation with OID \(collation.oid) does not exist")
+    }
+    return definition
+  }
+
+  /// Returns nil if the values are compared by their bytes. Throws 42P22.
+  package func collator(_ collation: Collation?, for type: SQLType) throws -> Collator? {
+    guard let ofType = Collation(of: type) else { return nil }
+    guard collation != .indeterminate else { throw SQLError.indeterminateCollation(for: "a comparison of strings") }
+    return try definition(of: collation ?? ofType).makeCollator()
+  }
+
+  /// Like the other `collator`, for the collation that some values have together.
+  package func collator(of values: [Expression]) throws -> Collator? {
+    guard binder.usesCollations, values.contains(where: { Collation(of: $0.type) != nil }) else { return nil }
+    return try collator(CollationDerivation(of: values, columns: binder.columns).effective, for: .text)
+  }
+
+  /// Whether two expressions, which may be equal otherwise, have the same collation.
+  func agree(_ a: Expression, _ b: Expression) -> Bool {
+    !binder.usesCollations
+      || CollationDerivation(of: [a], columns: binder.columns).effective
+        == CollationDerivation(of: [b], columns: binder.columns).effective
+  }
+
+  /// Binds GREATEST or LEAST.
+  func extremum(_ plain: Expression) throws -> Expression {
+    guard let collator = try collator(of: plain.arguments) else { return plain }
+    let pairs = Expression(plain.operation, plain.arguments.map { $0.paired(by: collator) }, type: .any)
+    return pairs.unpaired(by: collator, like: plain)
+  }
+
+  /// Returns the function to call in place of a built-in one, and replaces its arguments by their keys if it compares them.
+  /// Throws 42P21 or 42P22 if their collations disagree, and 0A000 if the function needs a deterministic one.
+  func adapt(_ function: Function, to arguments: inout [Expression]) throws -> Function {
+    guard arguments.contains(where: { Collation(of: $0.type) != nil }) else { return function }
+    let name = function.name
+    let derivation = CollationDerivation(of: arguments, columns: binder.columns)
+    if !binder.isLenient { try derivation.checkExplicit(binder.resolver) }
+    if name == "pg_collation_for" { return reporting(derivation.effective ?? .default, like: function) }
+    guard Collation(of: arguments[0].type) != nil else { return function }
+    let variants =
+      function.parameters.contains(.int4) && name == "substring" ? nil : Self.variants[ObjectIdentifier(function)]
+    let compares = function.comparison != nil || arguments[0].type.element != nil && Self.elementTests.contains(name)
+    let searches = Self.searches.contains(name) || variants != nil && TextMapping(rawValue: name) == nil
+    guard compares || searches || variants != nil else { return function }
+    guard derivation.effective != .indeterminate else {
+      if binder.isLenient { return function }
+      throw SQLError.indeterminateCollation(for: name)
+    }
+    let definition = try definition(of: derivation.effective)
+    if compares { return try comparing(&arguments, with: function, definition) }
+    guard definition.isDeterministic || !searches else {
+      throw SQLError.unsupported(
+        "\(name) with a nondeterministic collation", hint: "Add COLLATE \"default\" to an argument.")
+    }
+    guard let variants else { return function }
+    if definition.locale.icu != nil, let collator = try definition.makeCollator(),
+      let variant = CollatedFunctions.mappingCase(function, collator)
+    {
+      return variant
+    }
+    return derivation.collation == nil ? function : variants[definition.locale.letters] ?? function
+  }
+
+  private func comparing(_ arguments: inout [Expression], with function: Function, _ definition: CollationDefinition)
+    throws
+    -> Function
+  {
+    let orders = function.comparison.map { $0 != .equal && $0 != .notEqual } ?? false
+    guard orders || !definition.isDeterministic, let collator = try definition.makeCollator() else { return function }
+    for position in 0..<2 { arguments[position] = arguments[position].collationKey(by: collator) }
+    guard arguments[0].type == .bytea else { return function }
+    return FunctionTable.standard.named(function.name).first { $0.parameters == [.bytea, .bytea] } ?? function
+  }
+
+  /// Implements COLLATION FOR.
+  private func reporting(_ collation: Collation, like function: Function) -> Function {
+    let name: Datum = collation == .indeterminate ? .null : .text(binder.names.name(of: collation))
+    return Function(function.name, function.parameters, function.result, function.traits, .scalar { _ in name })
+  }
+
+  /// The functions that test the elements of an array for equality.
+  private static let elementTests = ["@>", "<@", "&&", "array_position", "array_positions"]
+  /// The functions that look for bytes, apart from those of regular expressions.
+  private static let searches = [
+    "~~", "!~~", "^@", "starts_with", "position", "strpos", "replace", "split_part", "string_to_array",
+    "string_to_table",
+    "array_remove", "array_replace",
+  ]
+
+  /// The functions and operators that read `Call.letters`.
+  private static let sensitiveNames = """
+    lower upper initcap ~~* !~~* ~ !~ ~* !~* substring regexp_count regexp_instr regexp_like regexp_match
+    regexp_matches regexp_replace regexp_split_to_array regexp_split_to_table regexp_substr
+    """
+
+  /// Each variant exists once, so that equal calls compare as equal. Never iterated.
+  private static let variants: [ObjectIdentifier: [Letters: Function]] = {
+    var variants: [ObjectIdentifier: [Letters: Function]] = [:]
+    for function in sensitiveNames.split(whereSeparator: \.isWhitespace).flatMap({
+      FunctionTable.standard.named(String($0))
+    }) {
+      for letters in Letters.allCases {
+        variants[ObjectIdentifier(function), default: [:]][letters] = variant(of: function, with: letters)
+      }
+    }
+    return variants
+  }()
+
+  private static func variant(of function: Function, with letters: Letters) -> Function {
+    @Sendable func collated(_ call: Call) -> Call {
+      var call = call
+      call.collationLetters = letters
+      return call
+    }
+    let body: Function.Body =
+      switch function.body {
+      case .scalar(let scalar): .scalar { try scalar(collated($0)) }
+      case .rows(let fields, let start): .rows(fields: fields) { try start(collated($0)) }
+      case .aggregate, .window: function.body
+      }
+    return Function(function.name, function.parameters, function.result, function.traits, body)
+  }
+}
+
+extension Expression {
+  /// Set if this node is one that only applies a collator.
+  var collationConversion: CollatedFunctions.Conversion? {
+    guard let function, function.collator != nil else { return nil }
+    return CollatedFunctions.Conversion(rawValue: function.name)
+  }
+
+  /// The expression as it was written.
+  package var withoutCollationKey: Expression { collationConversion == nil ? self : arguments[0] }
+
+  /// Returns the value whose key this is under a collator, or nil if it is no such key.
+  package func operand(ofKeyBy collator: CollatorIdentity) -> Expression? {
+    collationConversion == .key && collator.hasRules(of: function?.collator?.identity) ? arguments[0].withoutCasts : nil
+  }
+
+  package func collationKey(by collator: Collator) -> Expression {
+    let keyType = type.element == nil ? .bytea : SQLType.bytea.array ?? .anyArray
+    return Expression(.call(CollatedFunctions.function(for: .key, collator)), [self], type: keyType)
+  }
+
+  func paired(by collator: Collator) -> Expression {
+    Expression(.call(CollatedFunctions.function(for: .pair, collator)), [self], type: .any)
+  }
+
+  func unpaired(by collator: Collator, like original: Expression) -> Expression {
+    Expression(
+      .call(CollatedFunctions.function(for: .value, collator)), [self], type: original.type, modifier: original.modifier
+    )
+  }
+}

@@ -1,0 +1,211 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// A partitioned table as one statement uses it (Docs/Decisions/0138).
+///
+/// The plan has a single node for the table. The executor asks this object for the plan of a partition when it first reaches that
+/// partition, so no cost grows with the partitions that are pruned. A partition's plan has the same `ColumnID`s as the table's, in
+/// the partition's own order, so all expressions of the statement apply to it unchanged.
+///
+/// Only the binder changes a tree. Afterwards, sessions share it.
+package final class PartitionTree {
+  package let root: PartitionLevel
+  /// One column for each of the root's.
+  package let columns: [ColumnID]
+  /// The column with the OID of each row's partition.
+  package let tableOID: ColumnID
+  /// Set by ONLY. A scan then finds no rows.
+  package internal(set) var excludesPartitions = false
+  /// For a modification: whether a partition has a BEFORE trigger for its rows, the ids of the root's columns in SET, and whether
+  /// ON CONFLICT names its arbiters.
+  private(set) var interceptsRows = false
+  private var assigned: [UInt16] = []
+  var hasConflictTarget = false
+  private let catalog: StoredCatalog
+  /// The statement's columns, at least up to `tableOID`.
+  private let statementColumns: [ColumnInfo]
+
+  init(_ table: TableDescriptor, columns: [ColumnID], alias: String, depth: Int, _ binder: Binder) throws {
+    let catalog = binder.names.catalog.stored
+    self.catalog = catalog
+    self.columns = columns
+    root = try PartitionLevel(table, columns: columns, in: catalog, binder)
+    tableOID = binder.newColumn("tableoid", of: alias, type: .oid, depth: depth)
+    statementColumns = binder.columns
+  }
+
+  /// Returns a table of the tree, as of the plan's catalog. Throws XX001.
+  package func table(_ oid: OID) throws -> TableDescriptor {
+    guard case .table(let table)? = catalog.relation(oid) else { throw SQLError.invalidCatalog }
+    return table
+  }
+
+  /// Binds the key of a partition that is itself partitioned.
+  package func level(of table: TableDescriptor, _ context: any PlanningContext) throws -> PartitionLevel {
+    try PartitionLevel(table, columns: arranged(columns, for: table), in: catalog, binder(context))
+  }
+
+  /// Puts one element for each of the root's columns into the order of a partition's.
+  private func arranged<Element>(_ elements: [Element], for table: TableDescriptor) throws -> [Element] {
+    try root.table.positions(ofColumnsOf: table).map { elements[$0] }
+  }
+
+  private func binder(_ context: any PlanningContext) -> Binder {
+    let binder = Binder(context, names: context.cachedNames)
+    binder.continueStatement(with: statementColumns)
+    return binder
+  }
+
+  // MARK: - Reading
+
+  /// Returns the scan of one leaf. It uses the leaf's part of the index that the optimizer has chosen for `whole`. If the rest of the
+  /// plan does not rely on that choice, the leaf's own indexes compete too.
+  package func scan(of leaf: TableDescriptor, for whole: Scan, _ context: any PlanningContext) throws -> Scan {
+    let positions = try leaf.positions(ofColumnsOf: root.table)
+    let conditions = whole.pruning?.conditions ?? []
+    var scan = whole
+    scan.table = leaf
+    scan.columns = try arranged(columns, for: leaf)
+    scan.positions = whole.positions.map { positions[$0] }.sorted()
+    scan.statistics = catalog.statistics(of: leaf.oid)
+    scan.partitions = nil
+    scan.pruning = nil
+    let access = whole.access
+    let isOrdered = whole.pruning?.order.isEmpty == false
+    let isBinding = isOrdered || access.isPoint || access.prefix.contains { $0.isList }
+    if !isBinding, !conditions.isEmpty, leaf.allIndexes.contains(where: { $0.inheritedFrom == nil }) {
+      scan = try choosingIndex(for: scan, by: conditions, context)
+    } else if access.storedKey == nil,
+      let chosen = access.index ?? (access.isWhole && !isOrdered ? nil : root.table.primaryKey)
+    {
+      guard let index = catalog.index(of: leaf, inheriting: chosen.oid) else { throw SQLError.invalidCatalog }
+      let covered = index.coveredPositions(in: leaf)
+      scan.access.index = index.storage == nil ? nil : index
+      scan.isIndexOnly = whole.isIndexOnly && index.storage != nil && scan.positions.allSatisfy { covered.contains($0) }
+    }
+    if scan.allowsPushdown { scan.pushdown = Pushdown(filtering: scan, by: conditions) }
+    return scan
+  }
+
+  private func choosingIndex(for original: Scan, by conditions: [Expression], _ context: any PlanningContext) throws
+    -> Scan
+  {
+    let binder = binder(context)
+    let folder = ConstantFolder(context, charging: MemoryReservation(context.memory))
+    var scan = original
+    scan.indexes = []
+    for index in scan.table.allIndexes where index.isValid {
+      var rule = try binder.rule(for: index, of: scan.table, columns: scan.columns)
+      rule.keys = try rule.keys.map(folder.fold)
+      rule.predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
+      scan.indexes.append(rule)
+    }
+    var estimator = Estimator(literals: nil)
+    estimator.disabled = context.disabledMethods
+    estimator.add(Plan(.scan(scan)))
+    return AccessChooser(scan, conditions: conditions, estimator).choose(order: [], isLimited: false).scan
+  }
+
+  // MARK: - Writing
+
+  /// Tells the binder about the functions that writing to any partition can call, because they decide how the whole statement runs.
+  func prepareToWrite(_ events: [TriggerEvent], assigning assigned: [UInt16], _ binder: Binder) throws {
+    self.assigned = assigned
+    // An update can move a row, which deletes and inserts it.
+    let possible: [TriggerEvent] = events.contains(.update) ? [.insert, .update, .delete] : events
+    let snapshot = binder.names.catalog
+    for table in catalog.descendants(of: root.table.oid) {
+      binder.context.charge(work: 16)
+      for trigger in table.triggers where trigger.isForEachRow && trigger.events.contains(where: possible.contains) {
+        binder.noteRoutine(isVolatile: trigger.timing == .before)
+        if trigger.timing == .before { interceptsRows = true }
+      }
+      for expression in table.storedExpressions + table.triggers.compactMap({ $0.condition }) {
+        for routine in expression.objects.compactMap({ snapshot.routine($0) }) {
+          binder.noteRoutine(routine.volatility)
+        }
+      }
+    }
+  }
+
+  /// Returns the constraints, the indexes and the row triggers of one leaf.
+  package func rules(of leaf: TableDescriptor, _ context: any PlanningContext) throws -> (TableRules, TriggerRules?) {
+    let binder = binder(context)
+    var rules = try binder.rules(for: leaf, columns: arranged(columns, for: leaf))
+    rules.partition = try PartitionConstraint(rules, in: catalog, binder)
+    var table = leaf
+    table.triggers.removeAll { !$0.isForEachRow }
+    let updated = try leaf.columnIDs(assigned, of: root.table)
+    return (rules, try binder.triggers(of: table, for: [.insert, .update, .delete], assigned: updated))
+  }
+
+  /// Returns an INSERT with ON CONFLICT for one leaf. It reads its new rows from the columns `conflict.excluded`.
+  package func upsert(
+    into leaf: TableDescriptor, for whole: Modification, _ conflict: Modification.OnConflict,
+    _ context: any PlanningContext
+  ) throws -> Modification {
+    var own = conflict
+    own.excluded = try arranged(conflict.excluded, for: leaf)
+    own.values = try conflict.values.map { try arranged($0, for: leaf) }
+    own.usedPositions = nil
+    if hasConflictTarget {
+      own.arbiters = conflict.arbiters.compactMap { catalog.index(of: leaf, inheriting: $0)?.oid }
+    } else {
+      let indexes = leaf.allIndexes.filter { ($0.isUnique || $0.conflicts != nil) && $0.isValid }
+      guard !indexes.contains(where: { $0.isDeferrable }) else {
+        throw SQLError(
+          .objectNotInPrerequisiteState, "ON CONFLICT cannot use a deferrable constraint of \"\(leaf.name)\"")
+      }
+      own.arbiters = indexes.map { $0.oid }
+    }
+    let (rules, triggers) = try rules(of: leaf, context)
+    var change = whole
+    change.rules = rules
+    change.triggers = triggers
+    change.onConflict = own
+    change.values = zip(own.excluded, leaf.columns).map {
+      Expression(.column($0), type: $1.type, modifier: $1.modifier)
+    }
+    change.partitions = nil
+    change.buffersInput = false
+    change.addGeneratedValues()
+    return change
+  }
+}
+
+/// A partitioned table with its key bound.
+package struct PartitionLevel {
+  package let table: TableDescriptor
+  package let map: PartitionMap
+  /// One for each column of the key.
+  package let keys: [Expression]
+
+  /// `columns` has one element for each of the table's.
+  init(_ table: TableDescriptor, columns: [ColumnID], in catalog: StoredCatalog, _ binder: Binder) throws {
+    let map = try catalog.partitionMap(of: table.oid)
+    self.table = table
+    self.map = map
+    keys = try map.key.columns.map { (key: PartitionKey.Column) -> Expression in
+      guard let stored = key.expression else { return binder.reference(columns[table.position(ofColumn: key.id)]) }
+      let folder = ConstantFolder(binder.context, charging: MemoryReservation(binder.context.memory))
+      return try folder.fold(binder.resolvingUnknown(binder.bind(stored, in: table, columns: columns)))
+    }
+    try map.checkCollators()
+  }
+}
+
+/// The condition that the rows of a partition satisfy: each ancestor routes them toward it.
+package final class PartitionConstraint {
+  /// From the parent upward. Their keys use the columns of the partition's rules.
+  package let ancestors: [PartitionLevel]
+
+  /// Returns nil unless the table is a partition.
+  package init?(_ rules: TableRules, in catalog: StoredCatalog, _ binder: Binder) throws {
+    guard rules.table.partitionOf != nil else { return nil }
+    ancestors = try catalog.ancestors(of: rules.table).map { (ancestor: TableDescriptor) -> PartitionLevel in
+      let columns = try rules.table.positions(ofColumnsOf: ancestor).map { rules.columns[$0] }
+      return try PartitionLevel(ancestor, columns: columns, in: catalog, binder)
+    }
+  }
+}

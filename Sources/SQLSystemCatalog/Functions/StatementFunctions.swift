@@ -1,0 +1,45 @@
+import FSPrimitives
+import FSSQLFunctions
+import FSSQLSession
+import FSSQLTypes
+
+/// The functions for the running statement and its transaction, for delays, and for random numbers.
+enum StatementFunctions {
+  static func add(to table: inout FunctionTable) {
+    table.add("current_query", [], .text, [.volatile, .acceptsNull]) { call in
+      call.session.clientStatement.map { Datum.bytes($0.text) } ?? .null
+    }
+    table.add("txid_current pg_current_xact_id", [], .int8, .stable) {
+      .int(try Sequences.transactionNumber($0.session))
+    }
+    table.add("txid_current_if_assigned pg_current_xact_id_if_assigned", [], .int8, .stable) { call in
+      let transaction = call.session.transaction
+      guard transaction.number != 0 || transaction.storage.hasWritten else { return .null }
+      return .int(try Sequences.transactionNumber(call.session))
+    }
+    table.add("pg_jit_available", [], .bool, .volatile) { _ in .bool(false) }
+
+    table.add("pg_sleep", [.float8], .void, .volatile) { try sleep(microseconds: $0[0].float * 1e6, $0) }
+    table.add("pg_sleep_for", [.interval], .void, .volatile) {
+      try sleep(microseconds: Double($0[0].interval.span), $0)
+    }
+    table.add("pg_sleep_until", [.timestamptz], .void, .volatile) { call in
+      try sleep(microseconds: Double(call[0].int) - Double(call.context.clockTime), call)
+    }
+
+    table.add("random", [], .float8, .volatile) { call in
+      let bits: UInt64 = call.session.seededRandom?.next() ?? call.context.random()
+      return .float(Double(bits >> 11) * 0x1p-53)
+    }
+    table.add("setseed", [.float8], .void, .volatile) { call in
+      guard abs(call[0].float) <= 1 else { throw SQLError.invalidParameter("the seed must be between -1 and 1") }
+      call.session.seededRandom = SeededRandom(seed: call[0].float.bitPattern)
+      return .bytes([])
+    }
+  }
+
+  private static func sleep(microseconds: Double, _ call: Call) throws -> Datum {
+    try call.session.timer.sleep(.microseconds(microseconds > 0 ? UInt64(min(microseconds, 1e15)) : 0))
+    return .bytes([])
+  }
+}
