@@ -64,11 +64,27 @@ class Locales(CatalogCase):
         self.assertEqual(connection.execute("""select upper('é' collate "C.utf8"), upper('é' collate "default")""").fetchone(), ("É", "é"))
         self.assertIn("LOCALE = 'C';", postgres.run(cluster, "pg_dump", "--create", "--schema-only", "indexed"))
 
+    def test_a_database_that_sorts_by_a_language(self):
+        ordered = "select array(select w from unnest(array['z', 'ä', 'B']) w order by w), upper('ß'), 'a'::name < 'B'"
+        cases = {"": ("Bzä", "ß"), "locale 'en_US.UTF-8'": ("äBz", "ß"), "locale_provider icu icu_locale 'de'": ("äBz", "SS")}
+        for number, (options, (order, upper)) in enumerate(cases.items()):
+            with self.subTest(options):
+                connection = self.create_database(f"language_{number}", options)
+                self.assertEqual(connection.execute(ordered).fetchone(), (list(order), upper, False))
+                connection.execute("create table t (w text primary key); insert into t values ('z'), ('ä'), ('B')")
+                query = f"select w from t where w > '{order[0]}' order by w"
+                self.assertEqual([word for (word,) in connection.execute(query)], list(order[1:]))
+                plan = str(connection.execute(f"explain {query}").fetchall())
+                self.assertIn("Index Cond", plan)
+                self.assertNotIn("Sort", plan)
+
     def test_no_option_is_ignored(self):
         connection = self.connect()
-        for options in ("locale 'en_US.UTF-8'", "locale_provider icu", "encoding 'LATIN1'", "connection limit 3",
+        for options in ("encoding 'LATIN1'", "connection limit 3",
                         "tablespace other", "oid 20000"):
             self.assert_fails("0A000", connection, f"create database refused {options}")
+        for state, options in ("42809", "locale 'xx_YY'"), ("22023", "locale_provider icu"), ("42P17", "icu_locale 'de'"):
+            self.assert_fails(state, connection, f"create database refused {options}")
         self.assert_fails("42601", connection, "create database refused locale 'C' locale 'C.UTF-8'")
         connection.execute("create database usual locale_provider libc connection limit -1 is_template false tablespace pg_default")
 

@@ -322,7 +322,9 @@ class UpgradeFromPreviousRelease(Case):
         self.execute(site, 1, "insert into page values (2, 'b.org'); create index on page using gin (to_tsvector('simple', body || ''))")
         self.execute(site, 2, "insert into page values (3, 'c.org')")
         self.assertEqual([search(node, "org") for node in (1, 2)], [[(1,), (2,), (3,)]] * 2)
-        for gated in ("create extension citext", "alter table page add ip inet", "create index on page ((id::bit(4)))",
+        for gated in ("create extension citext", 'create collation copied from "C"', "select txid_current()",
+                      """create view ordered as select 'a' < 'B' collate "en_US" """,
+                      "alter table page add ip inet", "create index on page ((id::bit(4)))",
                       "create view clock as select current_time::text",
                       "alter table page add v tsvector", "create index on page using gin (to_tsvector('english', body))"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, self.execute, site, 1, gated)
@@ -396,6 +398,8 @@ class UpgradeFromPreviousRelease(Case):
                           "create table g (a int); create view h as select x.a from g, unnest(array[g]) x",
                           "create table g (a int generated always as (1) stored)",
                           "create table g (a int); create view h as select a from g with check option",
+                          "create materialized view g as select 1", "create table g (); create view h as select 'g'::regtype::text",
+                          "create view g as select 1 a; alter view g alter a set default 1",
                           "create table g (k int) partition by hash (k)",
                           "create table g (k int primary key, up int references g on delete set null (up))",
                           "create table g (); create trigger h before update on g execute function suppress_redundant_updates_trigger()"):

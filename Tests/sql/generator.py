@@ -5,6 +5,7 @@ import re
 
 import grammar
 import scalar_forms
+from collation_forms import CollationForms
 from grammar import NUMBERS, ORDERED, TYPES
 from query_forms import QueryForms
 from security_forms import SecurityForms
@@ -15,7 +16,7 @@ ROWS = 12
 EXACT = ["bool", "int2", "int4", "int8", "text", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "ints", "texts"]
 
 
-class Generator(SecurityForms, QueryForms):
+class Generator(CollationForms, SecurityForms, QueryForms):
     rows = ROWS
 
     def __init__(self, seed):

@@ -6,6 +6,10 @@ create extension "uuid-ossp" schema extensions;
 create extension unaccent schema extensions;
 create extension pgcrypto schema extensions;
 select format('comment on extension %I is ''Installed''', extname) from pg_extension where extname <> 'plpgsql' \gexec
+create collation extensions.caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+create table glossary (term text collate extensions.caseless primary key, german text collate "de-x-icu" check (german < 'Zz'));
+create index on glossary (german collate extensions.caseless);
+insert into glossary values ('Oil', 'Öl');
 create text search dictionary stems (template = snowball, language = german);
 create text search configuration words (copy = english);
 alter text search configuration words alter mapping for word with extensions.unaccent, stems;
