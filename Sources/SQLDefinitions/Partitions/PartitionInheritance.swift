@@ -99,6 +99,10 @@ struct PartitionInheritance {
     for own in table.allIndexes where try own.inheritedFrom == nil && own.isValid && copier.canStand(own, for: index) {
       return table.updateIndex(own.oid) { $0.inheritedFrom = index.oid }
     }
+    // The entries are computed with the rights of the partition's owner, so no other role may choose the code.
+    if !index.expressions.allSatisfy({ $0.objects.isEmpty }) {
+      try editor.session.access.requireOwnership(of: editor.session.securable(.table(table)))
+    }
     var copy = try copier.copy(index)
     copy.inheritedFrom = index.oid
     try copier.add(copy, to: &table, isEmpty: isEmpty)

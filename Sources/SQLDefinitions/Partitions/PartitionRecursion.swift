@@ -40,6 +40,14 @@ struct PartitionRecursion {
         .invalidTableDefinition, "cannot \(action), which is inherited", hint: "Change the partitioned table.")
     }
     guard !isOnly || descendants.isEmpty else { throw SQLError.mustRecurse("cannot \(action) without its partitions") }
+    return try ownedTree()
+  }
+
+  /// Throws 42501 unless the current role owns all partitions.
+  private func ownedTree() throws -> [OID] {
+    for partition in descendants.compactMap({ editor.names.catalog.relation($0) }) {
+      try editor.session.access.requireOwnership(of: editor.session.securable(partition))
+    }
     return descendants + [oid]
   }
 
@@ -93,7 +101,7 @@ struct PartitionRecursion {
     case .setType, .dropExpression:
       if case .setType = change { try table.checkIsOutsidePartitionKey(name) }
       return try wholeTree("alter column \"\(name)\"", isInherited: parent != nil)
-    case .setDefault: return isOnly ? [oid] : descendants + [oid]
+    case .setDefault: return try isOnly ? [oid] : ownedTree()
     case .setNotNull(true):
       if descendants.allSatisfy({ isNotNull(in: editor.names.catalog.table($0)) }) { return [oid] }
       return try wholeTree("add NOT NULL to a table", isInherited: false)

@@ -45,7 +45,8 @@ enum PartitionRequirements {
       }
     }
     for trigger in table.triggers { try checkHasNoTransitionTables(trigger) }
-    for key in parent.foreignKeys where key.parent == table.oid {
+    let tree: [OID] = [table.oid] + editor.names.catalog.stored.descendants(of: table.oid).map { $0.oid }
+    for key in parent.foreignKeys where tree.contains(key.parent) {
       throw SQLError(
         .featureNotSupported,
         "cannot attach table \"\(table.name)\" as a partition because it is referenced by foreign key \"\(key.name)\"")

@@ -24,6 +24,7 @@ struct PartitionTriggers {
   func copy(_ trigger: TriggerDescriptor, of parent: TableDescriptor, to oid: OID, replaces: Bool) throws {
     guard trigger.isForEachRow else { return }
     let table = try editor.lockTable(oid)
+    try editor.session.access.require(anyOf: .trigger, on: editor.session.securable(.table(table)))
     let old = table.triggers.first { $0.name == trigger.name }
     guard old == nil || replaces && old?.constraint == nil else {
       throw TriggerEditor.exists(trigger.name, on: table.name)

@@ -41,7 +41,7 @@ struct PartitionValidator {
       let positions: [Int] = read.map { leaf.position(ofColumn: $0) }
       try TableCopier(from: leaf, session.statement).forEachBatch(positions: positions, skipsRepeats: false) { rows in
         let batch = Batch(columns: ids, rows: rows)
-        guard try levels.allSatisfy({ try accepts(batch, $0) }) else {
+        guard try levels.reversed().allSatisfy({ try accepts(batch, $0) }) else {
           throw SQLError(.checkViolation, "\(constraint) \"\(leaf.name)\" is violated by some row").naming(
             leaf, session.statement)
         }

@@ -74,7 +74,7 @@ final class BackedUpCatalog {
   }
 
   /// A partitioned table is restored with all its partitions, also those of other schemas. A partition whose parent is not restored
-  /// becomes a table of its own, and keeps what it has inherited.
+  /// is detached.
   private func completePartitionTrees() {
     var oids: [OID] = selected.map { $0.oid }
     var included = Set(oids)
@@ -86,9 +86,20 @@ final class BackedUpCatalog {
         if included.contains(owner), included.insert(object.oid).inserted { oids.append(object.oid) }
       }
     }
+    // A trigger's copies disappear with it, one level in each round.
+    var removesTriggers = true
+    while exchange(&removesTriggers, with: false) {
+      let tables: [TableDescriptor] = oids.compactMap { objects[$0] as? TableDescriptor }
+      var origins: Set<OID?> = [nil]
+      for trigger in tables.flatMap({ $0.triggers }) { origins.insert(trigger.oid) }
+      for var table in tables where !table.triggers.allSatisfy({ origins.contains($0.inheritedFrom) }) {
+        table.triggers.removeAll { !origins.contains($0.inheritedFrom) }
+        objects[table.oid] = table
+        removesTriggers = true
+      }
+    }
     for oid in oids {
       guard var table = objects[oid] as? TableDescriptor, let link = table.partitionOf, !included.contains(link.parent) else { continue }
-      for position in table.triggers.indices { table.triggers[position].inheritedFrom = nil }
       table.removePartitionLink()
       objects[oid] = table
       for key in table.foreignKeys {

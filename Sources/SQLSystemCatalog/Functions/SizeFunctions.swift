@@ -18,6 +18,13 @@ extension FunctionTable {
     add("pg_total_relation_size", [.regclass], .int8, .volatile) { call in
       try StoredSizes(call.session).bytes(of: call[0]) { $0.ownStorage + $0.indexStorage }
     }
+    add("pg_relation_filenode", [.regclass], .oid, .stable) { call in
+      let oid = OID(call[0].int)
+      guard let relation = try call.session.names().catalog.relation(oid), relation.kind != .view,
+        !relation.hasPartitionKey
+      else { return .null }
+      return .integer(relation.storageID ?? oid)
+    }
     add("pg_relation_size", [.regclass, .text], .int8, .volatile, optional: 1) { call in
       let fork = call.optional(1)?.string ?? "main"
       guard ["main", "fsm", "vm", "init"].contains(fork) else { throw SQLError.invalidParameter("invalid fork name") }

@@ -282,7 +282,7 @@ extension SystemTable {
 
 extension Relation {
   /// Identifies the stored table, and so changes when the relation is rewritten.
-  fileprivate var storageID: OID? {
+  var storageID: OID? {
     switch self {
     case .table(let table): StorageName.parse(table.storage)?.id
     case .index(let index, _): index.storage.flatMap { StorageName.parse($0)?.id }
