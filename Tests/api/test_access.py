@@ -134,7 +134,8 @@ STATEMENTS = {
     "discard": ("discard plans", None), "prepare": ("prepare q as select * from t", None), "deallocate": ("deallocate all", None),
     "setConstraints": ("set constraints all deferred", None), "notification": ("listen x; notify x", None),
     "createTable": ("create table n (id integer)", CREATE), "createTableAs": ("create table n as select 1", CREATE),
-    "createSequence": ("create sequence n", CREATE), "createView": ("create view n as select 1", CREATE),
+    "createSequence": ("create sequence n", CREATE), "view": ("create view n as select 1", CREATE),
+    "createTypedTable": ("create table n of pair", CREATE),
     "operatorOrCast": ("create operator === (function = int4eq, leftarg = int, rightarg = int)", CREATE),
     "createEnum": ("create type n as enum ()", CREATE), "createIndex": ("create index on t (id)", f"{OWN_TABLE}; {CREATE}"),
     "alterTable": ("alter table t add v integer", OWN_TABLE), "reindex": ("reindex table t", OWN_TABLE),
@@ -315,6 +316,7 @@ class Matrices(unittest.TestCase):
             postgres.connect(cluster, user=role("none"), password="nothing")
         admin.execute("create role x login; create role other; create table t (id integer); create sequence s; create type e as enum ('a')")
         admin.execute("create table whole (id integer) partition by list (id)")
+        admin.execute("create type pair as (a int, b int)")
         admin.execute("create procedure closed() language sql as 'select 1'; revoke execute on procedure closed from public")
         unprivileged = postgres.connect(cluster, 2, user="x", password=cluster.make_token("x"))
         self.addCleanup(unprivileged.close)

@@ -343,7 +343,7 @@ class ViewsOfNativeTables(RestoreCase):
         oids = "select oid::int from pg_class where relname in ('a', 'b', 'c', 'd') order by relname"
         self.assertNotEqual(self.in_target(oids), [list(row) for row in session.execute(oids)])
         for name in "abcd":
-            self.assertEqual(self.in_target(f"select id, pg_get_viewdef('of_{name}') from of_{name}"), [[name, f" select id from {name};"]])
+            self.assertEqual(self.in_target(f"select id, pg_get_viewdef('of_{name}') from of_{name}"), [[name, f" SELECT {name}.id\n   FROM {name};"]])
             self.assertEqual(self.in_target(f"""
                 select distinct coalesce(relname, proname) from pg_depend left join pg_class c on c.oid = objid
                 left join pg_proc p on p.oid = objid where refobjid = '{name}'::regclass and deptype = 'n' order by 1"""),
@@ -357,6 +357,30 @@ class ViewsOfNativeTables(RestoreCase):
             self.in_target(f"drop function in_{converted}")
             self.in_target(f"alter table {converted} add note text")
             self.assertEqual(self.in_target("select (table of_b) || (table of_c) || (table of_d)"), [["bcd"]])
+
+
+@marks.full
+class RestoredPartitions(RestoreCase):
+    def test_a_table_brings_its_partitions_and_a_partition_comes_alone(self):
+        session = self.new_database("parts", """
+            create schema old; create type size as enum ('s', 'l'); create table shop (id int primary key); insert into shop values (1);
+            create table box (id serial, s size, shop int references shop, primary key (id, s)) partition by list (s);
+            create table old.box_s partition of box for values in ('s'); create table box_l partition of box default;
+            create trigger quiet before update on box for each row execute function suppress_redundant_updates_trigger();
+            insert into box (s, shop) values ('s', 1), ('l', 1)""")
+        self.create()
+        placed = "select tableoid::regclass::text, s::text from {} order by id".format
+        self.restore("--database parts --table box --as twin")
+        session.execute("insert into twin (s) values ('s'); drop table box_l")
+        self.assertEqual(session.execute(placed("twin")).fetchall(), [("twin_s", "s"), ("twin_l", "l"), ("twin_s", "s")])
+        self.restore("--database parts --table box_l")
+        session.execute("alter table box_l validate constraint box_shop_fkey; alter table box attach partition box_l default")
+        self.assertEqual(session.execute(placed("box")).fetchall(), [("old.box_s", "s"), ("box_l", "l")])
+        session.execute("drop table box")
+        self.restore("--database parts --table box")
+        session.execute("alter table box validate constraint box_shop_fkey")
+        self.assertRaises(psycopg.errors.ForeignKeyViolation, session.execute, "delete from shop")
+        self.assertRaises(psycopg.errors.ForeignKeyViolation, session.execute, "insert into box_s values (9, 's', 2)")
 
 
 @marks.full
