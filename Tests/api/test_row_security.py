@@ -178,6 +178,15 @@ class RowSecurity(unittest.TestCase):
             self.admin.execute("grant limited to ann")
             self.assertEqual([counts(self.sql), counts(neighbor)], [{2}, {6}])
 
+    def test_an_old_snapshot_does_not_escape_a_new_policy(self):
+        self.admin.execute("create table opened (k int primary key, v int); insert into opened values (1, 1)")
+        snapshot = self.database.client.call("GET", "/v1/tables/opened/rows").headers["fs-snapshot"]
+        self.sql.execute("begin isolation level repeatable read; select from pg_class")
+        self.addCleanup(self.sql.execute, "rollback")
+        self.admin.execute("alter table opened enable row level security; grant select on opened to ann")
+        self.assertRaises(psycopg.errors.SerializationFailure, self.sql.execute, "select * from opened")
+        self.assertEqual(self.rejected(self.client("opened").scan, f"&snapshot={snapshot}"), 403)
+
     def test_only_a_superuser_changes_the_session_user(self):
         for statement in ("set session authorization admin", "select set_config('session_authorization', 'admin', false)"):
             self.assertRaises(InsufficientPrivilege, self.sql.execute, statement)

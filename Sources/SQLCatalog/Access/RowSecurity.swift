@@ -79,8 +79,10 @@ package struct RowSecurity: Codable, Sendable {
   package var isForced = false
   /// Sorted by name, which is the order in which restrictive policies are checked.
   package var policies: [RowPolicy] = []
+  /// Counts the changes. See `AccessList.securityRevision`.
+  package var revision = 0
 
-  var isUnused: Bool { !isEnabled && !isForced && policies.isEmpty }
+  var isUnused: Bool { revision == 0 && !isEnabled && !isForced && policies.isEmpty }
 
   /// Whether a policy names this role.
   package func mentions(_ role: String) -> Bool { policies.contains { $0.roles.contains(role) } }
@@ -102,7 +104,7 @@ package struct PolicySelection: Sendable {
 }
 
 extension StoredCatalog {
-  /// The tables that have policies, or a setting of row-level security.
+  /// The tables that have ever had a policy or a setting of row-level security.
   package var securedTables: [TableDescriptor] { index.members(of: .securedTables).compactMap { $0.table } }
 }
 

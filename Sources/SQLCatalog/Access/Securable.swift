@@ -14,6 +14,8 @@ package struct Securable: Sendable {
   package var owner: String?
   /// The privileges that everyone has until the first GRANT or REVOKE.
   package private(set) var publicPrivileges: Privileges = []
+  /// For a table: `RowSecurity.revision` of the definition that is being used.
+  package private(set) var securityRevision = 0
 
   package init(database oid: OID, name: String) {
     kind = .database
@@ -69,7 +71,9 @@ package struct Securable: Sendable {
     switch relation {
     case .table(let table) where table.native != nil: self.init(nativeTable: table.name)
     case .index(_, let table): self.init(.table(table), in: database)
-    case .table(let table): self.init(.table, table.oid, table.name, owner: table.owner, in: database)
+    case .table(let table):
+      self.init(.table, table.oid, table.name, owner: table.owner, in: database)
+      securityRevision = table.rowSecurity.revision
     case .view(let view):
       self.init(.view, view.oid, view.name, owner: view.owner, in: database)
       if view.extensionOID != nil { publicPrivileges = .select }
@@ -155,6 +159,9 @@ package struct AccessList: Codable, Equatable, Sendable {
   package var items: [Item]
   /// See `Securable.defaultsSchema`.
   package var defaultsSchema: OID?
+  /// The latest `RowSecurity.revision` of a table. The grants do not apply to an older definition, because a snapshot could
+  /// otherwise combine a new grant with the policies from before it. Needs cluster version 2.
+  package var securityRevision: Int?
 
   /// Returns the privileges of an object on which none have been granted or revoked.
   package init(initialFor object: Securable, owner: String) {

@@ -53,10 +53,10 @@ struct RowPolicyEditor {
 
   func apply(_ change: Syntax.RowSecurityChange, to oid: OID) throws {
     try session.require(.second, for: "row-level security")
-    try editor.updateTable(oid) { table in
+    try update(oid) { security in
       switch change {
-      case .setEnabled(let isOn): table.rowSecurity.isEnabled = isOn
-      case .setForced(let isOn): table.rowSecurity.isForced = isOn
+      case .setEnabled(let isOn): security.isEnabled = isOn
+      case .setForced(let isOn): security.isForced = isOn
       }
     }
   }
@@ -94,10 +94,20 @@ struct RowPolicyEditor {
   }
 
   private func replace(_ oid: OID, of table: OID, with policy: RowPolicy?) throws {
-    try editor.updateTable(table) { table in
-      var policies = table.rowSecurity.policies.filter { $0.oid != oid }
+    try update(table) { security in
+      var policies = security.policies.filter { $0.oid != oid }
       if let policy { policies.append(policy) }
-      table.rowSecurity.policies = policies.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+      security.policies = policies.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+    }
+  }
+
+  private func update(_ oid: OID, _ change: (inout RowSecurity) -> Void) throws {
+    try editor.updateTable(oid) { table in
+      change(&table.rowSecurity)
+      table.rowSecurity.revision += 1
+      guard !oid.isTemporary else { return }
+      let object = session.securable(.table(table))
+      try PolicyEditor(session).update(object, isRestrictive: false) { $0.securityRevision = object.securityRevision }
     }
     try editor.refresh()
   }

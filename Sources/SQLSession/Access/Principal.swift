@@ -67,8 +67,10 @@ package final class Principal {
   private func privileges(on object: Securable, includingColumns isIncluded: (UInt16) -> Bool) -> Privileges {
     guard role != nil else { return [] }
     guard !isSuperuser else { return object.kind.privileges }
+    let list = policy.list(of: object)
+    guard list.securityRevision == nil || !hasOutdatedPolicies(object) else { return [] }
     var held: Privileges = []
-    for item in policy.list(of: object).items where isAmong(item.grantee, in: object.database) {
+    for item in list.items where isAmong(item.grantee, in: object.database) {
       if item.column.map(isIncluded) ?? true { held.formUnion(item.privileges) }
     }
     let implied: Privileges = object.kind == .schema ? .usage : []
@@ -82,13 +84,18 @@ package final class Principal {
     if let table = requirement.unfilteredTable, policies(of: table, in: object.database) != nil { return false }
     let missing = requirement.privileges.subtracting(privileges(on: object))
     guard !missing.isEmpty else { return true }
-    guard let columns = requirement.columns, role != nil else { return false }
+    guard let columns = requirement.columns, role != nil, !hasOutdatedPolicies(object) else { return false }
     let grants = policy.list(of: object).items.filter { isAmong($0.grantee, in: object.database) }
     for (privilege, _, _) in Privileges.all where missing.contains(privilege) {
       let granted = Set(grants.compactMap { $0.privileges.contains(privilege) ? $0.column : nil })
       guard !granted.isEmpty, columns[privilege].isSubset(of: granted) else { return false }
     }
     return true
+  }
+
+  /// Whether the role would use a table with other row-level security than the latest.
+  func hasOutdatedPolicies(_ object: Securable) -> Bool {
+    role?.bypassesRowSecurity != true && policy[object.key]?.list?.securityRevision ?? 0 > object.securityRevision
   }
 
   private func isAmong(_ grantee: String, in database: OID) -> Bool {

@@ -254,7 +254,7 @@ package final class SessionAccess {
 
   /// Checks requirements, and records the accesses that are audited. `statement` has no constants.
   package func authorize(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
-    if let unmet = try unmet(requirements) { throw denial(unmet) }
+    if let unmet = try unmet(requirements) { throw try denial(unmet) }
     try recordAccess(requirements, statement: statement())
   }
 
@@ -323,9 +323,15 @@ package final class SessionAccess {
     return true
   }
 
-  private func denial(_ requirement: Requirement) -> SQLError {
+  private func denial(_ requirement: Requirement) throws -> SQLError {
     let object = requirement.object
     let role = requirement.role ?? session.user
+    if Principal(role, in: try policy()).hasOutdatedPolicies(object) {
+      // A retry helps unless the client has chosen the snapshot.
+      return SQLError(
+        session.currentTransaction?.storage.fixedSnapshot == nil ? .serializationFailure : .insufficientPrivilege,
+        "the row-level security of \(object.description) has changed since the snapshot", hint: "Use a new snapshot.")
+    }
     if requirement.unfilteredTable?.rowSecurity.isEnabled == true {
       return SQLError(
         .insufficientPrivilege, "permission denied for \(object.description), which has row-level security",

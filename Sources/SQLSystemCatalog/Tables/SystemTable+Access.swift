@@ -109,7 +109,11 @@ extension SystemView {
 
   /// Returns the object's access list. Null stands for the default privileges of its kind.
   func accessList(of object: Securable) throws -> Datum {
-    try policy[object.key]?.list?.datum ?? Self.initialAccessList(of: object) ?? .null
+    guard let list = try policy[object.key]?.list else { return Self.initialAccessList(of: object) ?? .null }
+    // Policies and grants on columns also create a list.
+    let hasOtherUse = list.securityRevision != nil || list.items.contains { $0.column != nil }
+    let isInitial = hasOtherUse && list.items(on: nil) == AccessList(initialFor: object, owner: list.owner).items
+    return isInitial ? .null : list.datum
   }
 
   /// Adds `attacl` to a relation's rows of `pg_attribute`.
