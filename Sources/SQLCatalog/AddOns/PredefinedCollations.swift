@@ -64,6 +64,13 @@ extension NameResolver {
     catalog.descriptor(of: collation).map { displayName($0) } ?? String(collation.oid)
   }
 
+  package func qualifiedName(of collation: Collation) -> String {
+    guard let found = catalog.descriptor(of: collation), let schema = catalog.schema(found.schema) else {
+      return name(of: collation)
+    }
+    return Quoting.identifier(schema.name) + "." + Quoting.identifier(found.name)
+  }
+
   /// Returns the clause that selects a collation, with a leading space.
   package func collateClause(_ collation: Collation) -> String { " COLLATE " + name(of: collation) }
 }

@@ -95,6 +95,11 @@ struct CollationEditor {
       guard !index.isExclusion || index.method == .btree || collator?.isDeterministic != false else {
         throw SQLError.unsupported("a nondeterministic collation in an exclusion constraint that does not use btree")
       }
+      guard index.method == .btree || !index.isExclusion || collator?.isDeterministic != false else {
+        throw SQLError.unsupported(
+          "this exclusion constraint with a nondeterministic collation", hint: "Use btree, or add COLLATE \"C\".")
+      }
+      guard index.method == .btree || index.method == .hash else { continue }
       let comparesBytes = column.operatorClass?.hasSuffix("_pattern_ops") == true
       guard !comparesBytes || collator?.isDeterministic != false else {
         throw SQLError.unsupported("a pattern operator class with a nondeterministic collation")

@@ -79,6 +79,7 @@ struct AccessChooser {
       let direction = order.isEmpty ? nil : candidate.access.direction(providing: order, in: scan)
       let covered = candidate.access.index.map { $0.coveredPositions(in: scan.table) } ?? []
       candidate.access.isBackward = direction == .backward
+      candidate.access.providesOrder = direction != nil
       candidate.isIndexOnly = !covered.isEmpty && !scan.returnsStoredRow && scan.positions.allSatisfy(covered.contains)
       if disabled.contains(.indexOnlyScan) { candidate.isIndexOnly = false }
       var cost = self.cost(of: candidate, predicate: rule?.predicate ?? [])

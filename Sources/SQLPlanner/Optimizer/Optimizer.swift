@@ -265,7 +265,6 @@ package final class Optimizer {
         }
       }
       scan = AccessChooser(scan, conditions: conditions, estimator).choose(order: order, isLimited: isLimited).scan
-      if order.isEmpty, scan.access.isWhole, conditions.isEmpty { scan.table = scan.table.ignoringCollatorVersions }
       return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
     case .catalogScan(var scan):
       scan.lookups = try scan.bestLookups(for: conditions)

@@ -297,6 +297,8 @@ package struct Access {
   /// For WHERE CURRENT OF: the stored key of the only row.
   package var storedKey: Expression?
   package var isBackward = false
+  /// Whether the plan relies on the order of the rows.
+  package var providesOrder = false
   /// Whether the prefix covers all columns of a unique index.
   package var isPoint = false
   /// The conditions from which the above were derived.

@@ -268,7 +268,7 @@ package final class Reference {
       if case let collation = parent.column(key.parentColumns[position]).collation,
         collation != child.column(id).collation
       {
-        column += session.cachedNames.collateClause(collation ?? .default)
+        column += " COLLATE " + session.cachedNames.qualifiedName(of: collation ?? .default)
       }
       return "\(column) = k.v\(position)" + (position == 0 ? " AND \(column) = ANY($1)" : "")
     }

@@ -68,8 +68,8 @@ final class TableScanOperator: Operator {
   /// An estimate of the memory that the parts for blocks retain, in bytes.
   private static let blockPartsBytes = 2_048
 
-  /// The compiler has no input.
-  init(_ scan: Scan, _ compiler: ExpressionCompiler) throws {
+  /// The compiler has no input. The rows of a partition are not kept for later runs, because there can be any number of small ones.
+  init(_ scan: Scan, isPartition: Bool = false, _ compiler: ExpressionCompiler) throws {
     let output = VectorSet(scan.outputColumns)
     rows = output
     keys = try ScanKeys(scan, compiler)
@@ -80,12 +80,13 @@ final class TableScanOperator: Operator {
     batches = ScanOutput(Array(output.vectors.prefix(scan.positions.count)) + stored)
     keyColumn = scan.keyColumn
     returnsStoredRow = scan.returnsStoredRow
-    isWhole = scan.access.isWhole
+    isWhole = scan.access.isWhole && !isPartition
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
     rowLock = scan.rowLock.map { LockMode($0) }
     isIndexOnly = scan.isIndexOnly
     countedRelation = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
-    table = ResolvedLayout(scan.table, index: nil)
+    let ignoresKeys = scan.access.isWhole && !scan.access.providesOrder
+    table = ResolvedLayout(ignoresKeys ? scan.table.ignoringCollatorVersions : scan.table, index: nil)
     if scan.access.search == nil, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
     super.init(filling: output, compiler.context)
     if !scan.access.isPoint { context.compiledBytes += Self.blockPartsBytes }
