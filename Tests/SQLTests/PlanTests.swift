@@ -38,6 +38,8 @@ import Testing
     ("using gin (tags)", "id where tags @> array['a']", "Index Scan"),
     ("using gin (name gin_trgm_ops)", "id where name ilike '%abc%'", "Index Scan"),
     ("using gist (name gist_trgm_ops)", "id where 'abc' <% name", "Index Scan"),
+    ("using gist (int4range(id, size))", "id where int4range(id, size) && '[1,5)'", "Index Scan"),
+    ("using brin (name)", "id where name between 'a' and 'b'", "Index Scan"),
     ("using gin (doc)", "id where doc @> '{\"a\": 1}'", "Index Scan"),
     (
       "using gin (to_tsvector('simple', name))",
@@ -118,8 +120,8 @@ import Testing
   }
 
   @Test(arguments: [
-    "create materialized view v as select 1", "alter table t set tablespace other",
-    "create rule r as on insert to t do nothing", "create index on t using gist (b)",
+    "create unlogged materialized view v as select 1", "alter table t set tablespace other",
+    "create rule r as on insert to t do nothing", "create index on t using hnsw (b)",
   ])
   func unsupportedSyntaxIsRejected(statement: String) { #expect(node.run(statement) == ["ERROR 0A000"]) }
 

@@ -8,6 +8,7 @@ import scalar_forms
 from collation_forms import CollationForms
 from grammar import NUMBERS, ORDERED, TYPES
 from query_forms import QueryForms
+from range_forms import RangeForms
 from security_forms import SecurityForms
 
 TABLES = ("t1", "t2", "t3")
@@ -16,7 +17,7 @@ ROWS = 12
 EXACT = ["bool", "int2", "int4", "int8", "text", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "ints", "texts"]
 
 
-class Generator(CollationForms, SecurityForms, QueryForms):
+class Generator(RangeForms, CollationForms, SecurityForms, QueryForms):
     rows = ROWS
 
     def __init__(self, seed):

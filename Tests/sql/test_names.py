@@ -161,7 +161,6 @@ class Names(unittest.TestCase):
         self.check_state([
             "set default_with_oids = true",
             "set array_nulls = off", "set temp_tablespaces = a, b", "select point('1,2')",
-            "select daterange('2024-01-01', '2024-02-01')",
             "create text search dictionary d (template = ispell)", "select 'hashmacaddr'::regproc",
             "select a.to_json from author a", "select row('a') ~~ row('b')", "grant pg_read_server_files to admin"], UNSUPPORTED)
 
@@ -169,7 +168,7 @@ class Names(unittest.TestCase):
         for statement, words in {
                 "alter table author disable rule r": "DISABLE RULE", "alter table author set tablespace other": "SET TABLESPACE",
                 "checkpoint": "CHECKPOINT",
-                "drop materialized view m": "DROP MATERIALIZED VIEW", "refresh materialized view m": "REFRESH MATERIALIZED VIEW",
+                "drop foreign table m": "DROP FOREIGN TABLE",
                 "create foreign data wrapper w": "CREATE FOREIGN DATA WRAPPER", "drop text search parser p": "DROP TEXT SEARCH PARSER"}.items():
             self.assertIn(f"{words} is not supported", self.server.run(statement).message)
 
