@@ -38,10 +38,12 @@ struct PlanExplainer {
   private var explained: [ObjectIdentifier] = []
 
   static func explain(
-    _ statement: StatementPlan, _ options: ExplainOptions, _ profile: Profile?, parameters: [Datum], _ session: SessionState
+    _ statement: StatementPlan, _ options: ExplainOptions, _ profile: Profile?, parameters: [Datum],
+    _ session: SessionState
   ) throws -> [String] {
     var explainer = PlanExplainer(
-      options: options, profile: profile, parameters: parameters, context: session.statement, deparser: Deparser(columns: statement.columns, context: session.statement))
+      options: options, profile: profile, parameters: parameters, context: session.statement,
+      deparser: Deparser(columns: statement.columns, context: session.statement))
     explainer.deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
     if statement.hidesRows, try !session.statement.isSuperuser() { explainer.onlyMeasuredNode = statement.plan.id }
     try explainer.add(statement.plan, indent: 0)
@@ -110,7 +112,9 @@ struct PlanExplainer {
         "Shard Aggregate: "
           + (partials.isEmpty ? "keys" : try partials.map { try text(of: $0.call) }.joined(separator: ", ")))
     }
-    if case .scan(let scan) = plan.operation, let tree = scan.partitions { details += try describeLeaves(of: scan, tree) }
+    if case .scan(let scan) = plan.operation, let tree = scan.partitions {
+      details += try describeLeaves(of: scan, tree)
+    }
     title += numbers(of: top)
     title = indent == 0 ? title : String(repeating: " ", count: indent) + "->  " + title
     lines.insert(contentsOf: [title] + details.map { String(repeating: " ", count: inner) + $0 }, at: start)
@@ -150,7 +154,10 @@ struct PlanExplainer {
     case .values(_, let rows):
       return (rows.count > 1 ? "Values Scan" : "Result", rows.isEmpty ? ["One-Time Filter: false"] : [])
     case .scan(let scan) where scan.partitions != nil:
-      return ("\(scan.pruning?.order.isEmpty == false ? "Merge Append" : "Append") on \(Quoting.identifier(scan.table.name))", [])
+      return (
+        "\(scan.pruning?.order.isEmpty == false ? "Merge Append" : "Append") on \(Quoting.identifier(scan.table.name))",
+        []
+      )
     case .scan(let scan): return try describe(scan)
     case .catalogScan(let scan): return try describe(scan)
     case .functions(let calls, _):

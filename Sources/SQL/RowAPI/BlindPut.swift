@@ -29,7 +29,7 @@ final class BlindPut {
   init?(_ table: RowTable, _ session: SessionState) throws {
     let descriptor = table.descriptor
     guard descriptor.indexes.isEmpty, descriptor.checks.isEmpty, descriptor.foreignKeys.isEmpty,
-      descriptor.referencedBy.isEmpty, descriptor.conversion == nil,
+      descriptor.referencedBy.isEmpty, descriptor.conversion == nil, descriptor.partitionOf == nil,
       !descriptor.columns.contains(where: { $0.type.hasDomains }), descriptor.triggers.isEmpty,
       descriptor.generatedPositions.isEmpty,
       let catalog = session.directory.table(named: session.database.catalogName)

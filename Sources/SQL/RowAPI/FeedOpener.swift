@@ -62,6 +62,7 @@ struct FeedOpener {
       guard let table = retired?.table ?? call.find(name) else {
         return try call.hasNativeTables ? name : call.table(name).descriptor.storage
       }
+      try table.checkHasOwnRows()
       // Storage exists before it replaces its predecessor, whose changes may be gone.
       if let cursor, cursor < horizon || StorageName.isRestored(table.storage),
         let claimedAt = try retired?.claimedAt.map({ Timestamp($0) }) ?? claimTime(of: table, transaction),

@@ -354,6 +354,7 @@ extension TableDescriptor {
   func checkHasOwnRows() throws {
     guard isPartitioned else { return }
     throw SQLError(
-      .featureNotSupported, "table \"\(name)\" is partitioned, and has no rows of its own: name one of its partitions, or use SQL")
+      .featureNotSupported,
+      "table \"\(name)\" is partitioned, and has no rows of its own: name one of its partitions, or use SQL")
   }
 }

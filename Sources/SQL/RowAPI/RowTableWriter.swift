@@ -24,7 +24,9 @@ final class RowTableWriter {
   init(_ table: TableDescriptor, _ session: SessionState) throws {
     let context = ExecutionContext(session.statement, parameters: [])
     defer { context.end() }
-    let rules = try Binder(session.statement, names: session.cachedNames).rules(for: table)
+    let binder = Binder(session.statement, names: session.cachedNames)
+    var rules = try binder.rules(for: table)
+    rules.partition = try PartitionConstraint(rules, in: session.transaction.catalog.stored, binder)
     self.context = context
     writer = try TableWriter(rules, context)
     checker = ConstraintChecker(rules, Evaluator(context))

@@ -332,7 +332,8 @@ final class StatementDispatcher {
       profile = try Profile(running: plan, parameters: values, session.statement)
       try session.transaction.checkPreconditions()
     }
-    let lines = try PlanExplainer.explain(plan, options, profile, parameters: plan.variables.isEmpty ? parameters : [], session)
+    let lines = try PlanExplainer.explain(
+      plan, options, profile, parameters: plan.variables.isEmpty ? parameters : [], session)
     return StatementResult(tag: "EXPLAIN", columns: ["QUERY PLAN"], rows: lines.map { [$0] })
   }
 
@@ -396,7 +397,8 @@ final class StatementDispatcher {
     }
     guard case .table(let table) = relation else { return nil }
     guard !table.isPartitioned else {
-      throw SQLError(.wrongObjectType, "cannot copy from partitioned table \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
+      throw SQLError(
+        .wrongObjectType, "cannot copy from partitioned table \"\(name.name)\"", hint: "Use COPY (SELECT …) TO.")
     }
     return table
   }

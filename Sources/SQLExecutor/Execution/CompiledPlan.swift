@@ -15,7 +15,8 @@ package final class CompiledPlan {
   /// False while an `Execution` of this instance exists.
   package private(set) var isIdle = true
   /// An estimate of the memory of the idle instance, apart from `statement`, in bytes.
-  package let byteCount: Int
+  package var byteCount: Int { initialBytes + context.partitionBytes }
+  private let initialBytes: Int
 
   let context = ExecutionContext()
   /// Its output has the columns of the result.
@@ -56,7 +57,7 @@ package final class CompiledPlan {
     sideEffects = try statement.sideEffects.map { try compiler.scan($0, as: $0.columns) }
     runsAtOnce = statement.verb != "SELECT" || !statement.sideEffects.isEmpty
     result = Batch(nulls: 0, in: statement.outputs)
-    byteCount = context.compiledBytes
+    initialBytes = context.compiledBytes
   }
 
   /// Binds the instance to a statement. `end` must follow.

@@ -1,5 +1,7 @@
+import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 import FSVectors
 
 /// State that a part of a compiled plan keeps until the execution ends, however often its operator is closed and opened.
@@ -52,6 +54,8 @@ package final class ExecutionContext: WriteContext {
 
   /// An estimate of the memory of everything that has been compiled for this context, in bytes.
   var compiledBytes = 0
+  /// The memory of all `PartitionCache`s, which grow while the plan runs, in bytes.
+  var partitionBytes = 0
   /// The size of the largest constant in the compiled expressions.
   var constantBytesMax = 0
 
@@ -152,6 +156,12 @@ package final class ExecutionContext: WriteContext {
   package func flushWrites() throws {
     if isWriting { try writeSet?.flush() }
     try largeValueWriter?.flush()
+  }
+
+  /// Locks a partition that the statement has reached. `isRestartable` says that the caller has had no effect so far.
+  func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws {
+    try environment.lock(
+      partition: partition, mode, isRestartable: isRestartable && !holdsWrites && !callsVolatileRoutine)
   }
 
   func openTriggerQueue() -> TriggerQueue {

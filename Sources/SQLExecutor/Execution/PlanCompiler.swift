@@ -46,7 +46,8 @@ final class PlanCompiler {
       case .project(let projections) = rows.operation
     {
       let complete = try project(FieldScanOperator(source, columns: rows.inputs[0].outputColumns, context), projections)
-      let filter = CopyFilterOperator(complete, try Conjunction(conditions, expressions(for: complete.output)), source: source)
+      let filter = CopyFilterOperator(
+        complete, try Conjunction(conditions, expressions(for: complete.output)), source: source)
       return try modify(modification, filter, copying: filter)
     }
     let input = FieldScanOperator(source, columns: plan.inputs[0].outputColumns, context)
@@ -233,7 +234,9 @@ final class PlanCompiler {
   private func write(_ modification: Modification, _ input: Operator, copying fields: (any FieldSource)?) throws
     -> ModifyOperator
   {
-    if modification.isRouted, let scan = modification.source { return try MergeOperator(input, modification, scan, self) }
+    if modification.isRouted, let scan = modification.source {
+      return try MergeOperator(input, modification, scan, self)
+    }
     if let tree = modification.partitions {
       guard let conflict = modification.onConflict else {
         return try PartitionInsertOperator(input, modification, tree, source: fields, self)

@@ -18,6 +18,8 @@ package final class TriggerRunner {
   let rules: TriggerRules
   /// The ids of the updated columns, if they were not known when the rules were bound.
   package var updatedColumns: [UInt16]?
+  /// Set for a partition.
+  var partition: PartitionChecker?
   private let beforeStatement: [Trigger]
   private let beforeRow: [Trigger]
   private let afterRow: [Trigger]
@@ -62,6 +64,12 @@ package final class TriggerRunner {
     var new = proposed
     for trigger in beforeRow where try fires(trigger, on: event, old: old, new: new) {
       guard let result = try call(TriggerCall(trigger.site, old: old, new: new)) else { return nil }
+      if event == .insert, trigger.site.trigger.inheritedFrom != nil, result != new,
+        try partition?.contains(result) == false
+      {
+        throw SQLError.unsupported(
+          "moving a row to another partition in the BEFORE trigger \"\(trigger.site.trigger.name)\"")
+      }
       if new != nil { new = result }
     }
     return new ?? old

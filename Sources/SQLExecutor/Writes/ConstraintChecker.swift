@@ -2,10 +2,12 @@ import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLTypes
 
-/// Checks NOT NULL and CHECK constraints. Each constraint is checked for all rows before the next one.
+/// Checks NOT NULL, CHECK and partition constraints. Each constraint is checked for all rows before the next one.
 package final class ConstraintChecker {
   private let rules: TableRules
   private let notNullPositions: [Int]
+  /// Set for a partition.
+  let partition: PartitionChecker?
   private let context: ExecutionContext
   /// One list of one expression for each check, and the rows for which they were compiled. Set by the first use.
   private var compiled: (checks: [ExpressionList], rows: VectorSet)?
@@ -15,6 +17,7 @@ package final class ConstraintChecker {
     self.rules = rules
     notNullPositions = columns.indices.filter { columns[$0].isNotNull }
     context = evaluator.context
+    partition = rules.partition == nil ? nil : PartitionChecker(rules, evaluator.context)
   }
 
   /// With `isExisting`, the errors say that the table already contains the row.
@@ -23,6 +26,7 @@ package final class ConstraintChecker {
       for row in rows where row[position].isNull { throw try nullViolation(row, at: position, isExisting: isExisting) }
     }
     if !rules.checks.isEmpty { try evaluateChecks(rows, isExisting: isExisting) }
+    if let partition { try rows.forEach(partition.check) }
   }
 
   /// Checks the new rows of some changes.
@@ -35,6 +39,7 @@ package final class ConstraintChecker {
       }
     }
     if !rules.checks.isEmpty { try evaluateChecks(changes.compactMap { $0.new }, isExisting: false) }
+    if let partition { try changes.compactMap { $0.new }.forEach(partition.check) }
   }
 
   private func evaluateChecks(_ rows: [[Datum]], isExisting: Bool) throws {

@@ -120,9 +120,11 @@ extension Binder {
 
   /// Plans the insertion of rows that have a value of the column's type and modifier for each of the returned `positions`. The
   /// input is a placeholder.
-  package func bindCopy(into name: Syntax.Name, columns named: [Syntax.Name], where condition: Syntax.Expression? = nil) throws -> (
-    plan: StatementPlan, table: TableDescriptor, positions: [Int]
-  ) {
+  package func bindCopy(into name: Syntax.Name, columns named: [Syntax.Name], where condition: Syntax.Expression? = nil)
+    throws -> (
+      plan: StatementPlan, table: TableDescriptor, positions: [Int]
+    )
+  {
     let relation = try names.relation(name)
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: .insert) {
       throw SQLError(
@@ -294,7 +296,9 @@ extension Binder {
     return found
   }
 
-  private func indexes(matching syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws -> [IndexDescriptor] {
+  private func indexes(matching syntax: Syntax.OnConflict, of scan: Scan, _ target: Scope.Range) throws
+    -> [IndexDescriptor]
+  {
     let table = scan.table
     let unique = scan.indexes.map(\.index).filter { $0.isUnique || $0.conflicts != nil }
     if let name = syntax.constraint {

@@ -38,6 +38,7 @@ package final class ScannedTables: Sendable {
       switch plan.operation {
       case .catalogScan: return nil
       case .scan(let scan):
+        guard scan.partitions == nil else { return nil }
         add(scan.table, indexes: scan.access.index.map { [$0] } ?? [])
         if let index = scan.access.index?.storage, !scan.isIndexOnly, scan.access.search == nil {
           lookups.append(Lookup(index: index, table: scan.table.storage))
@@ -47,7 +48,10 @@ package final class ScannedTables: Sendable {
       pending += plan.inputs
     }
     // ON CONFLICT reads unique indexes without a scan.
-    for table in written { add(table, indexes: table.indexes) }
+    for table in written {
+      guard !table.isPartitioned else { return nil }
+      add(table, indexes: table.indexes)
+    }
     guard !nativeIDs.isEmpty || !names.isEmpty else { return nil }
     self.nativeIDs = nativeIDs.sorted()
     self.names = names.sorted()

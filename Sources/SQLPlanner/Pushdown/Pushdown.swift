@@ -21,6 +21,13 @@ package final class Pushdown {
     constants = compiler.constants
     template = compiler.program
   }
+
+  /// Lets the shards apply as many of the conditions as they can.
+  convenience init(filtering scan: Scan, by conditions: [Expression]) {
+    var compiler = ProgramCompiler(scan)
+    let pushed = scan.access.removingImplied(from: conditions).filter { compiler.require($0) }
+    self.init(compiler, conditions: pushed)
+  }
 }
 
 /// Adds a `Pushdown` to each scan of an optimized plan that can have one.
@@ -34,9 +41,7 @@ struct PushdownPlanner {
     var plan = original
     switch plan.operation {
     case .scan(var scan) where scan.allowsPushdown:
-      var compiler = ProgramCompiler(scan)
-      let pushed = scan.access.removingImplied(from: conditions).filter { compiler.require($0) }
-      scan.pushdown = Pushdown(compiler, conditions: pushed)
+      scan.pushdown = Pushdown(filtering: scan, by: conditions)
       plan.operation = .scan(scan)
     case .filter(let own): plan.inputs[0] = annotated(plan.inputs[0], conditions: own)
     case .aggregate(let keys, let calls):
@@ -111,8 +116,8 @@ struct PushdownPlanner {
 
 extension Scan {
   /// Whether the scan reads one range, and needs only the values of some columns.
-  fileprivate var allowsPushdown: Bool {
-    !returnsStoredRow && !table.oid.isTemporary && !access.isPoint && access.search == nil
+  var allowsPushdown: Bool {
+    partitions == nil && !returnsStoredRow && !table.oid.isTemporary && !access.isPoint && access.search == nil
       && !access.prefix.contains(where: \.isList) && (access.index?.storage == nil || isIndexOnly)
       && positions.count <= ScanProgram.listMax
       && positions.allSatisfy { table.columns[$0].missingValue?.count ?? 0 <= ScanProgram.cellBytesMax }

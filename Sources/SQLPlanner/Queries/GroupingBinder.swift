@@ -75,7 +75,8 @@ final class GroupingBinder {
     }
     // Grouping by a table's primary key determines its other columns.
     for range in scope.ranges {
-      guard let scan = range.scan, scan.columns.contains(id) || range.presence == id, let index = scan.table.primaryKey,
+      guard let scan = range.scan, scan.outputColumns.contains(id) || range.presence == id,
+        let index = scan.table.primaryKey, index.isValid,
         let constraint = index.constraint,
         index.columns.allSatisfy({ columns.contains(scan.columns[scan.table.position(ofColumn: $0.id)]) })
       else { continue }

@@ -127,7 +127,9 @@ package final class ForeignKeyChecks {
         Event(
           key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values))
     }
-    guard !table.referencedBy.isEmpty || table.partitionOf != nil, Self.mayRemoveKeys(changes, of: table) else { return }
+    guard !table.referencedBy.isEmpty || table.partitionOf != nil, Self.mayRemoveKeys(changes, of: table) else {
+      return
+    }
     try noteRemovals(changes, in: table, from: table)
     if table.partitionOf != nil { try noteRemovalsFromAncestors(changes, of: table) }
   }
@@ -147,7 +149,9 @@ package final class ForeignKeyChecks {
   }
 
   /// Notes the values that leave a referenced table. The changes are those of `table`, which is that table or one of its leaves.
-  private func noteRemovals(_ changes: [TableWriter.Change], in table: TableDescriptor, from referenced: TableDescriptor) throws {
+  private func noteRemovals(
+    _ changes: [TableWriter.Change], in table: TableDescriptor, from referenced: TableDescriptor
+  ) throws {
     for (child, key) in session.transaction.catalog.references(to: referenced) where isEnforced(key.oid, on: table) {
       session.charge(work: 8 * changes.count)
       func event(_ kind: Event.Kind, _ action: ForeignKeyAction) -> Event {
@@ -390,17 +394,34 @@ package final class ForeignKeyChecks {
       guard !isDeferred || !indexed.isEmpty || !keys.isEmpty || !triggers.isEmpty else {
         throw SQLError(.wrongObjectType, "constraint \"\(name.name)\" is not deferrable")
       }
-      var changed = Set(keys.map { $0.oid })
       for key in keys { state.defers[key.oid] = isDeferred }
-      for partition in tables.flatMap({ resolver.catalog.stored.descendants(of: $0.oid) }) {
-        for copy in partition.foreignKeys where copy.inheritedFrom.map({ changed.contains($0) }) == true {
-          changed.insert(copy.oid)
-          state.defers[copy.oid] = isDeferred
+      for table in tables where table.isPartitioned {
+        for copy in Self.copies(ofConstraint: name.name, of: table, in: resolver.catalog.stored) {
+          state.defers[copy] = isDeferred
         }
       }
     }
     try session.transaction.triggers.fireDeferred(isCommitting: false)
     try checkDeferred { !self.isDeferred($0) }
+  }
+
+  /// Returns the foreign keys and the constraint triggers that partitions have inherited from a constraint.
+  private static func copies(ofConstraint name: String, of table: TableDescriptor, in catalog: StoredCatalog) -> [OID] {
+    var family: Set<OID?> = []
+    for key in table.foreignKeys where key.name == name { family.insert(key.oid) }
+    for trigger in table.triggers where trigger.constraint?.name == name { family.insert(trigger.oid) }
+    var found: [OID] = []
+    for partition in catalog.descendants(of: table.oid) {
+      for key in partition.foreignKeys where family.contains(key.inheritedFrom) {
+        family.insert(key.oid)
+        found.append(key.oid)
+      }
+      for trigger in partition.triggers where family.contains(trigger.inheritedFrom) {
+        family.insert(trigger.oid)
+        if let constraint = trigger.constraint { found.append(constraint.oid) }
+      }
+    }
+    return found
   }
 
   private func firstVersionLocking(_ event: Event, parent: OID) throws -> Reference.Locking {

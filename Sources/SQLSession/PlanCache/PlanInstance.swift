@@ -14,6 +14,7 @@ package final class PlanInstance: @unchecked Sendable {
   let plan: StatementPlan
   var clearance: Clearance?
   private var compiled: CompiledPlan?
+  private var reportedBytes = 0
 
   init(_ plan: StatementPlan) { self.plan = plan }
 
@@ -22,11 +23,11 @@ package final class PlanInstance: @unchecked Sendable {
   /// The approximate memory apart from the plan, in bytes.
   var byteCount: Int { 256 + (compiled?.byteCount ?? 0) }
 
-  /// Returns true if the instance has grown.
+  /// Returns true if the size of the instance has changed since the last call.
   func compileIfNeeded(_ environment: StatementContext) throws -> Bool {
-    guard compiled == nil else { return false }
-    compiled = try CompiledPlan(plan, environment)
-    return true
+    if compiled == nil { compiled = try CompiledPlan(plan, environment) }
+    let bytes = byteCount
+    return exchange(&reportedBytes, with: bytes) != bytes
   }
 
   /// An open portal or the action of a foreign key can need the plan twice at once. The second execution compiles it again.

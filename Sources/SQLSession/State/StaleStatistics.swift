@@ -32,14 +32,21 @@ package final class StaleStatistics: Sendable {
       let count = state.stale.count
       if state.changedRows.count > Self.tablesMax { state.changedRows = [:] }
       for (oid, rows) in changes where rows > 0 && !oid.isTemporary {
-        let table = Table(database: database, oid: oid)
-        let total = state.changedRows[table, default: 0] + rows
-        let threshold = Self.changedRowsMin + Self.changedShare * (catalog.statistics(of: oid)?.rows ?? 0)
-        state.changedRows[table] = Double(total) > threshold ? nil : total
-        if Double(total) > threshold, !state.stale.contains(table) { state.stale.append(table) }
+        Self.add(rows, to: Table(database: database, oid: oid), catalog, &state)
       }
       return state.stale.count > count
     }
+  }
+
+  /// The changes of a partition count for its parent once they have made the partition stale.
+  private static func add(_ rows: Int, to table: Table, _ catalog: StoredCatalog, _ state: inout State) {
+    let total = state.changedRows[table, default: 0] + rows
+    let isStale = Double(total) > changedRowsMin + changedShare * (catalog.statistics(of: table.oid)?.rows ?? 0)
+    state.changedRows[table] = isStale ? nil : total
+    guard isStale else { return }
+    if !state.stale.contains(table) { state.stale.append(table) }
+    guard let parent = catalog.relation(table.oid)?.asTable?.partitionOf?.parent else { return }
+    add(total, to: Table(database: table.database, oid: parent), catalog, &state)
   }
 
   package var tables: [Table] { state.withLock { $0.stale } }

@@ -30,6 +30,7 @@ extension PreparedStatement {
   /// The kind of statement. It has nothing of the statement's text.
   package var spanName: String {
     switch utility {
+    case nil where kind == .merge: "MERGE"
     case nil: kind == .insert ? "INSERT" : kind == .update ? "UPDATE" : kind == .delete ? "DELETE" : "SELECT"
     case .copy: "COPY"
     case .explain: "EXPLAIN"

@@ -84,7 +84,8 @@ final class InsteadOfOperator: UnaryOperator {
     guard try input.next(1) != nil else { return nil }
     return try row.locatingErrors {
       let (old, proposed) = try row.read()
-      guard let result = try triggers.intercept(old: old, new: proposed) else { return 0 }
+      // COPY counts a row whatever the trigger returns.
+      guard let result = try triggers.intercept(old: old, new: proposed) else { return row.source == nil ? 0 : 1 }
       row.replace(with: result)
       return 1
     }
@@ -105,7 +106,7 @@ private final class InterceptedRow {
   /// Nil for DELETE.
   private let values: ExpressionList?
   /// Set for COPY.
-  private let source: (any FieldSource)?
+  let source: (any FieldSource)?
 
   init(_ input: VectorSet, _ modification: Modification, source: (any FieldSource)?, _ plans: PlanCompiler) throws {
     let values = try modification.values.map {

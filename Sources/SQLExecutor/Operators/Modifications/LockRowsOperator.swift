@@ -18,6 +18,8 @@ final class LockRowsOperator: UnaryOperator {
     let refresher: RowRefresher
     /// Decodes the columns on which an outer join or a lateral item depends. The recheck cannot repeat those.
     let joinColumns: TupleDecoder
+    /// For a partitioned table: its tree, and the leaf of each row.
+    let partitions: (tree: PartitionTree, leaves: Vector)?
   }
 
   private var targets: [Target]
@@ -29,7 +31,8 @@ final class LockRowsOperator: UnaryOperator {
       return Target(
         table: scan.table, lock: lock, layout: ResolvedLayout(scan.table, index: nil),
         refresher: try RowRefresher(scan, in: input.output, recheck: recheck, plans),
-        joinColumns: TupleDecoder(scan.table, positions: joined))
+        joinColumns: TupleDecoder(scan.table, positions: joined),
+        partitions: scan.partitions.map { ($0, input.output.vector(of: $0.tableOID)) })
     }
     super.init(input, passingOn: input.output)
   }
@@ -37,19 +40,32 @@ final class LockRowsOperator: UnaryOperator {
   override func produce(wanted: Int) throws -> Int? {
     guard var count = try input.next(wanted) else { return nil }
     for position in targets.indices {
-      let layout = try targets[position].layout.resolve(context.environment)
+      let whole = try targets[position].layout.resolve(context.environment)
       let target = targets[position]
+      let leaves = try target.partitions.map { try lockLeaves($0.leaves, of: $0.tree) }
+      func layout(_ row: Int) throws -> TableLayout {
+        try leaves.map { try context.environment.layout(of: $0[row], index: nil) } ?? whole
+      }
       let keys = (0..<count).map { target.refresher.keys[$0].bytes }
       var latest = try lock(keys, LockMode(target.lock.strength), of: target)
       if target.lock.strength == .keyShare {
         for row in 0..<count where latest[row] != target.refresher.storedRows[row].bytes {
-          latest[row] = try keySharedVersion(of: row, latest: latest[row], target, layout)
+          latest[row] = try keySharedVersion(of: row, latest: latest[row], target, layout(row))
         }
       }
       if !target.joinColumns.isEmpty { try requireSameJoinColumns(keys, latest, of: target, layout) }
-      count = try target.refresher.refresh(with: latest, layout)
+      count = try target.refresher.refresh(with: latest, layout: layout)
     }
     return count
+  }
+
+  /// Returns the leaf of each row.
+  private func lockLeaves(_ oids: Vector, of tree: PartitionTree) throws -> [TableDescriptor] {
+    let leaves = try oids.array.map { try tree.table(OID($0.int)) }
+    for row in leaves.indices where row == 0 || leaves[row].oid != leaves[row - 1].oid {
+      try context.lock(partition: leaves[row], .keyShare, isRestartable: false)
+    }
+    return leaves
   }
 
   /// Returns nil for a row that is gone or was skipped.
@@ -90,7 +106,9 @@ final class LockRowsOperator: UnaryOperator {
     return pointers[0] == pointers[1] && positions.allSatisfy { values[0][$0].isIdentical(to: values[1][$0]) }
   }
 
-  private func requireSameJoinColumns(_ keys: [[UInt8]], _ latest: [[UInt8]?], of target: Target, _ layout: TableLayout)
+  private func requireSameJoinColumns(
+    _ keys: [[UInt8]], _ latest: [[UInt8]?], of target: Target, _ layout: (Int) throws -> TableLayout
+  )
     throws
   {
     for case (let row, let stored?) in latest.enumerated() {
@@ -100,7 +118,8 @@ final class LockRowsOperator: UnaryOperator {
       defer { reader.release() }
       func decode(_ version: [UInt8], from source: LargeValueReader.Source) throws -> [Datum] {
         try reader.decode(
-          key: keys[row], row: version, with: target.joinColumns, in: layout, from: source, context.environment)
+          key: keys[row], row: version, positions: target.joinColumns.positions, of: target.table, in: layout(row),
+          from: source, context.environment)
       }
       let old = try decode(seen, from: .snapshot)
       let new = try decode(stored, from: .lockedRow)

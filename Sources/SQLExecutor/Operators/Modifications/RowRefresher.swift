@@ -1,4 +1,5 @@
 import FSEncoding
+import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
@@ -15,8 +16,9 @@ final class RowRefresher {
   let keys: Vector
   let storedRows: Vector
   private let batch: VectorSet
-  /// Decodes the table's columns that the batch has, which are in `columnVectors`.
-  private let decoder: TupleDecoder
+  private let table: TableDescriptor
+  /// The table's columns that the batch has, which are in `columnVectors`.
+  private let positions: [Int]
   private let columnVectors: [Vector]
   private let recheck: Conjunction
   private let changed = Selection()
@@ -28,9 +30,10 @@ final class RowRefresher {
   init(_ scan: Scan, in batch: VectorSet, recheck: [Expression], _ plans: PlanCompiler) throws {
     let positions = scan.columns.indices.filter { batch[scan.columns[$0]] != nil }
     self.batch = batch
+    table = scan.table
     keys = batch.vector(of: scan.keyColumn)
     storedRows = batch.vector(of: scan.rowColumn)
-    decoder = TupleDecoder(scan.table, positions: positions)
+    self.positions = positions
     columnVectors = positions.map { batch.vector(of: scan.columns[$0]) }
     self.recheck = try Conjunction(recheck, plans.expressions(for: batch))
     context = plans.context
@@ -38,6 +41,11 @@ final class RowRefresher {
 
   /// `latest` has the locked version of each row of the batch, or nil to drop the row. Returns the number of rows that remain.
   func refresh(with latest: [[UInt8]?], _ layout: TableLayout) throws -> Int {
+    try refresh(with: latest) { _ in layout }
+  }
+
+  /// Like the other `refresh`, for rows that can be in different partitions.
+  @inline(__always) func refresh(with latest: [[UInt8]?], layout: (_ row: Int) throws -> TableLayout) throws -> Int {
     largeValues.release()
     changed.removeAll()
     kept.removeAll()
@@ -45,7 +53,7 @@ final class RowRefresher {
       guard let stored = latest[row] else { continue }
       kept.append(row)
       guard !withBytes(stored, storedRows[row].bytes, { $0.equals($1) }) else { continue }
-      try replace(row, with: stored, layout)
+      try replace(row, with: stored, layout(row))
       changed.append(row)
     }
     if changed.count > 0 { dropChangedRows(except: try recheck.select(changed.rows)) }
@@ -54,9 +62,9 @@ final class RowRefresher {
   }
 
   private func replace(_ row: Int, with stored: [UInt8], _ layout: TableLayout) throws {
-    context.environment.noteValue(bytes: stored.count)
     let values = try largeValues.decode(
-      key: keys[row].bytes, row: stored, with: decoder, in: layout, from: .lockedRow, context.environment)
+      key: keys[row].bytes, row: stored, positions: positions, of: table, in: layout, from: .lockedRow,
+      context.environment)
     for (vector, value) in zip(columnVectors, values) { vector[row] = value }
     storedRows[row] = .bytes(stored)
   }

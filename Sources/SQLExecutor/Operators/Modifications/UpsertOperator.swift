@@ -256,7 +256,8 @@ final class UpsertOperator: ModifyOperator {
     try triggers?.record(changes)
     guard let table = partitionedTable else { return }
     for change in changes {
-      try table.triggers.record(old: change.old.map { table.columns.forTable($0.values) }, new: change.new.map(table.columns.forTable))
+      try table.triggers.record(
+        old: change.old.map { table.columns.forTable($0.values) }, new: change.new.map(table.columns.forTable))
     }
   }
 

@@ -16,7 +16,7 @@ struct RowFailure {
 final class BatchChecker {
   private let columns: [Vector]
   private let notNull: [Vector]
-  /// Nil if a check is volatile, and so must be evaluated only once for each row.
+  /// Nil if a check is volatile, and so must be evaluated only once for each row, and for a partition.
   private let checks: [ExpressionList]?
   private let checker: ConstraintChecker
   private let isExisting: Bool
@@ -27,7 +27,7 @@ final class BatchChecker {
     let columns = rules.columns.map(rows.vector)
     self.columns = columns
     notNull = zip(rules.table.columns, columns).compactMap { $0.isNotNull ? $1 : nil }
-    if rules.checks.contains(where: \.isVolatile) {
+    if rules.checks.contains(where: \.isVolatile) || rules.partition != nil {
       checks = nil
     } else {
       checks = try rules.checks.map { try ExpressionList([$0], copiesColumns: true, compiler) }

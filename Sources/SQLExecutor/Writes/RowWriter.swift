@@ -1,0 +1,255 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// Inserts, updates and deletes whole rows of a table in any mixture, and routes them if the table is partitioned.
+///
+///     a row ─► its leaf ─► BEFORE triggers ─► generated columns ─► policies, constraints ─► pending in the leaf
+///
+/// These steps keep the order of the rows. The pending changes of each leaf are then written together at the end of the batch, so
+/// that their locks need one request. A statement whose functions could notice that has batches of one row.
+///
+/// All rows that are passed or returned have the columns of the table that the statement names.
+final class RowWriter {
+  /// A row that the statement has locked.
+  struct LockedRow {
+    let leaf: OID
+    let key: [UInt8]
+    let stored: [UInt8]
+    let values: [Datum]
+  }
+
+  /// A row as it was written, and the table that has it.
+  typealias Result = (values: [Datum], leaf: OID)
+
+  /// A leaf, or the table itself if that is not partitioned.
+  private final class Target {
+    let rules: TableRules
+    let columns: PartitionColumns
+    let writer: TableWriter
+    let constraints: ConstraintChecker
+    let triggers: TriggerRunner?
+    let generator: RowGenerator?
+    var isOpen = false
+    var pending: [TableWriter.Change] = []
+    /// For each pending change, its row in the batch.
+    var origins: [Int] = []
+
+    init(_ rules: TableRules, _ triggerRules: TriggerRules?, of table: TableDescriptor, _ context: ExecutionContext)
+      throws
+    {
+      self.rules = rules
+      columns = try PartitionColumns(rules.table, of: table)
+      writer = try TableWriter(unopened: rules, unchanged: [], context)
+      constraints = ConstraintChecker(rules, Evaluator(context))
+      triggers = try triggerRules.map { try TriggerRunner($0, context) }
+      generator = try RowGenerator(rules, context)
+      triggers?.partition = constraints.partition
+    }
+
+    /// Returns the row as the BEFORE triggers leave it, or nil if one cancels the change. The rows have the leaf's columns.
+    func intercept(old: [Datum]?, new: [Datum]?) throws -> [Datum]? {
+      guard var row = try triggers == nil ? new ?? old : triggers?.intercept(old: old, new: new) else { return nil }
+      if new != nil { try generator?.complete(&row) }
+      return row
+    }
+  }
+
+  private let modification: Modification
+  /// Both are nil unless the table is partitioned. Its own triggers only collect the rows of their transition tables.
+  private let router: PartitionRouter?
+  private let transitions: TriggerRunner?
+  private let policies: PolicyChecker?
+  private let targets: PartitionCache<Target>
+  private let context: ExecutionContext
+  private let isRestartable: Bool
+  private var hasWritten = false
+  private var opened: [Target] = []
+  private var unwritten: [Target] = []
+  /// The row of the batch to which the current work, or an error, belongs.
+  private(set) var currentRow = 0
+
+  /// Takes the triggers and the policies of `owner`, which it does not retain. `isRestartable` is false if the input can be read only once.
+  init(_ modification: Modification, router: PartitionRouter?, _ owner: ModifyOperator, isRestartable: Bool = true) {
+    self.modification = modification
+    self.router = router
+    self.isRestartable = isRestartable
+    transitions = router == nil ? nil : owner.triggers
+    policies = owner.policies
+    context = owner.context
+    targets = PartitionCache(owner.context)
+  }
+
+  /// Ends a run.
+  func reset() {
+    while let target = opened.popLast() {
+      target.isOpen = false
+      target.pending.recycle()
+      target.origins.recycle()
+    }
+    unwritten.recycle()
+    hasWritten = false
+  }
+
+  // MARK: - Leaves
+
+  /// Locks a leaf against schema changes. This must precede the locks on its rows.
+  func open(_ leaf: OID) throws { _ = try target(leaf) }
+
+  private func target(_ oid: OID) throws -> Target {
+    let target = try targets.value(for: oid) { () -> Target in
+      guard let tree = modification.partitions else {
+        return try Target(modification.rules, modification.triggers, of: modification.table, context)
+      }
+      let (rules, triggers) = try tree.rules(of: tree.table(oid), context.environment.planning)
+      return try Target(rules, triggers, of: modification.table, context)
+    }
+    guard !target.isOpen else { return target }
+    if router != nil {
+      try context.lock(partition: target.rules.table, .share, isRestartable: isRestartable && !hasWritten)
+    }
+    try target.writer.open()
+    target.isOpen = true
+    opened.append(target)
+    return target
+  }
+
+  /// Opens a leaf for routed rows that the caller writes itself. Returns nil if the leaf has to see each row.
+  func rulesForLoad(into leaf: OID) throws -> TableRules? {
+    let target = try target(leaf)
+    guard target.triggers == nil, target.generator == nil else { return nil }
+    hasWritten = true
+    var rules = target.rules
+    rules.partition = nil
+    return rules
+  }
+
+  /// Returns all values of a locked row. `reader` pays for the large ones.
+  func decode(key: [UInt8], stored: [UInt8], in leaf: OID, _ reader: LargeValueReader) throws -> [Datum] {
+    let layout = try target(leaf).writer.primary
+    let positions = Array(modification.columns.indices)
+    return try reader.decode(
+      key: key, row: stored, positions: positions, of: modification.table, in: layout, from: .lockedRow,
+      context.environment)
+  }
+
+  // MARK: - Changes
+
+  /// Calls `change` for each row of a batch, and then writes what it has passed to the methods below.
+  func writeBatch(count: Int, _ change: (Int) throws -> Void) throws {
+    for row in 0..<count {
+      currentRow = row
+      try context.environment.checkInterruptOccasionally()
+      do { try change(row) } catch let error as SQLError where error.concernsRow {
+        // A duplicate among the earlier rows takes precedence.
+        try writePending()
+        throw error
+      }
+    }
+    try writePending()
+  }
+
+  /// Returns nil if a trigger cancels the change, as do `update` and `delete`.
+  func insert(_ values: [Datum]) throws -> Result? {
+    let target = try target(router?.leaf(for: values).oid ?? modification.table.oid)
+    guard let new = try target.intercept(old: nil, new: target.columns.forPartition(values)) else { return nil }
+    let result = target.columns.forTable(new)
+    try policies?.check([result], .inserted)
+    try add(TableWriter.Change(new: new), to: target)
+    try transitions?.record(old: nil, new: result)
+    return (result, target.rules.table.oid)
+  }
+
+  func delete(_ row: LockedRow) throws -> Result? {
+    let target = try target(row.leaf)
+    guard try target.intercept(old: target.columns.forPartition(row.values), new: nil) != nil else { return nil }
+    try replace(row, with: nil, in: target)
+    try transitions?.record(old: row.values, new: nil)
+    return (row.values, row.leaf)
+  }
+
+  func update(_ row: LockedRow, to values: [Datum]) throws -> Result? {
+    let target = try target(row.leaf)
+    let old = target.columns.forPartition(row.values)
+    guard let new = try target.intercept(old: old, new: target.columns.forPartition(values)) else { return nil }
+    let result = target.columns.forTable(new)
+    if let router, try target.constraints.partition?.contains(new) == false {
+      return try move(row, from: target, to: result, router)
+    }
+    try policies?.check([result], .updated)
+    try replace(row, with: new, in: target)
+    try transitions?.record(old: row.values, new: result)
+    return (result, row.leaf)
+  }
+
+  /// Row movement. The triggers of the two leaves see a deletion and an insertion. Transition tables, policies and the foreign keys
+  /// to the partitioned table see an update.
+  private func move(_ row: LockedRow, from source: Target, to values: [Datum], _ router: PartitionRouter) throws
+    -> Result?
+  {
+    guard try source.intercept(old: source.columns.forPartition(row.values), new: nil) != nil else { return nil }
+    let target = try target(router.leaf(for: values).oid)
+    guard let new = try target.intercept(old: nil, new: target.columns.forPartition(values)) else {
+      try replace(row, with: nil, in: source)
+      return nil
+    }
+    let result = target.columns.forTable(new)
+    try policies?.check([result], .updated)
+    let environment = context.environment
+    if environment.catalog.stored.ancestors(of: source.rules.table).allSatisfy({ $0.referencedBy.isEmpty }) {
+      try replace(row, with: nil, in: source)
+    } else {
+      try writePending()
+      try replace(row, with: nil, in: source)
+      try environment.movingRow(to: source.columns.forPartition(result), within: modification.table, writePending)
+    }
+    try add(TableWriter.Change(new: new), to: target)
+    try transitions?.record(old: row.values, new: result)
+    return (result, target.rules.table.oid)
+  }
+
+  private func replace(_ row: LockedRow, with new: [Datum]?, in target: Target) throws {
+    let old = target.columns.forPartition(row.values)
+    try add(target.writer.change(key: row.key, stored: row.stored, from: old, to: new, context.writes), to: target)
+  }
+
+  private func add(_ change: TableWriter.Change, to target: Target) throws {
+    try target.constraints.check([change])
+    try target.triggers?.record(old: change.old?.values, new: change.new)
+    if target.pending.isEmpty { unwritten.append(target) }
+    target.pending.append(change)
+    target.origins.append(currentRow)
+  }
+
+  private func writePending() throws {
+    let row = currentRow
+    defer { unwritten.recycle() }
+    for target in unwritten {
+      hasWritten = true
+      try target.writer.apply(
+        target.pending, progress: { if let position = $0 { currentRow = target.origins[position] } })
+      target.pending.recycle()
+      target.origins.recycle()
+    }
+    currentRow = row
+  }
+}
+
+extension LargeValueReader {
+  /// Decodes the columns at some positions of a table from a row in `layout`, which may belong to one of the table's partitions.
+  func decode(
+    key: [UInt8], row: [UInt8], positions: [Int], of table: TableDescriptor, in layout: TableLayout,
+    from source: Source,
+    _ environment: any ExecutionEnvironment
+  ) throws -> [Datum] {
+    let inLeaf = try layout.table.positions(ofColumnsOf: table)
+    let decoder = TupleDecoder(layout.table, positions: positions.map { inLeaf[$0] }.sorted())
+    environment.noteValue(bytes: row.count)
+    let decoded = try decode(key: key, row: row, with: decoder, in: layout, from: source, environment)
+    var values = [Datum](repeating: .null, count: layout.table.columns.count)
+    for (position, value) in zip(decoder.positions, decoded) { values[position] = value }
+    return positions.map { values[inLeaf[$0]] }
+  }
+}
