@@ -85,12 +85,14 @@ struct ExpressionPrinter {
     return placeholder(name.map { qualifier + Quoting.identifier($0) } ?? "$\(position + 1)", .atom, like: node)
   }
 
+  /// Returns an operand without the conversions that the binder has added.
+  private func written(_ operand: Expression) -> Expression {
+    let plain = operand.withoutCollationKey
+    return plain.operation == .cast(isExplicit: false) && plain.collation == nil ? plain.arguments[0] : plain
+  }
+
   /// Turns `CASE WHEN a = b` back into `CASE a WHEN b`, unless the operator needs a schema.
   private func simpleCase(_ value: Expression) -> Expression {
-    func written(_ operand: Expression) -> Expression {
-      let plain = operand.withoutCollationKey
-      return plain.operation == .cast(isExplicit: false) ? plain.arguments[0] : plain
-    }
     guard value.operation == .conditional else { return value }
     var arguments = value.arguments
     for position in stride(from: 0, to: arguments.count - 1, by: 2) {
@@ -134,7 +136,9 @@ struct ExpressionPrinter {
     // Only the text of a window matters here.
     if syntax.window != nil { simplified.window = .empty }
     let value = try binder.bind(simplified, in: scope)
-    if syntax.hasKeywords, value.function != nil, let text = try keywordCall(syntax.name.name, value.arguments) {
+    if syntax.hasKeywords, value.function != nil,
+      let text = try keywordCall(syntax.name.name, value.arguments.map(written))
+    {
       return placeholder(text, .call, like: value)
     }
     guard let id = value.column else { return value }
@@ -152,7 +156,13 @@ struct ExpressionPrinter {
     }
     var text = name + "(" + (syntax.isDistinct ? "DISTINCT " : "") + (syntax.hasStar ? "*" : arguments)
     if !syntax.order.isEmpty {
-      text += (syntax.isWithinGroup ? ") WITHIN GROUP (ORDER BY " : " ORDER BY ") + (try order(syntax.order))
+      text += (syntax.isWithinGroup ? ") WITHIN GROUP (ORDER BY " : " ORDER BY ")
+      // With DISTINCT, a key must repeat an argument together with its cast.
+      var values = call.orderValues[...]
+      text += try order(syntax.order) { (expression: Syntax.Expression) -> String in
+        let value: Expression = try values.popFirst() ?? bind(expression)
+        return try key(call.arguments.first { written($0) == value } ?? value)
+      }
     }
     text += ")"
     if let filter = call.filter { text += " FILTER (WHERE \(try printer.text(filter)))" }

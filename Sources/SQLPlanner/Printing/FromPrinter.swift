@@ -169,7 +169,7 @@ struct FromPrinter {
       item.text = " USING (\(item.merged.map { TextLayout.column($0.number) }.joined(separator: ", ")))"
     }
     if let alias = join.usingAlias {
-      item.text += " AS " + Quoting.identifier(alias)
+      item.text += " AS " + Quoting.identifier(FromNames.unique(alias, among: Set(expressions.surroundings.rangeNames)))
       item.ranges.append(Scope.Range(alias: alias, columns: item.outputs))
     }
     let consumed = Set(item.merged.flatMap { $0.inputs }.map { $0.number })
