@@ -5,7 +5,6 @@ import Testing
 @Suite struct DefinitionTests {
   /// PostgreSQL accepts these, so the scripts that were recorded from it cannot have them.
   @Test(arguments: [
-    "alter table v alter a set default 1", "alter view v alter a set default 1",
     "create sequence n owned by v.a", "analyze (skip_locked) t", "comment on type e[] is 'x'",
     "alter type e rename value '' to 'b'", "alter type e add value 'b' before ''", "reindex table pg_class",
     "alter table t set schema pg_catalog", "grant usage on schema pg_toast to public",

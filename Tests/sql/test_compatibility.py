@@ -5,6 +5,7 @@ import os
 import unittest
 from pathlib import Path
 
+import definitions
 import differential
 import literals
 import marks
@@ -62,6 +63,12 @@ class Compatibility(unittest.TestCase):
         for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
             problems += self.compare(seed, 2_000, kernels=True)
         self.assertEqual(len(problems), 0)
+
+    @marks.full
+    def test_printed_definitions_keep_their_meaning(self):
+        problems, compared = definitions.compare(self.server, self.reference, seed=1, count=3000)
+        self.assertEqual(problems, [])
+        self.assertGreater(compared, 1500)
 
     @marks.full
     def test_statements_with_other_literals(self):

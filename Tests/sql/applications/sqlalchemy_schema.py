@@ -76,9 +76,7 @@ def view_definition(engine, name):
 
 
 def compare_views(server, reference):
-    """Lets PostgreSQL format the server's definition of the view, so that only the meaning is compared."""
-    execute(reference, f"create view reformatted as {view_definition(server, 'post_counts')}")
-    check_equal("view definition", view_definition(reference, "reformatted"), view_definition(reference, "post_counts"))
+    check_equal("view definition", view_definition(server, "post_counts"), view_definition(reference, "post_counts"))
 
 
 def query_reflected_view(engine):
