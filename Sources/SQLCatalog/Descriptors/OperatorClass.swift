@@ -33,9 +33,12 @@ package struct OperatorClass {
     func add(_ name: String, _ method: IndexMethod, _ type: SQLType, isDefault: Bool = true) {
       guard !special.contains(where: { $0.name == name + "_ops" && $0.method == method }) else { return }
       all.append(
-        OperatorClass(oid: 11_000 + OID(all.count), name: name + "_ops", method: method, isDefault: isDefault, type: type))
+        OperatorClass(
+          oid: 11_000 + OID(all.count), name: name + "_ops", method: method, isDefault: isDefault, type: type))
     }
-    let scalars: [SQLType] = SQLType.all.map { $0.type }.filter { $0.isStorable && $0.isComparable && $0.indexedType == $0 }
+    let scalars: [SQLType] = SQLType.all.map { $0.type }.filter {
+      $0.isStorable && $0.isComparable && $0.indexedType == $0
+    }
     let families: [SQLType] = [.anyArray, .anyEnum, .record, .anyRange, .anyMultirange]
     for type in scalars + families {
       let name = type.isPolymorphic ? String(type.name.dropFirst("any".count)) : type.name
@@ -79,7 +82,8 @@ package struct OperatorClass {
 
   package static func missing(_ name: String, _ method: IndexMethod, hint: String? = nil) -> SQLError {
     SQLError(
-      .undefinedObject, "operator class \"\(name)\" does not exist for access method \"\(method.rawValue)\"", hint: hint)
+      .undefinedObject, "operator class \"\(name)\" does not exist for access method \"\(method.rawValue)\"", hint: hint
+    )
   }
 
   package static func missingDefault(for type: SQLType, _ method: IndexMethod) -> SQLError {
@@ -122,5 +126,7 @@ extension SQLType {
 
 extension IndexMethod {
   /// The operators that are typically used with an inverted index, and hold for few rows.
-  package static let invertedOperators = ["@>", "&&", "-|-", "?", "?|", "?&", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>"]
+  package static let invertedOperators = [
+    "@>", "&&", "-|-", "?", "?|", "?&", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>",
+  ]
 }

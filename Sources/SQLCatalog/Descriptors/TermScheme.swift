@@ -17,7 +17,8 @@ package enum TermScheme: Sendable {
     case .tsvector: self = .lexemes
     case .hstore: self = .pairs
     case _ where method != .gin && type.hasRanges: self = .extent
-    case _ where method == .spgist && isEncodable, _ where column.extensionOID == BuiltInExtension.btreeGist.oid && isEncodable,
+    case _ where method == .spgist && isEncodable,
+      _ where column.extensionOID == BuiltInExtension.btreeGist.oid && isEncodable,
       _ where column.operatorClass == "inet_ops":
       self = .scalar
     case _ where method != .gin || !isEncodable: return nil

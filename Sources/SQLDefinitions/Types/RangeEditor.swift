@@ -66,7 +66,8 @@ struct RangeEditor {
     let inputs = [subtype.oid, subtype.oid]
     let signature = "\(name.description)(\(subtype.displayName), \(subtype.displayName))"
     let invalid = SQLError(
-      .invalidObjectDefinition, "range subtype diff function \(signature) must be immutable and return double precision")
+      .invalidObjectDefinition, "range subtype diff function \(signature) must be immutable and return double precision"
+    )
     if name.schema ?? "pg_catalog" == "pg_catalog",
       let builtIn = PostgresBuiltins.functions(named: name.name).first(where: { $0.signature.inputs == inputs })
     {
@@ -91,7 +92,8 @@ struct RangeEditor {
 
   /// A constructor belongs to the administrator, so that the type's owner cannot replace it.
   private func addConstructor(
-    _ source: String, _ parameters: [SQLType], _ mode: ParameterMode = .input, of type: TypeDescriptor, _ result: SQLType
+    _ source: String, _ parameters: [SQLType], _ mode: ParameterMode = .input, of type: TypeDescriptor,
+    _ result: SQLType
   ) throws {
     var routine = RoutineDescriptor(
       oid: try editor.allocateOID(in: type.schema), schema: type.schema, name: type.name, owner: Role.administratorName,

@@ -6,7 +6,8 @@ package enum RangeFunctions {
 
   static func add(to table: inout FunctionTable) {
     for types in BuiltInRange.all {
-      table.add(types.range.name, [types.subtype, types.subtype, .text], types.range, .acceptsNull, optional: 1, makeRange)
+      table.add(
+        types.range.name, [types.subtype, types.subtype, .text], types.range, .acceptsNull, optional: 1, makeRange)
       table.add(types.multirange.name, [], types.multirange, [], makeMultirange)
       table.add(types.multirange.name, [types.range], types.multirange, [.variadic, .acceptsNull], makeMultirange)
     }
@@ -17,7 +18,9 @@ package enum RangeFunctions {
     }
     table.add("multirange", [.anyRange], .anyMultirange) { $0[0] }
     table.add("range_merge", [.anyMultirange], .anyRange) { .ranges(RangeList($0[0].ranges.hull)) }
-    table.add("range_merge", [.anyRange, .anyRange], .anyRange) { .ranges(RangeList($0[0].ranges.union($0[1].ranges).hull)) }
+    table.add("range_merge", [.anyRange, .anyRange], .anyRange) {
+      .ranges(RangeList($0[0].ranges.union($0[1].ranges).hull))
+    }
     table.addRows("unnest", [.anyMultirange], .anyRange) { (call: Call) -> [[Datum]] in
       call[0].ranges.spans.map { [Datum.ranges(RangeList($0))] }
     }

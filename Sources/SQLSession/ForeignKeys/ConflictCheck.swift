@@ -28,7 +28,8 @@ struct ConflictCheck {
     }
     table.checks = []
     table.indexes = [index]
-    let finder = try ConflictFinder(Binder(session.statement, names: session.cachedNames).rules(for: table), session.statement)
+    let finder = try ConflictFinder(
+      Binder(session.statement, names: session.cachedNames).rules(for: table), session.statement)
     for part in event.spilled {
       let reservation = try MemoryReservation(session.memory, bytes: part.memoryBytes)
       defer { reservation.releaseAll() }

@@ -50,7 +50,9 @@ package struct Extent {
 
   /// Each byte has seven bits and is not zero, so a stored key has the code unchanged.
   private static func append(_ position: UInt64, to key: inout [UInt8]) {
-    for group in (0..<positionBytes).reversed() { key.append(UInt8(truncatingIfNeeded: position >> (7 * group)) | 0x80) }
+    for group in (0..<positionBytes).reversed() {
+      key.append(UInt8(truncatingIfNeeded: position >> (7 * group)) | 0x80)
+    }
   }
 
   package var code: [UInt8] {

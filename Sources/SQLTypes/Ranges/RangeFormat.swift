@@ -103,7 +103,9 @@ struct RangeFormat {
   /// Returns nil if the bound is omitted.
   private func bound(_ scanner: inout TextScanner) throws -> [UInt8]? {
     let start = scanner.offset
-    guard let text = ArrayText.field(&scanner, until: ",)]") else { throw malformed(scanner, "Unexpected end of input.") }
+    guard let text = ArrayText.field(&scanner, until: ",)]") else {
+      throw malformed(scanner, "Unexpected end of input.")
+    }
     return scanner.offset == start ? nil : text
   }
 
@@ -130,8 +132,10 @@ struct RangeFormat {
     for (lower, upper) in spans {
       let start = out.count
       if isMultirange { out.appendBigEndian(Int32(0)) }
-      let lowerFlag: UInt8 = lower.side == .belowAll ? Flag.lowerInfinite : lower.side == .below ? Flag.lowerInclusive : 0
-      let upperFlag: UInt8 = upper.side == .aboveAll ? Flag.upperInfinite : upper.side == .above ? Flag.upperInclusive : 0
+      let lowerFlag: UInt8 =
+        lower.side == .belowAll ? Flag.lowerInfinite : lower.side == .below ? Flag.lowerInclusive : 0
+      let upperFlag: UInt8 =
+        upper.side == .aboveAll ? Flag.upperInfinite : upper.side == .above ? Flag.upperInclusive : 0
       out.append(lowerFlag | upperFlag)
       for bound in [lower.value, upper.value] where !bound.isNull { try appendSized(bound, subtype, &out) }
       if isMultirange { out.patch(Int32(clamping: out.count - start - 4).byteSwapped, at: start) }
@@ -162,8 +166,10 @@ struct RangeFormat {
       guard let bytes = try reader.readSized() else { throw BinaryReader.invalid }
       return try parseBound(bytes, subtype)
     }
-    let lower = RangeList.Cut(lower: try bound(unless: Flag.lowerInfinite), isInclusive: flags & Flag.lowerInclusive != 0)
-    let upper = RangeList.Cut(upper: try bound(unless: Flag.upperInfinite), isInclusive: flags & Flag.upperInclusive != 0)
+    let lower = RangeList.Cut(
+      lower: try bound(unless: Flag.lowerInfinite), isInclusive: flags & Flag.lowerInclusive != 0)
+    let upper = RangeList.Cut(
+      upper: try bound(unless: Flag.upperInfinite), isInclusive: flags & Flag.upperInclusive != 0)
     guard reader.isAtEnd else { throw BinaryReader.invalid }
     return flags & Flag.empty != 0 ? .empty : try RangeList(from: lower, to: upper, as: type)
   }

@@ -124,6 +124,8 @@ final class ExclusionWorkload {
       clients.world.fail("a deferred key is unique", "seats \(first) and \(second) are equal")
     }
     let expected = bookings.filter { (row: [Int]) -> Bool in row[1] < start + 40 && row[2] > start }
-    if found != expected { clients.world.fail("an index finds the overlapping ranges", "\(found) instead of \(expected)") }
+    if found != expected {
+      clients.world.fail("an index finds the overlapping ranges", "\(found) instead of \(expected)")
+    }
   }
 }

@@ -157,15 +157,15 @@ select '{[1,10]}'::digits_multirange
 drop type digits
 > DROP TYPE
 -- Polymorphic functions
-create function width(r anyrange) returns anyelement language plpgsql as 'begin return upper(r) - lower(r); end'
+create function breadth(r anyrange) returns anyelement language plpgsql as 'begin return upper(r) - lower(r); end'
 > CREATE FUNCTION
 create function has(anycompatiblemultirange, anycompatible) returns bool language sql as 'select $1 @> $2'
 > CREATE FUNCTION
-select width(int4range(2, 7)), width(floatrange(1, 1.5)), has('{[1,3]}'::nummultirange, 2)
+select breadth(int4range(2, 7)), breadth(floatrange(1, 1.5)), has('{[1,3]}'::nummultirange, 2)
 > 5|0.5|t
 select has('{[1,3]}'::int4multirange, 2.5)
 > ERROR 42883
-select width('[1,2]')
-> ERROR 42725
+select breadth('[1,2]')
+> ERROR 42804
 create function broken(anyelement) returns anyrange language sql as 'select null'
 > ERROR 42P13

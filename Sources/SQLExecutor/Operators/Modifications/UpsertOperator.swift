@@ -38,7 +38,7 @@ final class UpsertOperator: ModifyOperator {
   /// Whether an arbiter is an exclusion constraint. A batch then has one row, so that it finds the earlier ones in the index.
   private let hasExclusion: Bool
   /// The rows that such a statement has inserted since the last flush.
-  private var unflushed: [[Datum]] = []
+  private var unflushed = ConflictFinder.UnflushedRows()
   /// Whether rows pass through BEFORE triggers. A batch then has one row.
   private let isIntercepted: Bool
   private let generator: RowGenerator?
@@ -86,7 +86,7 @@ final class UpsertOperator: ModifyOperator {
   override func apply(count: Int) throws -> Int {
     output.vectors.removeValues()
     largeValues.release()
-    if hasExclusion, !context.holdsWrites { unflushed = [] }
+    if hasExclusion, !context.holdsWrites { unflushed = [:] }
     try values.evaluate(count: count)
     var rows = (0..<count).map(values.vectors.row)
     if isIntercepted {
@@ -190,11 +190,11 @@ final class UpsertOperator: ModifyOperator {
 
   /// Returns false if one of the arbiters that are exclusion constraints rejects a row.
   private func admit(_ row: [Datum]) throws -> Bool {
-    for index in writer.secondary where index.checksConflicts && arbiters.contains(index.descriptor.oid) {
-      if try ConflictFinder(index, of: writer.primary, context).rejects(row, unflushed: unflushed) { return false }
-    }
+    let indexes = writer.secondary.filter { $0.checksConflicts && arbiters.contains($0.descriptor.oid) }
+    let finders = indexes.map { ConflictFinder($0, of: writer.primary, context) }
+    for finder in finders where try finder.rejects(row, unflushed: unflushed) { return false }
     if context.holdsWrites { try context.chargeCache(bytes: row.reduce(48) { $0 + $1.byteCount }) }
-    unflushed.append(row)
+    for finder in finders { try finder.add(row, to: &unflushed) }
     return true
   }
 
@@ -263,7 +263,7 @@ final class UpsertOperator: ModifyOperator {
 
   override func release() {
     super.release()
-    if hasExclusion { unflushed = [] }
+    if hasExclusion { unflushed = [:] }
     if !pendingKeys.isEmpty { pendingKeys = [] }
     largeValues.release()
     values.reset()

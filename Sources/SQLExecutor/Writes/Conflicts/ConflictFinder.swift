@@ -17,6 +17,9 @@ import FSTables
 /// Two rows that conflict have the same group. The transaction that gets its lock second therefore sees the other's row. A transaction
 /// that has lost a lock with its leader cannot commit. Removing a row needs no lock on its group.
 package struct ConflictFinder {
+  /// The indexed values of rows that reads do not see yet, by the prefix of their group. Never iterated.
+  typealias UnflushedRows = [[UInt8]: [[Datum]]]
+
   /// A row whose conflicts are wanted.
   private struct Subject {
     /// Nil if the row has not been written.
@@ -62,7 +65,9 @@ package struct ConflictFinder {
     let storage = environment.storage
     for start in stride(from: 0, to: rowKeys.count, by: Self.partRowsMax) {
       // A rewrite of the table has checked the rows that it has moved.
-      let keys: [[UInt8]] = rowKeys[start...].prefix(Self.partRowsMax).filter { StateKey.table(of: $0) == primary.stored.id }
+      let keys: [[UInt8]] = rowKeys[start...].prefix(Self.partRowsMax).filter {
+        StateKey.table(of: $0) == primary.stored.id
+      }
       let reader = LargeValueReader()
       let subjects = try zip(keys, storage.getLatest(keys)).compactMap { key, row in
         try subject(key, row, from: .lockedRow, reader)
@@ -87,18 +92,25 @@ package struct ConflictFinder {
 
   /// For ON CONFLICT: returns whether a new row would conflict with a stored one, or with one of `unflushed`. If it would not,
   /// that stays so. Throws 40001 if the transaction's snapshot lacks the stored row.
-  func rejects(_ row: [Datum], unflushed: [[Datum]]) throws -> Bool {
+  func rejects(_ row: [Datum], unflushed: UnflushedRows) throws -> Bool {
     guard let subject = try subject(row, rowKey: nil) else { return false }
-    for earlier in unflushed {
+    for earlier in unflushed[subject.group.prefix] ?? [] {
       try environment.checkInterruptOccasionally()
-      guard let other = try self.subject(earlier, rowKey: nil), other.group.prefix == subject.group.prefix else { continue }
-      if try areInConflict(subject.values, other.values) { return true }
+      if areInConflict(subject.values, earlier) { return true }
     }
     guard let conflict = try lockAndSearch([subject]) else { return false }
     let storage = environment.storage
-    guard try storage.isolation == .readCommitted || storage.seeingAllWrites({ try storage.get([conflict.entryKey]) })[0] != nil
+    guard
+      try storage.isolation == .readCommitted
+        || storage.seeingAllWrites({ try storage.get([conflict.entryKey]) })[0] != nil
     else { throw SQLError(.serializationFailure, "could not serialize access due to concurrent update") }
     return true
+  }
+
+  func add(_ row: [Datum], to unflushed: inout UnflushedRows) throws {
+    if let subject = try subject(row, rowKey: nil) {
+      unflushed[subject.group.prefix, default: []].append(subject.values)
+    }
   }
 
   // MARK: - Locking
@@ -133,7 +145,9 @@ package struct ConflictFinder {
 
   private func searchLatestState(_ subjects: [Subject]) throws -> Pair? {
     #if PLANTED_BUGS
-      if PlantedBug.exclusionReadsOldSnapshot.isPlanted, !environment.storage.hasLocalSnapshot { return try search(subjects) }
+      if PlantedBug.exclusionReadsOldSnapshot.isPlanted, !environment.storage.hasLocalSnapshot {
+        return try search(subjects)
+      }
     #endif
     return try environment.storage.seeingLatestState { try search(subjects) }
   }
@@ -168,7 +182,7 @@ package struct ConflictFinder {
     for (pair, row) in zip(pairs, try read(pairs.map { $0.rowKey })) {
       try environment.checkInterruptOccasionally()
       guard let other = try subject(pair.rowKey, row, from: .snapshot, LargeValueReader()),
-        try areInConflict(pair.values, other.values)
+        areInConflict(pair.values, other.values)
       else { continue }
       return Pair(values: pair.values, entryKey: pair.entryKey, rowKey: pair.rowKey, otherValues: other.values)
     }
@@ -183,7 +197,9 @@ package struct ConflictFinder {
     return try storage.execute(calls).map { $0.page.rows.first?.row }
   }
 
-  private func subject(_ key: [UInt8], _ stored: [UInt8]?, from source: LargeValueReader.Source, _ reader: LargeValueReader)
+  private func subject(
+    _ key: [UInt8], _ stored: [UInt8]?, from source: LargeValueReader.Source, _ reader: LargeValueReader
+  )
     throws -> Subject?
   {
     guard let stored else { return nil }
@@ -196,25 +212,25 @@ package struct ConflictFinder {
 
   /// Returns nil if the row conflicts with nothing.
   private func subject(_ row: [Datum], rowKey: [UInt8]?) throws -> Subject? {
-    guard let values = try index.keyValues(of: row), let group = ConflictGroup(values, in: index.layout) else { return nil }
+    guard let values = try index.keyValues(of: row), let group = ConflictGroup(values, in: index.layout) else {
+      return nil
+    }
     return Subject(rowKey: rowKey, values: values, group: group)
   }
 
   /// The rows must have the same group. In a B-tree, that means equal values.
-  private func areInConflict(_ left: [Datum], _ right: [Datum]) throws -> Bool {
+  private func areInConflict(_ left: [Datum], _ right: [Datum]) -> Bool {
     guard index.descriptor.method != .btree, let operators = index.descriptor.conflicts?.operators else { return true }
-    return try operators.indices.allSatisfy { try holds(operators[$0], left[$0], right[$0]) }
+    return operators.indices.allSatisfy { holds(operators[$0], left[$0], right[$0]) }
   }
 
-  private func holds(_ symbol: String, _ left: Datum, _ right: Datum) throws -> Bool {
+  private func holds(_ symbol: String, _ left: Datum, _ right: Datum) -> Bool {
     if let comparison = Comparison(rawValue: symbol) { return comparison.holds(for: left.compare(right)) }
     if case .ranges(let ranges) = left {
       return symbol == "&&" ? ranges.overlaps(right.ranges) : ranges.isAdjacent(to: right.ranges)
     }
-    let types: [SQLType] = [.inet, .inet]
-    guard case .scalar(let test)? = FunctionTable.standard.named(symbol).first(where: { $0.parameters == types })?.body
-    else { throw SQLError.invalidCatalog }
-    return try test(Call(values: [left, right], types: types, resultType: .bool, context: environment)).isTrue
+    // `IndexEditor` admits only one more operator, the `&&` of addresses.
+    return IPAddress(left).covers(IPAddress(right)) || IPAddress(right).covers(IPAddress(left))
   }
 
   // MARK: - Errors
