@@ -84,8 +84,10 @@ extension CatalogSnapshot {
     return type.kind == .multirange ? type.columns[0].type.dependency : nil
   }
 
+  /// Returns the constructors of a type, and its multirange type with that one's constructors.
   package func parts(ofType oid: OID) -> [OID] {
-    stored.index.members(of: .dependents(of: oid)).map { $0.oid }.filter { owningType(of: $0) == oid }
+    let own: [OID] = stored.index.members(of: .dependents(of: oid)).map { $0.oid }.filter { owningType(of: $0) == oid }
+    return own + own.flatMap(parts(ofType:))
   }
 
   /// Returns the objects that contain the type which this object defines, at any depth.
