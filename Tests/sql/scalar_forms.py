@@ -48,11 +48,11 @@ EXPRESSIONS = """
 PATH_EXPRESSIONS = """
     jsonb_path_query_array({jsonb}, '{mode}{value}'); jsonb_path_query_array({jsonb}, '{mode}${step}{step}', silent => true)
     jsonb_path_query_array_tz({jsonb}, '{mode}$[*]{step}', silent => true); {jsonb} @? '{mode}{value}'; {jsonb} @@ '{mode}{test}'
-    '{mode}{value}'::jsonpath
+    '{mode}{value}'::jsonpath; jsonb_path_query_first({jsonb}, '({path} - 1).abs()')
 """
 PATHS = {
     "mode": ["", "lax ", "strict "],
-    "value": ["{path}", "{path}", "{path}{step}", "-{path}", "{path} + 1", "2 * ({path} % 2)", "1 / {path}", "({path} - 1).abs()"],
+    "value": ["{path}", "{path}", "{path}{step}", "-{path}", "{path} + 1", "2 * ({path} % 2)", "1 / {path}"],
     "path": ["$", "${step}", "${step}", "$[*]"],
     "step": [".a", '."b"', ".*", "[*]", "[0]", "[last]", "[1 to last, 0]", "[$.size() - 1.5]", ".**", ".**{1 to 2}", ".**{LAST}", ".type()",
              ".size()", ".double()", ".floor()", ".ceiling()", ".keyvalue().key", ".datetime()", " ? ({test})", " ? (@ {relation} {item})",

@@ -38,7 +38,10 @@ package enum HStoreFunctions {
   private static func defineOperations(_ define: Definer) {
     define("->", "fetchval", .text, .text) { $0[$1] ?? .null }
     define("->", "slice_array", .textArray, .textArray) { store, keys in
-      try keys.array.with(keys.array.elements.map { store[$0] ?? .null })
+      let values = try keys.array.with(keys.array.elements.map { store[$0] ?? .null })
+      // A repeated key repeats its value.
+      try SQLLimits.checkMemory(values.byteCount)
+      return values
     }
     define("?", "exist isexists", .text, .bool) { .bool($0[$1] != nil) }
     define("?|", "exists_any", .textArray, .bool) { store, keys in

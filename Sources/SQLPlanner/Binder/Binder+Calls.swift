@@ -291,7 +291,10 @@ extension Binder {
     var projector = Projector(self, depth: depth)
     let partition = try window.partition.map { projector.column(for: try rewrite($0)) }
     var orderValues = try window.orderValues.map(rewrite)
-    var directions = window.order
+    let isZonedTime = orderValues.first?.type == .timetz
+    func extract(_ field: String, from value: Expression) throws -> Expression {
+      try call("extract", [Expression(.text(field), type: .text), value])
+    }
     let frame = window.frame ?? WindowFrame()
     if frame.unit == .range, frame.start.offset != nil || frame.end.offset != nil {
       // In the wider type, the boundary neither overflows nor wraps around.
@@ -300,29 +303,23 @@ extension Binder {
         type.isInteger
         ? .numeric : type.isFloat ? .float8 : type == .date ? .timestamp : type == .time ? .interval : type
       orderValues[0] = try coerce(orderValues[0], to: wide) ?? orderValues[0]
-      if type == .timetz {
-        let seconds = try call("date_part", [Expression(.text("epoch"), type: .text), orderValues[0]])
-        orderValues[0] = try call(
-          "*", [Expression(.interval(Interval(microseconds: 1_000_000)), type: .interval), seconds])
-      }
-      if type == .timetz {
-        // The boundary is a time in UTC, but peers also have the same zone.
-        let seconds = try call("date_part", [Expression(.text("epoch"), type: .text), orderValues[0]])
-        let unit = Expression(.interval(Interval(microseconds: Microseconds.second)), type: .interval)
-        orderValues.insert(try call("*", [seconds, unit]), at: 0)
-        directions += window.order
+      if isZonedTime {
+        // The seconds in UTC, with the zone in the digits below a microsecond, sort as the values do.
+        let weight = Expression(.numeric(Numeric(1, scale: 13)), type: .numeric)
+        let zone = try call("*", [extract("timezone", from: orderValues[0]), weight])
+        orderValues[0] = try call("-", [extract("epoch", from: orderValues[0]), zone])
       }
     }
-    let order = zip(orderValues, directions).map {
+    let order = zip(orderValues, window.order).map {
       SortColumn(column: projector.column(for: $0), isDescending: $1.isDescending, nullsFirst: $1.nullsFirst)
     }
     let offsetColumn = newColumn("offset", type: (frame.start.offset ?? frame.end.offset)?.type ?? .int8, depth: depth)
     let offsets = try frame.map { size, isPreceding -> FrameOffset in
       guard frame.unit == .range else { return FrameOffset(size: size) }
+      let distance = isZonedTime ? try extract("epoch", from: reference(offsetColumn)) : reference(offsetColumn)
       return FrameOffset(
         size: size,
-        boundary: try call(
-          isPreceding == order[0].isDescending ? "+" : "-", [reference(order[0].column), reference(offsetColumn)]))
+        boundary: try call(isPreceding == order[0].isDescending ? "+" : "-", [reference(order[0].column), distance]))
     }
     let keys = partition.map { SortColumn(column: $0) } + order
     let projected = input.projecting(projector.projections)
