@@ -20,7 +20,8 @@ final class StatementTracker {
     self.session = session
     self.blocks = blocks
     monitor = session.engine.monitor
-    activity = SessionActivity(processID: session.processID, startedAt: session.host.wallTime, client: session.host.endpoints?.client)
+    activity = SessionActivity(
+      processID: session.processID, startedAt: session.host.wallTime, client: session.host.endpoints?.client)
     databaseName = session.database.name
     activity.state.withLock { state in
       state.user = session.loginUser

@@ -28,7 +28,9 @@ struct ExtensionEditor {
     }
     try session.require(.second, for: "an extension")
     try session.access.require(anyOf: .create, on: Securable(editor.transaction.database))
-    try session.access.require("permission denied to create extension \"\(name)\"") { provider.isTrusted || $0.isSuperuser }
+    try session.access.require("permission denied to create extension \"\(name)\"") {
+      provider.isTrusted || $0.isSuperuser
+    }
     let schema = try schema(named: options.first { $0.name == "schema" }?.values.first)
     var installed = AddOnDescriptor(oid: provider.oid, schema: schema, name: name, owner: session.user)
     installed.comment = provider.summary
@@ -57,7 +59,9 @@ struct ExtensionEditor {
     routine.extensionOID = installed.oid
     routine.parameters = function.parameters.map { RoutineDescriptor.Parameter(name: nil, mode: .input, type: $0) }
     if function.name == BuiltInExtension.statementStatistics.rawValue { routine.parameters[0].name = "showtext" }
-    routine.parameters += function.fields.map { RoutineDescriptor.Parameter(name: $0.name, mode: .output, type: $0.type) }
+    routine.parameters += function.fields.map {
+      RoutineDescriptor.Parameter(name: $0.name, mode: .output, type: $0.type)
+    }
     routine.result = function.result
     routine.returnsSet = function.returnsSet
     routine.rows = function.returnsSet ? 1_000 : 0
@@ -72,7 +76,8 @@ struct ExtensionEditor {
   private func createStatisticsView(of installed: AddOnDescriptor) throws {
     let schema = catalog.schema(installed.schema)?.name ?? ""
     _ = try editor.claim(Syntax.Name(schema: schema, name: installed.name))
-    var view = try ViewEditor(editor).define(columns: [], text: "SELECT * FROM \(Quoting.identifier(schema)).\(installed.name)(true)")
+    var view = try ViewEditor(editor).define(
+      columns: [], text: "SELECT * FROM \(Quoting.identifier(schema)).\(installed.name)(true)")
     view.oid = try editor.allocateOID()
     view.schema = installed.schema
     view.name = installed.name

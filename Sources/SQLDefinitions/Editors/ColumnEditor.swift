@@ -74,7 +74,9 @@ struct ColumnEditor {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
       let scalar = column.type.element ?? column.type
-      if areStored, scalar.isTextSearch || scalar.isSpecialScalar || scalar == .refcursor || scalar.isOID && scalar != .oid {
+      if areStored,
+        scalar.isTextSearch || scalar.isSpecialScalar || scalar == .refcursor || scalar.isOID && scalar != .oid
+      {
         try session.require(.second, for: "a column of type \(column.type.displayName)")
       }
       guard column.collation != .indeterminate else {
@@ -301,7 +303,9 @@ struct ColumnEditor {
       changed.append(position)
     }
     try rebindExpressions(of: &table, changed: changed.map { table.columns[$0] })
-    let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) { $0.columns.map(\.collator) == $1.columns.map(\.collator) }
+    let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) {
+      $0.columns.map(\.collator) == $1.columns.map(\.collator)
+    }
     let keepsRows = keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
     if keepsRows {
       try validateChecks(of: table, afterChangingCollationsOf: old)

@@ -150,13 +150,16 @@ final class CastNode: ExpressionNode {
     let environment = context.environment
     result.reserve(rows.count)
     // Padding makes each value, or each element of an array, as long as the modifier says.
-    if modifier > SQLLimits.smallValueBytes, (target.element ?? target) == .bpchar || (target.element ?? target) == .bit {
+    if modifier > SQLLimits.smallValueBytes, (target.element ?? target) == .bpchar || (target.element ?? target) == .bit
+    {
       if target == .bpchar { environment.noteValue(bytes: Int(modifier)) } else { environment.leaveLane() }
     }
     for row in 0..<rows.count {
       try environment.checkInterruptOccasionally()
       var value = values[row]
-      if !preservesValues, !value.isNull { value = try Cast.convert(value, from: source, to: target, modifier: modifier, environment) }
+      if !preservesValues, !value.isNull {
+        value = try Cast.convert(value, from: source, to: target, modifier: modifier, environment)
+      }
       if modifier >= 0 { value = try TypeModifier.apply(modifier, to: value, of: target, isExplicit: isExplicit) }
       try context.count(value)
       result.append(value)

@@ -16,7 +16,9 @@ extension FunctionTable {
     for type in [SQLType.time, .timestamp, .timestamptz] { addOverlaps(type) }
     add("overlaps", [.timetz, .timetz, .timetz, .timetz], .bool, .acceptsNull) { call in
       // Only the order of the bounds matters.
-      let ranks: [Int64?] = call.values.map { (bound: Datum) in bound.isNull ? nil : Int64(call.values.count { $0 < bound }) }
+      let ranks: [Int64?] = call.values.map { (bound: Datum) in
+        bound.isNull ? nil : Int64(call.values.count { $0 < bound })
+      }
       guard let a = Period(ranks[0], ranks[1]), let b = Period(ranks[2], ranks[3]) else { return .null }
       return a.overlaps(b).map(Datum.bool) ?? .null
     }

@@ -103,7 +103,8 @@ package final class LiteralTemplate {
     switch operation.operation {
     case .cast(let isExplicit) where operation.type.element == nil:
       let argument = operation.arguments[0]
-      let converted = try Cast.convert(value(of: argument), from: argument.type, to: operation.type, modifier: operation.modifier, context)
+      let converted = try Cast.convert(
+        value(of: argument), from: argument.type, to: operation.type, modifier: operation.modifier, context)
       return try TypeModifier.apply(operation.modifier, to: converted, of: operation.type, isExplicit: isExplicit)
     case .array where !operation.stacksArrays:
       return .list(operation.arguments.map(value), of: operation.type.element ?? .text)

@@ -104,7 +104,8 @@ struct InformationSchema {
 
   /// Whether the user owns the relation, or has one of these privileges on it or on a column.
   private func sees(_ relation: Relation, with privileges: Privileges = SecurableKind.table.privileges) -> Bool {
-    owns(relation) || !principal.privileges(onAnyColumnOf: view.session.securable(relation)).isDisjoint(with: privileges)
+    owns(relation)
+      || !principal.privileges(onAnyColumnOf: view.session.securable(relation)).isDisjoint(with: privileges)
   }
 
   private func sees(_ column: ColumnDescriptor, of object: Securable) -> Bool {
@@ -194,7 +195,8 @@ struct InformationSchema {
       "character_set_name": .text("UTF8"), "character_repertoire": .text("UCS"), "form_of_use": .text("UTF8"),
     ]
     if let collation = PredefinedCollations.named(view.session.database.locale.collate),
-      collation.name == view.session.database.locale.collate {
+      collation.name == view.session.database.locale.collate
+    {
       row = merged(row, naming("default_collate", collation.schema, collation.name))
     }
     return [row]
@@ -484,7 +486,9 @@ struct InformationSchema {
       of: privileges, on: view.session.securable(relation), named: naming(relation), includesPublic: includesPublic)
   }
 
-  func grants(of privileges: Privileges, on object: Securable, column: UInt16? = nil, named name: Row, includesPublic: Bool) -> [Row] {
+  func grants(
+    of privileges: Privileges, on object: Securable, column: UInt16? = nil, named name: Row, includesPublic: Bool
+  ) -> [Row] {
     let list = principal.policy.list(of: object)
     return list.items(on: column).flatMap { item -> [Row] in
       let isPublic = item.grantee == AccessList.Item.everyone

@@ -167,7 +167,8 @@ extension SystemTable {
       var options = TypeDescriptor.RangeOptions(multirange: types.multirange.oid)
       options.difference = PostgresBuiltins.functions(named: types.range.name + "_subdiff").first?.oid
       var listed = row(types.range.oid, types.subtype, options)
-      listed["rngcanonical"] = .integer(PostgresBuiltins.functions(named: types.range.name + "_canonical").first?.oid ?? 0)
+      listed["rngcanonical"] = .integer(
+        PostgresBuiltins.functions(named: types.range.name + "_canonical").first?.oid ?? 0)
       rows.append(listed)
     }
     for type in view.sources.typeDescriptors {

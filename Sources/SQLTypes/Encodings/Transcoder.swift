@@ -130,7 +130,8 @@ package final class Transcoder {
 
   /// The version byte of `jsonb` is the same in all encodings.
   private static func isText(_ type: SQLType) -> Bool {
-    type.category == .string && type != .byte || type.isEnum || type == .json || type == .jsonb || type == .jsonpath || type == .unknown
+    type.category == .string && type != .byte || type.isEnum || type == .json || type == .jsonb || type == .jsonpath
+      || type == .unknown
   }
 
   /// Converts the text within a value's binary form, which may be untrusted. Also throws 22P03 and 0A000.

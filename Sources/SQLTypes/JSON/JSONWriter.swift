@@ -76,7 +76,9 @@ package struct JSONWriter {
   }
 
   private func scalarText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
-    guard type.category == .dateTime, type != .time, type != .timetz else { return try TextFormat.format(value, as: type, context) }
+    guard type.category == .dateTime, type != .time, type != .timetz else {
+      return try TextFormat.format(value, as: type, context)
+    }
     return DateTimeText.format(value.int, as: type, in: context.timeZone, forJSON: true)
   }
 }
