@@ -182,7 +182,8 @@ package struct Deparser {
     case .arrayComparison(let function, let isAll):
       // Without a cast, the subquery would be taken for the list of values.
       let isSubquery = arguments[1].column != nil && self.form(of: arguments[1]) == .operation
-      let array = try text(arguments[1]) + (isSubquery ? "::" + name(ofType: arguments[1]) : "")
+      let array =
+        try isSubquery ? text(arguments[1], within: .cast) + "::" + name(ofType: arguments[1]) : text(arguments[1])
       return wrapped(
         "\(try operand(0)) \(symbol(of: function)) \(isAll ? "ALL" : "ANY") (\(array))")
     case .subquery: return "(SubPlan)"

@@ -82,7 +82,7 @@ struct ExpressionPrinter {
     let position = binder.variables[number].slot
     let qualifier = surroundings.rangeNames.isEmpty ? "" : Quoting.identifier(routine.name) + "."
     let name = surroundings.rangeNames.contains(routine.name) ? nil : routine.inputs[position].name
-    return placeholder(name.map { qualifier + Quoting.identifier($0) } ?? "$\(position + 1)", .atom, like: node)
+    return placeholder(name.map { qualifier + Quoting.identifier($0) } ?? "$\(position + 1)", .call, like: node)
   }
 
   /// Returns an operand without the conversions that the binder has added.

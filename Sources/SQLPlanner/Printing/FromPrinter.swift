@@ -144,10 +144,13 @@ struct FromPrinter {
 
   /// The grammar requires something that looks like a call.
   private func text(ofCall value: Expression) throws -> String {
+    let text = try printer.text(value)
     switch value.operation {
-    case .call where OperandForm(value) == .call, .coalesce, .nullIf, .extremum, .keyword: try printer.text(value)
-    default: "CAST(\(try printer.text(value)) AS \(printer.name(ofType: value)))"
+    case .call, .column, .coalesce, .nullIf, .extremum, .keyword:
+      if printer.deparser.form(of: value) == .call, !text.hasPrefix("(") { return text }
+    default: break
     }
+    return "CAST(\(text) AS \(printer.name(ofType: value)))"
   }
 
   private func bindJoin(_ item: FromItem, _ join: Syntax.Join) throws {
