@@ -29,7 +29,7 @@ class CollatorVersions(unittest.TestCase):
 
     def test_indexes_of_another_version_are_refused_until_they_are_rebuilt(self):
         cluster = Cluster(ports=free_ports(1))
-        self.addCleanup(cluster.destroy)
+        self.addCleanup(cluster.destroy, keep=False)
         connection = self.start(cluster)
         for table, constraint in ("keyed", "primary key"), ("indexed", "unique"):
             connection.execute(f"""create table {table} (w text collate "en_US" {constraint}); insert into {table} values ('a'), ('b')""")

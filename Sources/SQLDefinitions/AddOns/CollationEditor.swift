@@ -13,12 +13,15 @@ struct CollationEditor {
   func create(_ name: Syntax.Name, _ options: [Syntax.Option], ifNotExists: Bool) throws {
     try editor.session.require(.second, for: "a collation")
     let schema = try editor.creationSchema(for: name).oid
-    var addOn = AddOnDescriptor(oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.session.user)
+    var addOn = AddOnDescriptor(
+      oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.session.user)
     var definition = try definition(options)
     let current = try definition.makeCollator()?.identity.version
     definition.version = options.first { $0.name == "version" }?.values.first ?? current
     addOn.collation = definition
-    do { try AddOnEditor(editor).claimName(of: addOn) } catch let error as SQLError where error.state == .duplicateObject {
+    do { try AddOnEditor(editor).claimName(of: addOn) } catch let error as SQLError
+      where error.state == .duplicateObject
+    {
       return try editor.skip(error, if: ifNotExists)
     }
     try editor.save(.addOn(addOn))
@@ -46,7 +49,8 @@ struct CollationEditor {
       guard let locale = value("locale") else { throw invalid("parameter \"locale\" must be specified") }
       definition.locale.icu = locale
     case "libc":
-      guard let collate = value("locale") ?? value("lc_collate"), let ctype = value("locale") ?? value("lc_ctype") else {
+      guard let collate = value("locale") ?? value("lc_collate"), let ctype = value("locale") ?? value("lc_ctype")
+      else {
         throw invalid("parameter \"locale\", or both \"lc_collate\" and \"lc_ctype\", must be specified")
       }
       guard isDeterministic else {
@@ -54,7 +58,8 @@ struct CollationEditor {
       }
       for name in [collate, ctype] where !TextLocale.exists(name) {
         throw SQLError(
-          .invalidParameterValue, "could not create locale \"\(name)\"", hint: "Use a name like 'en_US.UTF-8', or PROVIDER = icu.")
+          .invalidParameterValue, "could not create locale \"\(name)\"",
+          hint: "Use a name like 'en_US.UTF-8', or PROVIDER = icu.")
       }
       definition.locale.collate = collate
       definition.locale.ctype = ctype
@@ -81,7 +86,8 @@ struct CollationEditor {
     let old = addOn.collation?.version
     let new = try addOn.collation?.makeCollator()?.identity.version
     addOn.collation?.version = new
-    editor.session.notify(old == new ? "version has not changed" : "changing version from \(old ?? "none") to \(new ?? "none")")
+    editor.session.notify(
+      old == new ? "version has not changed" : "changing version from \(old ?? "none") to \(new ?? "none")")
   }
 
   /// Sets the collator of each key column. One that stays the same keeps its version. `keys` are the bound columns.
@@ -95,11 +101,6 @@ struct CollationEditor {
       guard !index.isExclusion || index.method == .btree || collator?.isDeterministic != false else {
         throw SQLError.unsupported("a nondeterministic collation in an exclusion constraint that does not use btree")
       }
-      guard index.method == .btree || !index.isExclusion || collator?.isDeterministic != false else {
-        throw SQLError.unsupported(
-          "this exclusion constraint with a nondeterministic collation", hint: "Use btree, or add COLLATE \"C\".")
-      }
-      guard index.method == .btree || index.method == .hash else { continue }
       let comparesBytes = column.operatorClass?.hasSuffix("_pattern_ops") == true
       guard !comparesBytes || collator?.isDeterministic != false else {
         throw SQLError.unsupported("a pattern operator class with a nondeterministic collation")

@@ -12,7 +12,9 @@ enum DegreeFunctions {
         guard !result.isNaN || call[0].float.isNaN else {
           throw SQLError(.numericValueOutOfRange, "input is out of range")
         }
-        return .float(result == 0 ? 0 : result)
+        // Only the odd functions without poles give a zero the sign of the argument.
+        let zero: Double = ["sind", "asind", "atand"].contains(name) ? 0 * call[0].float : 0
+        return .float(result == 0 ? zero : result)
       }
     }
     add("sind") { sine($0) }

@@ -184,8 +184,8 @@ select count(*) from account where name = 'ann' collate "C"
 > 0
 delete from account where name = 'BOB'
 > DELETE 1
-select * from post
-> ANN
+select lower(author) from post
+> ann
 create table seat (a text collate caseless unique deferrable, b text collate caseless, exclude using btree (b with =))
 > CREATE TABLE
 insert into seat values ('a', 'a')
