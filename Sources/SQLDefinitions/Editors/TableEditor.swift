@@ -91,10 +91,11 @@ struct TableEditor {
     if arguments == nil { editor.session.nested.addNames(to: binder) }
     let result = try binder.bind(.query(query)).result ?? []
     guard try isNeeded(name, ifNotExists: ifNotExists),
-      let oid = try start(name, result.descriptors(named: columns), ifNotExists: ifNotExists), hasData
+      let oid = try start(name, result.descriptors(named: columns), ifNotExists: ifNotExists)
     else {
       return nil
     }
+    guard hasData else { return arguments == nil ? nil : 0 }
     let target = editor.qualifiedName(.table(try editor.lockTable(oid)))
     let insert = Syntax.Modification(table: target, action: .insert(columns: [], query, nil, nil), returning: [])
     return try run(insert, newTable: oid, arguments: arguments)

@@ -53,7 +53,8 @@ struct ModificationTarget {
   mutating func useDefaults(of view: ViewDescriptor, for event: TriggerEvent) {
     for (column, output) in zip(view.columns, source.visible) where column.defaultValue != nil || event == .update {
       guard let position = position(of: output) else {
-        defaultError = SQLError(.featureNotSupported, "cannot insert into column \"\(column.name)\" of view \"\(view.name)\"")
+        defaultError = SQLError(
+          .featureNotSupported, "cannot insert into column \"\(column.name)\" of view \"\(view.name)\"")
         continue
       }
       guard scan.table.columns[position].identity != .always, scan.table.columns[position].generation == nil else {
@@ -102,14 +103,17 @@ extension Binder {
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: event) {
       return try target(through: view, for: event, alias: alias, in: scope, isChecked: isChecked)
     }
-    guard let table = relation.asTable, table.materialized == nil else { throw SQLError.notUpdatable(view?.name ?? relation.identity.name, event) }
+    guard let table = relation.asTable, table.materialized == nil else {
+      throw SQLError.notUpdatable(view?.name ?? relation.identity.name, event)
+    }
     var source = try scan(table, alias.map { Syntax.Alias(name: $0, columns: []) }, in: scope)
     guard let scan = source.ranges[0].scan else { preconditionFailure("the range of a table has its scan") }
     if case .view(let view) = relation, event != .insert {
       let (plan, ids) = try expand(view, as: scan.alias, depth: scope.depth)
       source.plan = plan.projecting(zip(scan.columns, ids).map { Projection(column: $0, value: reference($1)) })
     }
-    return security.columns.tracking(ModificationTarget(scan: scan, isBaseView: relation.kind == .view, source: source, relations: [relation]))
+    return security.columns.tracking(
+      ModificationTarget(scan: scan, isBaseView: relation.kind == .view, source: source, relations: [relation]))
   }
 
   private func target(

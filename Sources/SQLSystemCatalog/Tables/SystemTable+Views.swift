@@ -69,7 +69,8 @@ extension SystemTable {
     try view.sources.tables.compactMap { table -> Row? in
       guard let stored = table.definingView else { return nil }
       return [
-        "schemaname": view.schemaName(table.schema), "matviewname": .text(table.name), "matviewowner": .text(table.owner),
+        "schemaname": view.schemaName(table.schema), "matviewname": .text(table.name),
+        "matviewowner": .text(table.owner),
         "hasindexes": .bool(!table.indexes.isEmpty), "ispopulated": .bool(table.materialized?.isPopulated == true),
         "definition": .text(try view.definition(stored)),
       ]
