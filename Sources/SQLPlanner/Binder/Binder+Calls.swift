@@ -51,7 +51,7 @@ extension Binder {
   func bind(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
     let name = syntax.name.name
     guard syntax.arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
-    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
+    var arguments = try syntax.arguments.map { try bind($0, in: scope) }
     let routines = try routines(named: syntax.name)
     if !routines.isEmpty || !syntax.isPositional, !syntax.isWithinGroup,
       let result = try RoutineBinder(self, syntax, arguments: arguments).function(among: routines)
@@ -68,6 +68,10 @@ extension Binder {
       let value = try castOrField(named: syntax.name, of: arguments[0])
     {
       return value
+    }
+    // Release 1.0 had no percentiles for arrays, so an untyped fraction in one of its views is a number.
+    if isLenient, name.hasPrefix("percentile_"), let fraction = arguments.first, fraction.type == .unknown {
+      arguments[0] = (try? coerce(fraction, to: .float8)) ?? fraction
     }
     let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
     let rank =
@@ -95,7 +99,7 @@ extension Binder {
     guard let function = result.function else { preconditionFailure("the result is a call") }
     switch function.body {
     case .aggregate, .window: return try aggregate(function, result, syntax, order: order, in: scope)
-    case .rows where ![.select, .from, .groupBy, .window].contains(scope.level.clause):
+    case .rows where ![.select, .from, .groupBy, .window].contains(scope.level.clause) && !scope.level.isInsertedRow:
       throw SQLError.setNotAllowed(in: scope.level.clause.rawValue)
     case .scalar, .rows:
       guard !syntax.hasStar, !syntax.isDistinct, order.isEmpty, syntax.filter == nil, syntax.window == nil else {

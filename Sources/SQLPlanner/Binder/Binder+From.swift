@@ -184,7 +184,7 @@ extension Binder {
     case .workTable(let id, references: 0):
       query.state = .workTable(id, references: 1)
       if let traversal = query.traversal {
-        guard traversal.depth == scope.depth else {
+        guard traversal.depth == scope.depth, scope.chain.compactMap({ $0.currentQuery }).first === query else {
           throw SQLError.unsupported("SEARCH or CYCLE with the recursive reference in a subquery", at: location)
         }
         scope.level.carriedColumns = Array(ids.suffix(traversal.columnCount))

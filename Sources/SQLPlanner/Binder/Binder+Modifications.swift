@@ -207,13 +207,20 @@ extension Binder {
     var plan = Plan.unit
     var values = [Expression?]()
     if let source, source.isPlain, case .values(let syntax) = source.body {
-      var rows = try bind(rows: syntax, in: Scope(parent: scope))
+      let inner = Scope(parent: scope)
+      inner.level.isInsertedRow = syntax.count == 1
+      var rows = try bind(rows: syntax, in: inner)
       if targets.hasParts { rows = try rows.map { try targets.merge($0, into: table, self, in: Scope(parent: scope)) } }
       try checkWidth(rows[0].count)
       let converted = try rows.map {
         try $0.enumerated().map { index, item in try item.flatMap { try given($0, at: index) } }
       }
-      return try valuesInput(converted, positions: Array(positions.prefix(rows[0].count)), of: table)
+      guard converted[0].contains(where: { $0?.returnsSet == true }) else {
+        return try valuesInput(converted, positions: Array(positions.prefix(rows[0].count)), of: table)
+      }
+      var projector = Projector(self, depth: inner.depth)
+      values = converted[0].map { $0.map { reference(projector.column(for: $0)) } }
+      plan = projector.computing(over: plan)
     } else if let source {
       var query = try bind(source, in: scope)
       if targets.hasParts {

@@ -79,6 +79,8 @@ package final class Scope {
     /// Set by `ExpressionPrinter`. It may bind a node of an expression instead of the binder.
     var interceptor: ((Syntax.Expression, Scope) throws -> Expression?)?
     var locking: [Syntax.Locking] = []
+    /// Whether this is the only list of VALUES in an INSERT, which may call set-returning functions.
+    var isInsertedRow = false
     /// The columns of SEARCH and CYCLE in a work table. `*` omits them, and they follow the select list.
     var carriedColumns: [ColumnID] = []
 

@@ -163,11 +163,11 @@ struct SelectBinder {
   // MARK: - Grouping
 
   /// In GROUP BY, a column of the input hides an output of the same name.
-  private mutating func groupKey(_ syntax: Syntax.Expression) throws -> Expression {
+  private mutating func groupKey(_ syntax: Syntax.Expression) throws -> GroupingSets.Key {
     var isInput = false
     if case .column(let parts) = syntax.kind { isInput = scope.visible.contains { [$0.name] == parts } }
     guard !isInput, let position = try output(for: syntax, in: "GROUP BY") else {
-      return try binder.comparable(binder.bind(syntax, in: scope, clause: .groupBy))
+      return .init(value: try binder.comparable(binder.bind(syntax, in: scope, clause: .groupBy)))
     }
     items[position].value = try binder.comparable(items[position].value)
     let value = items[position].value
@@ -178,14 +178,17 @@ struct SelectBinder {
     guard !scope.level.windowColumns.contains(where: used.contains) else {
       throw SQLError(.windowingError, "window functions are not allowed in GROUP BY", at: value.location)
     }
-    return value
+    let isRepeated = items[..<position].contains { $0.value == value }
+    return .init(value: value, repeatedOutput: isRepeated ? position : nil)
   }
 
   private mutating func addGrouping(_ groups: GroupingSets, having: [Expression]) throws {
-    if groups.keys.contains(where: { $0.returnsSet }) { binder.newFunction = "that returns a set in GROUP BY" }
+    if groups.keys.contains(where: { $0.value.returnsSet }) { binder.newFunction = "that returns a set in GROUP BY" }
     let grouping = GroupingBinder(groups, over: plan, in: scope, binder)
     let rewrite = grouping.rewrite
-    for position in items.indices { items[position].value = try rewrite(items[position].value) }
+    for position in items.indices {
+      items[position].value = try grouping.rewriteOutput(items[position].value, at: position)
+    }
     let conditions = try having.map(rewrite)
     // The windows may need further keys, which must be known before the aggregation is built.
     for window in scope.level.windows {

@@ -94,6 +94,7 @@ struct ModificationPrinter {
     let count: Int
     let source: String
     if query.isPlain, case .values(let lists) = query.body {
+      expressions.scope.level.isInsertedRow = true
       let rows: [[String]] = try printer.binder.bind(rows: lists, in: expressions.scope).map {
         try texts($0, as: types)
       }

@@ -17,6 +17,7 @@ final class GroupingBinder {
     /// The column that has the value, and the one that is null in the sets without the key. They are the same if all sets have it.
     let source: ColumnID
     let column: ColumnID
+    let repeatedOutput: Int?
   }
 
   /// `GROUPING(…)` follows the rules for the placement of aggregates, so it is bound as one. It never reaches a plan.
@@ -41,11 +42,12 @@ final class GroupingBinder {
     sets = groups.sets
     computed = Set(scope.level.aggregates.map { $0.column } + scope.level.windowColumns)
     var projector = Projector(binder, depth: scope.depth)
-    for (position, value) in groups.keys.enumerated() {
+    for (position, key) in groups.keys.enumerated() {
+      let value = key.value
       let source = projector.column(for: value)
       let isInAll = groups.sets.allSatisfy { $0.contains(position) }
       let column = isInAll ? source : binder.newColumn(binder.columns[source].name, like: value, depth: scope.depth)
-      keys.append(Key(value: value, source: source, column: column))
+      keys.append(Key(value: value, source: source, column: column, repeatedOutput: key.repeatedOutput))
       if !columns.contains(column) { columns.append(column) }
     }
     input = projector.computing(over: plan)
@@ -56,9 +58,12 @@ final class GroupingBinder {
     try expression.replacing { node in
       // A constant within a larger expression does not stand for a key.
       if node.isKnown, expression.size > 1 { return nil }
-      let equal = keys.filter { $0.value == node }
+      let equal = keys.filter { $0.value == node }.sorted { $0.repeatedOutput ?? 0 < $1.repeatedOutput ?? 0 }
       if let key = equal.first(where: { CollationBinder(binder).agree($0.value, node) }) ?? equal.first {
         return binder.reference(key.column, replacing: node)
+      }
+      if node.operation == .wholeRow, usesMaskedKey(node) {
+        throw SQLError.unsupported("a whole row with a key that a grouping set lacks", at: node.location)
       }
       let used: [ColumnID] = node.column.map { [$0] } ?? node.subquery?.outerColumns ?? []
       for id in used where binder.columns[id].depth == scope.depth && !computed.contains(id) && !columns.contains(id) {
@@ -66,6 +71,15 @@ final class GroupingBinder {
       }
       return nil
     }
+  }
+
+  func rewriteOutput(_ value: Expression, at position: Int) throws -> Expression {
+    guard let key = keys.first(where: { $0.repeatedOutput == position }) else { return try rewrite(value) }
+    return binder.reference(key.column, replacing: value)
+  }
+
+  private func usesMaskedKey(_ value: Expression) -> Bool {
+    !value.freeColumns.isDisjoint(with: keys.map { $0.source }.filter { !columns.contains($0) })
   }
 
   private func provide(_ id: ColumnID, at location: Int) throws {
@@ -95,7 +109,11 @@ final class GroupingBinder {
     // A view of release 1.0 can have direct arguments that are not grouped.
     for position in calls.indices where !binder.isLenient || !sets.isEmpty {
       for argument in 0..<calls[position].directArgumentCount {
-        calls[position].arguments[argument] = try rewrite(calls[position].arguments[argument])
+        let value = try rewrite(calls[position].arguments[argument])
+        guard !usesMaskedKey(value) else {
+          throw SQLError.unsupported("a direct argument whose subquery uses a key that a grouping set lacks")
+        }
+        calls[position].arguments[argument] = value
       }
     }
     let groupings = scope.level.aggregates.filter { $0.function === Self.groupingFunction }

@@ -82,6 +82,7 @@ struct TraversalColumns {
     guard let cycle = syntax.cycle else { return result }
     let last = previous.count - 1
     let row = try row(cycle.columns, of: result)
+    for field in row.arguments { _ = try binder.comparable(field) }
     guard let equals = try binder.call("=", [row, row]).function else { preconditionFailure("a comparison is a call") }
     let isRepeated = Expression(.arrayComparison(equals, isAll: false), [row, previous[last]], type: .bool)
     result.plan = result.plan.filtered(by: [try binder.call("<>", [previous[last - 1], marks[0]])])

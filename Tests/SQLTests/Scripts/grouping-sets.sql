@@ -132,3 +132,11 @@ select aggfnoid, aggsortop::regoperator, aggminvtransfn, aggminitval, aggfinalmo
 > spread|0|-|NULL|s|48
 > history|0|leave|m|r|0
 > highest|>(integer,integer)|-|NULL|r|0
+-- An output that repeats another is a key of its own.
+select product as a, product as b from sale group by a, rollup (b) order by 1, 2
+> jam|jam
+> jam|NULL
+> tea|tea
+> tea|NULL
+select * from (select (select product) p, count(*) from sale group by rollup (product) having (select product) is null) s where p is null
+> NULL|4

@@ -92,3 +92,16 @@ discard temp
 > DISCARD TEMP
 select count(*) from pg_proc where proname = 'doubled'
 > 0
+-- The recursive reference of SEARCH must not be in another query of WITH.
+with recursive trip(town) as (select 1 union all (with back as (table trip) select 1, 2 from back where false)) search breadth first by town set step table trip
+> ERROR 42601
+-- Set-returning functions in VALUES
+create table numbered (id serial, n int8, word text)
+> CREATE TABLE
+insert into numbered values (default, generate_series(5, 7), unnest('{a,b}'::text[])) returning *
+> 1|5|a
+> 2|6|b
+> 3|7|NULL
+> INSERT 0 3
+insert into numbered values (generate_series(1, 2)), (3)
+> ERROR 0A000
