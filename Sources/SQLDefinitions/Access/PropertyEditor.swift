@@ -46,7 +46,8 @@ struct PropertyEditor {
       }
     }
     // pg_dump would announce that setting, but definitions are always printed with standard strings.
-    for own in defaults.assignments where own.name == "standard_conforming_strings" && TextFormat.boolean(own.value) != true {
+    for own in defaults.assignments
+    where own.name == "standard_conforming_strings" && TextFormat.boolean(own.value) != true {
       throw SQLError.unsupported("standard_conforming_strings = off as a default", hint: "Use SET in the session.")
     }
     var entry = AccessPolicy.Entry()

@@ -85,7 +85,8 @@ final class ExpressionCompiler {
   @inline(never) private func node(for expression: Expression, slot: Int) throws -> ExpressionNode {
     var arguments = expression.arguments
     // Unless the comparison of NULLIF was folded or is between collation keys, its first operand is the value, which must be evaluated only once.
-    let comparesValue = expression.operation == .nullIf && arguments[1].function?.comparison != nil
+    let comparesValue =
+      expression.operation == .nullIf && arguments[1].function?.comparison != nil
       && (Collation(of: expression.type) == nil || Collation(of: arguments[1].arguments[0].type) != nil)
     if comparesValue { arguments[1] = arguments[1].arguments[1] }
     let operands = try operands(arguments, above: slot)

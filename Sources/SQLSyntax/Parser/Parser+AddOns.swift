@@ -20,7 +20,9 @@ extension Parser {
       guard let kind = addOnKind(create.kind) else { return nil }
       let list = try optionsWithNames(create.n_definition, create.definition)
       return .init(
-        kind: kind, action: .create(try name(words(create.n_defnames, create.defnames)), list, ifNotExists: create.if_not_exists != 0))
+        kind: kind,
+        action: .create(
+          try name(words(create.n_defnames, create.defnames)), list, ifNotExists: create.if_not_exists != 0))
     case PG_QUERY__NODE__NODE_ALTER_COLLATION_STMT:
       let alter = node.alter_collation_stmt.pointee
       return .init(kind: .collation, action: .alter(try name(words(alter.n_collname, alter.collname)), .refreshVersion))
@@ -56,7 +58,8 @@ extension Parser {
     case PG_QUERY__NODE__NODE_ALTER_OWNER_STMT:
       let alter = node.alter_owner_stmt.pointee
       if alter.object_type == PG_QUERY__OBJECT_TYPE__OBJECT_LANGUAGE {
-        return try change(PG_QUERY__OBJECT_TYPE__OBJECT_EXTENSION, alter.object, .setLanguageOwner(role(alter.newowner)))
+        return try change(
+          PG_QUERY__OBJECT_TYPE__OBJECT_EXTENSION, alter.object, .setLanguageOwner(role(alter.newowner)))
       }
       return try change(alter.object_type, alter.object, .setOwner(role(alter.newowner)))
     case PG_QUERY__NODE__NODE_COMMENT_STMT:

@@ -11,7 +11,8 @@ extension Parser {
       func locale() throws -> String {
         guard TextLocale.exists(value) else {
           throw SQLError(
-            .wrongObjectType, "invalid locale name: \"\(value)\"", hint: "Use 'C', 'C.UTF-8' or a name like 'en_US.UTF-8'.")
+            .wrongObjectType, "invalid locale name: \"\(value)\"",
+            hint: "Use 'C', 'C.UTF-8' or a name like 'en_US.UTF-8'.")
         }
         return value == "POSIX" ? "C" : value
       }

@@ -20,7 +20,8 @@ extension InformationSchema {
       "is_grantable": answer(false),
     ]
     var rows: [Row] = []
-    for collation in CollationListing.all(in: view.catalog) where includesPublic || principal.inherits(Role.administratorName) {
+    for collation in CollationListing.all(in: view.catalog)
+    where includesPublic || principal.inherits(Role.administratorName) {
       rows.append(merged(object("COLLATION", collation.schema, collation.name), everyone))
     }
     for type in view.catalog.stored.types where isDomain(type) {

@@ -19,7 +19,7 @@ extension SystemTable {
           "datdba": SystemView.roleOID(try view.policy.owner(of: Securable(database))),
           "datacl": try view.accessList(of: Securable(database)), "encoding": utf8Encoding,
           "datlocprovider": .text(icu.isNull ? "c" : "i"), "daticulocale": icu,
- "datistemplate": .bool(properties.isTemplate),
+          "datistemplate": .bool(properties.isTemplate),
           "datallowconn": .bool(properties.allowsConnections), "datconnlimit": .int(-1),
           "dattablespace": .integer(defaultTablespace),
           "datcollate": .text(database.locale.collate), "datctype": .text(database.locale.ctype),

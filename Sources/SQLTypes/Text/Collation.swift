@@ -93,7 +93,9 @@ package struct TextLocale: Codable, Hashable, Sendable {
   /// The locale of ICU by which text sorts. Nil if it sorts by code point.
   package var order: String? { icu ?? Self.languageTag(of: collate) }
 
-  package func behaves(like other: TextLocale) -> Bool { letters == other.letters && order == other.order && icu == other.icu }
+  package func behaves(like other: TextLocale) -> Bool {
+    letters == other.letters && order == other.order && icu == other.icu
+  }
 
   /// Returns `en-US` for `en_US` and for `en_US.UTF-8`. Returns nil for a name of another form, or an unknown locale.
   package static func languageTag(of name: String) -> String? {
