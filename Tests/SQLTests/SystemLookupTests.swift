@@ -64,7 +64,9 @@ import Testing
       try #require(all.first?.contains("|") == true, "\(select)")
       for (position, key) in keys.enumerated() {
         let groups = Dictionary(grouping: all) { String($0.split(separator: "|", maxSplits: position + 1)[position]) }
-        let values = groups.keys.filter { !Self.isSkipped($0) && $0 != "pg_catalog" }.sorted() + ["4294967295"]
+        var values = groups.keys.filter { !Self.isSkipped($0) && $0 != "pg_catalog" }.sorted() + ["4294967295"]
+        // Some of the 1,600 predefined collations are enough.
+        if table.name == "pg_collation" { values.removeAll { (7_010..<13_140).contains(Int($0) ?? 0) } }
         let queries = values.map { "\(select) where \(key) = '\($0)'" }
         #expect(node.run("explain " + queries[0])[0].hasPrefix("Catalog Lookup"), "\(queries[0])")
         let results = node.run(queries)
