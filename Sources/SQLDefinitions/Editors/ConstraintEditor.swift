@@ -25,8 +25,11 @@ struct ConstraintEditor {
     case .check(let syntax, let isNoInherit):
       let name = try addCheck(constraint.name, syntax, to: &table, isValidated: isValidated, isNoInherit: isNoInherit)
       if isValidated, !isEmpty { try TableRebuilder(session).validate(table, checks: [name]) }
+    case .unique(let syntax) where table.isPartitioned && syntax.conflicts?.kind == .exclusion:
+      throw SQLError.unsupported("an exclusion constraint on a partitioned table")
     case .unique(let syntax):
-      var index = try IndexEditor(editor).define(syntax, on: table, label: syntax.conflicts?.kind == .exclusion ? "excl" : "key")
+      var index = try IndexEditor(editor).define(
+        syntax, on: table, label: syntax.conflicts?.kind == .exclusion ? "excl" : "key")
       let isRedundant = table.allIndexes.contains {
         $0.columns.map(\.id) == index.columns.map(\.id) && $0.nullsAreDistinct == index.nullsAreDistinct
           && $0.included == index.included && $0.hasTiming(of: index)
@@ -37,7 +40,9 @@ struct ConstraintEditor {
     case .primaryKey(let syntax): try addPrimaryKey(syntax, to: &table, isEmpty: isEmpty, at: constraint.location)
     case .foreignKey(let syntax):
       let key = try addForeignKey(constraint.name, syntax, to: oid, isValidated: isValidated)
-      if isValidated, !isEmpty, !table.isPartitioned { try TableRebuilder(session).validate(key, of: editor.lockTable(oid)) }
+      if isValidated, !isEmpty, !table.isPartitioned {
+        try TableRebuilder(session).validate(key, of: editor.lockTable(oid))
+      }
       return
     }
     try editor.save(.table(table))
@@ -45,13 +50,15 @@ struct ConstraintEditor {
 
   /// A new partition may declare a check that it also inherits.
   private func repeatsInheritedCheck(_ constraint: Syntax.Constraint, of table: TableDescriptor) throws -> Bool {
-    guard case .check(let syntax, false) = constraint.kind, let parent = table.partitionOf.flatMap({ editor.names.catalog.table($0.parent) }),
+    guard case .check(let syntax, false) = constraint.kind,
+      let parent = table.partitionOf.flatMap({ editor.names.catalog.table($0.parent) }),
       let inherited = parent.checks.first(where: { $0.name == constraint.name })
     else { return false }
     var declared = table
     declared.checks = []
     _ = try addCheck(inherited.name, syntax, to: &declared, isValidated: true, isNoInherit: false)
-    return try DefinitionCopier(fromParent: parent, to: table, editor).isSame(inherited.expression, as: declared.checks[0].expression)
+    return try DefinitionCopier(fromParent: parent, to: table, editor).isSame(
+      inherited.expression, as: declared.checks[0].expression)
   }
 
   static func exists(_ name: String, in table: TableDescriptor) -> SQLError {
@@ -148,7 +155,8 @@ struct ConstraintEditor {
     let index = parent.referenceableIndex(on: parentColumns)
     for other in parent.indexes where index == nil && other.isDeferrable && !other.isExclusion {
       guard other.columns.map({ $0.id }).sorted() == parentColumns.sorted() else { continue }
-      throw SQLError(.objectNotInPrerequisiteState, "cannot use a deferrable key for referenced table \"\(parent.name)\"")
+      throw SQLError(
+        .objectNotInPrerequisiteState, "cannot use a deferrable key for referenced table \"\(parent.name)\"")
     }
     guard let index, Set(parentColumns).count == parentColumns.count else {
       throw SQLError(
@@ -176,7 +184,8 @@ struct ConstraintEditor {
     for column in syntax.assignedColumns {
       _ = try table.position(of: column)
       guard let position = syntax.columns.firstIndex(where: { $0.name == column.name }) else {
-        throw SQLError(.invalidColumnReference, "column \"\(column.name)\" of ON DELETE must be part of the foreign key")
+        throw SQLError(
+          .invalidColumnReference, "column \"\(column.name)\" of ON DELETE must be part of the foreign key")
       }
       if !positions.contains(position) { positions.append(position) }
     }
@@ -214,7 +223,9 @@ struct ConstraintEditor {
   /// Checks the foreign keys that use a column on either side, after its type has changed.
   func recheckForeignKeys(on column: UInt16, of oid: OID, validates: Bool) throws {
     let table = try editor.lockTable(oid)
-    let own = table.foreignKeys.filter { $0.columns.contains(column) && $0.inheritedFrom == nil }.map { (child: table, key: $0) }
+    let own = table.foreignKeys.filter { $0.columns.contains(column) && $0.inheritedFrom == nil }.map {
+      (child: table, key: $0)
+    }
     for (child, key) in own
       + editor.names.catalog.references(to: table).filter({ $0.key.parentColumns.contains(column) })
     {
@@ -237,7 +248,9 @@ struct ConstraintEditor {
       } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
         guard !exchange(&table.foreignKeys[position].isValidated, with: true) else { return }
         try TableRebuilder(session).validate(table.foreignKeys[position], of: table)
-        try PartitionInheritance(editor).updateCopies(ofKey: table.foreignKeys[position].oid, below: oid) { $0?.isValidated = true }
+        try PartitionInheritance(editor).updateCopies(ofKey: table.foreignKeys[position].oid, below: oid) {
+          $0?.isValidated = true
+        }
       } else {
         throw Self.wrongKind(name, in: table, "a foreign key or check")
       }

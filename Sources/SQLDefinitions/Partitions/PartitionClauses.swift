@@ -55,8 +55,7 @@ struct PartitionClauses {
     try Self.check(value, of: table, method)
     if let name = syntax.operatorClass {
       let chosen = try OperatorClass.named(name, method)
-      try chosen.check(accepts: value.type)
-      guard chosen.isDefault else {
+      guard chosen.oid == OperatorClass.standard(for: value.type, method)?.oid else {
         throw SQLError.unsupported("a partition key with an operator class other than the default one")
       }
     }
@@ -72,6 +71,10 @@ struct PartitionClauses {
 
   private static func check(_ value: Expression, of table: TableDescriptor, _ method: IndexMethod) throws {
     let type = value.type
+    try value.forEach { node in
+      guard node.operation == .wholeRow || node.type.contains(typeOf: table.oid) else { return }
+      throw SQLError.unsupported("the whole row in a partition key")
+    }
     guard type.isStorable else {
       throw SQLError(.invalidTableDefinition, "a partition key cannot have the pseudo-type \(type.displayName)")
     }
@@ -80,9 +83,6 @@ struct PartitionClauses {
     }
     guard !value.freeColumns.isEmpty else {
       throw SQLError(.invalidObjectDefinition, "cannot use constant expression as partition key")
-    }
-    try value.forEach {
-      if $0.type.contains(typeOf: table.oid) { throw SQLError.unsupported("the whole row in a partition key") }
     }
     guard type.isComparable else { throw OperatorClass.missingDefault(for: type, method) }
     guard method != .hash || PortableHash.supports(type) else {

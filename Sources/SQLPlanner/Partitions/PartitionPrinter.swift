@@ -11,6 +11,9 @@ package struct PartitionPrinter {
   /// A column of a key, as an operand of a comparison.
   private struct Operand {
     let text: String
+    /// The text within a comparison, which shows a change of its type or collation.
+    let compared: String
+    let collateClause: String
     let column: PartitionKey.Column
   }
 
@@ -77,7 +80,10 @@ package struct PartitionPrinter {
           try column.expression.map { try printer.display($0, in: parent) }
           ?? Quoting.identifier(parent.column(column.id).name)
         let clause = try collateClause(of: column, in: parent)
-        return Operand(text: clause.isEmpty ? text : "(\(text)\(clause))", column: column)
+        let type: SQLType = column.type == .varchar ? .text : column.type.base
+        let isConverted = !clause.isEmpty || type.oid != column.type.oid
+        let compared = isConverted ? "(\(text))::\(names.displayName(type, modifier: -1))" : text
+        return Operand(text: text, compared: compared, collateClause: clause, column: column)
       }
       conditions = try self.conditions(for: key.decode(link.bound), on: operands, of: parent.oid) + conditions
       child = parent
@@ -95,9 +101,9 @@ package struct PartitionPrinter {
     case .list(let values):
       let operand = operands[0]
       let literals: [String] = try values.compactMap { $0 }.map { try literal($0, operand) }
-      var choices: [String] = literals.map { "(\(operand.text) = \($0))" }
+      var choices: [String] = literals.map { "(\(operand.compared) = \($0))" }
       if literals.count > 1, operand.column.type.element == nil {
-        choices = ["(\(operand.text) = ANY (ARRAY[\(literals.joined(separator: ", "))]))"]
+        choices = ["(\(operand.compared) = ANY (ARRAY[\(literals.joined(separator: ", "))]))"]
       }
       guard literals.count < values.count else { return notNull + [Self.join(choices, "OR")] }
       return [Self.join(["(\(operand.text) IS NULL)"] + choices, "OR")]
@@ -124,7 +130,7 @@ package struct PartitionPrinter {
     -> [String]
   {
     func comparison(_ position: Int, _ symbol: String, _ value: Datum) throws -> String {
-      "(\(operands[position].text) \(symbol) \(try literal(value, operands[position])))"
+      "(\(operands[position].compared) \(symbol) \(try literal(value, operands[position])))"
     }
     var conditions: [String] = []
     for (lower, upper) in zip(from, to) {
@@ -149,7 +155,7 @@ package struct PartitionPrinter {
 
   private func literal(_ value: Datum, _ operand: Operand) throws -> String {
     try Deparser(columns: [], context: context).text(
-      Expression(value, type: operand.column.type.base, modifier: operand.column.modifier))
+      Expression(value, type: operand.column.type.base, modifier: operand.column.modifier)) + operand.collateClause
   }
 
   private static func join(_ conditions: [String], _ word: String) -> String {
