@@ -53,9 +53,10 @@ class Constraints(Case):
         return future
 
     def test_binary_forms(self):
-        values = Range(1, None), Range(empty=True), Multirange([Range(None, 2, "()"), Range(5, 7)])
+        # psycopg sends a smaller bound as a smallint, which PostgreSQL rejects too.
+        values = Range(70_000, None), Range(empty=True), Multirange([Range(None, 40_000, "()"), Range(50_000, 70_000)])
         query = "select %b::int4range, %b::int8range, %b::int4multirange"
-        typed = [Int4Range(1, None), Int8Range(empty=True), Int4Multirange(values[2])]
+        typed = [Int4Range(70_000, None), Int8Range(empty=True), Int4Multirange(values[2])]
         self.assertEqual(self.sql.execute(query, typed, binary=True).fetchone(), values)
 
     def test_copy_and_the_row_api_are_checked(self):
@@ -70,6 +71,14 @@ class Constraints(Case):
         self.assertRaisesRegex(Problem, "one_each", self.table.row, "PATCH", 1, {"seat": 2})
         self.table.row("PUT", 900, {"room": 1, "during": "(,-1]"})
         self.assertEqual(self.table.row("GET", 900).json["during"], "(,0)")
+
+    def test_an_error_shows_the_other_row_only_to_a_reader(self):
+        self.sql.execute("create role clerk; grant insert on bookings to clerk; insert into bookings values (1, 1, '[1,77)')")
+        self.second.execute("set role clerk")
+        for session in self.first, self.second:
+            with self.assertRaises(errors.ExclusionViolation) as caught:
+                session.execute(BOOK, [2, 1, "[2,3)", None])
+            self.assertEqual("77" in str(caught.exception), session is self.first)
 
     def test_a_writer_waits_only_for_its_room(self):
         for room, level in enumerate(LEVELS):

@@ -39,10 +39,15 @@ class RangeForms:
     def range_type(self):
         return self.pick(sorted(BOUNDS)), self.pick(["range", "multirange"])
 
+    @staticmethod
+    def comparable_range(value, prefix):
+        """A user's type has another OID on each server."""
+        return f"({value})::text" if prefix == "word" else value
+
     def form_range_value(self):
         kind = self.range_type()
         value = f"{self.ranges(*kind)} {self.pick('+-*')} {self.ranges(*kind)}"
-        return f"select {value}, {self.pick(ACCESSORS)}({value})"
+        return f"select {self.comparable_range(value, kind[0])}, {self.pick(ACCESSORS)}({value})"
 
     def form_range_search(self):
         prefix, shape = self.range_type()
@@ -53,9 +58,9 @@ class RangeForms:
         return f"select id from spans where {condition} order by {column}, id{self.IN_ORDER}"
 
     def form_range_aggregate(self):
-        column = "c_" + "".join(self.range_type())
-        return (f"select range_agg({column}), range_intersect_agg({column}), count(distinct {column}) from spans "
-                f"group by id % {self.random.randint(5, 15)}")
+        prefix, shape = self.range_type()
+        value = self.comparable_range(f"{self.pick(['range_agg', 'range_intersect_agg'])}(c_{prefix}{shape})", prefix)
+        return f"select {value}, count(distinct c_{prefix}{shape}) from spans group by id % {self.random.randint(5, 15)}"
 
     def form_exclusion(self):
         rows = ", ".join(f"(null, {self.ranges('num', 'range')})" for _ in range(2))

@@ -152,6 +152,14 @@ final class StatementDispatcher {
       if case .alterPartition(_, _, .detach(isConcurrent: true), _) = definition {
         try blocks.requireNoBlock("ALTER TABLE ... DETACH CONCURRENTLY")
       }
+      if case .reindex(let object, _) = definition {
+        let relation: Relation? = try withCatalog(isCounted: false) { try session.names().find(object.name) }
+        switch relation {
+        case .table(let table)?, .index(_, let table)?:
+          if table.isPartitioned { try blocks.requireNoBlock("REINDEX of a partitioned relation") }
+        default: break
+        }
+      }
       if case .drop(_, _, _, _, isConcurrent: true) = definition {
         try blocks.requireNoBlock("DROP INDEX CONCURRENTLY")
       }

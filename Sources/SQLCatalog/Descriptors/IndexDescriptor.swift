@@ -161,10 +161,14 @@ extension IndexDescriptor {
   package var isDeferrable: Bool { conflicts?.isDeferrable == true }
   /// These describe the index as clients see it, and so include deferrable keys.
   package var isDeclaredUnique: Bool { isUnique || isDeferrable && !isExclusion }
-  package var isDeclaredPrimary: Bool { conflicts.map { $0.kind == .primaryKey && constraint != nil } ?? (storage == nil) }
+  package var isDeclaredPrimary: Bool {
+    conflicts.map { $0.kind == .primaryKey && constraint != nil } ?? (storage == nil)
+  }
   var hasOperatorForEachColumn: Bool { conflicts.map { $0.operators.count == columns.count } ?? true }
   /// The last part of a generated name.
-  package var nameLabel: String { isDeclaredPrimary ? "pkey" : constraint == nil ? "idx" : isExclusion ? "excl" : "key" }
+  package var nameLabel: String {
+    isDeclaredPrimary ? "pkey" : constraint == nil ? "idx" : isExclusion ? "excl" : "key"
+  }
 
   /// An ordered index contains the values of its own columns and of the primary key.
   package func coveredPositions(in table: TableDescriptor) -> [Int] {

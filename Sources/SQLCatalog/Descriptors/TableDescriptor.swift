@@ -226,7 +226,8 @@ package struct TableDescriptor: Codable, Sendable {
   /// Whether a decoded descriptor has the properties on which the executor relies.
   var isConsistent: Bool {
     let ids = columns.map(\.id)
-    for key in foreignKeys where key.options.assignedOnDelete?.allSatisfy({ key.columns.indices.contains($0) }) == false { return false }
+    for key in foreignKeys where key.options.assignedOnDelete?.allSatisfy({ key.columns.indices.contains($0) }) == false
+    { return false }
     if let key = partitionKey, key.columns.isEmpty || !key.usedColumns.allSatisfy(ids.contains) { return false }
     guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)

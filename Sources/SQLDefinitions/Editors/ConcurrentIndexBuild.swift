@@ -49,8 +49,8 @@ package struct ConcurrentIndexBuild {
     case .reindex(let object, _):
       let tables = try start { try IndexEditor($0).lockIndexesWithPartitions(of: object) }
       for (table, indexes) in tables {
-for index in indexes { try complete(addCopy(of: index.oid, in: table), of: table, replacing: index.oid) }
-}
+        for index in indexes { try complete(addCopy(of: index.oid, in: table), of: table, replacing: index.oid) }
+      }
     case .reindexAll(let container, let isDatabase, let isConcurrent):
       for name in try start({ try IndexEditor($0).indexedTables(in: container, isDatabase: isDatabase) }) {
         let table = Syntax.Object(kind: .table, name: name)

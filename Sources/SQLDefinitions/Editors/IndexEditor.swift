@@ -30,8 +30,8 @@ struct IndexEditor {
         hint: "Create it concurrently on each partition, and then on the partitioned table.")
     }
     try PartitionInheritance(editor).propagatingNewParts(of: table.oid, isOnly: name.isOnly) {
-    try add(index, to: &table, fills: fills)
-    try editor.save(.table(table))
+      try add(index, to: &table, fills: fills)
+      try editor.save(.table(table))
     }
     return (index.oid, table.oid)
   }
@@ -67,14 +67,17 @@ struct IndexEditor {
       throw SQLError(.duplicateColumn, "a column appears twice in a constraint")
     }
     var index = IndexDescriptor(
-      oid: 0, name: "", columns: keys, isUnique: syntax.isUnique && syntax.conflicts == nil, nullsAreDistinct: syntax.nullsAreDistinct,
+      oid: 0, name: "", columns: keys, isUnique: syntax.isUnique && syntax.conflicts == nil,
+      nullsAreDistinct: syntax.nullsAreDistinct,
       method: syntax.method,
       included: try syntax.included.map { table.columns[try table.position(of: $0)].id },
       predicate: try syntax.predicate.map {
         try binder.stored(.all(binder.bindCondition($0, in: scope, clause: .index, construct: "WHERE")))
       })
     index.conflicts = syntax.conflicts
-    if index.conflicts != nil { try editor.session.require(.second, for: "an exclusion constraint or a deferrable key") }
+    if index.conflicts != nil {
+      try editor.session.require(.second, for: "an exclusion constraint or a deferrable key")
+    }
     index.hints = try HintEditor(editor).hints(of: syntax)
     try Self.check(binder.rule(for: index, of: table, columns: ids))
     if [IndexMethod.gist, .spgist, .brin].contains(syntax.method) || syntax.method == .gin && keys.count > 1 {
@@ -100,7 +103,9 @@ struct IndexEditor {
         throw OperatorClass.missing(name, method, hint: "Install the extension \(named.provider?.rawValue ?? "").")
       }
       try named.check(accepts: type)
-      if !named.isDefault, named.oid >= 11_000 { try editor.session.require(.second, for: "the operator class \(name)") }
+      if !named.isDefault, named.oid >= 11_000 {
+        try editor.session.require(.second, for: "the operator class \(name)")
+      }
       column.operatorClass = named.storedName
       if !named.isDefault || named.provider == .btreeGist { column.extensionOID = named.provider?.oid }
     } else if method == .gist, OperatorClass.standard(for: type, method)?.provider == .btreeGist {
@@ -152,7 +157,9 @@ struct IndexEditor {
   }
 
   /// Throws unless an exclusion constraint can use the operator. It must be commutative, and belong to the column's operator class.
-  private static func check(operator symbol: String, on type: SQLType, _ column: IndexDescriptor.Column, _ method: IndexMethod)
+  private static func check(
+    operator symbol: String, on type: SQLType, _ column: IndexDescriptor.Column, _ method: IndexMethod
+  )
     throws
   {
     var allowed = ["="]
@@ -166,7 +173,9 @@ struct IndexEditor {
     }
     guard !allowed.contains(symbol) else { return }
     let text = "\(type.displayName) \(symbol) \(type.displayName)"
-    guard type.builtInOperator(symbol) != nil else { throw SQLError(.undefinedFunction, "operator does not exist: \(text)") }
+    guard type.builtInOperator(symbol) != nil else {
+      throw SQLError(.undefinedFunction, "operator does not exist: \(text)")
+    }
     throw SQLError(
       .wrongObjectType, "operator \(text) cannot be used in this exclusion constraint",
       hint: "Access method \"\(method.rawValue)\" supports \(allowed.joined(separator: ", ")) for this column.")

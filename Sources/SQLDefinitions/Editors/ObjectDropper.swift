@@ -68,13 +68,16 @@ struct ObjectDropper {
   func remove(_ roots: [OID]) throws {
     var oids = roots
     var dropped = Set(roots)
+    // A part of one root can depend on another root, as a multirange's constructor does on its range type.
+    oids += roots.flatMap { catalog.parts(ofType: $0) }.filter { dropped.insert($0).inserted }
     var position = 0
     while position < oids.count {
       let oid = oids[position]
       try editor.lock([.object(oid)])
       oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
       oids += catalog.stored.partitions(of: oid).map { $0.oid }.filter { dropped.insert($0).inserted }
-      for table in catalog.tables(using: oid) where table.isPartitioned(using: oid) && dropped.insert(table.oid).inserted {
+      for table in catalog.tables(using: oid)
+      where table.isPartitioned(using: oid) && dropped.insert(table.oid).inserted {
         try cascade(to: describe(table.oid), from: describe(oid))
         oids.append(table.oid)
       }
@@ -140,7 +143,8 @@ struct ObjectDropper {
   private func removeFromParent(_ oid: OID, outside dropped: Set<OID>) throws {
     guard let table = catalog.table(oid), let link = table.partitionOf, !dropped.contains(link.parent) else { return }
     try PartitionEditor(editor).prepareDrop(of: link)
-    for (child, key) in catalog.stored.ancestors(of: table).flatMap({ catalog.references(to: $0) }) where !dropped.contains(child.oid) {
+    for (child, key) in catalog.stored.ancestors(of: table).flatMap({ catalog.references(to: $0) })
+    where !dropped.contains(child.oid) {
       try cascade(to: "constraint \(key.name) on table \(child.name)", from: describe(oid))
       try dropForeignKey(key.oid, of: child.oid)
     }
@@ -271,6 +275,9 @@ struct ObjectDropper {
     if !others.isEmpty { try remove(others) }
     for key in table.foreignKeys where key.columns.contains(id) { try dropForeignKey(key.oid, of: oid) }
     for index in table.indexes + (table.primaryKey.map { [$0] } ?? []) where index.usedColumns.contains(id) {
+      if index.isExclusion, !index.columns.contains(where: { $0.id == id }), !index.included.contains(id) {
+        try cascade(to: "constraint \(index.name)", from: "column \(name) of table \(table.name)")
+      }
       try removeIndex(index, of: oid, as: "column \(name) of table \(table.name)")
     }
     try editor.updateTable(oid) { $0.checks.removeAll { $0.expression.columns.contains(id) } }
@@ -296,7 +303,8 @@ struct ObjectDropper {
 
   private func dropIndex(_ index: IndexDescriptor, of table: TableDescriptor) throws {
     if let parent = index.inheritedFrom {
-      throw SQLError(.dependentObjectsStillExist, "cannot drop index \(index.name) because \(describe(parent)) requires it")
+      throw SQLError(
+        .dependentObjectsStillExist, "cannot drop index \(index.name) because \(describe(parent)) requires it")
     }
     guard index.constraint == nil else {
       throw SQLError(
@@ -312,7 +320,9 @@ struct ObjectDropper {
       try cascade(to: "constraint \(key.name) on table \(child.name)", from: object)
       try dropForeignKey(key.oid, of: child.oid)
     }
-    if let key = index.constraint { try RowPolicyEditor(editor).dropPolicies(using: key) { try cascade(to: $0, from: object) } }
+    if let key = index.constraint {
+      try RowPolicyEditor(editor).dropPolicies(using: key) { try cascade(to: $0, from: object) }
+    }
     for partition in catalog.stored.partitions(of: oid) {
       for attached in partition.allIndexes where attached.inheritedFrom == index.oid {
         try removeIndex(attached, of: partition.oid, as: object)

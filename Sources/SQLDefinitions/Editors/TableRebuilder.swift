@@ -34,7 +34,8 @@ struct TableRebuilder {
 
   /// Visits batches of a key's values in a table or its partitions, together with those that the referenced table lacks.
   func lookUpParents(
-    by key: ForeignKeyDescriptor, of table: TableDescriptor, visit: ([[Datum]], _ missing: [[Datum]], Reference) throws -> Void
+    by key: ForeignKeyDescriptor, of table: TableDescriptor,
+    visit: ([[Datum]], _ missing: [[Datum]], Reference) throws -> Void
   ) throws {
     for leaf in session.cachedNames.catalog.stored.leaves(of: table) {
       var own = key

@@ -56,8 +56,12 @@ struct HintEditor {
       case (.table(var table), _):
         try apply(change, to: &table)
         try editor.save(.table(table))
-        guard case .columnProperty(_, let property, _) = change, property != .compression, !object.name.isOnly else { break }
-        for partition in try editor.lockDescendants(of: table.oid) { try editor.updateTable(partition.oid) { try apply(change, to: &$0) } }
+        guard case .columnProperty(_, let property, _) = change, property != .compression, !object.name.isOnly else {
+          break
+        }
+        for partition in try editor.lockDescendants(of: table.oid) {
+          try editor.updateTable(partition.oid) { try apply(change, to: &$0) }
+        }
       case (.index(let index, var table), .parameters(let list)):
         try table.updateIndex(index.oid) { try StorageParameters.index(index.method).apply(list, to: &$0.hints) }
         try editor.save(.table(table))
@@ -91,7 +95,8 @@ struct HintEditor {
         guard index.isUnique, index.expressions.isEmpty, index.columns.allSatisfy({ table.column($0.id).isNotNull })
         else {
           throw SQLError(
-            index.isDeclaredUnique && (index.isDeferrable || !index.expressions.isEmpty) ? .featureNotSupported : .wrongObjectType,
+            index.isDeclaredUnique && (index.isDeferrable || !index.expressions.isEmpty)
+              ? .featureNotSupported : .wrongObjectType,
             "index \"\(index.name)\" cannot be used as replica identity",
             detail: "It must be unique, must not be partial, and must have only columns that are NOT NULL.")
         }

@@ -30,7 +30,9 @@ struct TypeEditor {
         try dropAttribute(name, of: type.oid, ifExists: ifExists, cascades: cascades)
       }
       for change in changes { try apply(change, to: type.oid) }
-      try TypedTables(editor).changeTables(of: type, cascades: cascades) { try TableEditor(editor).alter($0, changes, ifExists: false) }
+      try TypedTables(editor).changeTables(of: type, cascades: cascades) {
+        try TableEditor(editor).alter($0, changes, ifExists: false)
+      }
     case .createDomain(let name, let value, let checks):
       try DomainEditor(editor).create(name, value: value, checks: checks)
     case .createRange(let range): try RangeEditor(editor).create(range)
@@ -182,7 +184,8 @@ extension TypeDescriptor {
   /// Whether the whole type goes when an object is dropped.
   func requires(_ object: OID) -> Bool {
     kind != .composite
-      && (columns[0].typeAndCollation.contains(object) || range?.difference == object || columns[0].defaultValue?.objects.contains(object) == true)
+      && (columns[0].typeAndCollation.contains(object) || range?.difference == object
+        || columns[0].defaultValue?.objects.contains(object) == true)
   }
 }
 

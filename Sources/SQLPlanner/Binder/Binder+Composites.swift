@@ -188,6 +188,7 @@ extension Expression {
 extension SQLType {
   /// Whether a stored expression has a constant of this type as `StoredFormat` in hexadecimal, which survives ALTER TYPE.
   var hasStoredLiterals: Bool {
-    definition != nil && (isComposite || hasRanges || element.map { $0.isComposite || $0.isDomain || $0.hasRanges } == true)
+    definition != nil
+      && (isComposite || hasRanges || element.map { $0.isComposite || $0.isDomain || $0.hasRanges } == true)
   }
 }

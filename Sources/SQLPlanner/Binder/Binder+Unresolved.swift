@@ -30,6 +30,8 @@ extension Binder {
       isOperator
       ? (names.dropLast() + [name] + names.suffix(1)).joined(separator: " ")
       : "\(name)(\(names.joined(separator: ", ")))"
+    // Without an argument that is a range, the function table has offered none of these signatures.
+    let isAmbiguous = isAmbiguous || candidates.count { $0.parameters.contains { $0.isPolymorphicRange } } > 1
     guard candidates.isEmpty || isAmbiguous && candidates.count > 1 else {
       throw SQLError.unsupported("the \(isOperator ? "operator" : "function") \(text)")
     }

@@ -45,9 +45,12 @@ extension Parser {
       guard values[key] == nil else { throw SQLError(.syntaxError, "conflicting or redundant options") }
       guard let value = option.arg else { throw SQLError(.syntaxError, "\(key) requires a parameter") }
       let isName = value.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_NAME
-      values[key] = try isName ? typeName(value.pointee.type_name) : Syntax.TypeName(name: Syntax.Name(name: word(value)))
+      values[key] =
+        try isName ? typeName(value.pointee.type_name) : Syntax.TypeName(name: Syntax.Name(name: word(value)))
     }
-    guard var subtype = values["subtype"] else { throw SQLError(.syntaxError, "type attribute \"subtype\" is required") }
+    guard var subtype = values["subtype"] else {
+      throw SQLError(.syntaxError, "type attribute \"subtype\" is required")
+    }
     guard values["canonical"] == nil else { throw unsupported("a canonical function, which must be written in C,") }
     subtype.collation = values["collation"]?.name
     return .createRange(

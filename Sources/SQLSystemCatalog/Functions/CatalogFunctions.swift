@@ -171,12 +171,16 @@ extension FunctionTable {
     add("pg_get_expr", [.text, .oid, .bool], .text, .stable, optional: 1) { call in
       let view = try call.view()
       let stored = StoredExpression(text: call[0].string)
-      if stored.text == PartitionListing.boundNode { return try PartitionFunctions.text(call, position: 1) { try $0.bound(of: $1) } }
+      if stored.text == PartitionListing.boundNode {
+        return try PartitionFunctions.text(call, position: 1) { try $0.bound(of: $1) }
+      }
       // `pg_proc.proargdefaults` and the expressions of domains have the text that is shown.
       guard call[1].int != 0, call[1].int != SystemOID.type else { return call[0] }
       guard let table = view.catalog.relation(OID(call[1].int))?.asTable else { return .null }
       let isPretty = call.optional(2)?.isTrue ?? false
-      if let text = try PolicyListing(view: view).text(ofHandle: stored.text, in: table, isPretty: isPretty) { return text }
+      if let text = try PolicyListing(view: view).text(ofHandle: stored.text, in: table, isPretty: isPretty) {
+        return text
+      }
       return .text(try view.printer.display(stored, in: table, isPretty: isPretty))
     }
     for parameters in [[SQLType.oid], [.oid, .bool], [.oid, .int4], [.text], [.text, .bool]] {
@@ -186,7 +190,9 @@ extension FunctionTable {
           parameters[0] == .oid
           ? view.catalog.relation(call.oid) : try view.names.relation(Syntax.Name(text: call[0].string))
         guard let stored = relation?.definingView else { return .null }
-        if parameters.last == .int4 { return .text(try view.definition(stored, isPretty: true, width: Int(call[1].int))) }
+        if parameters.last == .int4 {
+          return .text(try view.definition(stored, isPretty: true, width: Int(call[1].int)))
+        }
         return .text(try view.definition(stored, isPretty: call.optional(1)?.isTrue == true))
       }
     }

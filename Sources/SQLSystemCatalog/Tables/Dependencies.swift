@@ -167,6 +167,9 @@ struct Dependencies {
       if let constraint = index.constraint { add(.relation(index.oid), on: .constraint(constraint), .internal) }
       let dependent = index.constraint.map(Address.constraint) ?? .relation(index.oid)
       add(dependent, onColumns: index.usedColumns, of: table.oid, .automatic)
+      if index.constraint == nil, !index.usedColumns.isEmpty, index.columns.allSatisfy({ $0.id == 0 }) {
+        add(dependent, on: .relation(table.oid), .automatic)
+      }
       add(dependent, onObjects: index.usedObjects)
     }
     for check in table.checks {

@@ -27,6 +27,6 @@ extension SystemTable {
       "pg_subscription_rel pg_stat_subscription pg_stat_subscription_stats pg_replication_slots",
       "pg_stat_replication_slots pg_replication_origin pg_replication_origin_status",
     ].flatMap { $0.split(separator: " ") }.map { SystemTable(String($0)) { _ in [] } } + [
-      SystemTable("pg_seclabels", oid: 12_006) { _ in [] },
+      SystemTable("pg_seclabels", oid: 12_006) { _ in [] }
     ]
 }

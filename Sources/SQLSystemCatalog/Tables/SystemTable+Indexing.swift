@@ -89,7 +89,8 @@ extension OperatorClass {
     case _ where method.isInverted && type?.isPolymorphicRange == true:
       [("<<", 1), ("&<", 2), ("&&", 3), ("&>", 4), (">>", 5), ("-|-", 6), ("@>", 7), ("<@", 8), ("=", 18)]
     case .spgist,
-      .gist where type == .inet: [("=", type == .inet ? 18 : 3)]
+      .gist where type == .inet:
+      [("=", type == .inet ? 18 : 3)]
     case .btree, .brin: [("<", 1), ("<=", 2), ("=", 3), (">=", 4), (">", 5)]
     case .hash: [("=", 1)]
     case .gin where type == .jsonb: [("@>", 7), ("?", 9), ("?|", 10), ("?&", 11)]

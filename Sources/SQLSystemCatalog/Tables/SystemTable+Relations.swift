@@ -28,7 +28,9 @@ extension SystemTable {
     ) {
       view in
       let composites: [Relation] = view.sources.compositeTypes.map { .table($0.asTable) }
-      return try (view.sources.userRelations + composites).flatMap { try view.addingAccessLists(to: attributeRows($0, view), of: $0) }
+      return try (view.sources.userRelations + composites).flatMap {
+        try view.addingAccessLists(to: attributeRows($0, view), of: $0)
+      }
     },
     SystemTable("pg_attrdef", keys: ["oid": .part, "adrelid": .parent]) { view in
       view.defaults.map { entry -> Row in
@@ -200,9 +202,11 @@ extension SystemTable {
     return [
       "indexrelid": .integer(index.oid), "indrelid": .integer(table.oid),
       "indnatts": .integer(types.count + index.included.count),
-      "indnkeyatts": .integer(types.count), "indisunique": .bool(index.isDeclaredUnique), "indisexclusion": .bool(index.isExclusion),
+      "indnkeyatts": .integer(types.count), "indisunique": .bool(index.isDeclaredUnique),
+      "indisexclusion": .bool(index.isExclusion),
       "indnullsnotdistinct": .bool(!index.nullsAreDistinct),
-      "indisprimary": .bool(index.isDeclaredPrimary), "indimmediate": .bool(!index.isDeferrable), "indisvalid": .bool(index.isValid),
+      "indisprimary": .bool(index.isDeclaredPrimary), "indimmediate": .bool(!index.isDeferrable),
+      "indisvalid": .bool(index.isValid),
       "indisready": .bool(true), "indislive": .bool(true), "indisclustered": .bool(index.hints?[.clustered] != nil),
       "indisreplident": .bool(index.hints?[.replicaIdentity] != nil),
       "indkey": vector((index.columns.map(\.id) + index.included).map(Int.init), of: .int2),
@@ -214,7 +218,8 @@ extension SystemTable {
     ]
   }
 
-  private static func constraintColumns(of index: IndexDescriptor, in table: TableDescriptor, _ view: SystemView) -> Row {
+  private static func constraintColumns(of index: IndexDescriptor, in table: TableDescriptor, _ view: SystemView) -> Row
+  {
     var row: Row = ["conindid": .integer(index.oid)]
     guard let rule = index.conflicts else { return row }
     row["condeferrable"] = .bool(rule.isDeferrable)
@@ -246,7 +251,8 @@ extension SystemTable {
     let keys = table.allIndexes.compactMap { index in
       index.constraint.map {
         row(
-          $0, index.name, index.conflicts?.kind.rawValue ?? (index.storage == nil ? "p" : "u"), index.columns.map(\.id), constraintColumns(of: index, in: table, view))
+          $0, index.name, index.conflicts?.kind.rawValue ?? (index.storage == nil ? "p" : "u"), index.columns.map(\.id),
+          constraintColumns(of: index, in: table, view))
       }
     }
     let checks = table.checks.map {

@@ -59,7 +59,9 @@ package struct SystemView {
     return comments
   }
 
-  var defaults: [ColumnDefaults.Entry] { sources.userRelations.compactMap { $0.asTable }.flatMap(ColumnDefaults(catalog).entries) }
+  var defaults: [ColumnDefaults.Entry] {
+    sources.userRelations.compactMap { $0.asTable }.flatMap(ColumnDefaults(catalog).entries)
+  }
 
   // MARK: - Indexes and constraints
 
@@ -119,7 +121,8 @@ package struct SystemView {
     }
   }
 
-  private func exclusionDefinition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> String {
+  private func exclusionDefinition(_ index: IndexDescriptor, of table: TableDescriptor, isPretty: Bool) throws -> String
+  {
     let keys = try keyDefinitions(index, of: table, isPretty: isPretty)
     let elements: [String] = zip(keys, index.conflicts?.operators ?? []).map { "\($0) WITH \($1)" }
     let predicate = try index.predicate.map { " WHERE (\(try printer.display($0, in: table, isPretty: isPretty)))" }
@@ -178,7 +181,8 @@ package struct SystemView {
     return [
       "FOREIGN KEY \(list(key.columns, of: table))",
       " REFERENCES \(names.displayName(.table(parent)))\(list(key.parentColumns, of: parent))",
-      options.matchesFull ? " MATCH FULL" : "", clause("UPDATE", options.onUpdate), clause("DELETE", options.onDelete), assigned,
+      options.matchesFull ? " MATCH FULL" : "", clause("UPDATE", options.onUpdate), clause("DELETE", options.onDelete),
+      assigned,
       options.isDeferrable ? " DEFERRABLE" : "", options.isInitiallyDeferred ? " INITIALLY DEFERRED" : "",
       key.isValidated ? "" : " NOT VALID",
     ].joined()

@@ -60,6 +60,8 @@ drop index copied_room_during_excl
 > ERROR 2BP01
 drop extension btree_gist
 > ERROR 2BP01
+alter table copied drop column paid
+> ERROR 2BP01
 create table cage (cage int, animal text, exclude using gist (cage with =, animal with <>))
 > CREATE TABLE
 insert into cage values (1, 'zebra'), (1, 'zebra'), (2, 'lion')

@@ -45,6 +45,8 @@ select range_agg(r), range_intersect_agg(r), range_agg(r) filter (where false) f
 > {[1,6)}|[3,4)|NULL
 select range_overlaps(int4range(1, 3), int4range(2, 4))
 > t
+select isempty('[1,2]')
+> ERROR 42725
 -- Keys and indexes
 create table spans (r numrange primary key, m int4multirange unique)
 > CREATE TABLE

@@ -57,7 +57,8 @@ struct InvertedSearch {
   }
 
   private static func evaluate(
-    _ search: InvertedTerms.Search, read: ([UInt8], Extent?) throws -> Set<[UInt8]>, _ environment: any ExecutionEnvironment
+    _ search: InvertedTerms.Search, read: ([UInt8], Extent?) throws -> Set<[UInt8]>,
+    _ environment: any ExecutionEnvironment
   ) throws -> Set<[UInt8]> {
     try StackGuard.check()
     try environment.checkInterrupt()
