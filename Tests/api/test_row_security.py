@@ -80,6 +80,7 @@ class RowSecurity(unittest.TestCase):
         self.assertEqual(*(self.rejected(rows.batch, rows.operation("check", key)) for key in (2, 20)))
         self.assertEqual(self.database.client.on("written").scan(), [(1, 11), (2, 20), (4, 40), (5, 55), (6, 60), (7, 70)])
 
+    @marks.full
     def test_the_row_api_runs_subqueries_and_functions_and_reads_large_values(self):
         rows = self.table("listed")
         self.admin.execute("""
@@ -123,6 +124,7 @@ class RowSecurity(unittest.TestCase):
         self.assertEqual(self.copy("copied (k) to stdout"), b"1\n3\n5\n")
         self.assertRaises(FeatureNotSupported, self.copy, "copied from stdin")
 
+    @marks.full
     def test_feeds_need_all_rows(self):
         self.table("fed")
         self.table("fed_parts", partitions=True)
@@ -185,7 +187,7 @@ class RowSecurity(unittest.TestCase):
         self.addCleanup(self.sql.execute, "rollback")
         self.admin.execute("alter table opened enable row level security; grant select on opened to ann")
         self.assertRaises(psycopg.errors.SerializationFailure, self.sql.execute, "select * from opened")
-        self.assertEqual(self.rejected(self.client("opened").scan, f"&snapshot={snapshot}"), 403)
+        self.assertEqual(self.rejected(self.client("opened").using({"fs-read": f"snapshot={snapshot}"}).scan), 403)
 
     def test_only_a_superuser_changes_the_session_user(self):
         for statement in ("set session authorization admin", "select set_config('session_authorization', 'admin', false)"):

@@ -51,8 +51,8 @@ package final class SystemTableDescriptor: Sendable {
 
   /// Whether PostgreSQL implements it as a view.
   package var isView: Bool { oid >= 10_000 }
-  /// Whether it shows password verifiers, which only superusers may read.
-  package var isRestricted: Bool { name == "pg_authid" || name == "pg_shadow" }
+  /// Whether only superusers may read it, as those that show password verifiers.
+  package var isRestricted: Bool { name == "pg_authid" || name == "pg_shadow" || name == "pg_largeobject" }
 }
 
 /// The system tables that exist. Their names are unique across both schemas.

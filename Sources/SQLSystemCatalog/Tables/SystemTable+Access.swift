@@ -29,10 +29,9 @@ extension SystemTable {
       }
     },
     SystemTable("pg_default_acl") { view in
-      let lists = try view.policy.lists.map(\.value).filter { $0.database == view.session.database.oid }
-      return lists.filter { $0.defaultsSchema != nil }.enumerated().map { number, list -> Row in
+      try view.policy.defaultLists(in: view.session.database).map { oid, list -> Row in
         [
-          "oid": .integer(0x5000_0000 + number), "defaclrole": SystemView.roleOID(list.owner),
+          "oid": .integer(oid), "defaclrole": SystemView.roleOID(list.owner),
           "defaclnamespace": .integer(list.defaultsSchema ?? 0),
           "defaclobjtype": .text(
             list.kind == .table
@@ -133,6 +132,14 @@ extension SystemView {
     guard !object.publicPrivileges.isEmpty, object.kind != .function, object.kind != .type, let owner = object.owner
     else { return nil }
     return AccessList(initialFor: object, owner: owner).datum
+  }
+}
+
+extension AccessPolicy {
+  /// The default privileges in a database, with their OIDs in `pg_default_acl`.
+  func defaultLists(in database: DatabaseDescriptor) -> [(oid: OID, list: AccessList)] {
+    let found: [AccessList] = lists.map { $0.value }.filter { $0.database == database.oid && $0.defaultsSchema != nil }
+    return found.enumerated().map { (0x5000_0000 + OID($0.offset), $0.element) }
   }
 }
 

@@ -46,6 +46,9 @@ extension SystemTable {
       }
     }
     add(Securable(database), database.oid, in: SystemOID.database)
+    for (oid, list) in policy.defaultLists(in: database) {
+      add(oid, in: SystemOID.defaultPrivileges, owner: list.owner, mentioned: list.items.map { $0.grantee })
+    }
     var catalog = view.catalog.stored
     var relations = view.sources.userRelations
     if database != session.database {

@@ -167,4 +167,5 @@ enum SystemOID {
   static let template: OID = 3764
   static let trigger: OID = 2620
   static let policy: OID = 3256
+  static let defaultPrivileges: OID = 826
 }
