@@ -3,6 +3,7 @@
 import psycopg
 
 import marks
+import postgres
 from client import Problem
 from test_restore import RestoreCase
 
@@ -30,7 +31,7 @@ class Views(RestoreCase):
     def test_the_row_api_does_not_see_a_materialized_view(self):
         self.new_database("hidden", TOTALS)
         client = self.client.using({"fs-database": "hidden"})
-        for method, path in ("GET", "/rows"), ("DELETE", "/rows/1"), ("DELETE", ""):
+        for method, path in ("GET", "/rows"), ("DELETE", "/rows/1"), ("DELETE", "?confirm=totals"):
             self.assertRaisesRegex(Problem, "table-not-found", client.call, method, "/v1/tables/totals" + path)
 
     def test_dumps_and_restores_keep_the_definitions(self):
@@ -57,7 +58,9 @@ class Views(RestoreCase):
         second.execute("select generate_series(1, 3) as probe")
         query = "select calls, rows, userid::regrole::text, total_exec_time > 0 from pg_stat_statements where query like '%as probe'"
         self.assertEqual(second.execute(query).fetchall(), [(2, 5, "admin", True)])
-        first.execute("create role onlooker; set role onlooker")
+        first.execute("create role onlooker login")
+        first = postgres.connect(self.database.cluster, dbname="counted", user="onlooker", password=self.database.cluster.make_token("onlooker"))
+        self.addCleanup(first.close)
         self.assertEqual(first.execute(query).fetchall(), [])
         self.assertRaises(psycopg.errors.InsufficientPrivilege, first.execute, "select pg_stat_statements_reset()")
         second.execute("select pg_stat_statements_reset()")
