@@ -127,11 +127,13 @@ let package = Package(
     systemLibrary("FSCYaml", pkgConfig: "yaml-0.1", debian: "libyaml-dev"),
     systemLibrary("FSCExpat", pkgConfig: "expat", debian: "libexpat1-dev"),
     systemLibrary("FSCCrypt", pkgConfig: "libcrypt", debian: "libcrypt-dev"),
+    systemLibrary("FSCLibpq", pkgConfig: "libpq", debian: "libpq-dev"),
     .systemLibrary(name: "FSCStemmer", path: folder("FSCStemmer")),
     .systemLibrary(name: "FSCPgQuery", path: folder("FSCPgQuery")),
     target("FSPrimitives", ["FSCLinux"]),
     target("FSEncoding", ["FSPrimitives"]),
     target("FSYAML", ["FSCYaml"]),
+    target("FSPGClient", ["FSCLibpq"]),
     target("FSSchema", ["FSPrimitives", "FSEncoding"]),
 
     // Pure components
@@ -166,6 +168,7 @@ let package = Package(
     sql("FSSQLSystemCatalog", ["FSSQLSession"], cold),
     sql("FSSQLProcedural", ["FSSQLSession"]),
     sql("FSSQL", ["FSSQLDefinitions", "FSSQLProcedural", "FSSQLSystemCatalog"]),
+    sql("FSSQLSubscriber", ["FSSQL", "FSPGClient"]),
     target("FSPGWire", ["FSSQL", "FSEncoding", "FSPrimitives"], hot),
 
     // I/O and cryptography
@@ -186,7 +189,7 @@ let package = Package(
         "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
         "FSCCurl", deque,
         "FSCProfiler", "FSVolume", "FSFiber", heap,
-        "FSYAML", "FSFindings",
+        "FSYAML", "FSFindings", "FSSQLSubscriber",
         logging,
       ], hot
     ),

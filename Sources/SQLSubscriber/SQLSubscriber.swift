@@ -1,0 +1,1 @@
+// SQLSubscriber: follows the publications of a PostgreSQL server (Docs/Subscriptions.md).
