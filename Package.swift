@@ -211,6 +211,7 @@ let package = Package(
         "FSAPI", "FSCZstd", "FSCCurl", "FSCExpat",
       ], cold),
     target("FSImport", ["FSAdmin", "FileStoreClient", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables"]),
+    target("FSMigration", ["FSAdmin", "FSPGClient"], cold),
     target(
       "FSInspect",
       [
@@ -226,7 +227,7 @@ let package = Package(
         "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FileStoreClient", "FSRaft", "FSTables", "FSSchema",
         "FSEncoding",
         "FSRing", "FSTransport", "FSSealing", "FSPrimitives", "FSVolume", "FSYAML", "FSCBlkid", "FSCLinux", "FSCZlib",
-        "FSCOpenSSL", "FSFindings", argumentParser,
+        "FSCOpenSSL", "FSFindings", "FSMigration", "FSPGClient", argumentParser,
       ], unoptimized),
     program(
       "fsbench",

@@ -29,7 +29,7 @@ struct Fscluster: ParsableCommand {
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, SQLCommand.self,
-      Import.self,
+      Import.self, Migrate.self,
       Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self,
       Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,
       Subscriptions.self, DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,

@@ -1,0 +1,111 @@
+import FSAdmin
+import FSPGClient
+
+/// The step `cutover`. Everything slow happens before or after the pause of the writes. Recording the phase `switched` is the commit
+/// point: a failure before it reopens the source, and a run after it only finishes the cleanup.
+struct Cutover {
+  var migration: StartedMigration
+
+  private var source: MigratedDatabase { migration.source }
+
+  mutating func run(replicatesBack: Bool, acceptsSchemaChanges: Bool) throws {
+    guard migration.record.phase != .returned else {
+      throw CommandError.usage("the database has returned to PostgreSQL", next: "Run `fscluster migrate abort`.")
+    }
+    if !migration.isSwitched {
+      // An interrupted cutover may have left the source closed.
+      try migration.enter(.following)
+      let layouts = try prepare(acceptsSchemaChanges: acceptsSchemaChanges)
+      try migration.backward.remove()
+      if replicatesBack { try prepareBackwardLink() }
+      try switchWrites(layouts, replicatesBack: replicatesBack)
+    }
+    Console.out("PostgreSQL rejects writes, and FileStore has all of them. Connect the application to FileStore now.")
+    try migration.forward.remove()
+    let followsBack = try migration.backward.subscription.exists()
+    if followsBack { try migration.backward.subscription.enable() }
+    try migration.enter(.complete)
+    if followsBack {
+      try migration.backward.drain()
+      Console.out("PostgreSQL follows FileStore.")
+    } else if replicatesBack {
+      throw CommandError.failed("the cutover was made without --replicate-back, which cannot be added afterwards")
+    }
+  }
+
+  private func prepare(acceptsSchemaChanges: Bool) throws -> TableLayouts {
+    let layouts = try TableLayouts.requireEqual(source, migration.target)
+    try SubscriptionProgress(migration.forward).requireCopied(tables: layouts.tables.count)
+    try requireAllReplicated(layouts)
+    let dump = try SchemaDump(source, migration.options).definitions()
+    let roles = try RoleDefinitions(source, targetName: migration.target.value("SELECT current_database()"))
+    let changes = try SchemaDigests(roles.definitions() + dump).changes(since: migration.target)
+    guard changes.isEmpty || acceptsSchemaChanges else {
+      throw CommandError.failed(
+        "these objects have changed in PostgreSQL since they were copied: "
+          + Pretty.printable(changes.joined(separator: ", ")),
+        next: "Make the same changes in FileStore, and pass --accept-schema-changes.")
+    }
+    try migration.forward.drain()
+    try MaterializedViews.refresh(migration.forward, inOrderOf: dump)
+    return layouts
+  }
+
+  private func requireAllReplicated(_ layouts: TableLayouts) throws {
+    guard try TableLayouts(source) == layouts, try migration.forward.tables.missingTables().isEmpty else {
+      throw CommandError.failed("the source has new or changed tables", next: "Run `fscluster migrate start` again.")
+    }
+    if try source.has(Preflight.foreignSubscriptions) {
+      throw CommandError.failed("a subscription writes to the source", next: "Disable it, and run this command again.")
+    }
+    if try source.has("pg_largeobject_metadata") {
+      throw CommandError.failed("the source has large objects", next: "Move them to bytea columns, and unlink them.")
+    }
+  }
+
+  private func prepareBackwardLink() throws {
+    // Without a key, PostgreSQL finds a row by comparing all columns.
+    let keyed = "SELECT indrelid FROM pg_index WHERE indimmediate AND (indisprimary OR indisreplident)"
+    for table in try source.relations(where: "c.relkind = 'r' AND c.relnatts > 0 AND c.oid NOT IN (\(keyed))") {
+      do {
+        try source.query("SELECT DISTINCT * FROM ONLY \(table) LIMIT 0")
+      } catch let error as PGError where error.code == "42883" {
+        throw CommandError.failed(
+          Pretty.printable("updates of \(table) could not be replicated back: \(error.message)"),
+          next: "Give the table a primary key in both databases.")
+      }
+    }
+    try migration.backward.tables.publish()
+    try migration.backward.subscription.create(
+      connectionLiteral: migration.target.connectionLiteral(overriddenBy: migration.options.targetForSource))
+  }
+
+  private mutating func switchWrites(_ layouts: TableLayouts, replicatesBack: Bool) throws {
+    let fence = WriteFence(database: source)
+    try fence.install(isOpen: true)
+    var sequences = SequenceCopier(migration.forward)
+    try sequences.copy()
+    let spare = try source.newSession()
+    try migration.forward.catchUp()
+    Console.note("Stopping the writes to PostgreSQL.")
+    let start = Monotonic.now()
+    do {
+      try migration.enter(.draining)
+      try migration.withPauseLimit {
+        try fence.waitForWriters()
+        try requireAllReplicated(layouts)
+        try sequences.copy()
+        try migration.forward.drain()
+        if replicatesBack { try migration.backward.slot.create() }
+      }
+    } catch {
+      let isReopened = (try? migration.enter(.following, using: spare)) != nil
+      Console.note(
+        isReopened
+          ? "PostgreSQL accepts writes again." : "PostgreSQL may reject writes until `cutover` or `abort` runs again.")
+      throw error
+    }
+    try migration.enter(.switched)
+    Console.out("Writes paused for \(Int((Monotonic.now() - start) * 1000)) ms.")
+  }
+}

@@ -1,0 +1,142 @@
+/// The statements that define one object.
+struct ObjectDefinition {
+  /// The kind and the name, such as `TABLE public.orders`. Reports show it, and `--skip` takes it.
+  let label: String
+  var statements: [String] = []
+}
+
+/// Splits the output of pg_dump 15 to 18 into definitions, and adapts them to the dialect of PostgreSQL 15.
+///
+/// A parser of version 15 would reject a whole script for one newer statement, so this works on tokens. It relies on pg_dump's style:
+/// keywords are in upper case, a name with capitals is quoted, and a quote within a string is doubled.
+struct DumpScript {
+  private struct Token {
+    var space: String
+    var text: String
+  }
+
+  /// The label of the statements before the first object.
+  static let preamble = "the settings of the dump"
+
+  private let bytes: [UInt8]
+  private var position = 0
+
+  static func definitions(in bytes: [UInt8]) -> [ObjectDefinition] {
+    var script = DumpScript(bytes: bytes)
+    var definitions = [ObjectDefinition(label: preamble)]
+    while let token = script.nextToken() {
+      if token.text.hasPrefix("-- Name: ") {
+        definitions.append(ObjectDefinition(label: label(ofHeader: token.text)))
+      } else if !token.text.hasPrefix("--"), !token.text.hasPrefix("\\") {
+        let tokens = adapt(script.statement(startingWith: token.text))
+        // This only selects a storage engine, and follows whichever object precedes the first table.
+        guard tokens.count > 1, tokens[1].text != "default_table_access_method" else { continue }
+        definitions[definitions.count - 1].statements.append(tokens.map { $0.space + $0.text }.joined())
+      }
+    }
+    return definitions
+  }
+
+  private init(bytes: [UInt8]) { self.bytes = bytes }
+
+  /// Reads `-- Name: orders; Type: TABLE; Schema: public; Owner: ann`.
+  private static func label(ofHeader header: String) -> String {
+    let fields: [Substring] = header.split(separator: ";").map { $0.drop { $0 != ":" }.dropFirst(2) }
+    guard fields.count == 4 else { return String(header.dropFirst(3)) }
+    return "\(fields[1]) " + (fields[2] == "-" ? "" : "\(fields[2]).") + fields[0]
+  }
+
+  /// Reads up to the semicolon that is neither in parentheses nor in the body of a routine.
+  private mutating func statement(startingWith first: String) -> [Token] {
+    var tokens = [Token(space: "", text: first)]
+    var depth = 0
+    while let token = nextToken() {
+      switch (tokens[tokens.count - 1].text, token.text) {
+      case (_, "("), ("BEGIN", "ATOMIC"): depth += 1
+      case (_, ")"), (";", "END"), ("ATOMIC", "END"): depth -= 1
+      case (_, ";") where depth == 0: return tokens
+      default: break
+      }
+      tokens.append(token)
+    }
+    return tokens
+  }
+
+  /// A comment or a command of psql is one token. A doubled quote ends one token and starts the next.
+  private mutating func nextToken() -> Token? {
+    let spaceStart = position
+    skip { $0 <= 32 }
+    guard position < bytes.count else { return nil }
+    let start = position
+    let first = bytes[start]
+    let dollar = UInt8(ascii: "$")
+    position += 1
+    if first == UInt8(ascii: "\\") || bytes[start...].starts(with: "--".utf8) {
+      skip { $0 != 10 }
+    } else if "'\"".utf8.contains(first) {
+      skip(past: [first])
+    } else if first == dollar {
+      skip(while: Self.isInWord)
+      if bytes[position...].first == dollar {
+        position += 1
+        skip(past: bytes[start..<position])
+      }
+    } else if Self.isInWord(first) {
+      skip { Self.isInWord($0) || $0 == dollar }
+    }
+    return Token(
+      space: String(decoding: bytes[spaceStart..<start], as: UTF8.self),
+      text: String(decoding: bytes[start..<position], as: UTF8.self))
+  }
+
+  private static func isInWord(_ byte: UInt8) -> Bool {
+    let character = Character(Unicode.Scalar(byte))
+    return byte >= 128 || character == "_" || character.isLetter || character.isNumber
+  }
+
+  private mutating func skip(while matches: (UInt8) -> Bool) {
+    while position < bytes.count, matches(bytes[position]) { position += 1 }
+  }
+
+  private mutating func skip(past end: ArraySlice<UInt8>) {
+    while position < bytes.count, !bytes[position...].starts(with: end) { position += 1 }
+    position = min(position + end.count, bytes.count)
+  }
+
+  // MARK: - Newer dialects
+
+  /// Returns no tokens if nothing is left of the statement.
+  private static func adapt(_ tokens: [Token]) -> [Token] {
+    let words = tokens.map(\.text)
+    // Before version 17, only owners maintain a table.
+    if let index = words.firstIndex(of: "MAINTAIN") { return removingListItem(index..<index + 1, from: tokens) }
+    // An internal option of columns, which only the server's own pg_dump hides.
+    if words.starts(with: ["ALTER"]), let index = words.lastIndex(of: "pg_attver"), index + 3 < words.count,
+      words[index + 1] == "=", words.contains("COLUMN"), !words.contains("DEFAULT")
+    {
+      return removingListItem(index..<index + 3, from: tokens)
+    }
+    // A virtual generated column has the same values when it is stored.
+    var result = tokens
+    for start in words.indices where words[start...].starts(with: ["GENERATED", "ALWAYS", "AS", "("]) {
+      var depth = 0
+      for index in start + 3..<words.count {
+        if words[index] == "(" { depth += 1 }
+        if words[index] == ")" { depth -= 1 }
+        guard depth == 0 else { continue }
+        if words[(index + 1)...].first != "STORED" { result[index].text = ") STORED" }
+        break
+      }
+    }
+    return result
+  }
+
+  private static func removingListItem(_ item: Range<Int>, from tokens: [Token]) -> [Token] {
+    let before = Array(tokens[..<item.lowerBound])
+    var after = Array(tokens[item.upperBound...])
+    if before.last?.text == "," { return Array(before.dropLast()) + after }
+    guard after.first?.text == "," else { return [] }
+    after[0].text = " "
+    return before + after
+  }
+}

@@ -1,0 +1,165 @@
+import FSAdmin
+import FSPGClient
+import FoundationEssentials
+import Glibc
+
+/// A superuser's session in one of the two databases. Both print values alike, and resolve only qualified and built-in names.
+final class MigratedDatabase {
+  enum Side: String {
+    case source = "PostgreSQL"
+    case target = "FileStore"
+  }
+
+  private final class Deadline {
+    var time = Double.infinity
+  }
+
+  let side: Side
+  private let address: PGConnectionString
+  private let connection: PGConnection
+  private let deadline: Deadline
+
+  /// The application's relations `c` in their schemas `n`. A query can append further conditions.
+  static let relations = """
+    pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+    WHERE left(n.nspname, 3) <> 'pg_' AND n.nspname NOT IN ('information_schema', '\(MigrationRecord.schema)')
+    """
+
+  private static let settings = """
+    SET search_path = ''; SET standard_conforming_strings = on; SET row_security = off; SET statement_timeout = 0;
+    SET lock_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0;
+    SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed'; SET synchronous_commit = on;
+    SET DateStyle = 'ISO, MDY'; SET IntervalStyle = postgres; SET TimeZone = 'UTC'; SET extra_float_digits = 3;
+    SET bytea_output = hex
+    """
+  /// "FSMIGRAT" in ASCII.
+  private static let advisoryLock = 0x4653_4D49_4752_4154
+
+  /// Connects to `database`, by default that of `address`.
+  init(_ side: Side, _ address: PGConnectionString, database: String? = nil) throws {
+    var address = address
+    if let database { address["dbname"] = database }
+    let deadline = Deadline()
+    self.side = side
+    self.address = address
+    self.deadline = deadline
+    address["fallback_application_name"] = "fscluster migrate"
+    do {
+      connection = try PGConnection(address) {
+        guard Monotonic.now() > deadline.time else { return }
+        throw CommandError.failed(
+          "writes would have paused for too long", next: "Try again under less load, or raise --max-pause.")
+      }
+    } catch let error as PGError {
+      throw PGError(code: error.code, "cannot connect to \(side.rawValue): \(error.message)")
+    }
+    try query(Self.settings)
+    guard try has("pg_class WHERE relname = 'filestore_subscriptions'") == (side == .target) else {
+      throw CommandError.usage(
+        "the source must be PostgreSQL, and the target FileStore 1.1 or later", next: "Check --source and --target.")
+    }
+    guard try has("pg_roles WHERE rolname = current_user AND rolsuper") else {
+      throw CommandError.usage("the user of \(side.rawValue) is not a superuser", next: "Connect as a superuser.")
+    }
+    guard side == .source else { return }
+    guard (15...18).contains(majorVersion) else {
+      throw CommandError.usage(
+        "the source is PostgreSQL \(majorVersion), but must be 15 to 18", next: "Copy it with pg_dump instead.")
+    }
+    try query("SET lc_monetary = 'C'; SET jit = off" + (majorVersion >= 17 ? "; SET transaction_timeout = 0" : ""))
+  }
+
+  var majorVersion: Int { connection.serverVersion / 10_000 }
+  var password: String? { connection.password }
+
+  func newSession() throws -> MigratedDatabase { try MigratedDatabase(side, address) }
+  func close() { connection.close() }
+
+  /// Returns the rows of the last statement. A null is an empty string.
+  @discardableResult func query(_ sql: String, _ parameters: String...) throws -> [[String]] {
+    do {
+      return try connection.query(sql, parameters).map { row in row.map { $0 ?? "" } }
+    } catch var error as PGError {
+      error.message = "\(side.rawValue): \(error.message)"
+      throw error
+    }
+  }
+
+  func column(_ sql: String) throws -> [String] { try query(sql).map { $0[0] } }
+  func value(_ sql: String) throws -> String { try column(sql).first ?? "" }
+  /// Returns whether there is a row in `rows`, which is the text after FROM.
+  func has(_ rows: String) throws -> Bool { try !query("SELECT 1 FROM \(rows) LIMIT 1").isEmpty }
+  func nextCopiedRow() throws -> UnsafeRawBufferPointer? { try connection.nextCopyData() }
+
+  /// Returns the quoted and qualified names of the application's relations that satisfy a condition on `c`, in order.
+  func relations(where condition: String) throws -> [String] {
+    try query("SELECT n.nspname, c.relname FROM \(Self.relations) AND \(condition)").map(Self.qualifiedName).sorted()
+  }
+
+  /// Joins the first two values of a row. The servers' own quoting depends on their versions.
+  static func qualifiedName(_ row: [String]) -> String {
+    PGQuoting.identifier(row[0]) + "." + PGQuoting.identifier(row[1])
+  }
+
+  /// Runs statements that lock `table`, as one transaction. The application queues behind a waiting lock, so each attempt is short.
+  func queryLocking(_ table: String, _ sql: String, commits: Bool = true) throws {
+    for _ in 0..<60 {
+      do {
+        try query("BEGIN; SET LOCAL lock_timeout = '500ms'; \(sql)" + (commits ? "; COMMIT" : ""))
+        return
+      } catch let error as PGError where error.code == "55P03" {
+        try query("ROLLBACK")
+        // An autovacuum worker would yield only after `deadlock_timeout`.
+        if side == .source { try cancelAutovacuum(of: table) }
+        usleep(500_000)
+      }
+    }
+    throw CommandError.failed(
+      "cannot lock \(Pretty.printable(table)) in \(side.rawValue)",
+      next: "End the long transactions that pg_locks shows for it, and run this command again.")
+  }
+
+  private func cancelAutovacuum(of table: String) throws {
+    try query(
+      """
+      SELECT pg_cancel_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
+      WHERE relation = to_regclass($1) AND datname = current_database() AND backend_type = 'autovacuum worker'
+        AND query NOT LIKE '%wraparound)'
+      """, table)
+  }
+
+  /// Makes the statements of `body` fail after a time of `Monotonic`. The session is unusable if that happens.
+  func withDeadline(_ time: Double, _ body: () throws -> Void) rethrows {
+    deadline.time = time
+    defer { deadline.time = .infinity }
+    try body()
+  }
+
+  /// Takes the lock that lets one step at a time change the migration.
+  func excludeOtherSteps() throws {
+    do {
+      try query("SET LOCAL lock_timeout = '10s'; SELECT pg_advisory_lock(\(Self.advisoryLock))")
+    } catch let error as PGError where error.code == "55P03" {
+      throw CommandError.usage("another step of this migration is running", next: "Wait for it, or interrupt it.")
+    }
+  }
+
+  func admitOtherSteps() throws { try query("SELECT pg_advisory_unlock(\(Self.advisoryLock))") }
+
+  /// Returns the literal, with the password, by which the other server connects to this database. That server lacks the environment
+  /// and the password file of this process.
+  func connectionLiteral(overriddenBy overrides: PGConnectionString?) throws -> String {
+    var result = address
+    for keyword in ["host", "hostaddr", "port", "sslmode", "sslrootcert", "channel_binding"]
+    where result[keyword] == nil {
+      result[keyword] = ProcessInfo.processInfo.environment["PG" + keyword.uppercased().filter { $0 != "_" }]
+    }
+    result["user"] = try value("SELECT session_user")
+    result["dbname"] = try value("SELECT current_database()")
+    result["password"] = overrides?["passfile"] == nil ? password : nil
+    result["passfile"] = nil
+    result["service"] = nil
+    let merged = try PGConnectionString(result.textWithPasswords + " " + (overrides?.textWithPasswords ?? ""))
+    return PGQuoting.literal(merged.textWithPasswords)
+  }
+}

@@ -1,0 +1,99 @@
+// Migration moves a live PostgreSQL database into FileStore, for `fscluster migrate` (Docs/Migrating.md). It is a client of both
+// servers. They replicate the rows themselves, so no process has to stay alive between the steps.
+//
+//             start               cutover            cutover              cutover
+//     (none) ──────▶ following ◀─────────▶ draining ────────▶ switched ────────▶ complete ──▶ returned
+//                                                                                     abort
+// - `Preflight`, `SchemaDump`, `RoleDefinitions` and `SchemaLoader` check and copy the definitions.
+// - `PublishedTables`, `ReplicationLink`, `WriteFence` and `SequenceCopier` work in both directions.
+// - `FirstCopy`, `Verification`, `Cutover` and `Teardown` are the steps.
+//
+// # Invariants
+//
+// 1. Each action is atomic or can be repeated, so a step resumes by running again.
+// 2. The source's fence opens and closes in the transaction that records the phase.
+// 3. Rows flow back only once the forward slot is gone, and from a slot that is newer than the last row that came forward.
+// 4. No message contains a statement or a connection string, because these can contain passwords.
+
+import FSAdmin
+import FSPGClient
+import Glibc
+
+/// The steps of the migration of one database. They print their progress and their results.
+package struct Migration {
+  /// The server that remains in use when a migration is removed after its cutover.
+  package enum Survivor: String, CaseIterable, Sendable {
+    case filestore, postgresql
+  }
+
+  private let options: MigrationOptions
+
+  /// How long a step tries to reconnect.
+  private static let outageSecondsMax = 60.0
+
+  package init(_ options: MigrationOptions) { self.options = options }
+
+  /// Prints all obstacles, and throws if one of them prevents the migration.
+  package func check() throws(CommandError) {
+    try run { try FirstCopy(source: $0, options: options).rehearse() }
+  }
+
+  /// Returns once all rows are copied and the target follows the source.
+  package func start() throws(CommandError) {
+    try run { try FirstCopy(source: $0, options: options).run() }
+  }
+
+  /// Prints the state, and throws `.degraded` if the migration needs attention.
+  package func status(asJSON: Bool) throws(CommandError) {
+    try run(reconnects: false) { try MigrationStatus(StartedMigration($0, options)).print(asJSON: asJSON) }
+  }
+
+  /// Compares all tables, and throws if one differs.
+  package func verify() throws(CommandError) {
+    try run { try Verification(migration: StartedMigration($0, options)).run() }
+  }
+
+  /// Makes the target the database that takes the writes.
+  package func cutOver(replicatesBack: Bool, acceptsSchemaChanges: Bool) throws(CommandError) {
+    try run { source in
+      try source.excludeOtherSteps()
+      var cutover = Cutover(migration: try StartedMigration(source, options))
+      try cutover.run(replicatesBack: replicatesBack, acceptsSchemaChanges: acceptsSchemaChanges)
+    }
+  }
+
+  /// Removes the migration. After the cutover, `survivor` is required.
+  package func abort(keeping survivor: Survivor?) throws(CommandError) {
+    try run { try Teardown(source: $0, options: options).run(keeping: survivor) }
+  }
+
+  /// Runs a step, and again after a lost connection or a conflict. A failure to connect at the first attempt is final, because a
+  /// wrong address or password is its likely cause.
+  private func run(reconnects: Bool = true, _ step: (MigratedDatabase) throws -> Void) throws(CommandError) {
+    var outageStart: Double?
+    while true {
+      let attemptStart = Monotonic.now()
+      do {
+        return try step(MigratedDatabase(.source, options.source))
+      } catch let error as PGError {
+        let isMisconfigured = error.code == "08001" && outageStart == nil
+        let now = Monotonic.now()
+        let start = now - attemptStart > Self.outageSecondsMax ? now : outageStart ?? now
+        outageStart = start
+        let message = Pretty.printable(error.description)
+        if isMisconfigured { throw .failed(message, next: "Check the server and its connection string.") }
+        guard reconnects, error.isTransient, now - start < Self.outageSecondsMax else {
+          throw .failed(message, next: error.hint ?? "Remove the cause, and run this command again.")
+        }
+        Console.note("Retrying: \(message)")
+        sleep(1)
+      } catch {
+        throw error as? CommandError ?? .failed("\(error)")
+      }
+    }
+  }
+}
+
+extension PGError {
+  var isTransient: Bool { isConnectionFailure || code.hasPrefix("40") }
+}

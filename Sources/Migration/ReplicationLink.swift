@@ -1,0 +1,127 @@
+import FSAdmin
+import FSPGClient
+import Glibc
+
+/// The slot of a migration. It is managed apart from its subscription, so that each server can be cleaned up without the other.
+struct MigrationSlot {
+  let database: MigratedDatabase
+  let name: String
+
+  var row: String { "pg_replication_slots WHERE slot_name = '\(name)'" }
+
+  func create() throws { try database.query("SELECT pg_create_logical_replication_slot('\(name)', 'pgoutput')") }
+
+  /// Drops the slot if it exists, and ends its consumer.
+  func drop() throws {
+    let deadline = Monotonic.now() + 60
+    while try database.has(row) {
+      do {
+        try database.query("SELECT pg_drop_replication_slot('\(name)')")
+      } catch let error as PGError where error.code == "55006" && Monotonic.now() < deadline {
+        try database.query("SELECT pg_terminate_backend(active_pid) FROM \(row)")
+        usleep(20_000)
+      }
+    }
+  }
+}
+
+/// The subscription of a migration.
+struct MigrationSubscription {
+  let database: MigratedDatabase
+  let name: String
+
+  func exists() throws -> Bool { try database.has("pg_subscription WHERE subname = '\(name)'") }
+  func enable() throws { try database.query("ALTER SUBSCRIPTION \(name) ENABLE") }
+  func refresh() throws { try database.query("ALTER SUBSCRIPTION \(name) REFRESH PUBLICATION") }
+
+  /// Creates the subscription disabled, which tests the connection. Only the target copies the existing rows.
+  func create(connectionLiteral: String) throws {
+    if database.side == .source {
+      // PostgreSQL would record the statement with its password.
+      try database.query(
+        """
+        SET log_statement = none; SET log_min_error_statement = panic; SET log_min_duration_statement = -1;
+        SET log_min_duration_sample = -1; SET log_transaction_sample_rate = 0; SET track_activities = off;
+        SET pg_stat_statements.track_utility = off; SET pgaudit.log = none
+        """)
+    }
+    do {
+      try database.query(
+        """
+        CREATE SUBSCRIPTION \(name) CONNECTION \(connectionLiteral) PUBLICATION \(name)
+        WITH (create_slot = false, enabled = false, copy_data = \(database.side == .target))
+        """)
+    } catch let error as PGError where !error.code.hasPrefix("40") {
+      // An error of the connection between the servers has the same code as the loss of this session.
+      try database.query("")
+      let option = database.side == .target ? "--source-for-nodes" : "--target-for-source"
+      throw CommandError.failed(
+        Pretty.printable(error.description),
+        next: (error.hint.map { $0 + " " } ?? "") + "\(option) sets the options of this connection.")
+    }
+  }
+
+  /// Drops the subscription if it exists, without connecting to the publisher.
+  func drop() throws {
+    guard try exists() else { return }
+    try database.query("ALTER SUBSCRIPTION \(name) DISABLE")
+    try database.query("ALTER SUBSCRIPTION \(name) SET (slot_name = NONE)")
+    try database.query("DROP SUBSCRIPTION \(name)")
+  }
+}
+
+/// The replication in one direction: a publication, a slot and a subscription of the same name.
+struct ReplicationLink {
+  let name: String
+  let publisher: MigratedDatabase
+  let subscriber: MigratedDatabase
+
+  /// How long the subscriber may confirm nothing while a step waits for it.
+  private static let stallSecondsMax = 300.0
+
+  var tables: PublishedTables { PublishedTables(database: publisher, name: name) }
+  var slot: MigrationSlot { MigrationSlot(database: publisher, name: name) }
+  var subscription: MigrationSubscription { MigrationSubscription(database: subscriber, name: name) }
+
+  func remove() throws {
+    try subscription.drop()
+    try slot.drop()
+    try tables.remove()
+  }
+
+  /// Waits until the subscriber has all transactions that have committed so far.
+  func drain() throws {
+    // The message's commit also flushes earlier asynchronous commits, which PostgreSQL would not send yet.
+    let mark = try publisher.value(
+      publisher.side == .source
+        ? "SELECT pg_logical_emit_message(true, '\(MigrationRecord.schema)', '')" : "SELECT pg_current_wal_lsn()")
+    var confirmed = ""
+    var confirmedAt = Monotonic.now()
+    var delayMicroseconds: UInt32 = 2000
+    while try !subscriber.has("pg_stat_subscription WHERE subname = '\(name)' AND latest_end_lsn >= '\(mark)'") {
+      if subscriber.side == .target { try SubscriptionProgress(self).requireRunning() }
+      let rows = try publisher.query("SELECT confirmed_flush_lsn, confirmed_flush_lsn >= '\(mark)' FROM \(slot.row)")
+      guard let row = rows.first, Monotonic.now() - confirmedAt < Self.stallSecondsMax else {
+        throw CommandError.failed(
+          "\(subscriber.side.rawValue) is not following", next: "See `fscluster migrate status` and the server's log.")
+      }
+      if row[1] == "t" { return }
+      if row[0] != confirmed { confirmedAt = Monotonic.now() }
+      confirmed = row[0]
+      usleep(delayMicroseconds)
+      delayMicroseconds = min(2 * delayMicroseconds, 50_000)
+    }
+  }
+
+  /// Drains repeatedly, for as long as the backlog shrinks, so that little of it is left when writes pause.
+  func catchUp() throws {
+    var previousSeconds = Double.infinity
+    while true {
+      let start = Monotonic.now()
+      try drain()
+      let seconds = Monotonic.now() - start
+      if seconds < 0.25 || seconds >= previousSeconds { return }
+      previousSeconds = seconds
+    }
+  }
+}

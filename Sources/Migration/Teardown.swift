@@ -1,0 +1,90 @@
+import FSAdmin
+
+/// The step `abort`. It deletes none of the application's data. A database that the application has left keeps its fence.
+struct Teardown {
+  let source: MigratedDatabase
+  let options: MigrationOptions
+
+  func run(keeping survivor: Migration.Survivor?) throws {
+    try source.excludeOtherSteps()
+    let record = try MigrationRecord.read(from: source)
+    switch (record?.phase, survivor) {
+    case (.switched, nil), (.complete, nil):
+      throw CommandError.usage(
+        "the cutover has already happened",
+        next: "Pass --keep postgresql to move back, or --keep filestore to stop replicating back.")
+    case (.switched, _):
+      throw CommandError.usage("the cutover has not finished", next: "Run `fscluster migrate cutover` again first.")
+    case (.complete, .filestore):
+      if let record { try MigrationSubscription(database: source, name: record.name).drop() }
+      try cleanTarget(name: record?.name)
+      return Console.out("The migration is removed from FileStore. PostgreSQL still rejects writes.")
+    case (_, .filestore):
+      throw CommandError.usage("the database has not moved to FileStore", next: "Leave out --keep.")
+    case (.complete, .postgresql):
+      try moveBack()
+      try cleanAfterReturn()
+    case (.returned, _):
+      try cleanAfterReturn()
+    default:
+      // The source comes first: its slot must go even if the target is unreachable.
+      if let record { try clean(source, name: record.name) }
+      Console.out("PostgreSQL accepts writes, and has no slot or other object of the migration.")
+      try cleanTarget(name: record?.name)
+    }
+    Console.out("The migration is removed. Drop the database in FileStore before you start another.")
+  }
+
+  /// A cutover in the other direction.
+  private func moveBack() throws {
+    var migration = try StartedMigration(source, options)
+    let link = migration.backward
+    try TableLayouts.requireEqual(source, migration.target)
+    guard try link.subscription.exists(), try link.tables.missingTables().isEmpty else {
+      throw CommandError.usage(
+        "PostgreSQL does not follow all tables, so it lacks writes since the cutover",
+        next: "To use it without them, run there: \(MigrationRecord.dropStatement)")
+    }
+    try link.catchUp()
+    if try !source.relations(where: "c.relkind = 'm'").isEmpty {
+      try MaterializedViews.refresh(link, inOrderOf: SchemaDump(source, options).definitions())
+    }
+    let fence = WriteFence(database: migration.target)
+    do {
+      try fence.install(isOpen: false)
+      try link.drain()
+      var sequences = SequenceCopier(link)
+      try sequences.copy()
+    } catch {
+      if (try? fence.remove()) == nil { Console.note("FileStore may reject writes until `abort` runs again.") }
+      throw error
+    }
+    try migration.enter(.returned)
+  }
+
+  private func cleanAfterReturn() throws {
+    Console.out("FileStore rejects writes, and PostgreSQL has all of them. Connect the application to PostgreSQL now.")
+    let migration = try StartedMigration(source, options)
+    try migration.backward.remove()
+    try migration.target.query(migration.record.updateStatement)
+    try clean(source, name: migration.record.name)
+  }
+
+  /// Cleans the target if it belongs to this source, and to the migration `name` if that is still known.
+  private func cleanTarget(name: String?) throws {
+    guard let target = try FirstCopy.existingTarget(options), let record = try MigrationRecord.read(from: target),
+      try record.origin == MigrationRecord.origin(of: source), record.name == name ?? record.name,
+      record.phase != .returned
+    else { return }
+    try clean(target, name: record.name)
+  }
+
+  /// The record goes last, so that an interrupted run can be repeated.
+  private func clean(_ database: MigratedDatabase, name: String) throws {
+    try MigrationSubscription(database: database, name: name).drop()
+    try MigrationSlot(database: database, name: name).drop()
+    try WriteFence(database: database).remove()
+    try PublishedTables(database: database, name: name).remove()
+    try database.query(MigrationRecord.dropStatement)
+  }
+}

@@ -1,0 +1,78 @@
+import FSAdmin
+import Glibc
+
+/// Rejects all writes to the tables of a database, also those of superusers and of open sessions, while reads continue.
+///
+/// Every table has a statement trigger that calls one function. The triggers are installed one by one while that function does
+/// nothing. Replacing it then closes all tables at once and locks none, so it cannot deadlock with the application.
+///
+/// PostgreSQL refreshes a session's cached definitions whenever the session takes a new lock on a table. Only a transaction that
+/// already has a write lock can therefore miss the new function, and `waitForWriters` outlasts those.
+struct WriteFence {
+  let database: MigratedDatabase
+
+  static let trigger = "filestore_migration_fence"
+  private static let function = "\(MigrationRecord.schema).fence()"
+  private static let isInstalled = "c.oid IN (SELECT tgrelid FROM pg_trigger WHERE tgname = '\(trigger)')"
+  /// How long open transactions may take to finish before their sessions are ended.
+  private static let graceSeconds = 0.5
+
+  /// Returns the statement that defines the function.
+  func statement(isOpen: Bool) -> String {
+    let other: MigratedDatabase.Side = database.side == .source ? .target : .source
+    // A subscription fires statement triggers only for TRUNCATE.
+    let rejection = """
+      IF TG_OP = 'TRUNCATE' THEN
+        IF pg_backend_pid() IN (SELECT pid FROM pg_stat_subscription) THEN RETURN NULL; END IF;
+      END IF;
+      RAISE EXCEPTION 'this database has moved to \(other.rawValue)' USING ERRCODE = '25006';
+      """
+    return """
+      CREATE OR REPLACE FUNCTION \(Self.function) RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+      AS $$ BEGIN \(isOpen ? "RETURN NULL;" : rejection) END $$
+      """
+  }
+
+  /// Adds the missing triggers. Each waits for the writers of its table.
+  func install(isOpen: Bool) throws {
+    try database.query(statement(isOpen: isOpen))
+    let isActive = "c.oid IN (SELECT tgrelid FROM pg_trigger WHERE tgname = '\(Self.trigger)' AND tgenabled = 'A')"
+    for table in try database.relations(where: "c.relkind IN ('r', 'p') AND NOT \(isActive)") {
+      try database.queryLocking(
+        table,
+        """
+        CREATE OR REPLACE TRIGGER \(Self.trigger) BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON \(table)
+        FOR EACH STATEMENT EXECUTE FUNCTION \(Self.function);
+        ALTER TABLE ONLY \(table) ENABLE ALWAYS TRIGGER \(Self.trigger)
+        """)
+    }
+  }
+
+  func remove() throws {
+    try database.query(statement(isOpen: true))
+    for table in try database.relations(where: Self.isInstalled) {
+      try database.queryLocking(table, "DROP TRIGGER \(Self.trigger) ON \(table)")
+    }
+  }
+
+  /// Waits until the transactions that were writing when PostgreSQL's fence closed have ended.
+  func waitForWriters() throws {
+    let locks = """
+      pg_locks WHERE mode IN ('RowExclusiveLock', 'AccessExclusiveLock')
+      AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+      AND relation IN (SELECT c.oid FROM pg_class c WHERE \(Self.isInstalled))
+      """
+    let writers = try database.column("SELECT DISTINCT virtualtransaction FROM \(locks)").joined(separator: ",")
+    let remaining = "\(locks) AND pid IS NOT NULL AND virtualtransaction = ANY ('{\(writers)}')"
+    let graceEnd = Monotonic.now() + Self.graceSeconds
+    while try database.has(remaining) {
+      if Monotonic.now() > graceEnd { try database.query("SELECT pg_terminate_backend(pid) FROM \(remaining)") }
+      usleep(5000)
+    }
+    if try database.has("pg_prepared_xacts WHERE database = current_database()") {
+      throw CommandError.failed(
+        "the source has a prepared transaction, which could commit after the cutover",
+        next: "Finish the transactions in pg_prepared_xacts, and run this command again.")
+    }
+  }
+}
