@@ -8,7 +8,7 @@ package enum FeedCall: Equatable, Sendable {
   case open(FeedOptions)
   /// Returns the next page, after waiting for about a second if nothing happens. Repeating the call is safe.
   case next(FeedCursor)
-  /// Creates a named subscription for one table, or for all.
+  /// Creates a named subscription for one table, or for all. For a slot's subscription, repeating the call is safe.
   case subscribe(name: String, table: String?, owner: String)
   /// Starts a named subscription again at the present, on the table that has replaced its own.
   case resubscribe(name: String, table: String)

@@ -17,6 +17,10 @@ package struct Retention: Sendable {
   /// Sorted by name. It includes the temporary ones.
   package var subscriptions: [Subscription] { catalog.subscriptions }
 
+  package func subscriptions(covering table: TableID) -> [Subscription] {
+    subscriptions.filter { $0.covers(table, in: catalog) }
+  }
+
   /// See `Catalog.changeHorizon`.
   package var changeHorizon: Timestamp { catalog.changeHorizon }
 

@@ -96,9 +96,24 @@ final class ChangeFeeds {
   // MARK: - Starting
 
   private func subscribe(_ name: String, to table: String?, _ owner: String, _ run: FeedRun) {
+    if Subscription.isSlotName(name) { return subscribeSlot(name, owner, run) }
     guard lane.catalog.subscription(named: name) == nil else { return run.fail(.subscriptionExists(name)) }
     do throws(Problem) { run.cursor.table = try table.map(findTable) } catch { return run.fail(error) }
     startSubscription(.create(name: name, table: run.cursor.table, owner: owner), run)
+  }
+
+  /// A temporary subscription would make all databases capture, so the slot's own comes first. Its changes are therefore
+  /// complete from the reply on, and not from its first cursor.
+  private func subscribeSlot(_ name: String, _ owner: String, _ run: FeedRun) {
+    run.cursor.subscription = name
+    router.setStage(.coordinating(mayTakeEffect: true), of: run.handle)
+    client.call(.subscription(.create(name: name, table: nil, owner: owner)), until: run.deadline) { [self] reply in
+      if let problem = reply.problem, problem.code != .subscriptionExists { return run.fail(problem) }
+      run.refreshCatalog { [self] in
+        guard let slot = slot(of: run.cursor) else { return run.fail(.subscriptionNotFound(name)) }
+        startShards(for: slot.createdAt, run) { self.router.finish(run.handle, Reply(outcome: .done)) }
+      }
+    }
   }
 
   private func resubscribe(_ name: String, to table: String, _ run: FeedRun) {
@@ -177,12 +192,14 @@ final class ChangeFeeds {
   /// Renews the temporary subscription, and makes sure that all shards of the feed's tables are capturing.
   private func startCapturing(_ run: FeedRun, then done: @escaping () -> Void) {
     renew(run, at: nil) { [self] created in
-      run.refreshCatalog { [self] in
-        let pending = lane.catalog.placements.filter { $0.state == .pending && run.cursor.table == nil }
-        let tables = (placements(of: run.cursor).filter { $0.droppedAt == nil } + pending).map(\.table).sorted()
-        run.cover(lane.catalog.shardParts(of: tables).map(\.span), with: { .start(created) }, { _ in }, then: done)
-      }
+      run.refreshCatalog { self.startShards(for: created, run, then: done) }
     }
+  }
+
+  private func startShards(for created: Timestamp, _ run: FeedRun, then done: @escaping () -> Void) {
+    let pending = lane.catalog.placements.filter { $0.state == .pending && run.cursor.table == nil }
+    let tables = (placements(of: run.cursor).filter { $0.droppedAt == nil } + pending).map(\.table).sorted()
+    run.cover(lane.catalog.shardParts(of: tables).map(\.span), with: { .start(created) }, { _ in }, then: done)
   }
 
   private func beginSnapshot(for user: String, _ run: FeedRun) {
@@ -229,7 +246,14 @@ final class ChangeFeeds {
 
   /// Returns the feed's tables that exist after its last checkpoint.
   private func placements(of cursor: FeedCursor) -> [InitialPlacement] {
-    lane.catalog.placements(of: cursor.table, after: cursor.after)
+    let all = lane.catalog.placements(of: cursor.table, after: cursor.after)
+    guard let slot = slot(of: cursor) else { return all }
+    return all.filter { slot.covers($0.table, in: lane.catalog) }
+  }
+
+  /// Returns the feed's subscription if it is a slot's, and so restricts the feed to one database.
+  private func slot(of cursor: FeedCursor) -> Subscription? {
+    cursor.subscription.flatMap { Subscription.isSlotName($0) ? lane.catalog.subscription(named: $0) : nil }
   }
 
   private func currentScope() -> FeedScope {
@@ -266,6 +290,9 @@ final class ChangeFeeds {
   private func gap(before cursor: FeedCursor) -> Problem? {
     let catalog = lane.catalog
     if let name = cursor.subscription, catalog.subscription(named: name) == nil { return .subscriptionNotFound(name) }
+    if let slot = slot(of: cursor) {
+      return cursor.after < slot.cursor ? .cursorTooOld(because: "the slot has advanced") : nil
+    }
     guard let table = cursor.table else { return cursor.after < catalog.changeHorizon ? .droppedChangesAreGone : nil }
     guard let placement = catalog.placement(table), !placement.isDropping else { return .droppedChangesAreGone }
     guard placement.exists(after: cursor.after) else {
@@ -315,7 +342,9 @@ final class ChangeFeeds {
     let ending = tables.filter { $0.droppedAt == after + 1 }
     let existing = tables.filter { $0.createdAt <= round.through && $0.droppedAt != after + 1 }.map(\.table)
     let parts = lane.catalog.shardParts(of: existing).filter { map?.mayHaveChanged($0.shard, after: after) ?? true }
-    let spans = isStable ? currentScope().spans(changedAfter: after, in: map) : parts.map(\.span)
+    var spans = isStable ? currentScope().spans(changedAfter: after, in: map) : parts.map(\.span)
+    // The tables of a shard belong to one database.
+    if let slot = slot(of: run.cursor) { spans.removeAll { !slot.covers($0.tables[0], in: lane.catalog) } }
     var changed: [(span: ChangeSpan, first: Timestamp)] = []
     run.cover(spans, with: { .resolve(after: after, through: round.through) }) { response in
       round.through = max(after, min(round.through, response.resolved))
@@ -401,8 +430,11 @@ final class ChangeFeeds {
 
   /// Returns false if a table is no longer in the catalog.
   private func append(_ changes: [RowChange], of round: FeedCursor.Round, to run: FeedRun) -> Bool {
+    let isForSlot = slot(of: run.cursor) != nil
     for change in changes where change.before != nil || change.after != nil || run.cursor.isForLink {
       guard let table = lane.catalog.table(change.table) else { return false }
+      // Slots count changes, so those of the commit that has replaced a table must not depend on where a round begins.
+      if isForSlot, lane.catalog.placement(table.id)?.droppedAt == change.timestamp { continue }
       let time = round.mark(at: change.timestamp).time
       run.events.append(round.isSnapshot ? .row(change, table, time) : .change(change, table, time))
     }

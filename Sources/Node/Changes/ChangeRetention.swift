@@ -56,7 +56,7 @@ final class ChangeRetention {
 
   /// Has the leaders check their indexes. A cursor that has advanced matters only to those with entries.
   private func subscriptionsChanged() {
-    let coversSameTables = seen.map(\.table) == lane.catalog.subscriptions.map(\.table)
+    let coversSameTables = seen.elementsEqual(lane.catalog.subscriptions) { $0.table == $1.table && $0.name == $1.name }
     seen = lane.catalog.subscriptions
     for replica in replicaSet.replicas where replica.isLeader {
       let index = replica.machine.totals.changes
@@ -136,7 +136,8 @@ final class ChangeRetention {
     }
     for table in lane.system.isLeader ? catalog.retained : [] {
       guard let droppedAt = catalog.placement(table)?.droppedAt,
-        let index = all.firstIndex(where: { !$0.subscription.isTemporary && $0.subscription.covers(table) }),
+        let index = all.firstIndex(where: { !$0.subscription.isTemporary && $0.subscription.covers(table, in: catalog) }
+        ),
         all[index].subscription.cursor < droppedAt
       else { continue }
       all[index].droppedTables += 1
@@ -152,7 +153,7 @@ final class ChangeRetention {
     }
     let candidates = backlogs.indices.filter { backlogs[$0].subscription.cursor == cursor }
     // A subscription of one table in a shared shard does not cover the shard's own table.
-    return candidates.first { backlogs[$0].subscription.covers(table) } ?? candidates.first
+    return candidates.first { backlogs[$0].subscription.covers(table, in: lane.catalog) } ?? candidates.first
   }
 
   // MARK: - Time marks and dropped tables

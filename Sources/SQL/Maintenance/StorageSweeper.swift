@@ -270,8 +270,8 @@ package final class StorageSweeper {
   /// the values that it leaves as they are. A standby copies chunks as they are. A full disk takes precedence, as it does over the changes themselves.
   private func hasValuesForFeeds(_ table: Table) throws -> Bool {
     guard !retention.isDiskFull, let since = stillGarbage[table.name]?.since,
-      retention.subscriptions.contains(where: {
-        $0.covers(table.id) && $0.cursor < since && $0.name != LinkRecord.subscription
+      retention.subscriptions(covering: table.id).contains(where: {
+        $0.cursor < since && $0.name != LinkRecord.subscription
       })
     else { return false }
     let chunks = TableLayout.chunkRange(of: table.id)
@@ -289,7 +289,8 @@ package final class StorageSweeper {
 
   /// Whether a subscription has yet to pass the drop of a database. Its feed needs that database's catalog until then.
   private func hasUnreadChanges(droppedDatabase token: String, in table: CatalogTable) throws -> Bool {
-    let cursors = retention.subscriptions.filter { $0.table == nil || storage(of: $0)?.token == token }.map(\.cursor)
+    let cursors = retention.subscriptions.filter { $0.table == nil && !$0.isForSlot || storage(of: $0)?.token == token }
+      .map(\.cursor)
     guard let oldest = cursors.min() else { return false }
     return try oldest < state(of: .droppedDatabase(token), in: table).version ?? .zero
   }

@@ -71,6 +71,9 @@ enum ChangeRoutes {
       throw Problem(
         .forbidden, "The subscription \(name) belongs to the link to a standby. `fscluster dc unlink` removes it.")
     }
+    guard !Subscription.isSlotName(name) else {
+      throw Problem(.forbidden, "This subscription belongs to a replication slot. Use pg_drop_replication_slot.")
+    }
     guard Subscription.isValidName(name) else { throw .subscriptionNotFound(String(name.prefix(128))) }
     switch head.method {
     case .delete: return Router.bodiless(head, target, .subscription(.drop(name: name)))

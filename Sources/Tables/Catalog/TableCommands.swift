@@ -47,7 +47,7 @@ struct TableCommands {
       let table = Table(description, like: area.catalog.tableIndex.last)
       var placement = InitialPlacement(table: table.id, initialVoters: voters)
       placement.createdAt = version
-      placement.isCaptured = area.catalog.subscriptions.contains { $0.table == nil }
+      placement.isCaptured = area.catalog.subscriptions.contains { $0.covers(description) }
       placement.lineage = lineage ?? version
       if lineage != nil, !description.isParent { placement.state = .pending }
       guard try stagePut(table, placement, version) else { return .malformed }
@@ -134,7 +134,11 @@ struct TableCommands {
     placement.replacedAt = nil
     try stageState(placement, of: table, version)
     if !table.description.isParent, !wasPending {
-      try subscriptions.raiseChangeHorizon(to: placement.droppedAt ?? version, version)
+      let droppedAt = placement.droppedAt ?? version
+      try subscriptions.raiseChangeHorizon(to: droppedAt, version)
+      // Slots ignore the horizon, because the drops in other databases raise it too.
+      try subscriptions.removeSubscriptions(
+        where: { $0.isForSlot && $0.cursor < droppedAt && $0.covers(table.description) }, version)
     }
     return .tableDropped(id)
   }

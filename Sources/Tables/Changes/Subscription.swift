@@ -5,6 +5,9 @@ import FSSchema
 ///
 /// A named subscription lasts until it is dropped, and its consumer moves the cursor. Feeds without one share a
 /// *temporary* subscription for their table, which they renew, and whose cursor follows them at a distance.
+///
+/// The subscription of a replication slot covers the tables of one SQL database, which is part of its name
+/// (Docs/Decisions/0151). It requires cluster version 2.
 package struct Subscription: Hashable, Sendable {
   package var name: String
   /// Nil stands for all tables, including future ones.
@@ -27,7 +30,27 @@ package struct Subscription: Hashable, Sendable {
 
   package var isTemporary: Bool { lease != nil }
 
-  package func covers(_ table: TableID) -> Bool { self.table ?? table == table }
+  package var isForSlot: Bool { Self.isSlotName(name) }
+
+  package func covers(_ id: TableID, in catalog: Catalog) -> Bool {
+    guard isForSlot else { return table ?? id == id }
+    return catalog.table(id).map { covers($0.description) } ?? false
+  }
+
+  func covers(_ description: TableDescription) -> Bool {
+    guard isForSlot else { return table ?? description.id == description.id }
+    let group = description.isInSQLDatabase ? description.colocation?.group : nil
+    return name.utf8.drop { $0 != UInt8(ascii: "@") }.dropFirst().elementsEqual((group ?? Self.defaultGroup).utf8)
+  }
+
+  /// The colocation group of the default database, which also has the tables of the row API.
+  private static var defaultGroup: String { KeyValueTable.namePrefix + "filestore" }
+  private static var slotPrefix: String { "fs_slot_" }
+
+  /// `group` is the colocation group of the slot's database.
+  package static func slotName(id: UInt64, group: String) -> String { "\(slotPrefix)\(String(id, radix: 16))@\(group)" }
+
+  package static func isSlotName(_ name: String) -> Bool { name.utf8.starts(with: slotPrefix.utf8) }
 
   package static func temporaryName(for table: TableID?) -> String { "fs_watch_\(table?.rawValue ?? 0)" }
 
@@ -127,7 +150,7 @@ package enum SubscriptionCommand: Equatable, Sendable {
     }
     func name() throws(DecodeError) -> String {
       let name = try reader.readText(limit: TableLimits.nameBytesMax)
-      guard Subscription.isValidName(name) || name == LinkRecord.subscription else {
+      guard Subscription.isValidName(name) || name == LinkRecord.subscription || Subscription.isSlotName(name) else {
         throw .invalid("an invalid subscription name")
       }
       return name
@@ -164,17 +187,18 @@ extension Catalog {
 
   /// Returns the oldest cursor among the subscriptions that cover the table, or nil if none does.
   package func oldestCursor(of table: TableID) -> Timestamp? {
-    subscriptions.lazy.filter { $0.covers(table) }.map(\.cursor).min()
+    subscriptions.lazy.filter { $0.covers(table, in: self) }.map(\.cursor).min()
   }
 
   /// Like `oldestCursor(of:)`, for all tables of a user shard.
   package func oldestCursor(in shard: ShardID) -> Timestamp? {
     guard let own = self.shard(shard)?.table else { return nil }
     // A table that has been detached counts too, because this node may know of the detach before the shard's state does.
-    return subscriptions.lazy.filter { $0.covers(own) || $0.table.flatMap { directory.parents[$0] } == own }.map(
-      \.cursor
-    )
-    .min()
+    return subscriptions.lazy.filter { $0.covers(own, in: self) || $0.table.flatMap { directory.parents[$0] } == own }
+      .map(
+        \.cursor
+      )
+      .min()
   }
 
   /// Whether the table has been dropped, or is being dropped, and is kept for its changes.

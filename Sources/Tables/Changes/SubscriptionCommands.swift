@@ -101,7 +101,7 @@ struct SubscriptionCommands {
       if PlantedBug.droppedChangesForgotten.isPlanted { return false }
     #endif
     return area.catalog.subscriptions.contains {
-      $0.covers(table) && Generation(of: $0.cursor) == Generation(of: version)
+      $0.covers(table, in: area.catalog) && Generation(of: $0.cursor) == Generation(of: version)
     }
   }
 

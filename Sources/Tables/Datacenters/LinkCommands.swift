@@ -31,6 +31,8 @@ struct LinkCommands {
         return .linkChanged
       }
       try systemRows.stagePut(SystemTables.link, LinkRecord.key, record.row, version)
+      // A standby's changes are not the primary's transactions, so its slots cannot continue if it is promoted again.
+      if record.phase.isStandby { try subscriptions.removeSubscriptions(where: { $0.isForSlot }, version) }
       area.stage(.linkSet(record))
       return .linkSet
     }
