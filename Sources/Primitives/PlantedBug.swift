@@ -237,6 +237,12 @@
     case notificationQueueNotLocked = "notification-queue-not-locked"
     /// A page of notifications that two sessions have read at the same time is delivered twice.
     case notificationRepeated = "notification-repeated"
+    /// A decoded transaction ends at its commit LSN.
+    case slotEndEqualsCommit = "slot-end-equals-commit"
+    /// A slot releases the changes that were read, although they are not confirmed.
+    case slotReleasesUnconfirmed = "slot-releases-unconfirmed"
+    /// Updates that exchange unique values are decoded as updates.
+    case slotIgnoresUniqueOrder = "slot-ignores-unique-order"
     /// A transaction commits before its AFTER triggers run, which then write in a transaction of their own.
     case triggerNotAtomic = "trigger-not-atomic"
     /// A writer looks for conflicting rows without locking their group.

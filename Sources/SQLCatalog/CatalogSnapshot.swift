@@ -98,6 +98,11 @@ package struct CatalogSnapshot {
     (directory?.nativeTables ?? []).filter(isVisible).map { TableDescriptor(native: $0, context) }
   }
 
+  /// Returns the table whose rows are in a stored table, which may have been dropped since.
+  package func table(storedIn storage: Table) -> TableDescriptor? {
+    isVisible(storage) ? TableDescriptor(native: storage, context) : stored.table(storedIn: storage.name)
+  }
+
   /// Returns the native table to which an OID belongs.
   private func nativeTable(withPart oid: OID) -> TableDescriptor? {
     guard let native = directoryEntry(withPart: oid), isVisible(native) else { return nil }

@@ -14,7 +14,10 @@ enum FunctionVersions {
     acosd asind atan2d atand cosd cotd sind tand current_query is_normalized normalize parse_ident pg_collation_actual_version
     pg_collation_for pg_current_xact_id pg_current_xact_id_if_assigned pg_jit_available pg_sleep_for pg_sleep_until setseed
     pg_sequence_last_value pg_sequence_parameters
+    pg_create_logical_replication_slot pg_drop_replication_slot pg_current_wal_lsn pg_current_wal_insert_lsn
+    pg_current_wal_flush_lsn pg_last_wal_receive_lsn pg_last_wal_replay_lsn
     txid_current txid_current_if_assigned
+    pg_get_publication_tables pg_get_replica_identity_index pg_last_wal_receive_lsn pg_last_wal_replay_lsn
     array_to_tsvector get_current_ts_config json_to_tsvector jsonb_to_tsvector pg_describe_object phraseto_tsquery
     to_tsquery ts_debug ts_lexize ts_parse ts_stat ts_token_type websearch_to_tsquery
     _pg_expandarray bit_count boolsend byteasend date_send float4send float8send get_bit int2send int4send int8send

@@ -43,6 +43,7 @@ extension FunctionTable {
     table.addAdvisoryLockFunctions()
     table.addMonitoringFunctions()
     table.addSizeFunctions()
+    SlotFunctions.add(to: &table)
     StatementFunctions.add(to: &table)
     CollationListing.addFunctions(to: &table)
     return table

@@ -3,9 +3,10 @@ import FSSQLCatalog
 import FSSQLDefinitions
 import FSSQLSession
 
-/// A node's background work for SQL: it removes unused storage and expired audit records, and refreshes stale statistics.
+/// A node's background work for SQL: it removes unused storage, abandoned slots and expired audit records, and refreshes stale statistics.
 package final class Maintenance {
   private let sweeper: StorageSweeper
+  private let slots: SlotSweeper
   private let session: SessionState
   /// When each table may be analyzed again. Iterated only where the order does not matter.
   private var restingUntil: [StaleStatistics.Table: Instant] = [:]
@@ -15,6 +16,7 @@ package final class Maintenance {
 
   package init(engine: SQLEngine, host: any SessionHost) {
     sweeper = StorageSweeper(engine: engine, host: host)
+    slots = SlotSweeper(engine: engine, host: host)
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
     session.nested.host = NestedDispatcher(dispatcher: nil)
   }
@@ -30,7 +32,9 @@ package final class Maintenance {
     }
     let isChained = (try? AuditLog(session).append()) != nil || session.isStandby
     let hasExpiredRecords = (try? AuditLog(session).prune()) ?? true
-    return sweeper.sweep() || !isChained || hasExpiredRecords || !session.engine.staleStatistics.tables.isEmpty
+    let areSlotsSwept = (try? slots.sweep()) != nil
+    return sweeper.sweep() || !areSlotsSwept || !isChained || hasExpiredRecords
+      || !session.engine.staleStatistics.tables.isEmpty
   }
 
   /// A table of the row API is analyzed only in a cluster that has a catalog anyway.

@@ -21,12 +21,14 @@ final class FeedTranslator {
   private let values: FeedValues
   /// Never iterated.
   private var layouts: [TableID: TableLayout] = [:]
+  /// The space for the JSON of the page's large values.
+  private var jsonBytes: Int { RowTable.jsonBytes(forBytes: values.byteCount) }
   private var isUnscoped: Bool { call.request.scope.database == nil && call.request.scope.schema == nil }
 
   init(_ call: RowCall) {
     self.call = call
     sources = FeedSources(call)
-    values = FeedValues(call)
+    values = FeedValues(call.session)
   }
 
   func run(_ feed: FeedCall) throws -> Reply {
@@ -41,11 +43,11 @@ final class FeedTranslator {
       try checkNotReplaced(FeedOpener.storedTable(table, session))
     }
     guard let stored = reply.page else { return reply }
-    let page = try translate(Self.skippingChunks(after: stored))
+    let page = try translate(stored.skippingChunks())
     reply.page = page
-    guard values.jsonBytes > 0, let encode = call.request.encodeEvents else { return reply }
-    try SQLLimits.checkMemory(values.jsonBytes)
-    reply.body = try encode(page.events, values.jsonBytes)
+    guard jsonBytes > 0, let encode = call.request.encodeEvents else { return reply }
+    try SQLLimits.checkMemory(jsonBytes)
+    reply.body = try encode(page.events, jsonBytes)
     reply.page = FeedPage([], cursor: page.cursor, isLast: page.isLast)
     return reply
   }
@@ -67,7 +69,9 @@ final class FeedTranslator {
     for table in tables { try access.authorize(table, isAudited: true) }
     var events: [FeedEvent] = []
     var rest = page.events[...]
-    while !values.isFull, let event = rest.popFirst() { events += try translate(event, snapshot: page.cursor.after) }
+    while jsonBytes < LargeValueReader.batchBytes, let event = rest.popFirst() {
+      events += try translate(event, snapshot: page.cursor.after)
+    }
     try checkSkipped(tables)
     guard rest.isEmpty else { return FeedPage(events, cursor: Self.cursor(postponing: rest, of: page), isLast: false) }
     guard case .checkpoint(let checkpoint)? = events.last, let followed,
@@ -80,25 +84,6 @@ final class FeedTranslator {
       session.host.requestSweep()
     }
     return FeedPage(events.dropLast() + [.sql(drop), .checkpoint(end)], cursor: page.cursor, isLast: true)
-  }
-
-  /// Moves a page's cursor past the chunks of large values that it has reached. They follow the rows of their table, and can
-  /// take so long to read that a client would take the silence for a failure.
-  private static func skippingChunks(after page: FeedPage) -> FeedPage {
-    guard var round = page.cursor.round else { return page }
-    func isChunk(_ key: [UInt8], of id: TableID) -> Bool {
-      TableLayout.isChunk(key: key)
-        && page.events.last { $0.tableWithRow?.id == id }?.tableWithRow.flatMap { StorageName.parse($0.name)?.id }
-          != nil
-    }
-    if round.isSnapshot { round.parts.removeAll { isChunk($0.span.start, of: $0.span.tables[0]) } }
-    for index in round.parts.indices {
-      guard let row = ChangeRequest.row(at: round.parts[index].from), isChunk(row.key, of: row.table) else { continue }
-      round.parts[index].from = row.endOfTable
-    }
-    var cursor = page.cursor
-    cursor.round = round
-    return FeedPage(page.events, cursor: cursor, isLast: page.isLast)
   }
 
   /// Returns the cursor with which the next call gets the remaining events of a page.
@@ -186,7 +171,7 @@ final class FeedTranslator {
     let table = source.table
     let layout = layouts[stored.id] ?? TableLayout(table.descriptor, index: table.descriptor.primaryKey, in: stored)
     layouts[stored.id] = layout
-    let rows = try values.rows(of: change, in: table, layout, snapshot: snapshot).map { row -> SQLChange.Row? in
+    let rows = try values.rows(of: change, in: layout, snapshot: snapshot).map { row -> SQLChange.Row? in
       try row.map { values in
         try values.enumerated().map { (table.descriptor.columns[$0].name, try table.value($1, at: $0)) }
       }
@@ -253,15 +238,5 @@ final class FeedTranslator {
 extension Problem {
   fileprivate static func replaced(_ table: TableDescriptor) -> Problem {
     .cursorTooOld(because: "table \(table.name) was truncated or rewritten")
-  }
-}
-
-extension FeedEvent {
-  /// The stored table, if the event has one of its rows.
-  fileprivate var tableWithRow: Table? {
-    switch self {
-    case .change(_, let table, _), .row(_, let table, _): table
-    default: nil
-    }
   }
 }

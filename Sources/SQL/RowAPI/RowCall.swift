@@ -49,12 +49,7 @@ final class RowCall {
   var hasNativeTables: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
   var catalog: CatalogSnapshot { session.transaction.catalog }
 
-  func passToNode(_ operation: Operation) throws -> Reply {
-    guard case .reply(let reply) = try session.perform(.perform(operation)) else {
-      preconditionFailure("the call returns a reply")
-    }
-    return reply
-  }
+  func passToNode(_ operation: Operation) throws -> Reply { try session.passToNode(operation) }
 
   /// Runs `body` in a transaction at read committed whose catalog may be out of date.
   func withCachedCatalog<Result>(_ body: (SQLTransaction) throws -> Result) rethrows -> Result {

@@ -283,7 +283,10 @@ final class RowTable {
   }
 
   /// Returns the space to reserve for the JSON of large values. Base64 adds a third.
-  static func jsonBytes(for values: LargeValues) -> Int { values.reduce(0) { $0 + $1.pointer.byteCount } / 8 * 11 }
+  static func jsonBytes(for values: LargeValues) -> Int {
+    jsonBytes(forBytes: values.reduce(0) { $0 + $1.pointer.byteCount })
+  }
+  static func jsonBytes(forBytes count: Int) -> Int { count / 8 * 11 }
 
   /// Decodes a stored row, and appends the columns at `positions`. Their large values are read in the session's transaction.
   func append(

@@ -15,7 +15,7 @@ import FSSQLTypes
 ///
 /// After a method has thrown, the caller reports the error that `abort` returns.
 package final class Session {
-  private let state: SessionState
+  package let state: SessionState
   private unowned(unsafe) let client: any SessionClient
   private let blocks: TransactionBlocks
   private let dispatcher: StatementDispatcher
@@ -66,6 +66,11 @@ package final class Session {
     observer(state.settings.current.transcoder)
   }
 
+  /// Makes this the session of a replication connection. Throws 42501.
+  package func makeReplicationService(for client: any ReplicationClient) throws -> ReplicationService {
+    try ReplicationService(state, blocks: blocks, tracker: tracker, client: client)
+  }
+
   private func use(_ database: String) throws {
     let exists = try DatabaseOccupancy(state).enter(database) { found in
       state.database = found
@@ -88,7 +93,7 @@ package final class Session {
   /// Whether the node's lane holds nothing for the session.
   package var canChangeLane: Bool {
     state.currentTransaction == nil && state.advisoryLocks.isEmpty && !state.cursors.hasUnfinished
-      && state.notifications == nil
+      && state.notifications == nil && state.lockedSlots.isEmpty
   }
 
   /// Continues with the engine of the lane to which the host has moved.
@@ -175,6 +180,7 @@ package final class Session {
     blocks.rollBack()
     state.temporary = nil
     state.notifications?.close()
+    if !state.lockedSlots.isEmpty { state.host.requestSweep() }
     dispatcher.statements.removeAll()
     state.internalStatements = [:]
     state.routines.discardBodies()

@@ -39,7 +39,7 @@ struct TableConverter {
     // A feed whose cursor is older than this storage may lack changes of the native table, and fails.
     table.storage = try editor.createStorage(for: table.name)
     try editor.refresh()
-    try copyRows(of: old, to: table)
+    try transaction.copying(old, to: table) { try copyRows(of: old, to: table) }
     table.conversion = try InheritedRecords(session).copy(from: native, to: table, editor)
     table.conversion?.lineage = try session.readRetention().lineage(of: native.id)?.rawValue
     try editor.save(.table(table))

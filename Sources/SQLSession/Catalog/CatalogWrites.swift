@@ -8,6 +8,7 @@ struct CatalogWrites {
   private(set) var unloaded: [CatalogKey] = []
   /// The keys that may stand for unused storage even if the transaction commits.
   private var released: [CatalogKey] = []
+  var copies = StorageCopies()
 
   mutating func add(_ key: CatalogKey, isDeletion: Bool) {
     keys.append(key)

@@ -72,6 +72,8 @@ struct WrittenRows {
     return counters[position]
   }
 
+  func count(in table: OID) -> Int { tables.last { $0.oid == table }?.rows ?? 0 }
+
   mutating func reset() {
     for position in tables.indices { tables[position].rows = 0 }
     isEmpty = true

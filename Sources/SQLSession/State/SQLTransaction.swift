@@ -438,6 +438,13 @@ package final class SQLTransaction {
     try storage.write([(try catalogTable().key(key), value.map(KeyValueTable.row))])
   }
 
+  /// Runs the part of a rewrite or a conversion that copies the rows of `old` to the storage of `new`.
+  package func copying(_ old: TableDescriptor, to new: TableDescriptor, _ copy: () throws -> Void) rethrows {
+    let before = changedRows.count(in: new.oid)
+    try copy()
+    catalogWrites.copies.add(old, new, rows: changedRows.count(in: new.oid) - before)
+  }
+
   // MARK: - Tables
 
   /// Returns the layout of a table's rows, or of one of its secondary indexes.
@@ -608,6 +615,7 @@ package final class SQLTransaction {
     if changesPolicy { try policyChange.write(session) }
     if changesCatalog {
       try CatalogCommit(catalogTable(), in: self, session).writeVersion(changing: catalogWrites.keys)
+      try catalogWrites.copies.write(in: self)
     }
     try session.notifications?.prepareCommit(of: self)
     try session.advisoryLocks.verify()

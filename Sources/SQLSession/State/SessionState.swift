@@ -32,6 +32,8 @@ package final class SessionState: CatalogContext, StorageSession {
   /// Nil unless they are in use.
   package var temporary: TemporarySchema?
   package internal(set) var notifications: SessionNotifications?
+  /// See `SlotLock`.
+  package internal(set) var lockedSlots: [String] = []
   /// The OIDs that are left for temporary objects.
   package var temporaryOIDs = OID.temporaryObjects
   /// False for the node's own sessions, including those of the row API.
@@ -302,6 +304,22 @@ package final class SessionState: CatalogContext, StorageSession {
     return reply.results[0]
   }
 
+  /// Executes an operation of the node's API. The reply may have a problem.
+  package func passToNode(_ operation: Operation) throws -> Reply {
+    guard case .reply(let reply) = try perform(.perform(operation)) else {
+      preconditionFailure("the call returns a reply")
+    }
+    return reply
+  }
+
+  /// Returns a timestamp that is later than every acknowledged commit.
+  func takeTimestamp() throws -> Timestamp {
+    try autonomously { storage in
+      try storage.execute([])
+      return storage.beginTimestamp ?? .zero
+    }
+  }
+
   /// Refreshes the directory, and returns the pinned snapshots and the subscriptions as of the same time.
   package func readRetention() throws -> Retention {
     let reply = send(SessionRequest(.autonomous, [.refreshDirectory]))
@@ -438,7 +456,7 @@ package final class SessionState: CatalogContext, StorageSession {
     case "in_hot_standby": return (key, isStandby ? "on" : "off")
     case "lc_collate": return (key, database.locale.collate)
     case "lc_ctype": return (key, database.locale.ctype)
-    case "max_connections": return (key, String(engine.monitor.node.connectionsMax))
+    case "max_connections", "max_wal_senders": return (key, String(engine.monitor.node.connectionsMax))
     case "server_version": return (key, engine.serverVersion)
     case "session_authorization": return (key, sessionUser)
     case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")

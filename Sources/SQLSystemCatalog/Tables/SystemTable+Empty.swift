@@ -21,11 +21,10 @@ extension SystemTable {
       // Security labels, and privileges on parameters.
       "pg_seclabel pg_shseclabel pg_parameter_acl",
       // Streaming replication, and work that FileStore never does.
-      "pg_stat_replication pg_stat_wal_receiver pg_stat_progress_basebackup pg_stat_progress_cluster pg_stat_progress_vacuum",
+      "pg_stat_wal_receiver pg_stat_progress_basebackup pg_stat_progress_cluster pg_stat_progress_vacuum",
       // Logical replication.
-      "pg_publication pg_publication_rel pg_publication_namespace pg_publication_tables pg_subscription",
-      "pg_subscription_rel pg_stat_subscription pg_stat_subscription_stats pg_replication_slots",
-      "pg_stat_replication_slots pg_replication_origin pg_replication_origin_status",
+      "pg_subscription",
+      "pg_stat_replication_slots",
     ].flatMap { $0.split(separator: " ") }.map { SystemTable(String($0)) { _ in [] } } + [
       SystemTable("pg_seclabels", oid: 12_006) { _ in [] }
     ]

@@ -26,8 +26,9 @@ package final class SystemTable: Sendable {
   static let all: [SystemTable] = [
     relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views,
     informationSchema,
-    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables, routineTables,
-    RoutineListing.tables, PartitionListing.tables,
+    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables,
+    routineTables,
+    RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables, PublicationListing.tables,
   ].flatMap { $0 }
   static let descriptors = SystemTableSet(all.map(\.descriptor))
   /// Never iterated.
@@ -167,5 +168,8 @@ enum SystemOID {
   static let template: OID = 3764
   static let trigger: OID = 2620
   static let policy: OID = 3256
+  static let publication: OID = 6104
+  static let publishedTable: OID = 6106
+  static let publishedSchema: OID = 6237
   static let defaultPrivileges: OID = 826
 }

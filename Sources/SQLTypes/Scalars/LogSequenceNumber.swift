@@ -1,8 +1,12 @@
 import FSEncoding
 
 /// A `pg_lsn` value. Its datum has the eight bytes of the position, with the highest first.
-package struct LogSequenceNumber {
+package struct LogSequenceNumber: Comparable, Hashable, Codable, Sendable {
   package let position: UInt64
+
+  package static var zero: Self { Self(position: 0) }
+  package static func < (a: Self, b: Self) -> Bool { a.position < b.position }
+  package static func + (start: Self, count: UInt64) -> Self { Self(position: start.position &+ count) }
 
   package init(position: UInt64) { self.position = position }
   package init(_ value: Datum) { position = value.bytes.withUnsafeBytes { $0.bigEndian(0, as: UInt64.self) } }

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
@@ -15,32 +14,27 @@ import FSTables
 /// 2. Otherwise it may still be in the table.
 /// 3. If not, a later transaction has deleted it. That change is after the feed's cursor, so the index still has it. It is found by
 ///    reading the index onwards, which takes time in proportion to the changes during the value's remaining life.
-final class FeedValues {
-  private let call: RowCall
-  private var session: SessionState { call.session }
+package final class FeedValues {
+  private let session: SessionState
   private let reader = LargeValueReader()
-  /// An estimate of the JSON of the large values that have been returned, in bytes.
-  private(set) var jsonBytes = 0
+  /// The size of the large values that have been returned.
+  package private(set) var byteCount = 0
 
   private static let retryPause = Nanoseconds.milliseconds(50)
 
-  init(_ call: RowCall) { self.call = call }
-
-  /// Whether the page should end, because it has enough large values.
-  var isFull: Bool { jsonBytes >= LargeValueReader.batchBytes }
+  package init(_ session: SessionState) { self.session = session }
 
   /// Returns the rows before and after a change. `snapshot` is set for a row of a snapshot. Throws `cursor-too-old` or 53200.
-  func rows(of change: RowChange, in table: RowTable, _ layout: TableLayout, snapshot: Timestamp?) throws -> [[Datum]?]
-  {
+  package func rows(of change: RowChange, in layout: TableLayout, snapshot: Timestamp?) throws -> [[Datum]?] {
     let versions = [change.before, change.after]
-    var rows = try versions.map { try $0.map { try layout.decodeInline(key: change.key, row: $0) } }
-    let large = try versions.map {
-      try $0.map { try table.largeValues(of: $0, in: layout, columns: table.allPositions) } ?? []
-    }
+    let key = StateKey.rowPrefix(change.table) + change.key
+    var rows = try versions.map { try $0.map { try layout.decodeInline(key: key, row: $0) } }
+    let large: [[ValuePointer]] = try versions.map { try $0.map(layout.pointers) ?? [] }
     for side in large.indices {
-      jsonBytes += RowTable.jsonBytes(for: large[side])
-      for (position, pointer) in large[side] {
-        let isKept = large[1 - side].contains { $0.pointer == pointer }
+      for pointer in large[side] {
+        guard let position = layout.decoder.index(ofColumn: pointer.column) else { continue }
+        byteCount += pointer.byteCount
+        let isKept = large[1 - side].contains(pointer)
         if side == 1, isKept, let value = rows[0]?[position] {
           rows[1]?[position] = value
           continue
@@ -91,10 +85,7 @@ final class FeedValues {
   /// Searches the change index for the deletion of a chunk that is no longer in its table.
   private func nextChange(of key: [UInt8], after start: Timestamp) throws -> (chunk: [UInt8], timestamp: Timestamp) {
     let span = ChangeSpan(rows: [key])
-    let end = try session.autonomously { storage in
-      try storage.execute([])
-      return storage.beginTimestamp ?? .zero
-    }
+    let end = try session.takeTimestamp()
     var after = start
     while after < end {
       let resolved = try send(ChangeRequest(span, .resolve(after: after, through: end))).resolved
@@ -118,7 +109,7 @@ final class FeedValues {
   private func send(_ request: ChangeRequest) throws -> ChangeResponse {
     while true {
       try session.checkInterrupt()
-      let reply = try call.passToNode(.changes(request))
+      let reply = try session.passToNode(.changes(request))
       guard let problem = reply.problem else {
         let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ChangeResponse(from: &reader) }
         guard let response else { throw Problem(.internalError, "A shard's changes could not be decoded.") }

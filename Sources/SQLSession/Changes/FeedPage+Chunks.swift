@@ -1,0 +1,37 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSchema
+import FSTables
+
+extension FeedPage {
+  /// Moves the page's cursor past the chunks of large values that it has reached. They follow the rows of their table, and can
+  /// take so long to read that a client would take the silence for a failure.
+  package func skippingChunks() -> FeedPage {
+    guard var round = cursor.round else { return self }
+    func isChunk(_ key: [UInt8], of id: TableID) -> Bool {
+      TableLayout.isChunk(key: key)
+        && events.last { $0.tableWithRow?.id == id }?.tableWithRow.flatMap { StorageName.parse($0.name)?.id }
+          != nil
+    }
+    if round.isSnapshot { round.parts.removeAll { isChunk($0.span.start, of: $0.span.tables[0]) } }
+    for index in round.parts.indices {
+      guard let row = ChangeRequest.row(at: round.parts[index].from), isChunk(row.key, of: row.table) else { continue }
+      round.parts[index].from = row.endOfTable
+    }
+    var cursor = self.cursor
+    cursor.round = round
+    return FeedPage(events, cursor: cursor, isLast: isLast)
+  }
+}
+
+extension FeedEvent {
+  /// The stored table, if the event has one of its rows.
+  package var tableWithRow: Table? {
+    switch self {
+    case .change(_, let table, _), .row(_, let table, _): table
+    default: nil
+    }
+  }
+}

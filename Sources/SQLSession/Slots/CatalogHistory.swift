@@ -1,0 +1,113 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// A database's catalog as of the transaction that a slot is decoding.
+///
+/// A slot can be far older than any snapshot, but its feed has the old and the new row of each changed object. The history starts by
+/// undoing those changes in the latest catalog, and then repeats them one transaction at a time.
+final class CatalogHistory {
+  /// What one transaction's schema changes mean for its rows.
+  struct Effects {
+    var truncated: [TableDescriptor] = []
+    /// The tables whose new rows are only copies of their old ones. Never iterated.
+    var rewritten: Set<OID> = []
+    /// The earlier definitions of the tables that have changed. Never iterated.
+    var previous: [OID: TableDescriptor] = [:]
+    /// A table that has appeared with the rows of a backup.
+    var restored: TableDescriptor?
+  }
+
+  private(set) var stored: StoredCatalog
+  private(set) var generation = 0
+  private let session: SessionState
+  /// Nil for a stored table whose rows are not decoded. Never iterated.
+  private var layouts: [TableID: TableLayout?] = [:]
+
+  /// Starts at the restart position of a slot in the session's database. Throws `SlotLoss`.
+  init(of slot: SlotRecord, _ session: SessionState) throws {
+    self.session = session
+    let database = session.database
+    guard let table = CatalogTable(database, in: session.directory) else { throw SQLError.dropped(database) }
+    let versionKey = table.key(.version)
+    let (latest, changedAt): (StoredCatalog, Timestamp) = try session.autonomously { storage in
+      let catalog = try CatalogReader(table, in: storage, session).loadCommitted(database)
+      return (catalog, try storage.inspect([versionKey], .snapshot)[0].version ?? .zero)
+    }
+    var reached = slot.restart.timestamp
+    var feed = SlotFeed(slot, of: database, after: reached, table: StateKey.table(of: versionKey), session)
+    var seen: Set<CatalogKey> = []
+    var undone: [StoredCatalog.RowUpdate] = []
+    while reached < changedAt {
+      let checkpoint = try feed.readPage { change, _, _ in
+        guard let key = CatalogKey(encoded: change.key[...]), seen.insert(key).inserted else { return }
+        undone.append((key, change.before))
+      }
+      reached = checkpoint ?? reached
+    }
+    stored = try undone.isEmpty ? latest : latest.applying(undone, version: nil)
+  }
+
+  var snapshot: CatalogSnapshot {
+    CatalogSnapshot(
+      stored: stored, directory: session.database == .standard ? session.directory : nil, hidden: [], context: session)
+  }
+
+  /// Returns nil for an index, a materialized view, and storage that no table has now.
+  func layout(of storage: Table) -> TableLayout? {
+    if let known = layouts[storage.id] { return known }
+    var layout: TableLayout?
+    if let table = snapshot.table(storedIn: storage), table.materialized == nil {
+      layout = TableLayout(table, index: table.primaryKey, in: storage)
+    }
+    layouts[storage.id] = .some(layout)
+    return layout
+  }
+
+  /// Takes a transaction's changes of the catalog from its round, and applies them.
+  func apply(_ commit: ChangeRound.Commit, of round: ChangeRound) throws -> Effects {
+    var updates: [StoredCatalog.RowUpdate] = []
+    var copies = StorageCopies.Sources()
+    while let change = try round.takeChange(of: commit, through: .catalog) {
+      session.leaveLane()
+      if let key = CatalogKey(encoded: change.key[...]) {
+        updates.append((key, change.after))
+      } else if let row = change.after {
+        copies = try StorageCopies.Sources(json: Array(KeyValueTable.value(in: row)))
+      }
+    }
+    var effects = Effects()
+    guard !updates.isEmpty else { return effects }
+    let old = snapshot
+    stored = try stored.applying(updates, version: nil)
+    generation += 1
+    layouts = [:]
+    for case (.object(let oid), _) in updates {
+      guard case .table(let table)? = stored.relation(oid), table.materialized == nil else { continue }
+      effects.add(table, previous: old.table(oid), copies)
+    }
+    return effects
+  }
+}
+
+extension CatalogHistory.Effects {
+  fileprivate mutating func add(
+    _ table: TableDescriptor, previous old: TableDescriptor?, _ copies: StorageCopies.Sources
+  ) {
+    previous[table.oid] = old
+    guard old?.storage != table.storage else { return }
+    if StorageName.isRestored(table.storage) { restored = table }
+    // The rows of a new table are insertions, unless it replaces a table of the row API.
+    guard old != nil || table.conversion != nil else { return }
+    let source = old.map(StorageCopies.id) ?? StorageCopies.nativeID
+    if StorageCopies.origin(of: table, in: copies) == source {
+      rewritten.insert(table.oid)
+    } else {
+      truncated.append(table)
+    }
+  }
+}

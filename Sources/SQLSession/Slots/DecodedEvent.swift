@@ -1,0 +1,55 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// What a slot returns. A transaction has a `begin`, at most one `truncate`, any number of changes, and a `commit`. Their LSNs
+/// increase, and are the same for every slot and each time.
+package enum DecodedEvent {
+  case begin(DecodedTransaction)
+  case truncate([TableDescriptor], lsn: LogSequenceNumber)
+  case change(DecodedChange)
+  case commit(DecodedTransaction)
+}
+
+package struct DecodedTransaction {
+  package let beginLSN: LogSequenceNumber
+  package let commitLSN: LogSequenceNumber
+  package let endLSN: LogSequenceNumber
+  /// Derived from the commit timestamp, and unrelated to `txid_current`.
+  package let xid: UInt32
+  /// The time of the commit in microseconds since 2000, up to about a second late.
+  package let time: Int64
+  /// The catalog as this transaction has left it.
+  package let catalog: CatalogSnapshot
+  /// Differs from that of the reader's previous transaction if `catalog` does.
+  package let catalogGeneration: Int
+}
+
+/// The net effect of a transaction on one row.
+package struct DecodedChange {
+  package enum Kind { case insert, update, delete }
+
+  package let lsn: LogSequenceNumber
+  package let kind: Kind
+  /// It has both rows also if this is only one half of an update.
+  let stored: RowChange
+  let layout: TableLayout
+  let slot: String
+  let session: SessionState
+
+  /// Never a partitioned table or a materialized view.
+  package var table: TableDescriptor { layout.table }
+
+  /// Decodes the rows, with a value for each of the table's columns. Throws 53200, or 55000 if a large value is gone.
+  package func rows() throws -> (old: [Datum]?, new: [Datum]?) {
+    session.noteValue(bytes: max(stored.before?.count ?? 0, stored.after?.count ?? 0))
+    do {
+      let rows = try FeedValues(session).rows(of: stored, in: layout, snapshot: nil)
+      return (kind == .insert ? nil : rows[0], kind == .delete ? nil : rows[1])
+    } catch let problem as Problem {
+      throw problem.code == .cursorTooOld ? SlotLoss().error(for: slot) : SQLError(problem)
+    }
+  }
+}

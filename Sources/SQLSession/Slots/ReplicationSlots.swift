@@ -1,0 +1,271 @@
+// Logical replication slots (Docs/Decisions/0151).
+//
+//     the shards' change indexes ─► SlotFeed ─► ChangeRound ─► TransactionDecoder ─► SlotReader ─► pgoutput
+//     retained by a subscription    counts      sorts          with CatalogHistory   confirms
+//
+// No log is written. An LSN is computed by counting the changes since a stored position (`LogNumbering`).
+//
+// # Invariants
+//
+// 1. The LSNs of a transaction and of its rows are the same in every slot, on every node and each time.
+// 2. No LSN above the stored head is announced.
+// 3. subscription's cursor ≤ restart position ≤ confirmed LSN ≤ head.
+// 4. A slot returns every transaction that commits at or after its confirmed LSN, or it fails. It is *lost* once its subscription is
+//    gone. Backups and standbys have no subscriptions.
+
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// A row of `pg_replication_slots`.
+package struct SlotStatus {
+  package let name: String
+  package let database: DatabaseDescriptor
+  package let isTemporary: Bool
+  /// Nil unless the slot is in use.
+  package let processID: Int32?
+  /// Nil while the slot is being created.
+  package let positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?
+  package let isLost: Bool
+}
+
+/// Creates, lists, opens and drops slots for a session. A rollback undoes none of that.
+package struct ReplicationSlots {
+  private let session: SessionState
+
+  package static let plugin = "pgoutput"
+  /// For the whole cluster.
+  package static let countMax = 64
+
+  package init(_ session: SessionState) { self.session = session }
+
+  /// Returns an LSN that is after every acknowledged commit in the session's database. It stands still while that has no valid slot.
+  /// Throws 55000 on a standby.
+  package func currentLSN() throws -> LogSequenceNumber {
+    guard try !isStandby() else {
+      throw SQLError(.objectNotInPrerequisiteState, "recovery is in progress", hint: "Connect to the primary.")
+    }
+    guard let store = try SlotStore(session) else { return LogHead().position.lsn }
+    let head = try LogNumbering(database: session.database, store: store).catchUp()
+    return try (head ?? store.head(of: session.database.colocationGroup)).position.lsn
+  }
+
+  /// Returns the slots of all databases by name. Without `checksRetention`, which asks the shards, none is reported as lost.
+  package func list(checksRetention: Bool) throws -> [SlotStatus] {
+    guard let store = try SlotStore(session) else { return [] }
+    return try store.slots().compactMap { slot -> SlotStatus? in
+      let isActive = try SlotLock(slot.name, in: store).isTaken()
+      guard isActive || !slot.isTemporary, let database = try store.database(of: slot) else { return nil }
+      let isLost = try checksRetention && !LogNumbering(database: database, store: store).checkRetention(of: slot)
+      return SlotStatus(
+        name: slot.name, database: database, isTemporary: slot.isTemporary, processID: isActive ? slot.processID : nil,
+        positions: slot.epoch == nil ? nil : (slot.restart.lsn, slot.confirmed), isLost: isLost)
+    }
+  }
+
+  // MARK: - Creating and dropping
+
+  /// Creates a slot in the session's database, and returns its consistent point. Throws 42602, 42710, 53400 or 0A000.
+  ///
+  /// With `atTransactionSnapshot`, the session's transaction gets a snapshot with exactly the commits before that point. It must be at
+  /// repeatable read, and must not have run a query (25001).
+  package func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws
+    -> LogSequenceNumber
+  {
+    let store = try prepare()
+    try checkCanCreate(name, plugin: plugin, isTemporary: isTemporary)
+    if atTransactionSnapshot { try checkTransactionIsUnused() }
+    // Locking an existing slot could make its consumer fail to connect.
+    if let other = try store.slot(named: name), !other.isTemporary, try store.database(of: other) != nil {
+      throw SQLError.slotExists(name)
+    }
+    guard try store.subscriptions().count < Self.countMax else {
+      throw SQLError(.configurationLimitExceeded, "all replication slots are in use", hint: "Drop an unused slot.")
+    }
+    let lock = SlotLock(name, in: store)
+    guard !lock.isHeld, try lock.acquire(waits: false) else { throw SQLError.slotExists(name) }
+    let group = session.database.colocationGroup
+    var slot = SlotRecord(
+      name: name, group: group, subscription: Subscription.slotName(id: session.host.random(), group: group),
+      processID: session.processID)
+    do {
+      _ = try SlotSweeper.removingIfAbandoned(name, in: store)
+      try store.insert(slot)
+      try establish(&slot, atTransactionSnapshot: atTransactionSnapshot, in: store)
+      guard !isTemporary else { return slot.confirmed }
+      slot.isTemporary = false
+      try store.update(slot)
+    } catch {
+      lock.release()
+      session.host.requestSweep()
+      throw (error as? SlotLoss)?.error(for: name) ?? error
+    }
+    lock.release()
+    return slot.confirmed
+  }
+
+  private func checkCanCreate(_ name: String, plugin: String, isTemporary: Bool) throws {
+    guard Self.isValid(name) else {
+      throw SQLError(
+        .invalidName, "replication slot name \"\(name.prefix(100))\" is invalid",
+        hint: "Use 1 to 63 lower-case letters, digits and underscores.")
+    }
+    guard plugin == Self.plugin else {
+      throw SQLError.unsupported("the output plugin \"\(plugin.prefix(100))\"", hint: "Use pgoutput.")
+    }
+    guard session.hasClient || !isTemporary else {
+      throw SQLError.unsupported("a temporary slot in a call of the row API")
+    }
+    guard session.currentTransaction?.storage.hasWritten != true else {
+      throw SQLError(.activeTransaction, "cannot create a replication slot in a transaction that has written")
+    }
+  }
+
+  private static func isValid(_ name: String) -> Bool {
+    (1...63).contains(name.utf8.count) && name.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789_".utf8.contains)
+  }
+
+  private func checkTransactionIsUnused() throws {
+    let transaction = session.transaction
+    guard transaction.storage.isolation != .readCommitted, transaction.storage.outer == nil,
+      transaction.statementCount == 0, transaction.savepointCount == 0
+    else {
+      throw SQLError(
+        .activeTransaction, "a slot's snapshot requires a REPEATABLE READ transaction that has run no query")
+    }
+  }
+
+  /// Starts retaining changes, and finds the consistent point.
+  private func establish(_ slot: inout SlotRecord, atTransactionSnapshot: Bool, in store: SlotStore) throws {
+    let numbering = LogNumbering(database: session.database, store: store)
+    try store.subscribe(slot)
+    try numbering.join(&slot)
+    guard atTransactionSnapshot else { return }
+    // The node's transaction may have begun before the shards were capturing.
+    let transaction = session.transaction
+    transaction.storage.rollBack()
+    transaction.storage.reset(isolation: transaction.storage.isolation)
+    transaction.isCatalogChecked = false
+    transaction.hasDirectoryOfSnapshot = false
+    try transaction.beginStatement(isCounted: true)
+    guard let snapshot = transaction.storage.beginTimestamp else { preconditionFailure("the transaction has begun") }
+    let point = try numbering.count(from: slot.restart, through: snapshot, for: slot)
+    try numbering.start(&slot, at: point)
+  }
+
+  /// Drops a slot of any database. Throws 42704, or 55006 if it is in use and `waits` is not set.
+  package func drop(_ name: String, waits: Bool) throws {
+    let store = try prepare()
+    let slot = try acquire(name, waits: waits, in: store)
+    let lock = SlotLock(name, in: store)
+    defer { while lock.isHeld { lock.release() } }
+    try store.remove(slot)
+  }
+
+  // MARK: - Reading
+
+  /// Locks a slot of the session's database until the reader is closed. It returns the transactions that commit at or after both `start`
+  /// and the confirmed LSN. Throws 42704, 55006, or 55000 if the slot is lost or `start` has not been assigned yet.
+  package func open(_ name: String, from start: LogSequenceNumber) throws -> SlotReader {
+    let reader = try makeReader(name, from: start)
+    guard start > reader.head.lsn + 1 else { return reader }
+    reader.unlock()
+    throw SQLError(
+      .objectNotInPrerequisiteState, "requested starting point \(start.text) is ahead of this database's LSNs",
+      hint: "The position belongs to another database. Reset the consumer, and copy the tables again.")
+  }
+
+  /// Passes events to `visit`, up to the present, the LSN `end`, or the first commit for which `visit` returns false. With `confirms`,
+  /// the slot then moves past them.
+  package func read(_ name: String, upTo end: LogSequenceNumber?, confirms: Bool, visit: (DecodedEvent) throws -> Bool)
+    throws
+  {
+    let reader = try makeReader(name, from: .zero)
+    defer { reader.unlock() }
+    while !reader.hasCaughtUp {
+      guard let event = try reader.next() else { continue }
+      if case .begin(let transaction) = event, let end, transaction.commitLSN >= end { break }
+      if try !visit(event), case .commit = event { break }
+    }
+    if confirms { try reader.confirmDurably(reader.position) }
+  }
+
+  /// Confirms an LSN, or the current one if that is lower, and returns it. Throws 55000 if the slot is further already.
+  package func advance(_ name: String, to target: LogSequenceNumber) throws -> LogSequenceNumber {
+    guard target != .zero else { throw SQLError.invalidParameter("invalid target WAL LSN") }
+    let reader = try makeReader(name, from: target)
+    defer { reader.unlock() }
+    guard target >= reader.confirmed else {
+      throw SQLError(
+        .objectNotInPrerequisiteState,
+        "cannot advance replication slot to \(target.text), minimum is \(reader.confirmed.text)")
+    }
+    while !reader.hasCaughtUp, try reader.next() == nil {}
+    try reader.confirmDurably(target)
+    return reader.confirmed
+  }
+
+  private func makeReader(_ name: String, from start: LogSequenceNumber) throws -> SlotReader {
+    let store = try prepare()
+    var slot = try acquire(name, waits: false, in: store)
+    do {
+      guard slot.group == session.database.colocationGroup else {
+        throw SQLError(.objectNotInPrerequisiteState, "replication slot \"\(name)\" was not created in this database")
+      }
+      if slot.processID != session.processID {
+        slot.processID = session.processID
+        try store.update(slot)
+      }
+      return try SlotReader(slot, from: start, LogNumbering(database: session.database, store: store))
+    } catch {
+      SlotLock(name, in: store).release()
+      throw (error as? SlotLoss)?.error(for: name) ?? error
+    }
+  }
+
+  // MARK: - Common steps
+
+  private func isStandby() throws -> Bool {
+    // The cluster may have been promoted since the last request.
+    if session.isStandby { try session.perform(.refreshDirectory) }
+    return session.isStandby
+  }
+
+  /// Throws 42501, 0A000 on a standby, and 55000 before cluster version 2.
+  private func prepare() throws -> SlotStore {
+    try session.access.requireReplication()
+    guard try !isStandby() else {
+      throw SQLError.unsupported("using a replication slot on a standby", hint: "Connect to the primary.")
+    }
+    try session.require(.second, for: "a replication slot")
+    // A statement that has changed a slot must not be planned or run again.
+    try session.currentTransaction?.checkPreconditions()
+    session.advisoryLocks.noteSlotChange()
+    if let store = try SlotStore(session) { return store }
+    try session.requireCatalog(of: .standard)
+    guard let store = try SlotStore(session) else { throw SQLError.invalidCatalog }
+    return store
+  }
+
+  /// Locks a slot and returns it. Throws 42704 or 55006.
+  private func acquire(_ name: String, waits: Bool, in store: SlotStore) throws -> SlotRecord {
+    guard Self.isValid(name), let seen = try store.slot(named: name) else { throw SQLError.noSlot(name) }
+    let lock = SlotLock(name, in: store)
+    let isOwn = lock.isHeld
+    guard try lock.acquire(waits: waits) else {
+      throw SQLError(.objectInUse, "replication slot \"\(name)\" is active for PID \(seen.processID)")
+    }
+    do {
+      guard let slot = try isOwn ? seen : SlotSweeper.removingIfAbandoned(name, in: store) else {
+        throw SQLError.noSlot(name)
+      }
+      return slot
+    } catch {
+      lock.release()
+      throw error
+    }
+  }
+}

@@ -1,0 +1,52 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSTables
+
+/// Removes the temporary slots of sessions that have ended and the slots of dropped databases, and invalidates the slots whose changes
+/// are gone. Clients see these states at once; a sweep only stops the shards from retaining changes for them.
+package final class SlotSweeper {
+  private let session: SessionState
+  private var nextRetentionCheck = Instant.zero
+
+  private static let retentionInterval = Nanoseconds.seconds(60)
+  /// An unavailable shard delays the node's other maintenance by this much.
+  private static let timeout = Nanoseconds.seconds(10)
+
+  package init(engine: SQLEngine, host: any SessionHost) {
+    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+  }
+
+  /// After an error, the sweep should be repeated.
+  package func sweep() throws {
+    session.startStatementTimer(timeout: Self.timeout)
+    defer { session.timer.stop() }
+    // A slot is stored before it subscribes, so a subscription that is read first and has no slot is left over from a drop.
+    let subscriptions = try session.readRetention().subscriptions.filter { $0.isForSlot }
+    guard !subscriptions.isEmpty, !session.isStandby, let store = try SlotStore(session) else { return }
+    let slots = try store.slots()
+    for subscription in subscriptions where !slots.contains(where: { $0.subscription == subscription.name }) {
+      try store.unsubscribe(subscription.name)
+    }
+    let checksRetention = session.host.now >= nextRetentionCheck
+    if checksRetention { nextRetentionCheck = session.host.now + Self.retentionInterval }
+    for slot in slots {
+      let database = try store.database(of: slot)
+      let lock = SlotLock(slot.name, in: store)
+      if slot.isTemporary || database == nil, try !lock.isTaken(), try lock.acquire(waits: false) {
+        defer { lock.release() }
+        _ = try Self.removingIfAbandoned(slot.name, in: store)
+      } else if checksRetention, let database {
+        _ = try LogNumbering(database: database, store: store).checkRetention(of: slot)
+      }
+    }
+  }
+
+  /// Returns a slot unless it is missing or abandoned. The caller has just got its lock, so a temporary slot has lost its session.
+  static func removingIfAbandoned(_ name: String, in store: SlotStore) throws -> SlotRecord? {
+    guard let slot = try store.slot(named: name) else { return nil }
+    guard try slot.isTemporary || store.database(of: slot) == nil else { return slot }
+    try store.remove(slot)
+    return nil
+  }
+}

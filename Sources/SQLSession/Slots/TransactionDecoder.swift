@@ -1,0 +1,162 @@
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Turns the changes of one transaction into events, in an order that a subscriber's unique indexes accept row by row.
+///
+///     begin ─► truncation ─► deletions ─► updates ─► second halves ─► insertions ─► commit
+///
+/// The feed has only net effects. After the deletions, an update can conflict only with the old value of a row that has yet to be
+/// updated. That value then moves between two rows, which overwrites an entry of the unique index. If that has happened, the index is
+/// *contested*, and each update of its columns is split into a deletion and a *second half*, which inserts the new row.
+final class TransactionDecoder {
+  enum Step {
+    case event(DecodedEvent)
+    /// A change had no event, or a phase has ended.
+    case skipped
+    /// The commit is missing if the consumer has the transaction already.
+    case ended(commit: DecodedEvent?)
+  }
+
+  private enum State {
+    case begin, truncation, deletionsAndUpdates
+    case secondHalves(next: Int)
+    case insertions
+    case skipping
+  }
+
+  /// The position after the transaction.
+  let end: LogPosition
+  private let commit: ChangeRound.Commit
+  private let round: ChangeRound
+  private let catalog: CatalogHistory
+  private let effects: CatalogHistory.Effects
+  private let transaction: DecodedTransaction
+  private let slot: String
+  private let session: SessionState
+  private var state: State
+  private var lastLSN: LogSequenceNumber
+  private var secondHalves: RowSpool?
+  /// The result of `contestedColumns` for the table of the last update.
+  private var contested: (table: TableID, positions: [Int])?
+
+  /// PostgreSQL reserves the lower ones.
+  private static let firstXID: UInt32 = 3
+
+  /// Advances the catalog. The transaction follows the LSN `previous`, and is skipped if it commits before `start`. Throws `SlotLoss`.
+  init(
+    _ commit: ChangeRound.Commit, of round: ChangeRound, after previous: LogSequenceNumber, start: LogSequenceNumber,
+    _ catalog: CatalogHistory, slot: String, _ session: SessionState
+  ) throws {
+    self.commit = commit
+    self.round = round
+    self.catalog = catalog
+    self.slot = slot
+    self.session = session
+    effects = try catalog.apply(commit, of: round)
+    let count = LogNumbering.lsnCount(transactions: 1, changes: commit.changeCount)
+    end = LogPosition(commit.timestamp, previous + count)
+    lastLSN = previous + 1
+    transaction = DecodedTransaction(
+      beginLSN: lastLSN, commitLSN: previous + (count - Self.commitLength), endLSN: end.lsn,
+      xid: Self.firstXID + UInt32(commit.timestamp.rawValue % UInt64(UInt32.max - Self.firstXID)),
+      time: commit.time.microseconds - Microseconds.unixEpoch, catalog: catalog.snapshot,
+      catalogGeneration: catalog.generation)
+    state = transaction.commitLSN < start ? .skipping : .begin
+    if case .begin = state, let table = effects.restored {
+      throw SlotLoss(cause: "Table \"\(table.name)\" was restored from a backup.")
+    }
+  }
+
+  /// The distance between the commit LSN and the end LSN.
+  private static var commitLength: UInt64 {
+    #if PLANTED_BUGS
+      if PlantedBug.slotEndEqualsCommit.isPlanted { return 0 }
+    #endif
+    return 1
+  }
+
+  func step() throws -> Step {
+    switch state {
+    case .begin:
+      state = .truncation
+      return .event(.begin(transaction))
+    case .truncation:
+      state = .deletionsAndUpdates
+      if !effects.truncated.isEmpty { return .event(.truncate(effects.truncated, lsn: takeLSN())) }
+    case .deletionsAndUpdates:
+      if let change = try round.takeChange(of: commit, through: .updates) { return try deleteOrUpdate(change) }
+      state = .secondHalves(next: 0)
+    case .secondHalves(let next):
+      if let secondHalves, next < secondHalves.count {
+        try session.checkInterrupt()
+        state = .secondHalves(next: next + 1)
+        return event(.insert, RowChange(spooled: try secondHalves.row(at: next)))
+      }
+      state = .insertions
+    case .insertions:
+      if let change = try round.takeChange(of: commit, through: .insertions) { return event(.insert, change) }
+      return .ended(commit: .commit(transaction))
+    case .skipping:
+      if try round.takeChange(of: commit, through: .insertions) == nil { return .ended(commit: nil) }
+    }
+    return .skipped
+  }
+
+  private func takeLSN() -> LogSequenceNumber {
+    lastLSN = lastLSN + 1
+    precondition(lastLSN != transaction.commitLSN, "a change has at most two events")
+    return lastLSN
+  }
+
+  private func layout(of change: RowChange) -> TableLayout? { round.table(change.table).flatMap(catalog.layout) }
+
+  private func event(_ kind: DecodedChange.Kind, _ change: RowChange) -> Step {
+    guard let layout = layout(of: change), !effects.rewritten.contains(layout.table.oid) else { return .skipped }
+    return .event(
+      .change(DecodedChange(lsn: takeLSN(), kind: kind, stored: change, layout: layout, slot: slot, session: session)))
+  }
+
+  // MARK: - Unique indexes
+
+  private func deleteOrUpdate(_ change: RowChange) throws -> Step {
+    guard change.after != nil else { return event(.delete, change) }
+    guard try changesContestedColumn(change) else { return event(.update, change) }
+    if secondHalves == nil { secondHalves = RowSpool(width: RowChange.spooledWidth, session.statement) }
+    try secondHalves?.append(change.spooled(in: .insertions))
+    return event(.delete, change)
+  }
+
+  private func changesContestedColumn(_ change: RowChange) throws -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.slotIgnoresUniqueOrder.isPlanted { return false }
+    #endif
+    guard let layout = layout(of: change), let before = change.before, let after = change.after else { return false }
+    if contested?.table != change.table { contested = (change.table, contestedColumns(of: layout.table)) }
+    guard let positions = contested?.positions, !positions.isEmpty else { return false }
+    session.noteValue(bytes: before.count + after.count)
+    let old = try layout.decodeInline(key: change.key, row: before)
+    let new = try layout.decodeInline(key: change.key, row: after)
+    func pointers(in row: [UInt8]) throws -> [ValuePointer] {
+      try layout.pointers(in: row).filter { layout.decoder.index(ofColumn: $0.column).map(positions.contains) == true }
+    }
+    return try positions.contains { !old[$0].isIdentical(to: new[$0]) } || pointers(in: before) != pointers(in: after)
+  }
+
+  /// Returns the positions of the columns of a table's contested indexes. The entries reveal nothing about an exclusion constraint, a
+  /// deferrable key, or an index that the transaction may have created or dropped, so those always count.
+  private func contestedColumns(of table: TableDescriptor) -> [Int] {
+    guard round.updateCount(in: table.storage, of: commit) > 1 else { return [] }
+    let previous = effects.previous[table.oid]
+    let indexes = (table.indexes + (previous?.indexes ?? [])).filter { index in
+      guard index.isUnique else { return index.conflicts != nil }
+      return previous != nil || round.updateCount(in: index.storage ?? "", of: commit) > 0
+    }
+    let used = Set(indexes.flatMap { $0.usedColumns })
+    return table.columns.indices.filter { used.contains(table.columns[$0].id) }
+  }
+}
