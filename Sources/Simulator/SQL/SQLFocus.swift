@@ -30,6 +30,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case partitions
   /// Exclusion constraints and deferred keys on split tables.
   case exclusion
+  /// Replication slots that are read beside writers.
+  case slots
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -51,6 +53,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .partitions: PartitionWorkload.tables
     case .triggers: TriggerWorkload.tables
     case .exclusion: ExclusionWorkload.tables + ExclusionWorkload.indexes
+    case .slots: SlotWorkload.tables
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access: []
     }
@@ -78,7 +81,7 @@ extension Traits {
     // A pause of a node may hit any of its lanes.
     lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
     changesCores = false
-    if focus == .exclusion || focus == .epochs { hasPlacement = options.placement ?? true }
+    if focus == .exclusion || focus == .slots || focus == .epochs { hasPlacement = options.placement ?? true }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
     guard focus == .planned else { return }
     // A replica needs a spare node and a spare lane to move to.

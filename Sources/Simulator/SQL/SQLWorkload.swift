@@ -38,6 +38,7 @@ final class SQLWorkload {
   private lazy var triggers = TriggerWorkload(clients)
   private lazy var exclusion = ExclusionWorkload(clients)
   private lazy var partitions = PartitionWorkload(clients)
+  private lazy var slots = SlotWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
   private lazy var largeValues = LargeValueWorkload(clients)
@@ -76,6 +77,7 @@ final class SQLWorkload {
     if clients.focus == .triggers { try triggers.createSchema(connection) }
     if clients.focus == .exclusion { try exclusion.createSchema(connection) }
     if clients.focus == .partitions { try connection.query(PartitionWorkload.schema) }
+    if clients.focus == .slots { try slots.createSchema(connection) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
 
@@ -98,6 +100,7 @@ final class SQLWorkload {
     case .triggers: try triggers.act(connection)
     case .exclusion: try exclusion.act(connection)
     case .partitions: try partitions.act(connection)
+    case .slots: try slots.act(connection)
     case .planned: planned.act(connection)
     }
   }
@@ -362,6 +365,8 @@ final class SQLWorkload {
     if clients.focus == .exclusion { try exclusion.check(connection) }
     if clients.focus == .partitions { try partitions.check(connection) }
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
+    if clients.focus == .slots { try slots.checkAtTheEnd(connection) }
+    let slotTables = clients.focus == .slots ? SlotWorkload.tables.count : 0
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
     let partitionTables = clients.focus == .partitions ? PartitionWorkload.tables.count : 0
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count : 0
@@ -370,7 +375,7 @@ final class SQLWorkload {
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
       + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
-      + log.finalConversions.count
+      + log.finalConversions.count + slotTables
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
