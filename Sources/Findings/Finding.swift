@@ -12,6 +12,7 @@ package struct Finding: Encodable, Equatable {
     case lockContention = "lock-contention"
     case oldSnapshot = "old-snapshot"
     case laggingConsumer = "lagging-consumer"
+    case subscription
     case nearLimit = "near-limit"
     case hotKey = "hot-key"
     case tableLimit = "table-limit"

@@ -91,6 +91,7 @@ package struct WorkloadReport: Decodable {
   var retainedBytes: UInt64
   var backlogs: [Backlog]?
   var usage: [Usage]?
+  var failingSubscriptions: [FailingSubscription]?
   var mostSessions: UserSessions?
   var keys: Keys?
 

@@ -7,18 +7,21 @@ package struct WorkloadRules {
   package let locks: LockRules
   private let retention: RetentionRules
   private let limits: LimitRules
+  private let subscriptions: [FailingSubscription]
 
   /// The reports may lack some nodes, and need not be from the same instant.
   package init(_ reports: [WorkloadReport], snapshotAgeSeconds: UInt64) {
     locks = LockRules(reports)
     retention = RetentionRules(reports: reports, ageMilliseconds: snapshotAgeSeconds * 1000)
     limits = LimitRules(reports: reports)
+    // Each node lists those of the whole cluster.
+    subscriptions = reports.compactMap { $0.failingSubscriptions }.first ?? []
   }
 
   package var findings: [Finding] {
     let byRule = [
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
-      limits.nearlyFullDisks,
+      limits.nearlyFullDisks, subscriptions.map { $0.finding },
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

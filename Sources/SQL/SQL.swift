@@ -12,6 +12,7 @@
 //
 // Each module may import only those below it (Docs/Decisions/0079), and opens with an overview.
 //
+//     SQLSubscriber                         follows the publications of other servers
 //     SQL                                   the entry points
 //     SQLDefinitions    SQLSystemCatalog    CREATE, ALTER and GRANT; system tables and system functions
 //     SQLProcedural                         PL/pgSQL
@@ -31,6 +32,7 @@
 //   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
 //   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
 // - Copy/: the formats of COPY.
+// - Replication/: the commands of a replication connection, and the stream to a slot's consumer.
 // - Explain/: plans as text.
 // - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point, and
 //   `DirectTableService` the one for gets and puts that need no transaction.

@@ -35,6 +35,8 @@ package enum CatalogKey: Hashable, Sendable {
   case renamed(schema: String, table: String)
   /// A page of the queue of notifications, or without a slot its head. Needs cluster version 2.
   case notifications(slot: Int?)
+  /// The `SubscriptionPosition` of the subscription with this OID. Needs cluster version 2.
+  case subscription(OID)
 
   /// The counter of `txid_current`, which has no claim. Needs cluster version 2.
   package static var transactionCounter: CatalogKey { .counter(0) }
@@ -44,6 +46,7 @@ package enum CatalogKey: Hashable, Sendable {
     case .version: "version"
     case .log(let slot): "log/\(slot)"
     case .notifications(let slot): "notify/" + (slot.map { String($0) } ?? "head")
+    case .subscription(let oid): "subscription/\(oid)"
     case .allocator: "allocator"
     case .object(let oid): "object/\(oid)"
     case .statistics(let oid): "object/\(oid)/statistics"

@@ -25,9 +25,11 @@
 // - Routines/: the invocation of functions and procedures, the statements inside them, and bodies in SQL.
 // - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.
 // - Access/: the access policy, and the checks of privileges.
+// - Publications/: `pgoutput`, which selects and encodes the published changes of a slot.
 // - Audit/: the audit log.
 // - ForeignKeys/: the checks and actions of foreign keys.
 // - Sequences/: `nextval` and its relatives.
+// - Subscriptions/: the stored records of subscriptions, which the module SQLSubscriber runs.
 // - ResultCache/: the results of recent queries, and their validation.
 // - TextSearch/: the dictionaries that a session has loaded.
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.

@@ -29,6 +29,7 @@ extension Server {
     process.addLoop(&page)
     if lanes.isFirst {
       nodeMetrics.addAudit(&page)
+      SubscriptionMonitor(service: sql.subscriptions).addMetrics(to: &page)
       VersionMetrics(node: node).addVersions(&page)
       process.addProcess(&page)
       certificates.addMetrics(to: &page)

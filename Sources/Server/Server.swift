@@ -220,6 +220,7 @@ package final class Server {
     guard let process else { return 0 }
     process.threads.waitForEnd(atMost: .seconds(6))
     reporter.logSlowStatements()
+    if phase == .serving { sql.launchSubscriptions() }
     log.info("stopped")
     return 0
   }

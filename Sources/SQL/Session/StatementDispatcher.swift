@@ -217,6 +217,12 @@ final class StatementDispatcher {
       try blocks.requireTransaction("LOCK TABLE")
       try withCatalog { try TableLocker(session, mode: mode).lock(tables, waits: waits) }
       return StatementResult(tag: "LOCK TABLE")
+    case .subscription(let command):
+      guard let subscriptions = session.engine.subscriptions else { throw SQLError.unsupported("a subscription") }
+      try withCatalog { try session.transaction.confirmCatalog() }
+      let text = statement.auditedText(hidesConstants: false)
+      try subscriptions.run(command, text: text, isAlone: blocks.isAlone, session)
+      return StatementResult(tag: command.tag)
     case .notification(let command):
       try withCatalog { try SessionNotifications.run(command, in: session) }
       return StatementResult(tag: command.tag)

@@ -220,6 +220,8 @@ struct GrantEditor {
     for (_, object) in try objects(of: roles) {
       try ObjectEditor(SchemaEditor(session)).setOwner(of: object, to: owner)
     }
+    try PublicationEditor(SchemaEditor(session)).reassign(ownedBy: roles, to: owner)
+    try SubscriptionStore(session)?.reassign(ownedBy: roles, to: owner)
     try AddOnEditor(SchemaEditor(session)).reassign(ownedBy: roles, to: owner)
     try RoutineEditor(SchemaEditor(session)).reassign(ownedBy: roles, to: owner)
     for database in try session.databases().map(Securable.init)
@@ -236,6 +238,7 @@ struct GrantEditor {
     let routines: [OID] = names.catalog.routines.filter { roles.contains($0.owner) }.map { $0.oid }
     try dropper.remove(addOns + routines + owned.filter { $0.object.kind != .schema }.map(\.oid))
     try dropper.drop(.schema, owned.filter { $0.object.kind == .schema }.map(\.object.name), ifExists: true)
+    try PublicationEditor(SchemaEditor(session)).drop(ownedBy: roles)
     try RowPolicyEditor(SchemaEditor(session)).remove(roles: roles)
     let editor = try PolicyEditor(session)
     for (key, old) in editor.policy.lists

@@ -242,6 +242,7 @@ struct RoleEditor {
       var owned = latest.relations.filter { $0.owner == name }.map(\.identity.oid)
       owned += latest.schemas.filter { $0.owner == name }.map(\.oid)
       owned += latest.types.filter { $0.owner == name }.map(\.oid)
+      owned += latest.publications.filter { $0.owner == name }.map(\.oid)
       owned += latest.addOns.filter { $0.owner == name }.map(\.oid)
       owned += latest.routines.filter { $0.owner == name }.map(\.oid)
       for oid in owned { _ = try session.transaction.storage.lock([table.key(.object(oid))], SessionLock(.share)) }
@@ -262,10 +263,13 @@ struct RoleEditor {
   private func databaseThatDepends(on role: String) throws -> String? {
     try session.perform(.refreshDirectory)
     let listed = Set(editor.policy.lists.filter { $0.value.mentions(role) }.map(\.value.database))
+    let subscriptions = try SubscriptionStore(session)?.summaries().map { $0.definition } ?? []
     return try session.databases().first { database in
       guard !listed.contains(database.oid) else { return true }
+      if subscriptions.contains(where: { $0.database == database.oid && $0.owner == role }) { return true }
       guard let catalog = try catalog(of: database) else { return false }
       if catalog.securedTables.contains(where: { $0.rowSecurity.mentions(role) }) { return true }
+      if catalog.publications.contains(where: { $0.owner == role }) { return true }
       if catalog.addOns.contains(where: { $0.owner == role }) { return true }
       return catalog.relations.contains { $0.owner == role } || catalog.schemas.contains { $0.owner == role }
         || catalog.types.contains { $0.owner == role } || catalog.routines.contains { $0.owner == role }

@@ -95,6 +95,11 @@ extension SchemaEditor {
       throw SQLError(
         .wrongObjectType, "cannot drop a template database", hint: "Use ALTER DATABASE … IS_TEMPLATE false.")
     }
+    try session.perform(.refreshDirectory)
+    for subscription in try SubscriptionStore(session)?.definitions(in: database.oid) ?? [] {
+      throw SQLError(
+        .objectInUse, "database \"\(name)\" has the subscription \"\(subscription.name)\"", hint: "Drop it first.")
+    }
     let occupancy = DatabaseOccupancy(session)
     try occupancy.requireNoSessions(of: database, terminates: forces)
     try occupancy.seal(database)

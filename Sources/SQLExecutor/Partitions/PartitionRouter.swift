@@ -4,7 +4,7 @@ import FSSQLStorage
 import FSSQLTypes
 
 /// Finds the leaf of a partitioned table to which a row belongs. Rows have the table's columns.
-final class PartitionRouter {
+package final class PartitionRouter {
   private let tree: PartitionTree
   private let root: PartitionSelector
   /// Set if the table is itself a partition.
@@ -12,7 +12,7 @@ final class PartitionRouter {
   private let levels: PartitionCache<PartitionSelector>
   private let context: ExecutionContext
 
-  init(_ tree: PartitionTree, _ rules: TableRules, _ context: ExecutionContext) throws {
+  package init(_ tree: PartitionTree, _ rules: TableRules, _ context: ExecutionContext) throws {
     self.tree = tree
     self.context = context
     root = PartitionSelector(tree.root, columns: tree.columns, context)
@@ -21,7 +21,7 @@ final class PartitionRouter {
   }
 
   /// Throws 23514 if there is no such leaf.
-  func leaf(for row: [Datum]) throws -> TableDescriptor {
+  package func leaf(for row: [Datum]) throws -> TableDescriptor {
     try checker?.check(row)
     var selector = root
     while true {
@@ -120,18 +120,18 @@ private final class PartitionSelector {
 }
 
 /// Converts rows between a table and one of its partitions, whose columns can be in another order.
-struct PartitionColumns {
+package struct PartitionColumns {
   /// For each column of one side, its position on the other. Both are nil if the order is the same.
   private let inTable: [Int]?
   private let inPartition: [Int]?
 
-  init(_ partition: TableDescriptor, of table: TableDescriptor) throws {
+  package init(_ partition: TableDescriptor, of table: TableDescriptor) throws {
     let positions = try table.positions(ofColumnsOf: partition)
     let isSame = positions.elementsEqual(table.columns.indices)
     inTable = isSame ? nil : positions
     inPartition = isSame ? nil : try partition.positions(ofColumnsOf: table)
   }
 
-  func forPartition(_ row: [Datum]) -> [Datum] { inTable?.map { row[$0] } ?? row }
-  func forTable(_ row: [Datum]) -> [Datum] { inPartition?.map { row[$0] } ?? row }
+  package func forPartition(_ row: [Datum]) -> [Datum] { inTable?.map { row[$0] } ?? row }
+  package func forTable(_ row: [Datum]) -> [Datum] { inPartition?.map { row[$0] } ?? row }
 }

@@ -26,7 +26,7 @@ package final class PartitionTree {
   /// The statement's columns, at least up to `tableOID`.
   private let statementColumns: [ColumnInfo]
 
-  init(_ table: TableDescriptor, columns: [ColumnID], alias: String, depth: Int, _ binder: Binder) throws {
+  package init(_ table: TableDescriptor, columns: [ColumnID], alias: String, depth: Int, _ binder: Binder) throws {
     let catalog = binder.names.catalog.stored
     self.catalog = catalog
     self.columns = columns

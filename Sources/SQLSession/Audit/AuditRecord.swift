@@ -113,7 +113,7 @@ extension SQLError {
 }
 
 extension AuditRecord {
-  /// Returns the text of the first statement in `source`, without comments. Passwords are always replaced with `?`.
+  /// Returns the text of the first statement in `source`, without comments. Passwords and connection strings become `?`.
   static func text(of source: ArraySlice<UInt8>, hidesConstants: Bool) -> String {
     let constants = [
       PG_QUERY__TOKEN__SCONST, PG_QUERY__TOKEN__USCONST, PG_QUERY__TOKEN__BCONST, PG_QUERY__TOKEN__XCONST,
@@ -125,7 +125,8 @@ extension AuditRecord {
     var previous = (range: 0..<0, kind: PG_QUERY__TOKEN__NUL)
     for token in statements.first ?? [] where output.count < AuditRecord.textBytesMax {
       if !output.isEmpty, previous.range.upperBound < token.range.lowerBound { output.append(" ") }
-      let isHidden = constants.contains(token.kind) && (hidesConstants || previous.kind == PG_QUERY__TOKEN__PASSWORD)
+      let isSecret = previous.kind == PG_QUERY__TOKEN__PASSWORD || previous.kind == PG_QUERY__TOKEN__CONNECTION
+      let isHidden = constants.contains(token.kind) && (hidesConstants || isSecret)
       output += isHidden ? [UInt8(ascii: "?")] : text[token.range].prefix(AuditRecord.textBytesMax)
       previous = token
     }

@@ -92,7 +92,8 @@ package final class StorageNames {
     let database = database(of: storage)
     let parts = storage.utf8.split(separator: UInt8(ascii: "."), maxSplits: 4)
     let last = parts.last.map { String(utf8: $0) } ?? ""
-    if [database.catalogName, AccessPolicy.tableName, AuditLog.tableName].contains(storage) {
+    if [database.catalogName, AccessPolicy.tableName, AuditLog.tableName, SubscriptionStore.tableName].contains(storage)
+    {
       return RelationName(last, schema: Self.ownSchema, in: database).text
     }
     // Release 1.0 let a superuser give other names with the prefix to tables of the row API.

@@ -74,6 +74,8 @@ package final class SQLEngine: Sendable {
   let listeners = ListenerTable()
   let audit: AuditSink
   package let monitor: StatementMonitor
+  /// Nil where no connection to another server is possible, as in the simulator.
+  package let subscriptions: (any SubscriptionCommands)?
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = SessionMutex(State())
@@ -89,10 +91,11 @@ package final class SQLEngine: Sendable {
     spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
-    loads: LoadSettings = LoadSettings()
+    loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil
   ) {
     self.largeValues = largeValues
     self.loads = loads
+    self.subscriptions = subscriptions
     self.builtIns = builtIns
     staleStatistics = StaleStatistics(isEnabled: autoAnalyze)
     self.audit = audit

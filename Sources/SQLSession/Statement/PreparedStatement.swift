@@ -227,7 +227,10 @@ package final class PreparedStatement {
   // MARK: - Texts
 
   /// The start of the text of this statement, as it was written.
-  package var excerpt: String { String(decoding: text[range].prefix(4 << 10), as: UTF8.self) }
+  package var excerpt: String {
+    if case .subscription? = utility { return auditedText(hidesConstants: false) }
+    return String(decoding: text[range].prefix(4 << 10), as: UTF8.self)
+  }
 
   /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
   func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }

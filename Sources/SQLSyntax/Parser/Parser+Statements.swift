@@ -50,7 +50,9 @@ extension Parser {
     case PG_QUERY__NODE__NODE_NOTIFY_STMT:
       let notify = node.notify_stmt.pointee
       return .notification(.notify(channel: string(notify.conditionname) ?? "", payload: string(notify.payload) ?? ""))
-    default: return try accessChange(pointer).map(Syntax.Statement.access) ?? .definition(definition(pointer))
+    default:
+      if let command = try SubscriptionParser.command(node) { return .subscription(command) }
+      return try accessChange(pointer).map(Syntax.Statement.access) ?? .definition(definition(pointer))
     }
   }
 

@@ -280,6 +280,7 @@ package enum Syntax {
     case setConstraints([Name], isDeferred: Bool)
     case lock([Name], TableLockMode, waits: Bool)
     case notification(NotificationCommand)
+    case subscription(SubscriptionCommand)
     /// A statement that parses but is not supported. The error is raised only when it is reached.
     case unsupported(SQLError)
   }

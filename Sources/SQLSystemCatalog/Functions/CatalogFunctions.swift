@@ -74,7 +74,8 @@ extension FunctionTable {
       let list = call.optional(1).map { name in SystemTable.descriptors.named(name.string)?.oid ?? 0 }
       var view = try call.view()
       view.sources = RowSources(view.catalog, only: Set(view.catalog.sources(ofPart: call.oid)))
-      let comment = view.comments.first {
+      let comments = try list == SubscriptionListing.list ? SubscriptionListing(view).comments : view.comments
+      let comment = comments.first {
         $0.object == call.oid && $0.column == 0 && $0.list == list ?? $0.list
       }
       return comment.map { .text($0.text) } ?? .null
@@ -103,9 +104,9 @@ extension FunctionTable {
       }
     }
     PartitionFunctions.add(to: &self)
-    // There are no publications or extended statistics.
+    PublicationListing.addFunctions(to: &self)
+    // There are no extended statistics.
     add("pg_get_statisticsobjdef pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
-    add("pg_relation_is_publishable", [.regclass], .bool, .stable) { _ in .bool(false) }
   }
 
   /// All objects of these kinds are in `pg_catalog`, so they are visible if they exist.

@@ -23,7 +23,6 @@ extension SystemTable {
       // Streaming replication, and work that FileStore never does.
       "pg_stat_wal_receiver pg_stat_progress_basebackup pg_stat_progress_cluster pg_stat_progress_vacuum",
       // Logical replication.
-      "pg_subscription",
       "pg_stat_replication_slots",
     ].flatMap { $0.split(separator: " ") }.map { SystemTable(String($0)) { _ in [] } } + [
       SystemTable("pg_seclabels", oid: 12_006) { _ in [] }

@@ -77,7 +77,7 @@ extension SystemTable {
       "pg_depend", keys: ["classid": .objectClass, "objid": .part, "refclassid": .objectClass, "refobjid": .dependency]
     ) { Dependencies($0).rows },
     SystemTable("pg_description", keys: ["objoid": .part]) { view in
-      view.comments.map { comment -> Row in
+      try (view.comments + SubscriptionListing(view).comments).map { comment -> Row in
         [
           "objoid": .integer(comment.object), "classoid": .integer(comment.list), "objsubid": .integer(comment.column),
           "description": .text(comment.text),

@@ -46,6 +46,9 @@ extension SystemTable {
       }
     }
     add(Securable(database), database.oid, in: SystemOID.database)
+    for subscription in try SubscriptionStore(session)?.definitions(in: database.oid) ?? [] {
+      add(subscription.oid, in: SubscriptionListing.list, owner: subscription.owner, mentioned: [])
+    }
     for (oid, list) in policy.defaultLists(in: database) {
       add(oid, in: SystemOID.defaultPrivileges, owner: list.owner, mentioned: list.items.map { $0.grantee })
     }
@@ -64,6 +67,7 @@ extension SystemTable {
       add(rule.oid, in: SystemOID.policy, owner: Role.administratorName, mentioned: rule.roles)
     }
     for type in catalog.types { add(Securable(type, in: database), type.oid, in: SystemOID.type) }
+    for item in catalog.publications { add(item.oid, in: SystemOID.publication, owner: item.owner, mentioned: []) }
     for addOn in catalog.addOns { add(addOn.oid, in: addOn.kind.list, owner: addOn.owner, mentioned: []) }
     for routine in catalog.routines { add(Securable(routine, in: database), routine.oid, in: SystemOID.routine) }
     return rows

@@ -28,7 +28,8 @@ package final class SystemTable: Sendable {
     informationSchema,
     usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables,
     routineTables,
-    RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables, PublicationListing.tables,
+    RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables,
+    PublicationListing.tables,
   ].flatMap { $0 }
   static let descriptors = SystemTableSet(all.map(\.descriptor))
   /// Never iterated.

@@ -174,8 +174,10 @@ package enum Boot {
       incarnation: first.identity.incarnation, boot: first.start.boot.number, nonce: first.start.boot.nonce)
     (hello.address, hello.laneCount) = (configuration.advertise, laneCount)
     let sessions = SharedSessionState(
-      sqlBytes: edge.sqlBytesMax, directory: configuration.data, autoAnalyze: configuration.autoAnalyze)
-    sessions.monitor.node = (Int64(FSRing.wallTime() / 1_000), edge.connectionsMax)
+      sqlBytes: edge.sqlBytesMax, directory: configuration.data, autoAnalyze: configuration.autoAnalyze,
+      subscriptionFiles: configuration.subscriptionFiles)
+    let systemIdentifier: UInt64 = first.identity.cluster.withUnsafeBytes { stableHash($0) } >> 1
+    sessions.monitor.node = (Int64(FSRing.wallTime() / 1_000), edge.connectionsMax, systemIdentifier)
     sessions.monitor.setSlowThreshold(configuration.slowStatement)
     let group = try reading { () throws(SystemError) in
       try LaneGroup(count: laneCount, activeCount: configuration.cores, eventLog: eventLog, sessions: sessions)

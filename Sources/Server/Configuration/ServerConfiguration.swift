@@ -53,6 +53,7 @@ package struct ServerConfiguration: Sendable {
   package var slowStatement: Nanoseconds? = .seconds(1)
   /// Whether the node refreshes the statistics of the tables that its SQL sessions have changed.
   package var autoAnalyze = true
+  package var subscriptionFiles: String?
   /// The defaults of the SQL parameters with these names. Nil means no limit.
   package var idleInTransactionSessionTimeout: Nanoseconds?
   package var idleSessionTimeout: Nanoseconds?
@@ -193,6 +194,7 @@ package struct ServerConfiguration: Sendable {
     case .slowStatement: slowStatement = try parseSlowStatement(text)
     case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout = try parseIdleTime(text)
     case .idleSessionTimeout: idleSessionTimeout = try parseIdleTime(text)
+    case .subscriptionFiles: subscriptionFiles = text == "none" ? nil : text
     case .autoAnalyze: autoAnalyze = try parseSwitch(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
     case .device: device = text == "none" ? nil : text
@@ -417,6 +419,7 @@ extension ServerConfiguration {
       case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
       case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout.map(formatTime) ?? "off"
       case .idleSessionTimeout: idleSessionTimeout.map(formatTime) ?? "off"
+      case .subscriptionFiles: subscriptionFiles.map(formatText) ?? "none"
       case .autoAnalyze: autoAnalyze ? "on" : "off"
       case .otlpEndpoint: tracing.endpoint.map(formatText) ?? "none"
       case .otlpCA: tracing.authorityFile.map(formatText) ?? "none"

@@ -27,6 +27,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case idleInTransactionSessionTimeout = "idle-in-transaction-session-timeout"
   case idleSessionTimeout = "idle-session-timeout"
   case autoAnalyze = "auto-analyze"
+  case subscriptionFiles = "subscription-files"
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.
   package var environmentName: String {
@@ -38,7 +39,7 @@ package enum Setting: String, CaseIterable, Sendable {
   /// Whether the value is a path. A relative path is resolved against the file that contains it.
   var isPath: Bool {
     switch self {
-    case .data, .device, .ca, .certificate, .key, .encryptionKeyFile, .otlpCA: true
+    case .data, .device, .ca, .certificate, .key, .encryptionKeyFile, .otlpCA, .subscriptionFiles: true
     default: false
     }
   }

@@ -41,6 +41,10 @@ struct ClientWorkload: WorkloadContext {
     return json.finish()
   }
 
+  var failingSubscriptions: [[UInt8]] {
+    SubscriptionMonitor(service: sql.subscriptions).failures(databases: sql.engine.catalog(of: .standard))
+  }
+
   var usage: [LimitUsage] {
     let limits = clients.limits
     let connections = clients.connections

@@ -6,6 +6,7 @@ import FSPrimitives
 import FSRing
 import FSSQL
 import FSSQLSession
+import FSSQLSubscriber
 import FSSQLSystemCatalog
 import FSSQLTypes
 
@@ -30,6 +31,7 @@ final class SQLSessions {
 
   let engine: SQLEngine
   let shared: SharedSessionState
+  let subscriptions: SubscriptionService
   var auditQueue: AuditQueue { shared.auditQueue }
   private let tracing: Tracing?
   let scheduler: FiberScheduler
@@ -47,6 +49,7 @@ final class SQLSessions {
   private var sessionsByProcessID: [Int32: SessionID] = [:]
   private var sweeper: SessionFiber?
   private var relay: SessionFiber?
+  private var launcher: SessionFiber?
   private var nextSweep = Instant.zero
 
   /// Storage whose session died before it could ask for a sweep is found within this time.
@@ -72,12 +75,14 @@ final class SQLSessions {
     processIDCount = Self.processIDsPerNode / Int32(limits.laneCount)
     firstProcessID =
       Int32(me.host.rawValue % 2_000) * Self.processIDsPerNode + Int32(me.lane.index) * processIDCount
+    subscriptions = SubscriptionService(
+      clusterID: node.settings.clusterID, node: "\(me.host)", filesDirectory: shared.subscriptionFiles)
     engine = SQLEngine(
       version: Boot.version, builtIns: SystemCatalog(), budget: shared.statementBudget,
       resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
       planCacheBytes: shared.planCacheBytes / limits.laneCount,
       nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor,
-      autoAnalyze: shared.autoAnalyze)
+      autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions)
   }
 
   /// The number of clients' sessions.
@@ -144,6 +149,7 @@ final class SQLSessions {
     inbox.put(.sessionClosed(id))
     if sweeper?.id == id { sweeper = nil }
     if relay?.id == id { relay = nil }
+    if launcher?.id == id { launcher = nil }
     guard let entry = entries.removeValue(forKey: id) else { return }
     counts[entry.kind.rawValue] -= 1
     sessionsByProcessID[entry.key.processID] = nil
@@ -214,6 +220,16 @@ final class SQLSessions {
   }
 
   func wakeListener(processID: Int32) { sessionsByProcessID[processID].flatMap { entries[$0] }?.fiber.signal() }
+
+  // MARK: - Subscriptions
+
+  /// Called periodically on the first lane. A cluster that has never had a subscription needs no launcher.
+  func launchSubscriptions() {
+    guard launcher == nil, node.catalog.table(named: SubscriptionStore.tableName) != nil else { return }
+    launcher = try? start(.service, deliver: { _ in }) { [subscriptions] fiber, engine, _ in
+      SubscriptionLauncher(subscriptions, engine: engine, host: fiber, spawn: fiber.startService).run()
+    }
+  }
 
   // MARK: - Sweeping
 

@@ -138,6 +138,15 @@ final class SessionFiber: @unchecked Sendable {
     }
   }
 
+  /// Runs `body` in another session of this lane. Returns a function with which this session can terminate that one.
+  func startService(_ body: @escaping @Sendable (any SessionHost, Int32) -> Void) -> (() -> Void)? {
+    let started: SessionFiber? = fiber.onLane {
+      try? home.sessions.start(.service, deliver: { _ in }) { host, _, key in body(host, key.processID) }
+    }
+    guard let started else { return nil }
+    return { [fiber] in fiber.onLane { started.terminate(isDisconnected: false) } }
+  }
+
   /// Returns to the lane for good, and releases the client's handler, which holds this object.
   func finish() {
     fiber.move(to: .lane)
@@ -354,6 +363,15 @@ extension SessionFiber: WireStream {
 
   func write(_ bytes: [UInt8]) -> Bool {
     fiber.onLane { bytes.count <= Self.pieceBytesMax ? writePiece(bytes) : writeInPieces(bytes) }
+  }
+
+  func waitUntilWritable(until deadline: Instant) -> Bool {
+    fiber.onLane {
+      while unsentBytes > Self.bufferBytesMax, !isTerminated {
+        guard wait(until: deadline) else { return false }
+      }
+      return true
+    }
   }
 
   private func writeInPieces(_ bytes: [UInt8]) -> Bool {

@@ -15,9 +15,15 @@ package final class SharedSessionState: Sendable {
   let planCacheBytes: Int
   /// The setting `auto-analyze`.
   let autoAnalyze: Bool
+  /// The setting `subscription-files`.
+  let subscriptionFiles: String?
 
   /// `sqlBytes` is the memory for statements, plans and results. Without a directory, the audit queue is only in memory.
-  package init(sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil, autoAnalyze: Bool = true) {
+  package init(
+    sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil, autoAnalyze: Bool = true,
+    subscriptionFiles: String? = nil
+  ) {
+    self.subscriptionFiles = subscriptionFiles
     self.autoAnalyze = autoAnalyze
     resultCacheBytes = sqlBytes / 16
     planCacheBytes = sqlBytes / 16

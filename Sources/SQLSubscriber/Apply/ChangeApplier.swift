@@ -1,0 +1,142 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+/// Queues changes, and applies those of each table together.
+///
+/// A replica checks no foreign keys, so only a trigger could notice the order of changes between tables. A change that may fire one
+/// is therefore applied on its own, after all earlier changes.
+final class ChangeApplier {
+  private let target: TargetSession
+  private let keepAlive: () throws -> Void
+  private var queue: [SourceChange] = []
+  private var queuedBytes = 0
+  private let memory: MemoryReservation
+  /// By the source's OID, for one version of the catalog and of the directory. Never iterated.
+  private var compiled: [UInt32: TargetTable] = [:]
+  private var compiledFor: (catalog: StoredCatalog, directory: TableDirectory)?
+
+  private static let queuedChangesMax = 4_000
+  private static let queuedBytesMax = 2 << 20
+  private static let compiledTablesMax = 256
+  /// An estimate of the memory for a value's parsed forms, apart from its bytes.
+  private static let valueBytes = 64
+
+  /// `keepAlive` is called regularly during long work.
+  init(_ target: TargetSession, keepAlive: @escaping () throws -> Void) {
+    self.target = target
+    self.keepAlive = keepAlive
+    memory = MemoryReservation(target.state.memory)
+  }
+
+  func add(_ change: SourceChange) throws {
+    queue.append(change)
+    queuedBytes += 2 * change.message.count + Self.valueBytes * change.relation.columns.count
+    if queue.count >= Self.queuedChangesMax || queuedBytes >= Self.queuedBytesMax { try flush() }
+  }
+
+  /// Writes the queued changes to the transaction.
+  func flush() throws {
+    try memory.resize(to: queuedBytes)
+    var groups: [(route: Route, changes: [SourceChange])] = []
+    var positions: [UInt32: Int] = [:]
+    func applyGroups() throws {
+      for position in groups.indices { try apply(exchange(&groups[position].changes, with: [])) }
+    }
+    for change in queue {
+      let position = positions[change.relation.id] ?? groups.count
+      if position == groups.count {
+        groups.append((try route(of: change.relation), []))
+        positions[change.relation.id] = position
+      }
+      let route = groups[position].route
+      guard route.includes(change.commitLSN) else { continue }
+      if route.firesTriggers {
+        try applyGroups()
+        try apply([change])
+      } else {
+        groups[position].changes.append(change)
+      }
+    }
+    try applyGroups()
+    queue.removeAll(keepingCapacity: true)
+    queuedBytes = 0
+    memory.releaseAll()
+  }
+
+  /// The source lists the tables that its CASCADE has reached, so no others are truncated.
+  func truncate(_ relations: [SourceRelation], restartsIdentity: Bool, commitLSN: UInt64) throws {
+    try flush()
+    let names: [String] = try relations.filter { try route(of: $0).includes(commitLSN) }.map { $0.name.quoted }
+    guard !names.isEmpty, names.count == relations.count else {
+      // The foreign key of a table with a newer copy would make TRUNCATE fail.
+      for name in names { try target.execute("DELETE FROM " + name) }
+      return
+    }
+    let truncate = "TRUNCATE " + names.joined(separator: ", ") + (restartsIdentity ? " RESTART IDENTITY" : "")
+    try target.execute("SET CONSTRAINTS ALL IMMEDIATE; \(truncate); SET CONSTRAINTS ALL DEFERRED")
+  }
+
+  // MARK: - Tables
+
+  /// How the changes of one relation are treated.
+  private struct Route {
+    /// Nil if the table is not part of the subscription.
+    let copiedAt: UInt64?
+    let firesTriggers: Bool
+
+    func includes(_ commitLSN: UInt64) -> Bool { copiedAt.map { commitLSN >= $0 } ?? false }
+  }
+
+  private func route(of relation: SourceRelation) throws -> Route {
+    try target.statement {
+      let table = try target.lockTable(relation.name)
+      let copiedAt = target.tables[table.oid]?.copiedAt
+      if copiedAt == nil { target.noteIgnored(relation.name) }
+      let leaves = table.isPartitioned ? target.state.transaction.stored.leaves(of: table) : [table]
+      return Route(copiedAt: copiedAt, firesTriggers: leaves.contains { !$0.replicaTriggers.isEmpty })
+    }
+  }
+
+  /// Applies changes of one relation as a statement.
+  private func apply(_ changes: [SourceChange]) throws {
+    guard let relation = changes.first?.relation else { return }
+    try keepAlive()
+    try target.statement { try compile(relation).apply(changes) }
+  }
+
+  private func compile(_ relation: SourceRelation) throws -> TargetTable {
+    let session = target.state
+    let table = try target.lockTable(relation.name)
+    if compiledFor?.catalog !== session.transaction.stored || compiledFor?.directory !== session.directory
+      || compiled.count > Self.compiledTablesMax
+    {
+      compiled = [:]
+      compiledFor = (session.transaction.stored, session.directory)
+    }
+    if let known = compiled[relation.id], known.mapping.relation === relation { return known }
+    let result = try TargetTable(ColumnMapping(relation, to: table), session, keepAlive: keepAlive)
+    try noteColumns(of: relation, in: table)
+    compiled[relation.id] = result
+    return result
+  }
+
+  /// The source does not send the values that dropping a column or changing its type has changed. Throws 55000 unless the local
+  /// table has been changed in the same way.
+  private func noteColumns(of relation: SourceRelation, in table: TableDescriptor) throws {
+    guard var record = target.tables[table.oid], record.columns != relation.columns else { return }
+    for old in record.columns where !relation.columns.contains(old) {
+      guard let local = table.columns.first(where: { $0.name == old.name }), local.generation == nil else { continue }
+      let new = relation.columns.first { $0.name == old.name }
+      guard new?.type != local.type.oid || new?.modifier != local.modifier else { continue }
+      let event = new == nil ? "is no longer published" : "has changed its type at the source"
+      throw SQLError(
+        .objectNotInPrerequisiteState, "column \"\(old.name)\" of table \"\(table.name)\" \(event)",
+        hint: "Make the same change here, or accept the difference with ALTER SUBSCRIPTION … REFRESH PUBLICATION.")
+    }
+    record.columns = relation.columns
+    target.save(record)
+  }
+}

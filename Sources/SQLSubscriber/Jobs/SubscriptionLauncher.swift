@@ -1,0 +1,130 @@
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import Synchronization
+
+/// Keeps a worker running for each enabled subscription that this node has claimed.
+///
+/// Every node polls the subscriptions. It claims one that has no node, or whose heartbeat it has not seen change for `claimTimeout`.
+/// A claim only avoids wasted work: `SubscriptionPosition` keeps two workers from both committing.
+package final class SubscriptionLauncher {
+  /// Runs a body in a new session with this pid. Returns a function that terminates the session, or nil if none can be started.
+  package typealias Spawn = (@escaping @Sendable (any SessionHost, Int32) -> Void) -> (() -> Void)?
+
+  private struct Running {
+    let job: SubscriptionJob
+    let terminate: () -> Void
+  }
+
+  private let service: SubscriptionService
+  private let session: SessionState
+  private let spawn: Spawn
+  private let id: UInt64
+  private var running: [Running] = []
+  /// When each subscription's heartbeat was first seen. Iterated only where the order does not matter.
+  private var heartbeats: [OID: (number: Int, since: Instant)] = [:]
+
+  private static let pollInterval = Nanoseconds.milliseconds(200)
+  private static let heartbeatInterval = Nanoseconds.milliseconds(700)
+  private static let claimTimeout = Nanoseconds.seconds(5)
+
+  package init(_ service: SubscriptionService, engine: SQLEngine, host: any SessionHost, spawn: @escaping Spawn) {
+    self.service = service
+    self.spawn = spawn
+    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    id = host.random()
+  }
+
+  /// Returns when the session is terminated.
+  package func run() {
+    session.leaveLane()
+    while session.host.interruption == nil {
+      // While the table is unavailable, no node can write a heartbeat.
+      do { try poll() } catch { heartbeats = [:] }
+      session.host.sleep(heartbeats.isEmpty ? .seconds(1) : Self.pollInterval)
+    }
+    for worker in running { worker.terminate() }
+  }
+
+  private func poll() throws {
+    let start = session.host.now
+    if SubscriptionStore(session) == nil { try session.perform(.refreshDirectory) }
+    guard let store = SubscriptionStore(session) else { return }
+    let summaries = try store.summaries()
+    service.latest.withLock { $0 = summaries }
+    let wanted = summaries.filter { $0.shouldRun }
+    heartbeats = heartbeats.filter { entry in wanted.contains { $0.definition.oid == entry.key } }
+    running.removeAll { $0.job.hasEnded.load(ordering: .acquiring) }
+    for worker in running {
+      let current = wanted.first { $0.definition.oid == worker.job.oid }
+      if current?.definition.revision != worker.job.revision || current?.status.launcher != id { worker.terminate() }
+    }
+    let wasDelayed = session.host.now - start > Self.heartbeatInterval
+    for summary in wanted {
+      if wasDelayed, summary.status.launcher != id { heartbeats[summary.definition.oid] = nil }
+      try? supervise(summary, store)
+    }
+  }
+
+  private func supervise(_ summary: SubscriptionSummary, _ store: SubscriptionStore) throws {
+    let oid = summary.definition.oid
+    let now = session.host.now
+    if heartbeats[oid]?.number != summary.status.heartbeat { heartbeats[oid] = (summary.status.heartbeat, now) }
+    let age = now - (heartbeats[oid]?.since ?? now)
+    let job = running.first { $0.job.oid == oid }?.job
+    if summary.status.launcher == id {
+      guard job == nil || age >= Self.heartbeatInterval else { return }
+    } else {
+      guard summary.status.launcher == nil || age >= Self.claimTimeout else { return }
+    }
+    guard try claim(summary, reporting: job, store), job == nil else { return }
+    let next = SubscriptionJob(summary.definition)
+    let terminate = spawn { [service, engine = session.engine] host, processID in
+      SubscriptionWorker(next, service, engine: engine, host: host, processID: processID).run()
+      next.hasEnded.store(true, ordering: .releasing)
+    }
+    if let terminate { running.append(Running(job: next, terminate: terminate)) }
+  }
+
+  /// Writes a heartbeat, unless another node has written one since `summary` was read.
+  private func claim(_ summary: SubscriptionSummary, reporting job: SubscriptionJob?, _ store: SubscriptionStore) throws
+    -> Bool
+  {
+    let key = SubscriptionStore.Key.status(summary.definition.oid)
+    return try session.autonomously { (storage: StorageTransaction) -> Bool in
+      guard var status: SubscriptionStatus = try store.lock(key, in: storage, waits: false),
+        status.heartbeat == summary.status.heartbeat
+      else { return false }
+      status.launcher = id
+      status.node = service.node
+      status.heartbeat += 1
+      status.revision = job?.revision ?? summary.definition.revision
+      status.progress = job?.progress ?? SubscriptionProgress()
+      try store.write(key, status.json, in: storage)
+      return true
+    }
+  }
+}
+
+/// What a worker shares with its launcher.
+final class SubscriptionJob: Sendable {
+  let oid: OID
+  let database: OID
+  let revision: Int
+  let hasEnded = Atomic(false)
+  private let shared = SessionMutex(SubscriptionProgress())
+
+  init(_ definition: SubscriptionDescriptor) {
+    oid = definition.oid
+    database = definition.database
+    revision = definition.revision
+  }
+
+  /// Only the worker changes it.
+  var progress: SubscriptionProgress {
+    get { shared.withLock { $0 } }
+    set { shared.withLock { $0 = newValue } }
+  }
+}

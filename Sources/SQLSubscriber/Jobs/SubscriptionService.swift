@@ -1,0 +1,36 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLSyntax
+import Synchronization
+
+/// What the statements, the launcher and the workers of one node share.
+package final class SubscriptionService: SubscriptionCommands {
+  /// The totals of this node's workers.
+  package struct Counters: Sendable {
+    package var transactions: UInt64 = 0
+    package var commits: UInt64 = 0
+    package var copiedRows: UInt64 = 0
+    package var errors: UInt64 = 0
+  }
+
+  let clusterID: String
+  let node: String
+  /// The setting `subscription-files`.
+  let filesDirectory: String?
+  let totals = SessionMutex(Counters())
+  let latest = SessionMutex<[SubscriptionSummary]>([])
+
+  package init(clusterID: String, node: String, filesDirectory: String?) {
+    self.clusterID = clusterID
+    self.node = node
+    self.filesDirectory = filesDirectory
+  }
+
+  package var counters: Counters { totals.withLock { $0 } }
+  /// The subscriptions of the whole cluster, as the launcher has last read them.
+  package var summaries: [SubscriptionSummary] { latest.withLock { $0 } }
+
+  package func run(_ command: Syntax.SubscriptionCommand, text: String, isAlone: Bool, _ session: SessionState) throws {
+    try SubscriptionEditor(command, isAlone: isAlone, self, session).run(text: text)
+  }
+}
