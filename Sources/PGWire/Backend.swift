@@ -18,6 +18,8 @@ package final class Backend {
   /// Where the values of the current Bind message are. It is kept for its capacity.
   private var values: [Range<Int>?] = []
   private var session: Session?
+  /// Set for a replication connection.
+  private var replication: ReplicationService?
   /// Counts a large message against the node's memory while it is processed.
   private var messageMemory: AnyObject?
   /// Why the body of the current message was discarded.
@@ -73,6 +75,8 @@ package final class Backend {
         descriptions = RowDescriptions()
       }
       defer { session.close() }
+      if request.isForReplication { replication = try session.makeReplicationService(for: self) }
+      defer { replication = nil }
       stream.endStatement()
       stream.sessionBegan(catalogName: session.catalogName)
       output.message("K") { out in
@@ -245,9 +249,13 @@ package final class Backend {
       let text = try queryText(&reader)
       try reader.finish()
       releaseMessage()
+      if let replication, try replication.run(text) { return }
       try session.query(text)
       try session.sync()
     case "P":
+      guard replication == nil else {
+        throw SQLError(.protocolViolation, "a replication connection accepts only simple queries")
+      }
       let name = try reader.name()
       let text = try queryText(&reader)
       let types = try (0..<reader.count()).map { _ in try reader.number(OID.self) }
@@ -404,4 +412,56 @@ extension Backend: SessionClient {
   }
 
   package func endCopyOutput() { output.message("c") }
+}
+
+extension Backend: ReplicationClient {
+  package func send(row: [String?]) {
+    output.message("D") { [transcoder = output.transcoder] out in
+      out.appendBigEndian(UInt16(row.count))
+      for text in row {
+        let value: [UInt8]? = text.map { transcoder?.encodeLossily($0) ?? Array($0.utf8) }
+        out.appendBigEndian(Int32(value?.count ?? -1))
+        out += value ?? []
+      }
+    }
+  }
+
+  /// Sends CopyBothResponse, for the text format and no columns.
+  package func beginStream() { output.message("W") { $0 += [0, 0, 0] } }
+
+  package func enqueue(header: [UInt8], payload: [UInt8]) -> Int {
+    output.message("d") { out in
+      out += header
+      out += payload
+    }
+    return output.bytes.count
+  }
+
+  package func flushStream(until deadline: Instant) throws -> Bool {
+    guard stream.waitUntilWritable(until: deadline) else { return false }
+    try flush()
+    return true
+  }
+
+  package func pollStream() throws -> Bool {
+    while stopDeadline == nil {
+      var wanted = 5
+      if input.count >= wanted {
+        guard !input.bytes[0].is("X") else { throw Self.closed }
+        wanted = 1 + Int(input.bytes.bigEndian(1, as: UInt32.self))
+        guard "dc".utf8.contains(input.bytes[0]), wanted <= Self.flushBytes else {
+          throw MessageReader.malformed.with(severity: .fatal)
+        }
+        if input.count >= wanted { return true }
+      }
+      switch stream.read(into: input.prepareSpace(for: wanted), until: host.now) {
+      case .received(let added): input.didRead(added)
+      case .stopping: stopDeadline = host.now
+      case .moveProposed: isMoveProposed = true
+      case .notified, .timedOut: return false
+      case .closed: throw Self.closed
+      }
+    }
+    throw Self.stopped.with(severity: .fatal)
+  }
 }

@@ -6,6 +6,8 @@ import FSSQLTypes
 package struct StartupRequest: Sendable {
   package var user = ""
   package var database: String?
+  /// Set by `replication=database`.
+  package var isForReplication = false
   /// The initial values of settings.
   package var parameters: [(String, String)] = []
   /// The node's values, over which those of the database, the role and the client take precedence.
@@ -105,8 +107,9 @@ package struct Handshake {
       case "database": request.database = value.isEmpty ? nil : value
       case "options": request.parameters += try Self.settings(inOptions: value)
       case "replication":
-        guard ["false", "off", "no", "0"].contains(value) else {
-          throw SQLError(.featureNotSupported, "replication connections are not supported")
+        request.isForReplication = value == "database"
+        guard request.isForReplication || TextFormat.boolean(value) == false else {
+          throw SQLError.unsupported("physical replication", hint: "Connect with replication=database.")
         }
       default: if name.hasPrefix("_pq_.") { extensions.append(name) } else { request.parameters.append((name, value)) }
       }

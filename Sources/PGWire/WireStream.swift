@@ -7,6 +7,8 @@ package protocol WireStream: AnyObject {
   func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput
   /// Blocks while too much output is waiting. Returns false if the connection is closed.
   func write(_ bytes: [UInt8]) -> Bool
+  /// Blocks until `write` can begin at once. Returns false at the deadline.
+  func waitUntilWritable(until deadline: Instant) -> Bool
   /// Called between statements. The session returns to its lane, and lets other sessions run if it has had its share.
   func endStatement()
   /// Called once, with the name of the stored table that has the catalog of the session's database.
@@ -14,6 +16,11 @@ package protocol WireStream: AnyObject {
   /// Accepts `WireInput.moveProposed`. Blocks until the session runs in another lane, and returns that lane's engine. Returns nil
   /// if the session stays.
   func changeLane() -> SQLEngine?
+}
+
+extension WireStream {
+  /// The default is for a stream without backpressure.
+  package func waitUntilWritable(until deadline: Instant) -> Bool { true }
 }
 
 package enum WireInput {

@@ -15,6 +15,7 @@
 //   versions (Docs/Decisions/0106).
 // - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.
 // - Access/: roles, password verifiers, and the privileges on one object.
+// - Publications/: publications, and the replica identity of tables.
 // - AddOns/: installed extensions, and the configurations and dictionaries of text search.
 // - Builtins/: everything that PostgreSQL 15 has built in, generated from a real server. It lets an error distinguish a name that
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).

@@ -17,6 +17,7 @@
 // - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
 // - Access/: roles and privileges.
 // - Conversion/: turns a table of the row API into a table of SQL.
+// - Publications/: publications and their members.
 // - AddOns/: extensions, and the configurations and dictionaries of text search.
 // - Statistics/: ANALYZE.
 //

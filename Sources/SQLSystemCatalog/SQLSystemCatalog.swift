@@ -13,6 +13,7 @@
 // - Tables/: the rows of each family of system tables.
 // - Lookups/: how the value of a key column leads to the few objects whose rows must be computed (Docs/Decisions/0107).
 // - Functions/: the system functions.
+// - Publications/: the tables and functions for publications and their consumers.
 // - AddOns/: the functions of extensions and text search that need the catalog.
 // - Builtins/: which of PostgreSQL's built-in objects FileStore implements, and types such as `regprocedure`.
 //

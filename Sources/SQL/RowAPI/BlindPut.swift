@@ -31,7 +31,8 @@ final class BlindPut {
     guard descriptor.indexes.isEmpty, descriptor.checks.isEmpty, descriptor.foreignKeys.isEmpty,
       descriptor.referencedBy.isEmpty, descriptor.conversion == nil, descriptor.partitionOf == nil,
       !descriptor.columns.contains(where: { $0.type.hasDomains }), descriptor.triggers.isEmpty,
-      descriptor.generatedPositions.isEmpty,
+      descriptor.generatedPositions.isEmpty, descriptor.hints?[.replicaIdentity] == nil,
+      descriptor.publications.allSatisfy({ $0.isWholeTable }),
       let catalog = session.directory.table(named: session.database.catalogName)
     else { return nil }
     let key = try session.transaction.catalogTable().key(.object(descriptor.oid))

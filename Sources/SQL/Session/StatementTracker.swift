@@ -70,6 +70,20 @@ final class StatementTracker {
     }
   }
 
+  /// Shows a replication command as active while `body` runs it. It has no statistics.
+  func show<Result>(command text: [UInt8], _ body: () throws -> Result) rethrows -> Result {
+    let startedAt = session.host.wallTime
+    let summary = StatementSummary(normalized: text)
+    activity.state.withLock { state in
+      state.status = nil
+      state.statement = summary
+      state.statementStart = startedAt
+      state.changedAt = startedAt
+    }
+    defer { publish(at: session.host.wallTime) }
+    return try body()
+  }
+
   /// Shows the database to which the session has connected.
   func noteDatabase() {
     let name = session.database.name

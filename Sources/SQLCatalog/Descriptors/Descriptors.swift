@@ -324,6 +324,7 @@ package indirect enum CatalogEntry: Sendable {
   case enumeration(EnumDescriptor)
   case type(TypeDescriptor)
   case addOn(AddOnDescriptor)
+  case publication(Publication)
   case statistics(TableStatistics)
   case routine(RoutineDescriptor)
 
@@ -337,6 +338,7 @@ package indirect enum CatalogEntry: Sendable {
     case .enumeration(let type): type.oid
     case .type(let type): type.oid
     case .addOn(let addOn): addOn.oid
+    case .publication(let publication): publication.oid
     case .statistics(let statistics): statistics.table
     case .routine(let routine): routine.oid
     }
@@ -347,7 +349,7 @@ package indirect enum CatalogEntry: Sendable {
 
 extension CatalogEntry: Codable {
   private enum Kind: CodingKey {
-    case database, schema, table, sequence, view, routine, enumeration, type, addOn, statistics
+    case database, schema, table, sequence, view, routine, enumeration, type, addOn, publication, statistics
   }
 
   /// Throws XX001 unless the entry has the properties on which the executor relies.
@@ -365,6 +367,7 @@ extension CatalogEntry: Codable {
       case .enumeration: .enumeration(try decoded())
       case .type: .type(try decoded())
       case .addOn: .addOn(try decoded())
+      case .publication: .publication(try decoded())
       case .statistics: .statistics(try decoded())
       case .routine: .routine(try decoded())
       }
@@ -385,6 +388,7 @@ extension CatalogEntry: Codable {
     case .enumeration(let type): try container.encode(type, forKey: .enumeration)
     case .type(let type): try container.encode(type, forKey: .type)
     case .addOn(let addOn): try container.encode(addOn, forKey: .addOn)
+    case .publication(let publication): try container.encode(publication, forKey: .publication)
     case .statistics(let statistics): try container.encode(statistics, forKey: .statistics)
     case .routine(let routine): try container.encode(routine, forKey: .routine)
     }

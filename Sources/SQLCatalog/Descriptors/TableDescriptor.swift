@@ -23,6 +23,7 @@ package struct TableDescriptor: Codable, Sendable {
     var triggerList: [TriggerDescriptor]? = nil
     var disabledForeignKeys: [OID]? = nil
     var rowSecurity: RowSecurity? = nil
+    var publications: [Publication.TableMembership]? = nil
     var partitionKey: PartitionKey? = nil
     var partitionOf: PartitionLink? = nil
     var native: Table? = nil
@@ -31,7 +32,7 @@ package struct TableDescriptor: Codable, Sendable {
     var ofType: OID?
 
     private enum CodingKeys: CodingKey {
-      case partitionKey, partitionOf
+      case partitionKey, partitionOf, publications
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -113,6 +114,11 @@ package struct TableDescriptor: Codable, Sendable {
   package var rowSecurity: RowSecurity {
     get { fields.value.rowSecurity ?? RowSecurity() }
     set { fields.value.rowSecurity = newValue.isUnused ? nil : newValue }
+  }
+  /// The publications that name this table. Needs cluster version 2.
+  package var publications: [Publication.TableMembership] {
+    get { fields.value.publications ?? [] }
+    set { fields.value.publications = newValue.isEmpty ? nil : newValue }
   }
   /// The tables that have a foreign key to this one, other than an inherited key.
   package var referencedBy: [OID] {
@@ -229,6 +235,7 @@ package struct TableDescriptor: Codable, Sendable {
     for key in foreignKeys where key.options.assignedOnDelete?.allSatisfy({ key.columns.indices.contains($0) }) == false
     { return false }
     if let key = partitionKey, key.columns.isEmpty || !key.usedColumns.allSatisfy(ids.contains) { return false }
+    guard publications.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)
       && allIndexes.allSatisfy { index in

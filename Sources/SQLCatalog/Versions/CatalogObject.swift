@@ -46,7 +46,7 @@ final class CatalogObject: Sendable {
       type = resolved.definition(schemaName: others[stored.schema]?.schema?.name ?? "")
       typeDescriptor = resolved
     case .routine(let stored): routine = stored.mappingTypes { $0.resolved(others.userType) }
-    case .database, .schema, .addOn, .statistics: break
+    case .database, .schema, .addOn, .publication, .statistics: break
     }
     self.relations = relations
     self.routine = routine
@@ -56,6 +56,7 @@ final class CatalogObject: Sendable {
 
   var enumeration: EnumType? { if case .enumeration(let enumeration)? = type?.kind { enumeration } else { nil } }
   var addOn: AddOnDescriptor? { if case .addOn(let addOn) = entry { addOn } else { nil } }
+  var publication: Publication? { if case .publication(let publication) = entry { publication } else { nil } }
   var database: DatabaseDescriptor? { if case .database(let database) = entry { database } else { nil } }
   var schema: SchemaDescriptor? { if case .schema(let schema) = entry, !schema.isDropped { schema } else { nil } }
   var table: TableDescriptor? { if case .table(let table)? = relations.first { table } else { nil } }
@@ -72,6 +73,7 @@ final class CatalogObject: Sendable {
     case .type(let type): [ObjectName(type.name, in: type.schema)]
     case .routine(let routine): [ObjectName(routine)]
     case .addOn(let addOn): [addOn.objectName]
+    case .publication(let publication): [publication.objectName]
     default: relations.map { ObjectName($0.identity.name, in: $0.identity.schema) }
     }
   }
@@ -81,7 +83,8 @@ final class CatalogObject: Sendable {
     let own: [OID] =
       table.map { $0.allIndexes.map(\.oid) + $0.constraintOIDs } ?? typeDescriptor?.checks.map(\.oid) ?? []
     let ofPolicies: [OID] = policies.map { $0.oid }
-    return own + ofPolicies + triggers.map { $0.oid }
+    let ofMemberships: [OID] = table?.publications.map { $0.oid } ?? []
+    return own + ofPolicies + ofMemberships + triggers.map { $0.oid }
   }
 
   private var policies: [RowPolicy] { table?.rowSecurity.policies ?? [] }
@@ -117,6 +120,7 @@ final class CatalogObject: Sendable {
     case .type(let type): return type.dependencies
     case .routine(let routine): return routine.dependencies
     case .addOn(let addOn): return addOn.dependencies
+    case .publication(let publication): return publication.schemas.map { $0.schema }
     case .sequence(let sequence): return sequence.column.map { [$0.table] } ?? []
     default: return []
     }
@@ -149,11 +153,13 @@ final class CatalogObject: Sendable {
     case .addOn(let addOn):
       groups += [.addOns, .addOns(in: addOn.schema)]
       if addOn.operation != nil { groups.append(.operators) }
+    case .publication(let publication): groups += [.publications, .named(publication.name)]
     case .schema: groups.append(.schemas)
     case .routine(let routine): groups += [.routines, .routines(in: routine.schema), .routines(named: routine.name)]
     case .table(let table):
       groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
       if let link = table.partitionOf { groups.append(.partitions(of: link.parent)) }
+      for membership in table.publications { groups.append(.dependents(of: membership.publication)) }
       if table.conversion != nil { groups.append(.convertedTables) }
       if !table.rowSecurity.isUnused { groups.append(.securedTables) }
     default: break
@@ -183,7 +189,7 @@ struct ObjectName {
 /// A set of objects that `CatalogIndex` can list.
 struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
-    case addOns, addOnsInSchema, operators, partitions
+    case addOns, addOnsInSchema, operators, partitions, publications
     case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
     case routines, routinesInSchema, routinesNamed, nativeTableUsers, securedTables
   }
@@ -197,6 +203,7 @@ struct ObjectGroup: Hashable {
   static let types = ObjectGroup(.types)
   static let convertedTables = ObjectGroup(.convertedTables)
   static let securedTables = ObjectGroup(.securedTables)
+  static let publications = ObjectGroup(.publications)
   static let addOns = ObjectGroup(.addOns)
   /// It also has the casts.
   static let operators = ObjectGroup(.operators)

@@ -225,6 +225,9 @@ struct ColumnEditor {
           isKey ? .invalidTableDefinition : .syntaxError,
           "column \"\(name)\" is \(isKey ? "in a primary key" : "an identity column")")
       }
+      guard isNotNull || ReplicaIdentity(of: table).index?.columns.contains(where: { $0.id == column.id }) != true else {
+        throw SQLError(.invalidTableDefinition, "column \"\(name)\" is in the index of the replica identity")
+      }
       table.columns[position].isNotNull = isNotNull
       if isNotNull, !column.isNotNull { try TableRebuilder(session).validate(table, checks: []) }
     case .addIdentity(let identity):
@@ -356,6 +359,9 @@ struct ColumnEditor {
     try check([column])
     for (policy, _) in editor.names.catalog.policies(using: table) where policy.uses(column: column.id, of: table) {
       throw SQLError(.featureNotSupported, "cannot alter type of a column used by policy \"\(policy.name)\"")
+    }
+    if editor.names.catalog.table(table)?.publications.contains(where: { $0.usedColumns.contains(column.id) }) == true {
+      throw SQLError(.featureNotSupported, "cannot alter type of a column used by a publication")
     }
     guard editor.names.catalog.routines(usingColumn: column.id, of: table).isEmpty else {
       throw SQLError(

@@ -223,6 +223,7 @@ struct ObjectDropper {
         from: "schema \(dropped.name)")
     }
     try remove(contents)
+    try PublicationEditor(editor).remove(schema: dropped.oid)
     try ObjectAccess(editor.session).dropped(editor.session.securable(dropped), schema: dropped.oid)
     var schema = dropped
     schema.isDropped = true
@@ -266,6 +267,11 @@ struct ObjectDropper {
     }
     try RowPolicyEditor(editor).dropPolicies(using: oid, column: id) {
       try cascade(to: $0, from: "column \(name) of table \(table.name)")
+    }
+    for membership in table.publications where membership.usedColumns.contains(id) {
+      let publication: String = catalog.stored.publication(membership.publication)?.name ?? ""
+      try cascade(to: "table \(table.name) in publication \(publication)", from: "column \(name) of table \(table.name)")
+      try editor.updateTable(oid) { $0.publications.removeAll { $0.oid == membership.oid } }
     }
     let views = catalog.views(using: oid).filter { $0.uses(column: id, of: oid) }.map(\.oid)
     for view in views { try cascade(to: describe(view), from: "column \(name) of table \(table.name)") }

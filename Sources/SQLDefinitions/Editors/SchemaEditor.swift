@@ -84,6 +84,7 @@ package struct SchemaEditor {
     case .createSchema(let name, let owner, let elements, let ifNotExists):
       try createSchema(
         name ?? owner.name(in: session), owner: owner.name(in: session), elements, ifNotExists: ifNotExists)
+    case .publication(let command): try PublicationEditor(self).run(command)
     case .policy(let command): try RowPolicyEditor(self).run(command)
     case .trigger(let command): try TriggerEditor(self).run(command)
     case .rename(let object, let name):

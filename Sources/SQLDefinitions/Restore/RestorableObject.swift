@@ -66,7 +66,7 @@ extension CatalogEntry {
     case .routine(let routine): routine
     case .enumeration(let type): type
     case .type(let type): type
-    case .database, .schema, .statistics: nil
+    case .database, .schema, .publication, .statistics: nil
     }
   }
 }

@@ -312,7 +312,9 @@ final class RestoredDefinitions {
       warnings.append(
         "the copy of \(backup.describe(source)) keeps trigger \(trigger.name), whose function may write to live tables")
     }
+    if !source.publications.isEmpty { warnings.append("\(backup.describe(source)) was not added to its publications") }
     var table = source
+    table.publications = []
     table.referencedBy.removeAll { created[$0] == nil }
     table.foreignKeys.removeAll { created[$0.parent] == nil }
     if !table.isPartitioned { table.indexes.removeAll { !$0.isValid } }

@@ -37,6 +37,7 @@ package final class TableWriter {
   /// Whether an update keeps the values of the primary key.
   private let updatesKeepKeys: Bool
   private let hasPrimaryKey: Bool
+  private let unpublishable: UnpublishableChanges?
   /// The positions of the key columns that an update may change.
   private let assignedKeyColumns: [Int]
   private var resolved: ResolvedLayout
@@ -80,6 +81,7 @@ package final class TableWriter {
     updatesKeepKeys = keepsKeys
     assignedKeyColumns = table.keyColumnPositions.filter { !unchanged.contains($0) }
     hasPrimaryKey = table.primaryKey != nil
+    unpublishable = rules.unpublishable
     resolved = ResolvedLayout(table, index: nil)
     self.context = context
   }
@@ -222,6 +224,7 @@ package final class TableWriter {
 
   /// Appends the removals, the additions and the keys of one change. Returns the key of its new row.
   private func translate(_ change: Change, _ primary: TableLayout) throws -> [UInt8]? {
+    if let unpublishable, change.old != nil { try unpublishable.check(change.new == nil ? .delete : .update) }
     let start = (removals: removals.count, additions: additions.count)
     var newKey: [UInt8]?
     var keepsKey = false

@@ -88,7 +88,11 @@ extension Binder {
       return row(
         try items.flatMap { try expand($0, in: scope) }.enumerated().map { Output(name: "f\($0 + 1)", value: $1.value) }
       )
-    case .cast(let operand, let name):
+    case .cast(let operand, var name):
+      // Tools of change capture combine such a literal with `pg_current_xact_id()`, which is a `bigint` here.
+      if case .string = operand.kind, name.name.name == "xid8", name.name.schema == nil {
+        newFunction = exchange(&name.name.name, with: "int8")
+      }
       let (type, modifier) = try resolve(name)
       return try cast(operand, to: type, modifier: modifier, in: scope)
     case .collate(let operand, let name):

@@ -84,6 +84,9 @@ extension Binder {
   func plan(_ original: Modification, _ input: Plan, assignments: [Syntax.Assignment] = []) throws -> Plan {
     var change = original
     var table = change.table
+    if let unpublishable = change.rules.unpublishable, change.viewEvent == nil, security.appliesPolicies {
+      try change.events.forEach(unpublishable.check)
+    }
     if !table.triggers.isEmpty || table.isPartitioned {
       let assigned: [UInt16] = try assignments.flatMap { $0.columns }.map {
         table.columns[try table.position(of: $0)].id

@@ -16,6 +16,7 @@ package struct TableRules {
   package var generated: [(position: Int, value: Expression)] = []
   /// Set by whoever writes new rows to a partition.
   package var partition: PartitionConstraint?
+  package var unpublishable: UnpublishableChanges?
 }
 
 /// An index with its expressions bound.
@@ -115,10 +116,11 @@ extension Binder {
       table: table, columns: ids,
       checks: try table.checks.map { try condition($0.expression, in: table, columns: ids) },
       indexes: try table.indexes.map { try rule(for: $0, of: table, columns: ids) },
-      generated: try generatedValues(of: table, columns: ids))
+      generated: try generatedValues(of: table, columns: ids),
+      unpublishable: UnpublishableChanges.of(table, in: resolver.catalog.stored))
   }
 
-  private func condition(_ stored: StoredExpression, in table: TableDescriptor, columns ids: [ColumnID]) throws
+  package func condition(_ stored: StoredExpression, in table: TableDescriptor, columns ids: [ColumnID]) throws
     -> Expression
   {
     try require(bind(stored, in: table, columns: ids), toBe: .bool, in: "CHECK")

@@ -12,13 +12,13 @@ package final class Binder {
     case from = "functions in FROM", values = "VALUES", update = "UPDATE", returning = "RETURNING"
     case check = "check constraints", defaultValue = "DEFAULT expressions", parameter = "EXECUTE parameters"
     case index = "index expressions", transform = "transform expressions", callArgument = "CALL arguments"
-    case sample = "TABLESAMPLE"
+    case sample = "TABLESAMPLE", publication = "row filters"
     case trigger = "trigger WHEN conditions", generation = "column generation expressions"
     case mergeCondition = "MERGE WHEN conditions", copyCondition = "COPY FROM WHERE conditions"
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
     var allowsSubqueries: Bool {
-      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition]
+      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition, .publication]
         .contains(self)
     }
   }

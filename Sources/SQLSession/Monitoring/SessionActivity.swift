@@ -15,6 +15,8 @@ package final class SessionActivity: Sendable {
     package var transactionStart: Int64?
     package var changedAt: Int64
     var copy: CopyProgress.State?
+    /// Set for a replication connection.
+    package var sender: SenderStatus?
   }
 
   let processID: Int32
@@ -58,6 +60,7 @@ package final class SessionActivity: Sendable {
     json.add("query_id", integer: state.statement?.fingerprint)
     json.add("query", state.statement?.text ?? "")
     state.copy?.add(to: &json)
+    state.sender?.add(to: &json)
     return json.finish()
   }
 }

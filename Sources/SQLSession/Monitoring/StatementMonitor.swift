@@ -42,14 +42,14 @@ package final class StatementMonitor: Sendable {
   private let registry = SessionMutex(Registry())
   private let slowNanoseconds = Atomic(UInt64.max)
   private let observer: Observer?
-  private let facts = SessionMutex<(startedAt: Int64, connectionsMax: Int)>((0, 0))
+  private let facts = SessionMutex<(startedAt: Int64, connectionsMax: Int, systemIdentifier: UInt64)>((0, 0, 0))
 
   static let slowStatementsMax = 500
 
   package init(observer: Observer?) { self.observer = observer }
 
-  /// When the node has started, and its setting `connections`.
-  package var node: (startedAt: Int64, connectionsMax: Int) {
+  /// When the node has started, its setting `connections`, and a number that stands for its cluster.
+  package var node: (startedAt: Int64, connectionsMax: Int, systemIdentifier: UInt64) {
     get { facts.withLock { $0 } }
     set { facts.withLock { $0 = newValue } }
   }

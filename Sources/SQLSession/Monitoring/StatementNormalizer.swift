@@ -12,7 +12,7 @@ package final class StatementSummary: Sendable {
 
   static let textBytesMax = 1_024
 
-  init(normalized: [UInt8]) {
+  package init(normalized: [UInt8]) {
     text = String(utf8: normalized.truncated(toBytes: Self.textBytesMax))
     fingerprint = Int64(truncatingIfNeeded: normalized.withBytes { stableHash($0) })
   }

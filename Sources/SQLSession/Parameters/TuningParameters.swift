@@ -23,7 +23,7 @@ package enum TuningParameters {
     vacuum_cost_page_dirty=20 vacuum_cost_page_hit=1 vacuum_cost_page_miss=2 vacuum_failsafe_age=1600000000
     vacuum_freeze_min_age=50000000 vacuum_freeze_table_age=150000000 vacuum_multixact_failsafe_age=1600000000
     vacuum_multixact_freeze_min_age=5000000 vacuum_multixact_freeze_table_age=150000000 wal_compression=off
-    wal_init_zero=on wal_recycle=on wal_sender_timeout=1min wal_skip_threshold=2MB
+    wal_init_zero=on wal_recycle=on wal_skip_threshold=2MB
     """.utf8.split(whereSeparator: \.isSpace).map { entry in
       let parts = entry.split(separator: UInt8(ascii: "="))
       return (String(utf8: parts[0]), String(utf8: parts[1]))

@@ -114,7 +114,7 @@ package final class Settings {
   private static let computed = [
     "audit_fail_closed", "audit_log", "audit_retention", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype",
     "max_connections", "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
-    "transaction_read_only",
+    "transaction_read_only", "max_wal_senders",
   ]
   package static let names = (allDefinitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
 
@@ -159,6 +159,7 @@ package final class Settings {
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
     Definition("traceparent", "") { $0.isEmpty || TraceParent($0.utf8) != nil ? $0 : nil },
+    Definition("wal_sender_timeout", "1min", duration),
     Definition("work_mem", "64MB", memory),
     Definition("TimeZone", "UTC") { try SQLTimeZone.find(setting: $0)?.name },
     Definition("DateStyle", "ISO, MDY") { DateStyle().applying($0) == nil ? nil : $0 },
@@ -210,8 +211,9 @@ package final class Settings {
     Definition("hot_standby", "on"),
     Definition("max_function_args", "100"),
     Definition("max_prepared_transactions", "0"),
-    Definition("max_replication_slots", "0"),
-    Definition("max_wal_senders", "0"),
+    Definition("max_replication_slots", String(ReplicationSlots.countMax)),
+    Definition("data_directory_mode", "0700"),
+    Definition("wal_level", "logical"),
     Definition("shared_preload_libraries", ""),
     Definition("ssl_library", "OpenSSL"),
     Definition("track_commit_timestamp", "off"),
@@ -390,6 +392,12 @@ package final class Settings {
       guard let method = PlanMethods.parameters.first(where: { $0.name == key })?.method else { return }
       if canonical == "on" { disabledMethods.subtract(method) } else { disabledMethods.formUnion(method) }
     }
+  }
+
+  /// The value of `wal_sender_timeout`, or nil if it is off.
+  package var senderTimeout: Nanoseconds? {
+    guard let text = try? get("wal_sender_timeout").value, let time = Self.milliseconds(text), time > 0 else { return nil }
+    return .milliseconds(UInt64(time))
   }
 
   /// The approximate memory of the changed values, in bytes.

@@ -3,6 +3,7 @@ import FSSQLTypes
 
 extension Parser {
   static func definition(_ pointer: Node) throws -> Syntax.Definition {
+    if let command = try PublicationParser.command(pointer.pointee) { return .publication(command) }
     if let definition = try addOnDefinition(pointer) { return .addOn(definition) }
     if let definition = try OperatorParser.definition(pointer) { return .operatorOrCast(definition) }
     if let command = try triggerCommand(pointer.pointee) { return .trigger(command) }

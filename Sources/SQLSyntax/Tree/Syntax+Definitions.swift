@@ -51,6 +51,7 @@ extension Syntax {
     case type(TypeDefinition)
     indirect case routine(RoutineDefinition)
     indirect case addOn(AddOnDefinition)
+    indirect case publication(PublicationCommand)
     indirect case operatorOrCast(OperatorDefinition)
     /// Without a name, the schema is named after its owner.
     case createSchema(String?, owner: RoleName, [SchemaElement], ifNotExists: Bool)
@@ -236,6 +237,7 @@ extension Syntax.Definition {
       "ALTER " + object.kind.rawValue.uppercased()
     case .trigger(let command): command.tag
     case .policy(let command): command.tag
+    case .publication(let command): command.tag
     case .comment: "COMMENT"
     case .drop(let kind, _, _, _, _): "DROP " + kind.rawValue.uppercased()
     case .truncate: "TRUNCATE TABLE"

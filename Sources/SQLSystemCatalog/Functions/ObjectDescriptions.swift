@@ -25,6 +25,7 @@ extension NameResolver {
     case SystemOID.relation: return describe(relation: oid, column: column)
     case SystemOID.type: return catalog.type(oid).map { "type " + displayName($0, modifier: -1) }
     case SystemOID.namespace: return catalog.schema(oid).map { "schema " + $0.name }
+    case SystemOID.publication: return catalog.stored.publication(oid).map { "publication " + $0.name }
     case SystemOID.policy:
       return catalog.policy(oid).map { "policy \($0.policy.name) on table \(displayName(Relation.table($0.table)))" }
     case SystemOID.rule: return describe(relation: oid).map { "rule _RETURN on " + $0 }

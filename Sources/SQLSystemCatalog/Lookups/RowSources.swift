@@ -15,6 +15,7 @@ struct RowSources {
 
   var builtInAddOns: [AddOnDescriptor] { oids?.compactMap { BuiltInAddOns.find($0) } ?? BuiltInAddOns.all }
   var addOns: [AddOnDescriptor] { oids?.compactMap { $0 < 16_384 ? nil : catalog.addOn($0) } ?? catalog.stored.addOns }
+  var publications: [Publication] { oids?.compactMap { catalog.stored.publication($0) } ?? catalog.stored.publications }
   var schemas: [SchemaDescriptor] { oids?.compactMap { catalog.schema($0) } ?? catalog.stored.schemas }
   /// The enum types, composite types and domains.
   var types: [UserType] {

@@ -83,6 +83,7 @@ extension CatalogSnapshot {
       guard case .index(_, let table) = relation else { return [oid] }
       return [oid, table.oid]
     }
+    if let holder = stored.holder(ofMembership: oid) { return [oid, holder] }
     if let type = domain(withConstraint: oid) ?? compositeType(withRelation: oid) { return [oid, type.oid] }
     let owner = table(withConstraint: oid)?.oid ?? type(oid)?.dependency
     return [oid, owner ?? ColumnDefaults.table(of: oid)].compactMap { $0 }

@@ -45,6 +45,7 @@ struct Dependencies {
     AddOnKind.cast.list,
     SystemOID.type, SystemOID.relation, SystemOID.defaultValue, SystemOID.constraint, SystemOID.namespace,
     SystemOID.rule, SystemOID.trigger, SystemOID.policy, SystemOID.routine,
+    SystemOID.publication, SystemOID.publishedTable, SystemOID.publishedSchema,
   ]
 
   private let catalog: CatalogSnapshot
@@ -66,6 +67,7 @@ struct Dependencies {
     for (trigger, relation) in view.triggers { add(trigger, of: relation.identity.oid) }
     for routine in view.sources.routines { add(routine) }
     for addOn in view.sources.addOns { add(addOn) }
+    for publication in view.sources.publications { add(publication) }
     for entry in view.defaults {
       let address = Address(list: SystemOID.defaultValue, oid: entry.oid)
       let isGenerated = catalog.table(entry.table)?.column(entry.column).generation != nil
@@ -163,6 +165,7 @@ struct Dependencies {
     if let type = table.ofType { add(.relation(table.oid), on: .type(type)) }
     addPartitioning(of: table)
     for policy in table.rowSecurity.policies { add(policy, of: table.oid) }
+    for membership in table.publications { add(membership, of: table.oid) }
     for index in table.allIndexes {
       if let constraint = index.constraint { add(.relation(index.oid), on: .constraint(constraint), .internal) }
       let dependent = index.constraint.map(Address.constraint) ?? .relation(index.oid)
@@ -182,6 +185,21 @@ struct Dependencies {
       add(.constraint(key.oid), onColumns: key.parentColumns, of: key.parent)
       add(.constraint(key.oid), on: .relation(key.parentIndex))
     }
+  }
+
+  private mutating func add(_ publication: Publication) {
+    for membership in publication.schemas {
+      let address = Address(list: SystemOID.publishedSchema, oid: membership.oid)
+      add(address, on: Address(list: SystemOID.publication, oid: publication.oid), .automatic)
+      add(address, on: .schema(membership.schema), .automatic)
+    }
+  }
+
+  private mutating func add(_ membership: Publication.TableMembership, of table: OID) {
+    let address = Address(list: SystemOID.publishedTable, oid: membership.oid)
+    add(address, on: Address(list: SystemOID.publication, oid: membership.publication), .automatic)
+    add(address, on: .relation(table), .automatic)
+    for column in membership.usedColumns { add(address, on: .relation(table, column: column)) }
   }
 
   private mutating func add(_ policy: RowPolicy, of table: OID) {

@@ -70,7 +70,7 @@ extension SystemTable {
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
       row["usesysid"] = record.text("usename").map(SystemView.roleOID) ?? .null
       row["client_addr"] = record.text("client_addr").map(SessionEndpoints.address) ?? .null
-      row["backend_type"] = .text("client backend")
+      row["backend_type"] = .text(record.text("sender_state") == nil ? "client backend" : "walsender")
       if record.text("state") != "active" {
         (row["wait_event_type"], row["wait_event"]) = (.text("Client"), .text("ClientRead"))
       } else if case let processID = record.integer("pid"),

@@ -40,6 +40,7 @@ package struct SystemView {
       for check in type.checks { add(check.comment, check.oid, SystemOID.constraint) }
     }
     for addOn in sources.builtInAddOns + sources.addOns { add(addOn.comment, addOn.oid, addOn.kind.list) }
+    for publication in sources.publications { add(publication.comment, publication.oid, SystemOID.publication) }
     for routine in sources.routines { add(routine.comment, routine.oid, SystemOID.routine) }
     for relation in sources.userRelations {
       add(relation.comment, relation.identity.oid, SystemOID.relation)

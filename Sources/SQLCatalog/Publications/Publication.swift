@@ -1,0 +1,121 @@
+import FSSQLSyntax
+import FSSQLTypes
+
+/// A named set of tables whose changes are sent to consumers of logical replication (Docs/Decisions/0152).
+///
+/// It is stored as JSON, so renaming a property changes the format. Needs cluster version 2.
+package struct Publication: Codable, Sendable {
+  package struct SchemaMembership: Codable, Sendable {
+    package let oid: OID
+    package let schema: OID
+
+    package init(oid: OID, schema: OID) {
+      self.oid = oid
+      self.schema = schema
+    }
+  }
+
+  /// Says that a publication names a table. It is stored in the table's descriptor.
+  package struct TableMembership: Codable, Sendable {
+    package let oid: OID
+    package let publication: OID
+    /// The ids in the column list, in ascending order. Nil stands for all present and future columns.
+    package var columns: [UInt16]?
+    package var filter: StoredExpression?
+
+    package init(oid: OID, publication: OID) {
+      self.oid = oid
+      self.publication = publication
+    }
+
+    package var isWholeTable: Bool { columns == nil && filter == nil }
+    package var usedColumns: [UInt16] { (columns ?? []) + (filter?.columns ?? []) }
+  }
+
+  /// How a publication presents the rows of one table.
+  package struct Route {
+    /// The table itself, or the ancestor whose name and columns are used.
+    package let table: TableDescriptor
+    /// The number of levels from the table up to that ancestor.
+    package let height: Int
+    /// The column list and the filter, in terms of `table`.
+    package let membership: TableMembership?
+  }
+
+  package let oid: OID
+  package var name: String
+  package var owner: String
+  package var comment: String?
+  package var events: [TriggerEvent] = [.insert, .update, .delete, .truncate]
+  /// The option `publish_via_partition_root`.
+  package var usesPartitionRoot = false
+  package let hasAllTables: Bool
+  package var schemas: [SchemaMembership] = []
+
+  package init(oid: OID, name: String, owner: String, hasAllTables: Bool) {
+    self.oid = oid
+    self.name = name
+    self.owner = owner
+    self.hasAllTables = hasAllTables
+  }
+
+  var objectName: ObjectName { ObjectName("\(name) (publication)", in: SchemaDescriptor.system.oid) }
+  package var nameKey: CatalogKey { .name(schema: objectName.namespace, objectName.text) }
+
+  package func includes(schema: OID) -> Bool { hasAllTables || schemas.contains { $0.schema == schema } }
+
+  package func membership(of table: TableDescriptor) -> TableMembership? {
+    table.publications.first { $0.publication == oid }
+  }
+
+  /// Returns nil unless the publication includes the table or one of its ancestors.
+  package func route(of table: TableDescriptor, in catalog: StoredCatalog) -> Route? {
+    guard table.isPublishable else { return nil }
+    let lineage: [TableDescriptor] = [table] + catalog.ancestors(of: table)
+    guard let top = lineage.lastIndex(where: { includes(schema: $0.schema) || membership(of: $0) != nil }) else {
+      return nil
+    }
+    let height = usesPartitionRoot ? top : 0
+    let shown = lineage[height]
+    // A table that is also published through its schema has no filter.
+    return Route(table: shown, height: height, membership: includes(schema: shown.schema) ? nil : membership(of: shown))
+  }
+
+  /// Returns the tables under whose names rows are sent.
+  package func routes(in catalog: CatalogSnapshot) -> [Route] {
+    catalog.tables.compactMap { (table: TableDescriptor) -> Route? in
+      guard usesPartitionRoot || !table.isPartitioned, let route = route(of: table, in: catalog.stored) else {
+        return nil
+      }
+      return route.height == 0 ? route : nil
+    }
+  }
+
+  package static func missing(_ name: String) -> SQLError {
+    SQLError(.undefinedObject, "publication \"\(name)\" does not exist")
+  }
+}
+
+extension TableDescriptor {
+  /// False for a temporary or unlogged table, and for a materialized view.
+  package var isPublishable: Bool { !oid.isTemporary && materialized == nil && hints?[.persistence] == nil }
+}
+
+extension StoredCatalog {
+  /// Sorted by OID.
+  package var publications: [Publication] { index.members(of: .publications).compactMap { $0.publication } }
+
+  package func publication(_ oid: OID) -> Publication? { index[oid]?.publication }
+
+  package func publication(named name: String) -> Publication? {
+    index.members(of: .named(name)).compactMap { $0.publication }.first { $0.name == name }
+  }
+
+  /// Returns the OID of the table or the publication that stores the membership with this OID.
+  package func holder(ofMembership oid: OID) -> OID? {
+    if let table = index.table(withPart: oid)?.table {
+      return table.publications.contains { $0.oid == oid } ? table.oid : nil
+    }
+    return publications.first { $0.schemas.contains { $0.oid == oid } }?.oid
+  }
+}

@@ -1,0 +1,124 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// The output plugin `pgoutput`. It turns the events of a slot into the messages for one consumer's publications.
+///
+///     Begin   (Type* Relation)?  Insert | Update | Delete | Truncate   …   Commit
+///
+/// Each transaction is judged by the catalog as of its commit, so it yields the same rows whenever it is read. A transaction without
+/// a published change yields nothing.
+package final class PGOutput {
+  package typealias Emit = (LogSequenceNumber, [UInt8]) throws -> Void
+
+  private let session: SessionState
+  private let publicationNames: [String]
+  private let writer: PGOutputWriter
+  /// The current or the last transaction.
+  private var transaction: DecodedTransaction?
+  private var hasSentBegin = false
+  /// By the OID of the changed table, with nil if that is not published. Never iterated.
+  private var tables: [OID: PublishedTable?] = [:]
+  /// The replica identity in the last Relation message for each shown table. Never iterated.
+  private var described: [OID: ReplicaIdentity.Kind] = [:]
+
+  private static let tablesMax = 4_096
+  /// The work of examining one column for one publication (`WorkCounter`).
+  private static let columnWork = 16
+
+  /// Throws the errors of `PGOutputOptions`.
+  package init(options: [(name: String, value: String?)], _ session: SessionState) throws {
+    let parsed = try PGOutputOptions(options)
+    self.session = session
+    publicationNames = parsed.publications
+    writer = PGOutputWriter(session: session, isBinary: parsed.isBinary)
+  }
+
+  /// Whether a message is Relation or Type. These share the LSN of the next change.
+  package static func isDescription(_ message: [UInt8]) -> Bool { message[0].is("R") || message[0].is("Y") }
+
+  /// Passes each message to `emit`. Throws 42704 if a publication did not exist at the time of a change.
+  package func encode(_ event: DecodedEvent, emit: Emit) throws {
+    switch event {
+    case .begin(let next):
+      if next.catalogGeneration != transaction?.catalogGeneration {
+        tables = [:]
+        described = [:]
+      }
+      transaction = next
+      hasSentBegin = false
+    case .change(let change): try encode(change, emit)
+    case .truncate(let truncated, let lsn): try encode(truncationOf: truncated, at: lsn, emit)
+    case .commit(let ended): if hasSentBegin { try emit(ended.endLSN, writer.commit(ended)) }
+    }
+  }
+
+  private var current: DecodedTransaction {
+    guard let transaction else { preconditionFailure("a change belongs to a transaction") }
+    return transaction
+  }
+
+  private func encode(_ change: DecodedChange, _ emit: Emit) throws {
+    // Both halves of a split update count as updates, so that no publication has only one of them.
+    let event: TriggerEvent = change.stored.before == nil ? .insert : change.stored.after == nil ? .delete : .update
+    guard let table = try published(change.table), table.publishes(event) else { return }
+    // An update that crosses the filter becomes an insert or a delete.
+    let rows = try change.rows()
+    let old = try table.visible(rows.old, for: event, session)
+    let new = try table.visible(rows.new, for: event, session)
+    guard old != nil || new != nil else { return }
+    // A writer can overlap the creation of a publication, and a root can lack its partitions' key. The whole row then serves as one.
+    let identity: ReplicaIdentity.Kind = old != nil && !table.hasKey ? .full : table.identity.kind
+    try announce(table, identity: identity, at: change.lsn, emit)
+    try emit(change.lsn, writer.change(from: old, to: new, of: table, identity: identity))
+  }
+
+  private func encode(truncationOf truncated: [TableDescriptor], at lsn: LogSequenceNumber, _ emit: Emit) throws {
+    var sent: [PublishedTable] = []
+    for descriptor in truncated {
+      // The truncation of one partition cannot be expressed in terms of its root.
+      guard let table = try published(descriptor), table.publishes(.truncate), table.shown.oid == descriptor.oid else {
+        continue
+      }
+      try announce(table, identity: table.identity.kind, at: lsn, emit)
+      sent.append(table)
+    }
+    if !sent.isEmpty { try emit(lsn, writer.truncate(sent)) }
+  }
+
+  /// Sends whatever must precede a change of this table.
+  private func announce(
+    _ table: PublishedTable, identity: ReplicaIdentity.Kind, at lsn: LogSequenceNumber, _ emit: Emit
+  ) throws {
+    if !hasSentBegin { try emit(current.beginLSN, writer.begin(current)) }
+    hasSentBegin = true
+    guard described.updateValue(identity, forKey: table.shown.oid) != identity else { return }
+    for type in table.positions.map({ table.shown.columns[$0].type }) where type.oid >= PGOutputWriter.firstCustomType {
+      try emit(lsn, writer.type(type, in: current.catalog))
+    }
+    try emit(lsn, writer.relation(table, identity: identity, in: current.catalog))
+  }
+
+  private func published(_ table: TableDescriptor) throws -> PublishedTable? {
+    if let known = tables[table.oid] { return known }
+    session.charge(work: Self.columnWork * publicationNames.count * table.columns.count)
+    let found = try PublishedTable(table, by: publicationNames.map(publication), in: current.catalog, session)
+    if let found {
+      let read: [Requirement] = [table, found.shown].map {
+        Requirement(object: Securable(Relation.table($0), in: session.database), privileges: .select)
+      }
+      try session.access.recordAccess(read, statement: "logical replication")
+    }
+    if tables.count >= Self.tablesMax { tables = [:] }
+    tables[table.oid] = .some(found)
+    return found
+  }
+
+  private func publication(named name: String) throws -> Publication {
+    if let found = current.catalog.stored.publication(named: name) { return found }
+    var error = Publication.missing(name)
+    error.detail = "It did not exist when the transaction that ends at \(current.endLSN.text) committed."
+    error.hint = "Create a publication before its slot. pg_replication_slot_advance skips older transactions."
+    throw error
+  }
+}
