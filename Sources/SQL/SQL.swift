@@ -15,7 +15,7 @@
 //     SQLSubscriber                         follows the publications of other servers
 //     SQL                                   the entry points
 //     SQLDefinitions    SQLSystemCatalog    CREATE, ALTER and GRANT; system tables and system functions
-//     SQLProcedural                         PL/pgSQL
+//     SQLProcedural     SQLDecoding         PL/pgSQL; replication slots and pgoutput
 //     SQLSession                            sessions, transactions and statements' contexts
 //     SQLExecutor                           runs plans
 //     SQLStorage                            stored rows, the node's transaction, vectors and temporary files

@@ -17,7 +17,7 @@ enum FunctionVersions {
     pg_create_logical_replication_slot pg_drop_replication_slot pg_current_wal_lsn pg_current_wal_insert_lsn
     pg_current_wal_flush_lsn pg_last_wal_receive_lsn pg_last_wal_replay_lsn
     txid_current txid_current_if_assigned
-    pg_get_publication_tables pg_get_replica_identity_index pg_last_wal_receive_lsn pg_last_wal_replay_lsn
+    pg_get_publication_tables pg_get_replica_identity_index
     array_to_tsvector get_current_ts_config json_to_tsvector jsonb_to_tsvector pg_describe_object phraseto_tsquery
     to_tsquery ts_debug ts_lexize ts_parse ts_stat ts_token_type websearch_to_tsquery
     _pg_expandarray bit_count boolsend byteasend date_send float4send float8send get_bit int2send int4send int8send

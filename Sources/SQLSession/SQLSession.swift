@@ -25,7 +25,6 @@
 // - Routines/: the invocation of functions and procedures, the statements inside them, and bodies in SQL.
 // - PlanCache/: the plans that the sessions of a lane share, and the scopes in which they are valid.
 // - Access/: the access policy, and the checks of privileges.
-// - Publications/: `pgoutput`, which selects and encodes the published changes of a slot.
 // - Audit/: the audit log.
 // - ForeignKeys/: the checks and actions of foreign keys.
 // - Sequences/: `nextval` and its relatives.

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLDecoding
 import FSSQLDefinitions
 import FSSQLSession
 

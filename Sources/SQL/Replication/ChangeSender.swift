@@ -1,5 +1,6 @@
 import FSEncoding
 import FSPrimitives
+import FSSQLDecoding
 import FSSQLSession
 import FSSQLTypes
 

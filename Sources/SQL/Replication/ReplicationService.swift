@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLDecoding
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage

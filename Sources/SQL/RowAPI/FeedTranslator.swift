@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLDecoding
 import FSSQLSession
 import FSSQLStorage
 import FSSQLSystemCatalog
@@ -43,7 +44,8 @@ final class FeedTranslator {
       try checkNotReplaced(FeedOpener.storedTable(table, session))
     }
     guard let stored = reply.page else { return reply }
-    let page = try translate(stored.skippingChunks())
+    let cursor = FeedCursor(skippingChunksAfter: stored)
+    let page = try translate(FeedPage(stored.events, cursor: cursor, isLast: stored.isLast))
     reply.page = page
     guard jsonBytes > 0, let encode = call.request.encodeEvents else { return reply }
     try SQLLimits.checkMemory(jsonBytes)

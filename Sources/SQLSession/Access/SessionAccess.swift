@@ -270,7 +270,7 @@ package final class SessionAccess {
   }
 
   /// Records the accesses that are audited, without checking them. Throws 58030 if that fails and auditing fails closed.
-  func recordAccess(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
+  package func recordAccess(_ requirements: [Requirement], statement: @autoclosure () -> String? = nil) throws {
     guard !requirements.isEmpty, case let policy = try policy(), policy.isAuditing else { return }
     var recorded: [(key: String, privileges: Privileges)] = []
     for requirement in requirements {

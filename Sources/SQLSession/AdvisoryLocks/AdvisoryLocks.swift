@@ -224,7 +224,7 @@ package final class AdvisoryLocks {
   }
 
   /// Prevents the retry of a statement that has changed a replication slot under its `SlotLock`.
-  func noteSlotChange() { changedAt = session.host.now }
+  package func noteSlotChange() { changedAt = session.host.now }
 
   /// Whether a statement that began at `start` can be rolled back and repeated. A rollback neither undoes a change of
   /// session-level locks, nor resolves a deadlock in which they take part.

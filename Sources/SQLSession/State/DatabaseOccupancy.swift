@@ -104,7 +104,7 @@ extension CatalogKey {
 }
 
 extension SQLError {
-  static func dropped(_ database: DatabaseDescriptor) -> SQLError {
+  package static func dropped(_ database: DatabaseDescriptor) -> SQLError {
     SQLError(.invalidCatalogName, "database \"\(database.name)\" was dropped").with(severity: .fatal)
   }
 }

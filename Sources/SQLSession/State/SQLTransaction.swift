@@ -215,6 +215,22 @@ package final class SQLTransaction {
     if storage.isolation != .readCommitted, storage.beginTimestamp == nil { try storage.execute([]) }
   }
 
+  /// Whether the transaction keeps one snapshot, and has not used it yet.
+  package var canRestartSnapshot: Bool {
+    storage.isolation != .readCommitted && storage.outer == nil && statementCount == 0 && savepoints.isEmpty
+  }
+
+  /// Fixes the snapshot at the present, even if the node's transaction has begun, and returns it.
+  package func restartSnapshot() throws -> Timestamp {
+    precondition(canRestartSnapshot, "nothing depends on the old snapshot")
+    storage.rollBack()
+    storage.reset(isolation: storage.isolation)
+    isCatalogChecked = false
+    hasDirectoryOfSnapshot = false
+    try beginStatement(isCounted: true)
+    return storage.beginTimestamp ?? .zero
+  }
+
   /// Like `beginStatement`, for a further step of the same statement.
   package func renewSnapshot() throws {
     let session = session

@@ -31,7 +31,7 @@ package struct ServiceTable {
   }
 
   /// Returns the state key. Keys contain no zero that would need escaping.
-  func key(_ text: String) -> [UInt8] { prefix + text.utf8 + KeyValueTable.keyTerminator }
+  package func key(_ text: String) -> [UInt8] { prefix + text.utf8 + KeyValueTable.keyTerminator }
 
   /// Returns the range of the keys that start with `start`, or of those among them from `first` on.
   package func range(_ start: String, from first: String? = nil) -> KeyRange {
@@ -46,7 +46,7 @@ package struct ServiceTable {
   }
 
   /// Locks rows for update and returns their latest values, at any isolation level.
-  @discardableResult func lock(_ keys: [String], in storage: StorageTransaction) throws -> [[UInt8]?] {
+  @discardableResult package func lock(_ keys: [String], in storage: StorageTransaction) throws -> [[UInt8]?] {
     try storage.lock(keys.map(key), SessionLock(.update, ignoresSnapshot: true)).map {
       $0.map { Array(KeyValueTable.value(in: $0)) }
     }

@@ -33,11 +33,11 @@ package final class SessionState: CatalogContext, StorageSession {
   package var temporary: TemporarySchema?
   package internal(set) var notifications: SessionNotifications?
   /// See `SlotLock`.
-  package internal(set) var lockedSlots: [String] = []
+  package var lockedSlots: [String] = []
   /// The OIDs that are left for temporary objects.
   package var temporaryOIDs = OID.temporaryObjects
   /// False for the node's own sessions, including those of the row API.
-  var hasClient: Bool { processID != 0 }
+  package var hasClient: Bool { processID != 0 }
   package let cursors = Cursors()
   package let statements = StatementStack()
   package private(set) lazy var nested = NestedStatements(self)
@@ -313,7 +313,7 @@ package final class SessionState: CatalogContext, StorageSession {
   }
 
   /// Returns a timestamp that is later than every acknowledged commit.
-  func takeTimestamp() throws -> Timestamp {
+  package func takeTimestamp() throws -> Timestamp {
     try autonomously { storage in
       try storage.execute([])
       return storage.beginTimestamp ?? .zero
@@ -352,7 +352,7 @@ package final class SessionState: CatalogContext, StorageSession {
 
   // MARK: - Time and interruptions
 
-  var clockTime: Int64 { host.wallTime - Microseconds.unixEpoch }
+  package var clockTime: Int64 { host.wallTime - Microseconds.unixEpoch }
   package var transactionTime: Int64 { transaction.startTime }
 
   /// Begins a client's statement or call. The timeout defaults to the setting `statement_timeout`.

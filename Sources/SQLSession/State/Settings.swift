@@ -8,6 +8,9 @@ import FSSQLTypes
 ///
 /// It is immutable, so its identity can stand for its values.
 package final class Settings {
+  /// For the whole cluster.
+  package static let replicationSlotsMax = 64
+
   private struct Definition: Sendable {
     let name: String
     let initial: String
@@ -211,7 +214,7 @@ package final class Settings {
     Definition("hot_standby", "on"),
     Definition("max_function_args", "100"),
     Definition("max_prepared_transactions", "0"),
-    Definition("max_replication_slots", String(ReplicationSlots.countMax)),
+    Definition("max_replication_slots", String(Settings.replicationSlotsMax)),
     Definition("data_directory_mode", "0700"),
     Definition("wal_level", "logical"),
     Definition("shared_preload_libraries", ""),

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLDecoding
 import FSSQLExecutor
 import FSSQLFunctions
 import FSSQLSession

@@ -41,7 +41,6 @@ enum PublicationListing {
       return .integer(index.oid)
     }
     // No node ever receives PostgreSQL's log.
-    table.add("pg_last_wal_receive_lsn pg_last_wal_replay_lsn", [], .lsn, .volatile) { _ in .null }
   }
 
   private static func columns(of membership: Publication.TableMembership?) -> Datum {

@@ -5,14 +5,15 @@ import FSSQLStorage
 import FSSchema
 import FSTables
 
-extension FeedPage {
-  /// Moves the page's cursor past the chunks of large values that it has reached. They follow the rows of their table, and can
+extension FeedCursor {
+  /// Creates a page's cursor, moved past the chunks of large values that it has reached. They follow the rows of their table, and can
   /// take so long to read that a client would take the silence for a failure.
-  package func skippingChunks() -> FeedPage {
-    guard var round = cursor.round else { return self }
+  package init(skippingChunksAfter page: FeedPage) {
+    self = page.cursor
+    guard var round = page.cursor.round else { return }
     func isChunk(_ key: [UInt8], of id: TableID) -> Bool {
       TableLayout.isChunk(key: key)
-        && events.last { $0.tableWithRow?.id == id }?.tableWithRow.flatMap { StorageName.parse($0.name)?.id }
+        && page.events.last { $0.tableWithRow?.id == id }?.tableWithRow.flatMap { StorageName.parse($0.name)?.id }
           != nil
     }
     if round.isSnapshot { round.parts.removeAll { isChunk($0.span.start, of: $0.span.tables[0]) } }
@@ -20,9 +21,7 @@ extension FeedPage {
       guard let row = ChangeRequest.row(at: round.parts[index].from), isChunk(row.key, of: row.table) else { continue }
       round.parts[index].from = row.endOfTable
     }
-    var cursor = self.cursor
-    cursor.round = round
-    return FeedPage(events, cursor: cursor, isLast: isLast)
+    self.round = round
   }
 }
 

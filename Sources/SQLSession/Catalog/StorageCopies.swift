@@ -7,20 +7,20 @@ import FSTables
 ///
 /// In the change feed, a rewrite looks like a truncation that insertions follow. The commit therefore lists its copies in one row of
 /// the catalog, whose change tells a slot that those rows are not new. A table whose rows the transaction has also changed is left out.
-struct StorageCopies {
+package struct StorageCopies {
   /// The id of each copy's source, by the copy's id. Never iterated.
-  typealias Sources = [Int: Int]
+  package typealias Sources = [Int: Int]
 
   /// It includes the copies that were rolled back to a savepoint, because no table refers to their ids.
   private var copies: [(tables: [OID], source: Int, target: Int)] = []
   /// The copied rows of each table, which the transaction counts among its changed ones. Never iterated.
   private var copiedRows: [OID: Int] = [:]
 
-  static let key = "copies"
+  package static let key = "copies"
   /// The id that stands for a table of the row API.
-  static let nativeID = 0
+  package static let nativeID = 0
 
-  static func id(of table: TableDescriptor) -> Int { StorageName.parse(table.storage)?.id.map { Int($0) } ?? nativeID }
+  package static func id(of table: TableDescriptor) -> Int { StorageName.parse(table.storage)?.id.map { Int($0) } ?? nativeID }
 
   mutating func add(_ old: TableDescriptor, _ new: TableDescriptor, rows: Int) {
     guard !new.oid.isTemporary else { return }
@@ -39,7 +39,7 @@ struct StorageCopies {
   }
 
   /// Returns the id of the stored table from which a table's rows come, through any number of copies.
-  static func origin(of table: TableDescriptor, in sources: Sources) -> Int {
+  package static func origin(of table: TableDescriptor, in sources: Sources) -> Int {
     var origin = id(of: table)
     for _ in 0..<sources.count {
       guard let source = sources[origin] else { break }

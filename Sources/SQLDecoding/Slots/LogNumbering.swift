@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLTypes
 
 /// The LSNs of one database.

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
@@ -56,7 +57,7 @@ struct SlotFeed {
       if problem.code == .cursorTooOld || problem.code == .subscriptionNotFound { throw SlotLoss() }
       throw session.error(for: .problem(problem))
     }
-    guard let page = reply.page?.skippingChunks() else { preconditionFailure("the call returns a page") }
+    guard let page = reply.page else { preconditionFailure("the call returns a page") }
     var last: (table: TableID, kind: Kind)?
     for case .change(let change, let table, let time) in page.events {
       session.charge(work: 8)
@@ -64,7 +65,7 @@ struct SlotFeed {
       if let last, Self.counts(change.key, in: last.kind) { try visit(change, table, time) }
     }
     let hasAdvanced = page.cursor.after > cursor.after
-    cursor = page.cursor
+    cursor = FeedCursor(skippingChunksAfter: page)
     hasCaughtUp = hasCaughtUp || page.isLast
     if hasAdvanced, !hasCaughtUp { cursor.pollAt = .zero }
     return cursor.round == nil ? cursor.after : nil

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSTables
 
 /// Removes the temporary slots of sessions that have ended and the slots of dropped databases, and invalidates the slots whose changes

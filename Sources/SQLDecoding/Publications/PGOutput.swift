@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -1,5 +1,6 @@
 import FSEncoding
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLTypes
 
 /// Encodes the messages of `pgoutput` (PostgreSQL's manual, section 55.9). Values follow the session's settings.

@@ -1,4 +1,5 @@
 import FSAPI
+import FSSQLSession
 import FSSQLTypes
 import FSTables
 

@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema

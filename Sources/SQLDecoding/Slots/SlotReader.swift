@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLTypes
 
 /// Returns the transactions of a slot that the session has locked, and stores what its consumer confirms.

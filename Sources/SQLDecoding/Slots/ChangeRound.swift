@@ -2,6 +2,7 @@ import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLSession
 import FSSQLTypes
 import FSSchema
 import FSTables

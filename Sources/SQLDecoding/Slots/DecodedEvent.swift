@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSTables

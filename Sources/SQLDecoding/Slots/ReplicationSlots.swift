@@ -1,21 +1,7 @@
-// Logical replication slots (Docs/Decisions/0151).
-//
-//     the shards' change indexes ─► SlotFeed ─► ChangeRound ─► TransactionDecoder ─► SlotReader ─► pgoutput
-//     retained by a subscription    counts      sorts          with CatalogHistory   confirms
-//
-// No log is written. An LSN is computed by counting the changes since a stored position (`LogNumbering`).
-//
-// # Invariants
-//
-// 1. The LSNs of a transaction and of its rows are the same in every slot, on every node and each time.
-// 2. No LSN above the stored head is announced.
-// 3. subscription's cursor ≤ restart position ≤ confirmed LSN ≤ head.
-// 4. A slot returns every transaction that commits at or after its confirmed LSN, or it fails. It is *lost* once its subscription is
-//    gone. Backups and standbys have no subscriptions.
-
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSTables
@@ -37,8 +23,6 @@ package struct ReplicationSlots {
   private let session: SessionState
 
   package static let plugin = "pgoutput"
-  /// For the whole cluster.
-  package static let countMax = 64
 
   package init(_ session: SessionState) { self.session = session }
 
@@ -82,7 +66,7 @@ package struct ReplicationSlots {
     if let other = try store.slot(named: name), !other.isTemporary, try store.database(of: other) != nil {
       throw SQLError.slotExists(name)
     }
-    guard try store.subscriptions().count < Self.countMax else {
+    guard try store.subscriptions().count < Settings.replicationSlotsMax else {
       throw SQLError(.configurationLimitExceeded, "all replication slots are in use", hint: "Drop an unused slot.")
     }
     let lock = SlotLock(name, in: store)
@@ -129,10 +113,7 @@ package struct ReplicationSlots {
   }
 
   private func checkTransactionIsUnused() throws {
-    let transaction = session.transaction
-    guard transaction.storage.isolation != .readCommitted, transaction.storage.outer == nil,
-      transaction.statementCount == 0, transaction.savepointCount == 0
-    else {
+    guard session.transaction.canRestartSnapshot else {
       throw SQLError(
         .activeTransaction, "a slot's snapshot requires a REPEATABLE READ transaction that has run no query")
     }
@@ -145,13 +126,7 @@ package struct ReplicationSlots {
     try numbering.join(&slot)
     guard atTransactionSnapshot else { return }
     // The node's transaction may have begun before the shards were capturing.
-    let transaction = session.transaction
-    transaction.storage.rollBack()
-    transaction.storage.reset(isolation: transaction.storage.isolation)
-    transaction.isCatalogChecked = false
-    transaction.hasDirectoryOfSnapshot = false
-    try transaction.beginStatement(isCounted: true)
-    guard let snapshot = transaction.storage.beginTimestamp else { preconditionFailure("the transaction has begun") }
+    let snapshot = try session.transaction.restartSnapshot()
     let point = try numbering.count(from: slot.restart, through: snapshot, for: slot)
     try numbering.start(&slot, at: point)
   }

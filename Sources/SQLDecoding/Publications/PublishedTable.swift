@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
+import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 

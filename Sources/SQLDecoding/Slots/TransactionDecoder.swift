@@ -1,6 +1,7 @@
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema

@@ -1,0 +1,18 @@
+// SQLDecoding: logical decoding, from the change feed to the messages of `pgoutput` (Docs/Decisions/0151 and 0152).
+//
+//     the shards' change indexes ─► SlotFeed ─► ChangeRound ─► TransactionDecoder ─► SlotReader ─► pgoutput
+//     retained by a subscription    counts      sorts          with CatalogHistory   confirms
+//
+// No log is written. An LSN is computed by counting the changes since a stored position (`LogNumbering`).
+//
+// - Slots/: slots, LSNs and transactions. `ReplicationSlots` is the entry point.
+// - Publications/: `pgoutput`, which selects and encodes the published changes of a slot.
+// - Changes/: the large values of changed rows, which the feeds of the row API need too.
+//
+// # Invariants
+//
+// 1. The LSNs of a transaction and of its rows are the same in every slot, on every node and each time.
+// 2. No LSN above the stored head is announced.
+// 3. subscription's cursor ≤ restart position ≤ confirmed LSN ≤ head.
+// 4. A slot returns every transaction that commits at or after its confirmed LSN, or it fails. It is *lost* once its subscription is
+//    gone. Backups and standbys have no subscriptions.
