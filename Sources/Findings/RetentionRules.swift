@@ -85,6 +85,9 @@ struct RetentionRules {
         "The standby", "Run `fscluster dc status` on the standby. If it is gone for good, run `fscluster dc unlink`."
       )
     }
+    if backlog.isSlot {
+      return ("The \(backlog.owner)", "Start its consumer. If it is no longer needed, call `pg_drop_replication_slot`.")
+    }
     if backlog.isBackup {
       return ("The backup of user \(backlog.owner) (subscription \(name))", "Take the next backup now. \(drop)")
     }
@@ -96,5 +99,7 @@ struct RetentionRules {
 
 extension WorkloadReport.Backlog {
   fileprivate var isStandby: Bool { subscription == "fs_link" }
+  /// Its owner is "replication slot NAME".
+  fileprivate var isSlot: Bool { subscription.hasPrefix("fs_slot_") }
   fileprivate var isBackup: Bool { subscription.hasPrefix("backup-") }
 }
