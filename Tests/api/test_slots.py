@@ -1,0 +1,288 @@
+"""Replication slots through their SQL functions. `simulate --sql --focus slots` checks the rules for LSNs under faults."""
+
+import base64
+import concurrent.futures
+import io
+import itertools
+import os
+import struct
+import threading
+import unittest
+
+import psycopg
+
+import marks
+import postgres
+import test_restore
+import test_standby
+from client import A, B, CUTS, NODES, Database
+
+
+def value(connection, expression):
+    return connection.execute(f"select {expression}").fetchone()[0]
+
+
+def create(connection, slot="s", temporary=False):
+    return value(connection, f"lsn - '0/0' from pg_create_logical_replication_slot('{slot}', 'pgoutput', {temporary})")
+
+
+def messages(connection, slot="s", verb="get", limits="null, null"):
+    """Returns the LSN and the bytes of each message."""
+    options = "'proto_version', '1', 'publication_names', 'p'"
+    return connection.execute(f"select lsn - '0/0', data from pg_logical_slot_{verb}_binary_changes('{slot}', {limits}, {options})").fetchall()
+
+
+def transactions(rows):
+    """Returns a list of lines such as `U t 1,old 1,new` for each transaction."""
+    result, names = [], {}
+    for _, data in rows:
+        kind, body = chr(data[0]), io.BytesIO(data[5:])
+        if kind == "B":
+            result.append([])
+        elif kind == "R":
+            names[data[1:5]] = data[5:].split(b"\0")[1].decode()
+        elif kind == "T":
+            result[-1].append("T " + " ".join(sorted(names[data[start:start + 4]] for start in range(6, len(data), 4))))
+        elif kind in "IUD":
+            words = [kind, names[data[1:5]]]
+            while body.read(1):
+                count, = struct.unpack(">H", body.read(2))
+                words.append(",".join(
+                    body.read(*struct.unpack(">I", body.read(4))).decode() if body.read(1) == b"t" else "" for _ in range(count)))
+            result[-1].append(" ".join(words))
+    return result
+
+
+def state(call, *arguments):
+    """Returns the SQLSTATE with which a call fails, or None."""
+    try:
+        call(*arguments)
+    except psycopg.Error as error:
+        return error.sqlstate
+
+
+def assert_lost(case, connection):
+    case.assertEqual(state(messages, connection), "55000")
+    case.assertEqual(value(connection, "wal_status from pg_replication_slots where slot_name = 's'"), "lost")
+    connection.execute("select pg_drop_replication_slot('s')")
+
+
+class Case(unittest.TestCase):
+    """Each test has a database with the publication `p` and the slot `s`, and the connections `a` and `b` to different nodes."""
+
+    SETTINGS = {}
+    numbers = itertools.count()
+
+    @classmethod
+    def setUpClass(cls):
+        cls.database = Database(cls.addClassCleanup, dict.fromkeys(NODES, cls.SETTINGS))
+        cls.cluster = cls.database.cluster
+
+    def setUp(self):
+        self.name = f"d{next(self.numbers)}"
+        self.admin = self.connect(1, dbname="filestore")
+        self.admin.execute(f"create database {self.name}")
+        self.addCleanup(self.admin.execute, f"drop database {self.name} with (force)")
+        self.a, self.b = self.connect(1), self.connect(2)
+        self.a.execute("create table t (id int primary key, v text); create publication p for all tables")
+        self.start = create(self.a)
+
+    def connect(self, node, **settings):
+        connection = postgres.connect(self.cluster, node, **{"dbname": self.name, **settings})
+        self.addCleanup(connection.close)
+        return connection
+
+    def assert_decodes(self, *steps):
+        """Runs all transactions, and only then reads the slot. A step is a query and its expected lines."""
+        for query, *_ in steps:
+            self.a.execute(query)
+        self.assertEqual(transactions(messages(self.b)), [lines for _, *lines in steps if lines])
+
+    def subscriptions(self):
+        return self.database.client.call("GET", "/v1/subscriptions").json["subscriptions"]
+
+
+class Slots(Case):
+    def test_slots_share_one_numbering_and_repeat_what_is_unconfirmed(self):
+        self.a.execute("insert into t values (1)")
+        point = create(self.b, "later")
+        self.a.execute("insert into t values (2), (3)")
+        first = [row for row in messages(self.a, verb="peek") if row[1][:1] != b"R"]
+        lsns = [lsn for lsn, _ in first]
+        self.assertEqual([self.start, *lsns], sorted({self.start, *lsns}))
+        self.assertEqual((lsns[2], lsns[-1]), (point, value(self.b, "pg_current_wal_lsn() - '0/0'")))
+        self.assertEqual(messages(self.b, "later")[2:4], first[4:6])
+        for limits in "null, 1", f"'0/0'::pg_lsn + {point}, null":
+            self.assertEqual(transactions(messages(self.a, "s", "peek", limits)), [["I t 1,"]])
+        commit, = struct.unpack_from(">Q", first[3][1], 1)
+        for confirmed, rows in (lsns[4], first[4:6]), (commit, first[4:6]), (commit + 1, []):
+            self.a.execute(f"select pg_replication_slot_advance('s', '0/0'::pg_lsn + {confirmed})")
+            self.assertEqual(messages(self.b, verb="peek")[2:4], rows)
+        self.assertEqual(value(self.a, "end_lsn - '0/0' from pg_replication_slot_advance('s', 'FFFFFFFF/0')"), lsns[-1])
+        self.assert_decodes(("delete from t where id = 1", "D t 1,"))
+
+    def test_unique_indexes_accept_the_order(self):
+        self.assert_decodes(
+            ("create unique index on t (v); insert into t values (1, 'a'), (2, 'b'), (3, 'c')", "I t 1,a", "I t 2,b", "I t 3,c"),
+            ("update t set v = upper(v) where id < 3", "U t 1,A", "U t 2,B"),
+            ("update t set v = null; update t set v = substr('BAc', id, 1)", "D t 1,", "D t 2,", "U t 3,c", "I t 1,B", "I t 2,A"),
+            ("delete from t where id = 3; update t set v = 'c' where id = 2; insert into t values (0, 'A')", "D t 3,", "U t 2,c", "I t 0,A"))
+
+    def test_rows_have_the_schema_of_their_commit(self):
+        self.assert_decodes(
+            ("insert into t values (1, '01')", "I t 1,01"),
+            ("alter table t alter v type int using v::int; alter table t alter id type bigint; create index on t (v)",),
+            ("create type mood as enum ('sad'); alter table t add m mood default 'sad'",),
+            ("update t set v = v + 1", "U t 1,2,sad"),
+            ("alter type mood rename value 'sad' to 'glad'; alter table t drop v; alter table t rename to u",),
+            ("alter table u alter id type int; insert into u values (2)", "T u", "I u 1,glad", "I u 2,glad"),
+            ("create table w as select 1; create materialized view m as select 1", "I w 1"),
+            ("insert into w values (2); truncate u, w; alter table u alter id type bigint; insert into w values (3)", "T u w", "I w 3"),
+            ("drop table u, w",))
+
+    def test_invalid_calls(self):
+        self.a.execute("create role plain")
+        for query, expected in (
+                ("select pg_create_logical_replication_slot('s', 'pgoutput')", "42710"),
+                ("select pg_create_logical_replication_slot('A/b', 'pgoutput')", "42602"),
+                ("select pg_create_logical_replication_slot('x', 'wal2json')", "0A000"),
+                ("select pg_create_logical_replication_slot('x', 'pgoutput', false, true)", "0A000"),
+                ("select pg_create_physical_replication_slot('x')", "0A000"),
+                ("insert into t values (1); select pg_create_logical_replication_slot('x', 'pgoutput')", "25001"),
+                ("select pg_drop_replication_slot('x')", "42704"),
+                ("select pg_replication_slot_advance('s', '0/1')", "55000"),
+                ("select pg_logical_slot_peek_binary_changes(null, null, null)", "22004"),
+                ("select pg_logical_slot_peek_binary_changes('s', null, null, 'odd')", "22023"),
+                ("set role plain; select pg_drop_replication_slot('s')", "42501")):
+            self.assertEqual(state(self.a.execute, query), expected, query)
+        self.assertEqual(state(messages, self.admin), "55000")
+
+
+@marks.full
+class LongerCases(Case):
+    def test_a_temporary_slot_belongs_to_its_session(self):
+        create(self.b, "brief", temporary=True)
+        self.assertEqual(messages(self.b, "brief"), [])
+        self.assertEqual(
+            self.a.execute("select slot_name, database, temporary, active_pid, wal_status from pg_replication_slots").fetchall(),
+            [("brief", self.name, True, self.b.info.backend_pid, "reserved"), ("s", self.name, False, None, "reserved")])
+        self.assertEqual(state(messages, self.a, "brief"), "55006")
+        self.b.close()
+        self.cluster.wait(lambda: len(self.subscriptions()) == 1, "the temporary slot is removed")
+        self.assertEqual(state(messages, self.a, "brief"), "42704")
+
+    def test_a_snapshot_has_exactly_the_commits_before_its_slot(self):
+        def write():
+            for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+                self.a.execute("insert into t values (%s)", [number])
+
+        stop, copies = threading.Event(), {}
+        replication = self.connect(3, replication="database")
+        self.a.execute("select pg_drop_replication_slot('s')")
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            writer = threads.submit(write)
+            try:
+                for slot in "one", "two", "three":
+                    replication.execute("begin isolation level repeatable read")
+                    replication.execute(f"CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput (SNAPSHOT 'use')")
+                    copies[slot] = value(replication, "count(*) from t")
+                    replication.execute("commit")
+            finally:
+                stop.set()
+            writer.result()
+        total = value(self.b, "count(*) from t")
+        for slot, copied in copies.items():
+            self.assertEqual(transactions(messages(self.b, slot)), [[f"I t {number},"] for number in range(copied, total)])
+
+    def test_large_values_outlive_their_rows(self):
+        large = os.urandom(600_000).hex()
+        self.assert_decodes(
+            ("alter table t add n int, replica identity full",),
+            (f"insert into t values (1, '{large}', 0), (2, '{large}', 0)", f"I t 1,{large},0", f"I t 2,{large},0"),
+            ("update t set n = 1", *(f"U t {key},{large},0 {key},{large},1" for key in (1, 2))),
+            ("delete from t where id = 1", f"D t 1,{large},1"),
+            ("drop table t",))
+
+    def test_a_load_that_spills_keeps_its_lsns_through_a_split(self):
+        self.a.execute("create table loaded (id int primary key, v text unique)")
+        with self.a.cursor().copy("copy loaded from stdin") as copy:
+            copy.write("".join(f"{number}\t{number:0100}\n" for number in range(10_000)))
+        before = messages(self.a, verb="peek")
+        stored, = (name for name in self.database.stored_tables() if name.endswith(".loaded"))
+        self.database.detach(stored)
+        self.database.split(stored, 0, base64.urlsafe_b64encode(b"\x82\x10").decode().rstrip("="))
+        self.b.execute("set work_mem = '64kB'")
+        after = messages(self.b)
+        self.assertTrue(before[1:-1] == after[1:-1])
+        self.assertTrue(transactions(after) == [[f"I loaded {number},{number:0100}" for number in range(10_000)]])
+
+    def test_tables_of_the_row_api(self):
+        self.admin.execute("create publication p for all tables")
+        create(self.admin, "native", temporary=True)
+        table = self.database.create("orders", CUTS)
+        table.write({A: 1, B: 2})
+        self.admin.execute("create index on orders (v)")
+        table.put(A, 3)
+        self.assertEqual(transactions(messages(self.admin, "native")), [[f"I orders {A},1,", f"I orders {B},2,"], [f"U orders {A},3,"]])
+        self.admin.execute("select pg_drop_replication_slot('native')")
+        self.assertEqual(messages(self.a), [])
+
+    def test_the_slots_of_a_killed_node_are_released(self):
+        victim = self.connect(3)
+        create(victim, "brief", temporary=True)
+        self.a.execute("insert into t values (1)")
+        row = messages(victim, verb="peek")[2]
+        self.cluster.kill(3)
+        self.cluster.start(3)
+        self.cluster.wait_ready()
+        self.cluster.wait(lambda: state(create, self.a, "brief") is None, "the name is free", pause=0.5)
+        self.assertEqual(messages(self.b)[2], row)
+
+
+@marks.full
+class Retention(Case):
+    SETTINGS = {"FILESTORED_CHANGE_RETENTION_SIZE": "1MiB"}
+
+    def test_only_the_own_database_is_retained_and_only_up_to_the_limit(self):
+        fill = "insert into t select n, repeat('x', 1000) from generate_series(1, {}) n"
+        self.admin.execute("create table t (id int, v text);" + fill.format(500))
+        self.assertLess(self.database.metrics("retained_change_bytes")[0], 100_000)
+        self.admin.execute("drop table t")
+        self.cluster.wait(lambda: sum(name.endswith(".t") for name in self.database.stored_tables()) == 1, "its storage is removed")
+        self.assert_decodes(("insert into t values (0)", "I t 0,"))
+        announced = value(self.a, "pg_current_wal_lsn() - '0/0'")
+        self.a.execute(fill.format(2000))
+        self.cluster.wait(lambda: value(self.b, "wal_status from pg_replication_slots") == "lost", "the slot is lost")
+        self.assertEqual(self.subscriptions(), [])
+        assert_lost(self, self.a)
+        self.assertGreater(create(self.a), announced)
+        self.assert_decodes(("insert into t values (-1)", "I t -1,"))
+
+
+@marks.full
+class Promotion(test_standby.Case):
+    def test_no_slot_survives_a_switchover(self):
+        self.passes(self.west, *self.link_options(self.east))
+        with postgres.connect(self.east.cluster) as east:
+            east.execute("create publication p for all tables")
+            point = create(east)
+        self.passes(self.west, "switchover", "--yes")
+        with postgres.connect(self.west.cluster) as west:
+            self.assertEqual(state(messages, west), "55000")
+        self.passes(self.east, "switchover", "--yes")
+        with postgres.connect(self.east.cluster) as east:
+            assert_lost(self, east)
+            self.assertGreater(create(east), point)
+
+
+@marks.full
+class Restore(test_restore.RestoreCase):
+    def test_a_restore_invalidates_slots(self):
+        session = self.new_database("shop", "create table t as select 1 as id; create publication p for all tables")
+        create(session)
+        self.create()
+        session.execute("drop table t")
+        self.restore("--database shop --table t")
+        assert_lost(self, session)
+        self.fscluster(*self.restoring())
+        self.assertIn("lost", str(self.in_target("select wal_status from pg_replication_slots")))
