@@ -54,7 +54,7 @@ final class MigratedDatabase {
       throw PGError(code: error.code, "cannot connect to \(side.rawValue): \(error.message)")
     }
     try query(Self.settings)
-    guard try has("pg_class WHERE relname = 'filestore_subscriptions'") == (side == .target) else {
+    guard try has("pg_class WHERE relname = 'fs_subscription_status'") == (side == .target) else {
       throw CommandError.usage(
         "the source must be PostgreSQL, and the target FileStore 1.1 or later", next: "Check --source and --target.")
     }

@@ -1,6 +1,6 @@
 import FSAdmin
 
-/// The target's row of `filestore_subscriptions`.
+/// The target's row of `fs_subscription_status`.
 struct SubscriptionProgress {
   let state: String
   let tables: Int
@@ -14,7 +14,7 @@ struct SubscriptionProgress {
     let rows = try link.subscriber.query(
       """
       SELECT state, tables, tables_ready, copying_table, rows_copied, concat_ws(': ', error, error_detail), remedy
-      FROM filestore_subscriptions WHERE name = '\(link.name)'
+      FROM fs_subscription_status WHERE name = '\(link.name)'
       """)
     let row: [String] = (rows.first ?? ["missing", "", "", "", "", "", ""]).map(Pretty.printable)
     state = row[0]

@@ -1,0 +1,130 @@
+"""A PostgreSQL server that can crash, and a driver of `fscluster migrate` that checks every step for leaked passwords."""
+
+import glob
+import hashlib
+import os
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import postgres
+import psycopg
+from cluster import FSCLUSTER, free_ports
+
+# Both passwords contain this, beside characters that need quoting.
+SECRET = "s3cret"
+SOURCE_PASSWORD = f"old {SECRET}'\\"
+TARGET_PASSWORD = f"new {SECRET}'\\"
+
+
+class Source:
+    """A server that requires TLS and SCRAM. `programs` is its directory of programs, by default POSTGRES_PROGRAMS or Debian's."""
+
+    def __init__(self, add_cleanup, programs=None):
+        self.programs = programs or os.environ.get("POSTGRES_PROGRAMS") or os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
+        self.directory = Path(tempfile.mkdtemp(prefix="filestore-source-"))
+        add_cleanup(shutil.rmtree, self.directory)
+        # PostgreSQL refuses to run as root.
+        self.user = "postgres" if os.getuid() == 0 else None
+        if self.user:
+            shutil.chown(self.directory, self.user)
+        self.port = free_ports(1)[0]
+        (self.directory / "password").write_text(SOURCE_PASSWORD)
+        self.run(f"{self.programs}/initdb", "-D", "data", "--locale=C.UTF-8", "--username=postgres", "--pwfile=password", "--no-sync")
+        self.run(*"openssl req -x509 -nodes -subj /CN=source -newkey ec -pkeyopt ec_paramgen_curve:P-256".split(),
+                 "-keyout", "data/server.key", "-out", "data/server.crt")
+        (self.directory / "data/pg_hba.conf").write_text("hostssl all all 127.0.0.1/32 scram-sha-256\n")
+        (self.directory / "data/postgresql.auto.conf").write_text(
+            f"port={self.port}\nlisten_addresses='127.0.0.1'\nunix_socket_directories=''\nssl=on\nwal_level=logical\nfsync=off\njit=off\n"
+            "log_statement=ddl\nmax_prepared_transactions=2\nwal_retrieve_retry_interval=200\n")
+        self.start()
+        add_cleanup(self.kill)
+
+    def run(self, *command):
+        done = subprocess.run(command, user=self.user, cwd=self.directory, capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+
+    def start(self):
+        self.run(f"{self.programs}/pg_ctl", "-D", "data", "start", "-l", "log", "-t", "600")
+
+    def kill(self):
+        self.run(f"{self.programs}/pg_ctl", "-D", "data", "stop", "-m", "immediate")
+
+
+def environment(settings):
+    """Returns the environment in which libpq's programs use these connection parameters."""
+    return {**os.environ, **{"PG" + name.replace("dbname", "database").upper(): str(value) for name, value in settings.items()}}
+
+
+def execute(settings, statements):
+    """Returns the rows of the first statement, if it has any."""
+    with psycopg.connect(autocommit=True, **settings) as connection:
+        cursor = connection.execute(statements)
+        return cursor.fetchall() if cursor.description else None
+
+
+def contents(settings):
+    """Returns the number of rows and a hash for each table and populated materialized view, independently of `migrate verify`."""
+    found = {}
+    with psycopg.connect(autocommit=True, options="-c TimeZone=UTC -c search_path=", **settings) as connection:
+        for table, in connection.execute("""
+                select c.oid::regclass::text from pg_class c join pg_namespace n on n.oid = relnamespace
+                where relkind in ('r', 'm') and relispopulated and nspname !~ '^(pg_|information_schema|filestore_migration)'""").fetchall():
+            with connection.cursor().copy(f"copy (select * from {table}) to stdout") as copy:
+                rows = sorted(bytes(row) for row in copy)
+            found[table] = len(rows), hashlib.sha256(b"".join(rows)).hexdigest()
+    return found
+
+
+class Migration:
+    """Creates the database `name` in PostgreSQL. `source` and `target` are the connection parameters of its two copies."""
+
+    def __init__(self, server, cluster, name):
+        self.server = server
+        self.cluster = cluster
+        self.source = {"host": "127.0.0.1", "port": server.port, "user": "postgres", "password": SOURCE_PASSWORD, "sslmode": "require",
+                       "dbname": name}
+        self.target = postgres.settings(cluster, host=",".join(cluster.host for _ in cluster.ports), port=",".join(map(str, cluster.ports)),
+                                        user="mover", password=TARGET_PASSWORD, dbname=name)
+        execute({**self.source, "dbname": "postgres"}, f"create database {name}")
+        if not execute(postgres.settings(cluster), "select 1 from pg_roles where rolname = 'mover'"):
+            execute(postgres.settings(cluster), f"create user mover superuser password $${TARGET_PASSWORD}$$")
+        self.authority = server.directory / "nodes.pem"
+        shutil.copyfile(self.target["sslrootcert"], self.authority)
+
+    def spawn(self, step, *arguments):
+        command = [FSCLUSTER, "migrate", step]
+        if step not in ("status", "verify"):
+            command += ["--pg-dump", f"{self.server.programs}/pg_dump"]
+        if step == "cutover":
+            command += ["--target-for-source", f"sslrootcert={self.authority}"]
+        if step in ("cutover", "verify"):
+            command += ["--max-pause", "120"]
+        variables = {"FS_MIGRATE_SOURCE": psycopg.conninfo.make_conninfo(**self.source),
+                     "FS_MIGRATE_TARGET": psycopg.conninfo.make_conninfo(**self.target)}
+        return subprocess.Popen([*command, *arguments], env={**os.environ, **variables}, text=True, stdout=subprocess.PIPE,
+                                stderr=subprocess.STDOUT)
+
+    def finish(self, process, codes=(0,)):
+        """Waits for a step, and returns its output."""
+        try:
+            output = process.communicate(timeout=1800)[0]
+        finally:
+            process.kill()
+        assert process.returncode in codes, f"{process.args[2]} exited with {process.returncode}:\n{output}"
+        assert SECRET not in output, output
+        for log in [self.server.directory / "log", *Path(self.cluster.path).glob("n*/out")]:
+            assert SECRET.encode() not in log.read_bytes(), f"{log} has a password"
+        return output
+
+    def run(self, step, *arguments, codes=(0,)):
+        return self.finish(self.spawn(step, *arguments), codes)
+
+    def check_equal(self):
+        source = contents(self.source)
+        target = contents(self.target)
+        assert source and source == target, sorted(source.items() ^ target.items())
+
+    def slots(self):
+        return execute(self.source, "select slot_name from pg_replication_slots where database = current_database()")
