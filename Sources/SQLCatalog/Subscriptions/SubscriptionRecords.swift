@@ -92,6 +92,7 @@ package struct SubscribedTable: Codable, Sendable {
   package var copiedAt: UInt64?
   /// As of the last row that was copied or applied. Empty if they are unknown.
   package var columns: [Column] = []
+  package var sourceOID: OID?
 
   package init(oid: OID, copiedAt: UInt64?) {
     self.oid = oid

@@ -123,10 +123,18 @@ final class ChangeApplier {
     return result
   }
 
-  /// The source does not send the values that dropping a column or changing its type has changed. Throws 55000 unless the local
+  /// The source sends no rows when it drops a table or a column, or changes a column's type. Throws 55000 unless the local
   /// table has been changed in the same way.
   private func noteColumns(of relation: SourceRelation, in table: TableDescriptor) throws {
-    guard var record = target.tables[table.oid], record.columns != relation.columns else { return }
+    guard var record = target.tables[table.oid], record.columns != relation.columns || record.sourceOID != relation.id
+    else { return }
+    guard record.sourceOID ?? relation.id == relation.id else {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "table \"\(table.name)\" has been replaced at the source",
+        hint:
+          "Drop and create it here too, unless its rows should stay. Then run ALTER SUBSCRIPTION … REFRESH PUBLICATION."
+      )
+    }
     for old in record.columns where !relation.columns.contains(old) {
       guard let local = table.columns.first(where: { $0.name == old.name }), local.generation == nil else { continue }
       let new = relation.columns.first { $0.name == old.name }
@@ -137,6 +145,7 @@ final class ChangeApplier {
         hint: "Make the same change here, or accept the difference with ALTER SUBSCRIPTION … REFRESH PUBLICATION.")
     }
     record.columns = relation.columns
+    record.sourceOID = relation.id
     target.save(record)
   }
 }

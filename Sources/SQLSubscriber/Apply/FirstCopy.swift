@@ -53,6 +53,7 @@ struct FirstCopy {
     }
     record.copiedAt = lsn
     record.columns = table.columns
+    record.sourceOID = table.oid
     target.save(record)
     try target.commit(target.position)
     job.progress.failure = nil
@@ -82,7 +83,9 @@ final class CopyRelay: SessionClient {
   var hasCopyData: Bool { true }
 
   func receiveCopyData() throws -> UnsafeRawBufferPointer? {
-    guard let row = try source?.connection.nextCopyData() else { return nil }
+    let next: UnsafeRawBufferPointer?
+    do { next = try source?.connection.nextCopyData() } catch { throw SQLError(ofSubscription: error) }
+    guard let row = next else { return nil }
     rowCount += 1
     if rowCount % Self.rowsPerReport == 0 { source?.job.progress.rowsCopied = rowCount }
     return row

@@ -7,6 +7,7 @@ import FSSQLTypes
 
 /// A table as the subscription's publications have it.
 struct SourceTable {
+  let oid: OID?
   let name: Syntax.Name
   let isPartitioned: Bool
   var columns: [SubscribedTable.Column] = []
@@ -71,7 +72,7 @@ final class SourceServer {
         JOIN pg_namespace n ON n.nspname = p.schemaname
         JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = p.tablename
         WHERE p.pubname IN (\(publicationList)))
-      SELECT p.schemaname, p.tablename, p.pubname, p.relkind, p.rowfilter, a.attname, a.atttypid, a.atttypmod
+      SELECT p.schemaname, p.tablename, p.pubname, p.relkind, p.rowfilter, a.attname, a.atttypid, a.atttypmod, p.id
       FROM published p LEFT JOIN pg_attribute a ON a.attrelid = p.id AND a.attname = ANY (p.attnames)
         AND NOT a.attisdropped \(connection.serverVersion < 180_000 ? "AND a.attgenerated = ''" : "")
       WHERE NOT p.relispartition OR NOT EXISTS (
@@ -81,10 +82,12 @@ final class SourceServer {
       """
     var entries: [SourceTable] = []
     var previous: ArraySlice<String> = []
-    for row in try rows(sql, width: 8) {
+    for row in try rows(sql, width: 9) {
       if row[..<3] != previous {
         let name = Syntax.Name(schema: row[0], name: row[1])
-        entries.append(SourceTable(name: name, isPartitioned: row[3] == "p", filter: row[4].isEmpty ? nil : row[4]))
+        entries.append(
+          SourceTable(oid: OID(row[8]), name: name, isPartitioned: row[3] == "p", filter: row[4].isEmpty ? nil : row[4])
+        )
       }
       previous = row[..<3]
       guard let type = OID(row[6]), let modifier = Int32(row[7]) else { continue }
