@@ -167,7 +167,8 @@ struct Dependencies {
       if let constraint = index.constraint { add(.relation(index.oid), on: .constraint(constraint), .internal) }
       let dependent = index.constraint.map(Address.constraint) ?? .relation(index.oid)
       add(dependent, onColumns: index.usedColumns, of: table.oid, .automatic)
-      if index.constraint == nil, !index.usedColumns.isEmpty, index.columns.allSatisfy({ $0.id == 0 }) {
+      let hasPlainColumn = !index.included.isEmpty || index.columns.contains { $0.id != 0 }
+      if index.constraint == nil, !hasPlainColumn, !index.usedColumns.isEmpty {
         add(dependent, on: .relation(table.oid), .automatic)
       }
       add(dependent, onObjects: index.usedObjects)
