@@ -102,6 +102,19 @@ class Scenarios:
         self.a.execute("update whole set body = repeat('long', 100000); update whole set n = 1; update whole set id = 10000")
         self.assertEqual(self.a.execute("select body = repeat('long', 100000) from part_high").fetchall(), [(True,)])
 
+    def test_policies_and_conflicts_see_the_partition_of_a_row(self):
+        upsert = "insert into whole values (1) on conflict (id) do update set body = whole.tableoid::regclass returning body"
+        self.assertEqual(self.a.execute(upsert).fetchall(), [("part_low",)])
+        self.a.execute("create role clerk; grant all on whole to clerk")
+        with self.a.transaction(force_rollback=True):
+            self.a.execute("""alter table whole enable row level security;
+                create policy low on whole using ((select tableoid) = 'part_low'::regclass); set local role clerk""")
+            self.assertEqual(self.a.execute(MERGE.format("whole")).rowcount, 1)
+            self.a.execute("insert into whole values (5)")
+            for statement in ("insert into whole values (10000)", "update whole set id = id + 10000"):
+                with self.assertRaises(errors.InsufficientPrivilege), self.a.transaction():
+                    self.a.execute(statement)
+
     def test_explain_lists_the_remaining_partitions(self):
         cases = {"id = 5": ["low"], "id >= 10000": ["high"], "id in (1, 10001)": ["low", "high"], "id < 0 or id > 15000": ["high"],
                  "id is null": [], "n = 5": ["low", "high"]}
@@ -154,7 +167,8 @@ class RoutedWrites(Scenarios, unittest.TestCase):
         call("PUT", "/v1/tables/part_low/rows/5", {"n": 5})
         with self.assertRaisesRegex(Problem, "partition constraint"):
             call("PUT", "/v1/tables/part_low/rows/15000", {"n": 5})
-        for method, path, body in [("PUT", "rows/6", {"n": 6}), ("GET", "rows/5", None), ("GET", "rows", None), ("GET", "changes", None)]:
+        for method, path, body in [("PUT", "tables/whole/rows/6", {"n": 6}), ("GET", "tables/whole/rows/5", None),
+                                   ("GET", "tables/whole/rows", None), ("GET", "changes?table=whole&follow=false", None)]:
             with self.assertRaisesRegex(Problem, "is partitioned"):
-                call(method, f"/v1/tables/whole/{path}", body)
+                call(method, f"/v1/{path}", body)
         self.assertEqual(self.rows("whole"), [(1, 0), (5, 5)])

@@ -156,7 +156,7 @@ final class RowWriter {
     let target = try target(router?.leaf(for: values).oid ?? modification.table.oid)
     guard let new = try target.intercept(old: nil, new: target.columns.forPartition(values)) else { return nil }
     let result = target.columns.forTable(new)
-    try policies?.check([result], .inserted)
+    try checkPolicies(result, .inserted, in: target)
     try add(TableWriter.Change(new: new), to: target)
     try transitions?.record(old: nil, new: result)
     return (result, target.rules.table.oid)
@@ -178,7 +178,7 @@ final class RowWriter {
     if let router, try target.constraints.partition?.contains(new) == false {
       return try move(row, from: target, to: result, router)
     }
-    try policies?.check([result], .updated)
+    try checkPolicies(result, .updated, in: target)
     try replace(row, with: new, in: target)
     try transitions?.record(old: row.values, new: result)
     return (result, row.leaf)
@@ -196,7 +196,7 @@ final class RowWriter {
       return nil
     }
     let result = target.columns.forTable(new)
-    try policies?.check([result], .updated)
+    try checkPolicies(result, .updated, in: target)
     let environment = context.environment
     if environment.catalog.stored.ancestors(of: source.rules.table).allSatisfy({ $0.referencedBy.isEmpty }) {
       try replace(row, with: nil, in: source)
@@ -208,6 +208,12 @@ final class RowWriter {
     try add(TableWriter.Change(new: new), to: target)
     try transitions?.record(old: row.values, new: result)
     return (result, target.rules.table.oid)
+  }
+
+  private func checkPolicies(_ row: [Datum], _ subject: PolicyCheck.Subject, in target: Target) throws {
+    guard let policies else { return }
+    modification.partitions?.enter(leaf: target.rules.table.oid, context)
+    try policies.check([row], subject)
   }
 
   private func replace(_ row: LockedRow, with new: [Datum]?, in target: Target) throws {

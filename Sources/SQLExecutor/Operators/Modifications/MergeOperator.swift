@@ -84,7 +84,10 @@ final class MergeOperator: ModifyOperator {
     context.environment.charge(work: 4 * actions.count)
     let first = try actions.first { try $0.isMatched == isMatched && $0.condition.select(Rows(only: row)).count == 1 }
     // A row that the role may not change is not locked either.
-    try first?.policies?.check([columns.row(row)], .existing)
+    if let policies = first?.policies {
+      modification.partitions?.enter(leaf: leaf(of: row), context)
+      try policies.check([columns.row(row)], .existing)
+    }
     return first?.event == nil ? nil : first
   }
 
