@@ -51,7 +51,7 @@ extension Binder {
   func bind(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
     let name = syntax.name.name
     guard syntax.arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
-    var arguments = try syntax.arguments.map { try bind($0, in: scope) }
+    let arguments = try syntax.arguments.map { try bind($0, in: scope) }
     let routines = try routines(named: syntax.name)
     if !routines.isEmpty || !syntax.isPositional, !syntax.isWithinGroup,
       let result = try RoutineBinder(self, syntax, arguments: arguments).function(among: routines)
@@ -68,10 +68,6 @@ extension Binder {
       let value = try castOrField(named: syntax.name, of: arguments[0])
     {
       return value
-    }
-    // Release 1.0 had no percentiles for arrays, so an untyped fraction in one of its views is a number.
-    if isLenient, name.hasPrefix("percentile_"), let fraction = arguments.first, fraction.type == .unknown {
-      arguments[0] = (try? coerce(fraction, to: .float8)) ?? fraction
     }
     let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
     let rank =

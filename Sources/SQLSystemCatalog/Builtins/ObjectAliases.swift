@@ -51,7 +51,9 @@ struct ObjectAliases {
         Quoting.identifier($0.name)
       }
     case .regproc, .regprocedure, .regoper, .regoperator:
-      guard let routine = Self.routine(oid, as: type) else { return try nameOfUserRoutine(oid, as: type) }
+      guard let routine = Self.routine(oid, as: type) ?? Self.estimator(oid, as: type) else {
+        return try nameOfUserRoutine(oid, as: type)
+      }
       let name = type.namesOperator ? routine.name : Quoting.identifier(routine.name)
       guard type == .regprocedure || type == .regoperator else {
         return Self.routines(named: routine.name, as: type).count > 1 ? "pg_catalog." + name : name
@@ -152,13 +154,17 @@ struct ObjectAliases {
         try userOperators(named: Syntax.Name(name: addOn.name)) + Self.routines(named: addOn.name, as: type)
       return type == .regoper ? names.symbol(of: addOn, isQualified: namesakes.count > 1) : names.displayName(addOn)
     }
-    // An operator can name a selectivity function, which FileStore does not have.
-    if type == .regproc, oid < 16_384 { return PostgresBuiltins.functions.first { $0.oid == oid }?.name }
     guard !type.namesOperator, let routine = names.catalog.routine(oid) else { return nil }
     guard type == .regproc else { return names.signature(routine) }
     let namesakes =
       try userRoutines(named: Syntax.Name(name: routine.name)) + Self.routines(named: routine.name, as: type)
     return names.displayName(routine, isQualified: namesakes.count > 1)
+  }
+
+  /// A user's operator can name a selectivity function, although FileStore has none.
+  private static func estimator(_ oid: OID, as type: SQLType) -> Routine? {
+    guard !type.namesOperator, oid < 16_384 else { return nil }
+    return PostgresBuiltins.functions.first { $0.oid == oid && $0.name.hasSuffix("sel") }.map { routine($0) }
   }
 
   /// Returns an implemented function or operator.

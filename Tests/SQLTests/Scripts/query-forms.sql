@@ -93,8 +93,8 @@ discard temp
 select count(*) from pg_proc where proname = 'doubled'
 > 0
 -- The recursive reference of SEARCH must not be in another query of WITH.
-with recursive trip(town) as (select 1 union all (with back as (table trip) select 1, 2 from back where false)) search breadth first by town set step table trip
-> ERROR 42601
+with recursive trip(town) as (select 1 union all (with back as (table trip) select * from back where false)) search breadth first by town set step table trip
+> ERROR 0A000
 -- Set-returning functions in VALUES
 create table numbered (id serial, n int8, word text)
 > CREATE TABLE
