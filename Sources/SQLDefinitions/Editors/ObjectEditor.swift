@@ -25,7 +25,8 @@ struct ObjectEditor {
       switch kind {
       case .schema: _ = try editor.claimSchema(name)
       case nil:
-        if case .table(let table)? = try editor.names.find(object.name), table.isPartitioned || table.partitionOf != nil {
+        if case .table(let table)? = try editor.names.find(object.name), table.isPartitioned || table.partitionOf != nil
+        {
           try PartitionRecursion(of: table.oid, isOnly: object.name.isOnly, editor).rename(object.part, to: name)
         }
         if case .column = object.part, try editor.names.find(object.name)?.kind == .table {
@@ -42,7 +43,9 @@ struct ObjectEditor {
       }
       label.name = name
     }
-    guard case .column = object.part, try namesType(object), let type = try editor.names.findType(object.name)?.definition else { return }
+    guard case .column = object.part, try namesType(object),
+      let type = try editor.names.findType(object.name)?.definition
+    else { return }
     try TypedTables(editor).changeTables(of: type, cascades: object.cascades) {
       try rename(Syntax.Object(kind: .table, name: $0, part: object.part), to: name)
     }

@@ -20,9 +20,12 @@ struct TableEditor {
   {
     guard try isNeeded(name, ifNotExists: ifNotExists) else { return }
     let columnEditor = ColumnEditor(editor)
-    let parent: TableDescriptor? = try partitioning.parent.map { try PartitionEditor(editor.locking(.againstWriters)).lockParent($0.name) }
+    let parent: TableDescriptor? = try partitioning.parent.map {
+      try PartitionEditor(editor.locking(.againstWriters)).lockParent($0.name)
+    }
     let columns: [Syntax.Column] = parent == nil && type == nil ? listed : []
-    var descriptors: [ColumnDescriptor] = try parent.map { try PartitionClauses(editor).columns(inheritedFrom: $0, options: listed) } ?? []
+    var descriptors: [ColumnDescriptor] =
+      try parent.map { try PartitionClauses(editor).columns(inheritedFrom: $0, options: listed) } ?? []
     if let type { descriptors = try TypedTables(editor).columns(of: type, options: listed) }
     var clauses: [LikeClause] = []
     // `start` rejects a table with too many columns.
@@ -73,7 +76,8 @@ struct TableEditor {
   }
 
   /// Returns the number of rows, or nil if none were to be inserted.
-  func create(_ name: Syntax.Name, columns: [String], as source: Syntax.TableSource, hasData: Bool, ifNotExists: Bool) throws
+  func create(_ name: Syntax.Name, columns: [String], as source: Syntax.TableSource, hasData: Bool, ifNotExists: Bool)
+    throws
     -> Int?
   {
     let query: Syntax.Query
@@ -101,7 +105,9 @@ struct TableEditor {
     return try run(insert, newTable: oid, arguments: arguments)
   }
 
-  private func run(_ modification: Syntax.Modification, newTable: OID? = nil, arguments: SchemaEditor.Arguments? = nil) throws -> Int {
+  private func run(_ modification: Syntax.Modification, newTable: OID? = nil, arguments: SchemaEditor.Arguments? = nil)
+    throws -> Int
+  {
     var names = editor.names
     names.unlisted = newTable
     let binder = Binder(editor.session.statement, names: names, parameterTypes: arguments?.types)
@@ -110,7 +116,9 @@ struct TableEditor {
     // The caller has checked the right to the table that is changed, whose requirement is the last.
     try editor.session.access.authorize(plan.requirements.dropLast())
     try editor.transaction.prepare(for: plan)
-    return try Execution(plan, parameters: arguments?.values ?? editor.session.nested.parameters(of: plan), editor.session.statement).count
+    return try Execution(
+      plan, parameters: arguments?.values ?? editor.session.nested.parameters(of: plan), editor.session.statement
+    ).count
   }
 
   func alter(_ name: Syntax.Name, _ changes: [Syntax.TableChange], ifExists: Bool) throws {
@@ -152,7 +160,9 @@ struct TableEditor {
         for oid in targets where !types.isEmpty { try columns.setTypes(types, of: oid) }
         types = []
         for drop in exchange(&postponedDrops, with: []) {
-          for oid in targets { try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists) }
+          for oid in targets {
+            try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists)
+          }
         }
       case .addColumn:
         guard !additions.isEmpty else { continue }
@@ -160,14 +170,19 @@ struct TableEditor {
           try add(constraint)
         }
       case .dropColumn(let name, let ifExists, let cascades):
-        for oid in targets { try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists) }
+        for oid in targets {
+          try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists)
+        }
       case .alterColumn(let name, let change): for oid in targets { try columns.alter(name, of: oid, change) }
       case .addConstraint(let constraint): try add(constraint)
       case .addIndexConstraint(let constraint): try IndexPromotion(constraint, editor).run(on: oid)
       case .dropConstraint(let name, let ifExists, let cascades):
-        for oid in targets { try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists) }
+        for oid in targets {
+          try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists)
+        }
       case .rowSecurity(let change): try RowPolicyEditor(editor).apply(change, to: oid)
-      case .setTriggerMode(let selection, let mode): try TriggerEditor(editor).setMode(mode, of: selection, on: oid, isOnly: name.isOnly)
+      case .setTriggerMode(let selection, let mode):
+        try TriggerEditor(editor).setMode(mode, of: selection, on: oid, isOnly: name.isOnly)
       case .hint(let hint): try HintEditor(editor).alter(Syntax.Object(kind: .table, name: name), [hint])
       case .validateConstraint(let name): for oid in targets { try constraints.validate(name, of: oid) }
       case .alterConstraint(let name, let isDeferrable, let isDeferred):
@@ -196,7 +211,9 @@ struct TableEditor {
     var position = 0
     while position < oids.count {
       let table = try editor.lockTable(oids[position])
-      for partition in try editor.lockDescendants(of: table.oid) where !oids.contains(partition.oid) { oids.append(partition.oid) }
+      for partition in try editor.lockDescendants(of: table.oid) where !oids.contains(partition.oid) {
+        oids.append(partition.oid)
+      }
       let referencing: [OID] = ([table] + editor.names.catalog.stored.ancestors(of: table)).flatMap { $0.referencedBy }
       for child in referencing.compactMap(editor.names.catalog.table(_:)) where !oids.contains(child.oid) {
         guard cascades else {

@@ -88,11 +88,14 @@ package struct TableLocker {
       defer { position += 1 }
       guard case .view(let view) = relations[position] else { continue }
       for reference in session.transaction.catalog.rebound(view).references where reference.columns != nil {
-        guard let relation = session.transaction.catalog.relation(reference.oid), relation.kind == .table || relation.kind == .view else {
+        guard let relation = session.transaction.catalog.relation(reference.oid),
+          relation.kind == .table || relation.kind == .view
+        else {
           continue
         }
         let object = session.securable(relation)
-        let owner = Principal(view.isSecurityInvoker ? session.user : view.owner, in: try session.access.currentPolicy())
+        let owner = Principal(
+          view.isSecurityInvoker ? session.user : view.owner, in: try session.access.currentPolicy())
         guard !owner.privileges(on: object).isDisjoint(with: mode.privileges) else {
           throw SQLError(.insufficientPrivilege, "permission denied for \(object.description)")
         }

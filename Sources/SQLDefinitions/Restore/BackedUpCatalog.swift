@@ -99,11 +99,14 @@ final class BackedUpCatalog {
       }
     }
     for oid in oids {
-      guard var table = objects[oid] as? TableDescriptor, let link = table.partitionOf, !included.contains(link.parent) else { continue }
+      guard var table = objects[oid] as? TableDescriptor, let link = table.partitionOf, !included.contains(link.parent)
+      else { continue }
       table.removePartitionLink()
       objects[oid] = table
       for key in table.foreignKeys {
-        guard var referenced = objects[key.parent] as? TableDescriptor, !referenced.referencedBy.contains(oid) else { continue }
+        guard var referenced = objects[key.parent] as? TableDescriptor, !referenced.referencedBy.contains(oid) else {
+          continue
+        }
         referenced.referencedBy.append(oid)
         objects[key.parent] = referenced
       }
@@ -125,7 +128,9 @@ final class BackedUpCatalog {
     var all: [(stored: String, name: String)] = []
     for table in tables {
       all.append((table.storage, table.name))
-      for index in table.indexes where index.isValid || table.isPartitioned { all.append((index.storage ?? "", index.name)) }
+      for index in table.indexes where index.isValid || table.isPartitioned {
+        all.append((index.storage ?? "", index.name))
+      }
     }
     return all
   }

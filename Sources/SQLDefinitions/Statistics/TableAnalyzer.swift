@@ -30,7 +30,8 @@ package struct TableAnalyzer {
   package func analyze(_ targets: [Syntax.MaintenanceTarget]) throws {
     try SchemaEditor(session).begin("ANALYZE")
     let relations =
-      targets.isEmpty ? session.cachedNames.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
+      targets.isEmpty
+      ? session.cachedNames.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
     for case .table(let table) in relations {
       let objects = [session.securable(.table(table)), Securable(session.transaction.database)]
       if try session.access.allows({ objects.contains(where: $0.owns) }) {
@@ -103,19 +104,19 @@ package struct TableAnalyzer {
     var count = 0
     var random = SeededRandom(seed: session.host.random())
     for (leaf, layout) in layouts.enumerated() {
-    try session.transaction.storage.scanBlocks(layout.wholeRange, .never) { block in
-      for index in 0..<block.count {
-        // Reservoir sampling (Vitter's algorithm R).
-        count += 1
-        let place = count <= size ? count - 1 : Int(random.next() % UInt64(count))
-        guard place < size else { continue }
-        let row = KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
-        let sampled: SampledRow =
-          row.key.count + row.row.count <= rowBytes ? .stored(row, leaf: leaf) : .decoded(try decode(row, leaf))
-        if count <= size { try memory.add(rowBytes) }
-        if count <= size { reservoir.append(sampled) } else { reservoir[place] = sampled }
+      try session.transaction.storage.scanBlocks(layout.wholeRange, .never) { block in
+        for index in 0..<block.count {
+          // Reservoir sampling (Vitter's algorithm R).
+          count += 1
+          let place = count <= size ? count - 1 : Int(random.next() % UInt64(count))
+          guard place < size else { continue }
+          let row = KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
+          let sampled: SampledRow =
+            row.key.count + row.row.count <= rowBytes ? .stored(row, leaf: leaf) : .decoded(try decode(row, leaf))
+          if count <= size { try memory.add(rowBytes) }
+          if count <= size { reservoir.append(sampled) } else { reservoir[place] = sampled }
+        }
       }
-    }
     }
     var sample: [[Sample]] = []
     while let sampled = reservoir.popLast() {

@@ -16,7 +16,9 @@ struct TriggerEditor {
     case .create(let syntax): try TriggerEditor(editor.locking(.againstWriters)).create(syntax)
     case .drop(let name, let relation, let ifExists):
       try update(name, on: relation, ifExists: ifExists) { triggers, position in
-        try updateCopies(of: triggers.remove(at: position), on: relation, ifInherited: .dependentObjectsStillExist) { $0 = nil }
+        try updateCopies(of: triggers.remove(at: position), on: relation, ifInherited: .dependentObjectsStillExist) {
+          $0 = nil
+        }
       }
     case .rename(let name, let relation, let newName):
       try update(name, on: relation) { triggers, position in
@@ -33,11 +35,13 @@ struct TriggerEditor {
 
   /// Changes the copies that partitions have of a trigger. Throws `state` if the trigger is itself a copy.
   private func updateCopies(
-    of trigger: TriggerDescriptor, on name: Syntax.Name, ifInherited state: SQLState, _ change: (inout TriggerDescriptor?) -> Void
+    of trigger: TriggerDescriptor, on name: Syntax.Name, ifInherited state: SQLState,
+    _ change: (inout TriggerDescriptor?) -> Void
   ) throws {
     guard trigger.inheritedFrom == nil else {
       throw SQLError(
-        state, "trigger \"\(trigger.name)\" on table \"\(name.name)\" is inherited", hint: "Change the trigger of the partitioned table.")
+        state, "trigger \"\(trigger.name)\" on table \"\(name.name)\" is inherited",
+        hint: "Change the trigger of the partitioned table.")
     }
     try PartitionTriggers(editor).updateCopies(of: trigger.oid, below: editor.names.relation(name).identity.oid, change)
   }
@@ -118,7 +122,9 @@ struct TriggerEditor {
   private func foreignKeys(concerning table: TableDescriptor) -> [OID] {
     let catalog = editor.names.catalog
     var keys: [OID] = table.foreignKeys.map { $0.oid }
-    for referenced in [table] + catalog.stored.ancestors(of: table) { keys += catalog.references(to: referenced).map { $0.key.oid } }
+    for referenced in [table] + catalog.stored.ancestors(of: table) {
+      keys += catalog.references(to: referenced).map { $0.key.oid }
+    }
     return keys
   }
 
@@ -138,7 +144,9 @@ struct TriggerEditor {
     var triggers = table.triggers
     if let position = triggers.firstIndex(where: { $0.name == syntax.name }) {
       let old = triggers.remove(at: position)
-      guard syntax.replaces, old.constraint == nil, old.inheritedFrom == nil else { throw Self.exists(syntax.name, on: table.name) }
+      guard syntax.replaces, old.constraint == nil, old.inheritedFrom == nil else {
+        throw Self.exists(syntax.name, on: table.name)
+      }
       trigger.oid = old.oid
       trigger.comment = old.comment
     }

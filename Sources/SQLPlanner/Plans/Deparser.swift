@@ -241,9 +241,9 @@ package struct Deparser {
     guard !value.isNull else { return "NULL" + cast }
     guard type != .bool else { return value.isTrue ? "true" : "false" }
     let text = String(utf8: try isStored ? storedText(value, type) : TextFormat.format(value, as: type, context))
-    let isBare =
-      type == .int4 && value.int >= 0
-      || type == .numeric && text.first?.isNumber == true && text.contains(".") && expression.modifier < 0
+    let isDecimal = type == .numeric && text.first?.isNumber == true && text.contains(".")
+    if isDecimal, expression.modifier >= 0, !isStored { return text + cast }
+    let isBare = type == .int4 && value.int >= 0 || isDecimal && expression.modifier < 0
     return isBare ? text : Quoting.standardLiteral(text) + cast
   }
 

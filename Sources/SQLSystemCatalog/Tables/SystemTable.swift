@@ -26,7 +26,8 @@ package final class SystemTable: Sendable {
   static let all: [SystemTable] = [
     relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views,
     informationSchema,
-    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables, routineTables,
+    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables,
+    routineTables,
     RoutineListing.tables, PartitionListing.tables,
   ].flatMap { $0 }
   static let descriptors = SystemTableSet(all.map(\.descriptor))

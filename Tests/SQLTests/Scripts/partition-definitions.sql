@@ -486,3 +486,62 @@ select * from post
 select conrelid::regclass::text, conname, conislocal, convalidated, conparentid <> 0, pg_get_constraintdef(oid) from pg_partition_tree('post') join pg_constraint on conrelid = relid order by 1, 2
 > post|post_tenant_author_fkey|t|t|f|FOREIGN KEY (tenant, author) REFERENCES author(tenant, id) ON DELETE SET NULL (author)
 > post_1|post_tenant_author_fkey|f|t|t|FOREIGN KEY (tenant, author) REFERENCES author(tenant, id) ON DELETE SET NULL (author)
+
+-- Keys of other types, and a tree of two levels that refers to itself.
+create domain code as varchar(3)
+> CREATE DOMAIN
+create table tag (v varchar(3), d code, n numeric(4, 1), a int[], at date) partition by range (v, n, a, at)
+> CREATE TABLE
+create table tag_1 partition of tag for values from ('a', 1.26, '{1}', '2020-01-01') to ('b', -2, '{}', 'infinity') partition by list (d)
+> CREATE TABLE
+create table tag_2 partition of tag_1 for values in ('x')
+> CREATE TABLE
+select pg_get_expr(relpartbound, oid) from pg_class where relname in ('tag_1', 'tag_2') order by 1
+> FOR VALUES FROM ('a', 1.3, '{1}', '2020-01-01') TO ('b', '-2.0', '{}', 'infinity')
+> FOR VALUES IN ('x')
+select pg_get_partition_constraintdef('tag_1'::regclass)
+> ((v IS NOT NULL) AND (n IS NOT NULL) AND (a IS NOT NULL) AND (at IS NOT NULL) AND (((v)::text > 'a'::character varying(3)) OR (((v)::text = 'a'::character varying(3)) AND (n > 1.3::numeric(4,1))) OR (((v)::text = 'a'::character varying(3)) AND (n = 1.3::numeric(4,1)) AND (a > '{1}'::integer[])) OR (((v)::text = 'a'::character varying(3)) AND (n = 1.3::numeric(4,1)) AND (a = '{1}'::integer[]) AND (at >= '2020-01-01'::date))) AND (((v)::text < 'b'::character varying(3)) OR (((v)::text = 'b'::character varying(3)) AND (n < '-2.0'::numeric(4,1))) OR (((v)::text = 'b'::character varying(3)) AND (n = '-2.0'::numeric(4,1)) AND (a < '{}'::integer[])) OR (((v)::text = 'b'::character varying(3)) AND (n = '-2.0'::numeric(4,1)) AND (a = '{}'::integer[]) AND (at < 'infinity'::date))))
+create table node (id int primary key, up int references node, unique (up, id) deferrable) partition by range (id)
+> CREATE TABLE
+create table branch (up int, id int not null) partition by list (id)
+> CREATE TABLE
+create table twig_1 partition of branch for values in (1)
+> CREATE TABLE
+create table twig_2 partition of branch for values in (2)
+> CREATE TABLE
+insert into branch values (2, 1), (1, 2)
+> INSERT 0 2
+alter table node attach partition branch default
+> ALTER TABLE
+alter table node alter up type bigint using up + 5
+> ERROR 23503
+alter table node alter up type bigint using 1, add r float default random()
+> ALTER TABLE
+delete from twig_1
+> ERROR 23503
+alter table node drop constraint node_pkey cascade, add primary key (id, up)
+> ALTER TABLE
+select conrelid::regclass::text, conname from pg_partition_tree('node') join pg_constraint on conrelid = relid order by 1, 2
+> branch|branch_pkey
+> branch|branch_up_id_key
+> node|node_pkey
+> node|node_up_id_key
+> twig_1|twig_1_pkey
+> twig_1|twig_1_up_id_key
+> twig_2|twig_2_pkey
+> twig_2|twig_2_up_id_key
+reindex table concurrently node
+> REINDEX
+select id, up, r < 1 from node order by id
+> 1|1|t
+> 2|1|t
+create temp table scratch (k int primary key) partition by list (k)
+> CREATE TABLE
+create temp table scratch_1 partition of scratch for values in (1)
+> CREATE TABLE
+insert into scratch values (1)
+> INSERT 0 1
+alter table scratch detach partition scratch_1
+> ALTER TABLE
+drop table scratch, scratch_1
+> DROP TABLE
