@@ -45,7 +45,8 @@ struct EnumEditor {
       for (policy, _) in ([type.oid] + catalog.containers(ofType: type.oid)).flatMap(catalog.policies(using:))
       where policy.conditions.contains(where: { $0.text.contains(old) }) {
         throw SQLError.unsupported(
-          "renaming an enum label that policy \"\(policy.name)\" may use", hint: "Drop the policy and create it again afterwards.")
+          "renaming an enum label that policy \"\(policy.name)\" may use",
+          hint: "Drop the policy and create it again afterwards.")
       }
       type.labels[position].name = new
     }
