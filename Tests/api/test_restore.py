@@ -331,6 +331,22 @@ class RestoredTriggers(RestoreCase):
 
 
 @marks.full
+class RestoredPolicies(RestoreCase):
+    def test_they_hide_the_same_rows_and_columns(self):
+        session = self.new_database("hidden", """
+            create role tenant; create table shown as select 1 as n; create table pairs (a int primary key, b int);
+            insert into pairs values (1, 1), (2, 2); grant select on shown to tenant; grant select (a) on pairs to tenant;
+            alter table pairs enable row level security; create policy listed on pairs to tenant using (b in (select n from shown))""")
+        before = self.definitions("hidden")
+        self.create()
+        session.execute("drop table pairs")
+        self.restore("--database hidden --table pairs")
+        self.assertEqual(self.definitions("hidden"), before)
+        session.execute("set role tenant")
+        self.assertEqual(session.execute("select a, has_column_privilege('pairs', 'b', 'select') from pairs").fetchall(), [(1, False)])
+
+
+@marks.full
 class ViewsOfNativeTables(RestoreCase):
     def test_they_read_the_same_tables_although_the_ids_change(self):
         session = self.connect()

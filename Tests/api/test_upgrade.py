@@ -401,6 +401,9 @@ class UpgradeFromPreviousRelease(Case):
                           "create materialized view g as select 1", "create table g (); create view h as select 'g'::regtype::text",
                           "create view g as select 1 a; alter view g alter a set default 1",
                           "create table g (k int) partition by hash (k)",
+                          "create table g (); create policy h on g", "create table g (); alter table g enable row level security",
+                          "create table g (a int); grant select (a) on g to public", "create role g bypassrls",
+                          "create role g in role pg_read_all_stats",
                           "create table g (k int primary key, up int references g on delete set null (up))",
                           "create table g (); create trigger h before update on g execute function suppress_redundant_updates_trigger()"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)

@@ -23,7 +23,7 @@ package struct AuditRecord: Codable, Sendable {
   var time: String
   var node: String
   var user: String
-  /// The role that was set with SET ROLE.
+  /// The role that was set with SET ROLE or SET SESSION AUTHORIZATION.
   var role: String?
   package let event: Event
   var action: String
