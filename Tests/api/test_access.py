@@ -169,6 +169,8 @@ STATEMENTS = {
     "anonymousBlock": ("do 'begin perform from t; end'", "grant select on t to x"),
     # These cannot run in a transaction block, and have a test of their own.
     "createDatabase": None, "dropDatabase": None,
+    # Nor can this one.
+    "reindexAll": None,
     # These contain other kinds, or always fail.
     "definition": None, "access": None, "unsupported": None,
 }

@@ -103,11 +103,6 @@ package struct PolicySelection: Sendable {
   }
 }
 
-extension StoredCatalog {
-  /// The tables that have ever had a policy or a setting of row-level security.
-  package var securedTables: [TableDescriptor] { index.members(of: .securedTables).compactMap { $0.table } }
-}
-
 extension CatalogSnapshot {
   /// Returns the policy with this OID.
   package func policy(_ oid: OID) -> (policy: RowPolicy, table: TableDescriptor)? {

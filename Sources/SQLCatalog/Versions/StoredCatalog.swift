@@ -102,6 +102,8 @@ package final class StoredCatalog: Sendable {
   package var types: [UserType] { index.members(of: .types).compactMap(\.type) }
   package var enums: [EnumType] { index.members(of: .types).compactMap(\.enumeration) }
   package var routines: [RoutineDescriptor] { index.members(of: .routines).compactMap { $0.routine } }
+  /// The tables that have ever had a policy or a setting of row-level security.
+  package var securedTables: [TableDescriptor] { index.members(of: .securedTables).compactMap { $0.table } }
   /// The tables that were created through the row API, and have been converted.
   package var convertedTables: [TableDescriptor] { index.members(of: .convertedTables).compactMap(\.table) }
 
