@@ -172,9 +172,6 @@ package struct PolicyBinder {
       seen.append(identity)
       let alternatives: [Expression] = try group.map { try bind($0.condition) }
       let condition: Expression = alternatives.isEmpty ? Expression(.bool(false), type: .bool) : .any(alternatives)
-      if let column = scan.partitions?.tableOID, condition.freeColumns.contains(column) {
-        throw SQLError.unsupported("tableoid in a policy of a partitioned table")
-      }
       checks.append(PolicyCheck(subject: subject, policy: name, table: scan.table.name, condition: condition))
     }
     for event in events {
