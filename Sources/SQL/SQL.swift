@@ -18,9 +18,10 @@
 //     SQLSession                            sessions, transactions and statements' contexts
 //     SQLExecutor                           runs plans
 //     SQLStorage                            stored rows, the node's transaction, vectors and temporary files
+//     SQLOptimizer                          chooses indexes, joins and pushdown
 //     SQLPlanner                            makes plans
 //     SQLFunctions      SQLCatalog          functions and operators; the definitions of objects
-//                       SQLSyntax           the parser
+//     SQLBuiltins       SQLSyntax           the list of PostgreSQL's built-in objects; the parser
 //     SQLTypes                              values, errors and limits
 //
 // # This module

@@ -16,7 +16,7 @@
 // - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.
 // - Access/: roles, password verifiers, and the privileges on one object.
 // - AddOns/: installed extensions, and the configurations and dictionaries of text search.
-// - Builtins/: everything that PostgreSQL 15 has built in, generated from a real server. It lets an error distinguish a name that
+// - Builtins/: everything that PostgreSQL 15 has built in, decoded from SQLBuiltins. It lets an error distinguish a name that
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).
 //
 // # Invariants

@@ -1,4 +1,4 @@
-// SQLPlanner: turns a syntax tree into a plan.
+// SQLPlanner: turns a syntax tree into a plan, which SQLOptimizer then improves.
 //
 //     Syntax.Statement ─► Binder ─► StatementPlan ─► Optimizer ─► StatementPlan
 //                                   as it was written             with indexes, an order of joins and pushdown
@@ -13,20 +13,14 @@
 // refers to columns only by these ids. It therefore stays valid when the optimizer moves it, and a subquery's reference to an
 // outer query needs no special form.
 //
-// # Optimizing
-//
-// `Optimizer` turns subqueries into joins (`Decorrelator`), removes unused columns, folds constants, and pushes conditions toward
-// the scans. It then chooses an index for each scan (`AccessChooser`), and an order and an algorithm for the joins (`JoinPlanner`),
-// by the `Cost` of the rows that `Estimator` derives from statistics. A subquery that remains correlated finds its rows in a hash
-// table (`CorrelatedFilter`). Last, `PushdownPlanner` compiles the filters and aggregates that shards can compute.
-//
 // # Literals
 //
-// With a `LiteralTracker`, both steps treat the statement's literals as parameters whose values they know. The resulting
+// With a `LiteralTracker`, the binder and the optimizer treat the statement's literals as parameters whose values they know. The resulting
 // `LiteralTemplate` tells whether the plan also serves a statement with other literals.
 //
 // - Plans/: `Plan`, `Expression`, and their form as SQL text.
-// - Binder/, Optimizer/, Pushdown/ and Literals/: the steps above.
+// - Binder/ and Literals/: the steps above.
+// - Pushdown/: the parts of a plan that shards compute.
 // - Collations/: how expressions and plans obey collators.
 // - Merge/ and Partitions/: MERGE, and the plans of partitions, which the executor requests as it reaches them.
 // - Queries/: grouping, SEARCH and CYCLE, sampling, and the locks of subqueries, which all become ordinary nodes.

@@ -13,6 +13,10 @@
 // - Vectors/: the values of one column for a batch of rows (Docs/Decisions/0098).
 // - LargeValues/: values that are stored outside their rows (Docs/Decisions/0104).
 // - Bulk/: sorts the entries of a load, and sends them as runs (Docs/Decisions/0103).
+// - Scans/: reads a range with several helpers, or by a program on the shards.
+// - Copy/: converts the fields of COPY FROM into vectors.
+// - Sorting/: sorts vectors of rows, in memory or through files (Docs/Decisions/0100).
+// - Triggers/: keeps the rows of AFTER triggers until they fire (Docs/Decisions/0127).
 // - Files/: encrypted temporary files of bytes and of rows.
 //
 // # Invariants

@@ -10,6 +10,8 @@ package protocol StorageEnvironment: FunctionContext {
   var storage: StorageTransaction { get }
   /// Changes whenever `layout(of:index:)` could return another stored table for the same descriptor.
   var directoryGeneration: UInt64 { get }
+  /// The most helpers that one parallel scan, and all those of the lane together, may have.
+  var parallelWorkers: (perScan: Int, perLane: Int) { get }
 
   /// Returns the layout of a table's rows, or of one of its secondary indexes. Throws `StaleCatalog`, 40001 or XX001 if
   /// the stored table is missing.
@@ -29,6 +31,8 @@ package protocol StorageEnvironment: FunctionContext {
 
   /// What remains of the node's memory for statements, in bytes.
   var freeMemoryBytes: Int { get }
+  /// The memory above which a sort, a join or an aggregation moves rows to disk, in bytes.
+  var spillBytes: Int { get }
   var spillDirectory: String? { get }
   var spillSpace: MemoryPool { get }
 }

@@ -1,5 +1,6 @@
 import FSEncoding
 import FSSQLExecutor
+import FSSQLStorage
 import FSSQLTypes
 
 /// Splits COPY's binary format into fields, which stay where they are in the input. Numbers are big-endian.

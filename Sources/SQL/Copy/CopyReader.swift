@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 
 /// Reads the data of COPY FROM.

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLExecutor
+import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
@@ -210,7 +211,7 @@ struct PlanExplainer {
     var lines: [String] = []
     for leaf in try PartitionPruner.leaves(of: scan, tree, parameters: parameters, context) {
       try context.checkInterrupt()
-      var own = try tree.scan(of: leaf, for: scan, context)
+      var own = try LeafScanPlanner(tree).scan(of: leaf, for: scan, context)
       own.alias = leaf.name
       let (title, details) = try describe(own)
       lines += ["->  " + title] + details.map { "      " + $0 }

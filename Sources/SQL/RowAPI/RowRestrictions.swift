@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
@@ -87,7 +88,8 @@ final class RowRestrictions {
     if let known = tests[purpose] { return known }
     var test: Test?
     let binder = Binder(session.statement, names: session.cachedNames)
-    if let (plan, checks, positions) = try PolicyBinder.test(subject, for: events, of: table, binder) {
+    if let (bound, checks, positions) = try PolicyBinder.test(subject, for: events, of: table, binder) {
+      let plan = try Optimizer.optimize(bound, session.statement)
       try session.access.authorize(plan.requirements)
       test = Test(
         plan: try CompiledPlan(plan, session.statement), checks: checks,

@@ -1,3 +1,4 @@
+import FSSQLBuiltins
 import FSSQLSyntax
 import FSSQLTypes
 
@@ -50,8 +51,7 @@ package enum PostgresBuiltins {
   }
 }
 
-/// The generated text. Each line describes one object, in fields that are separated by semicolons.
-package enum PostgresRows {
+extension PostgresRows {
   /// Reads the fields of one line from left to right.
   struct Reader {
     fileprivate var fields: IndexingIterator<[ArraySlice<UInt8>]>

@@ -1,3 +1,4 @@
+import FSSQLBuiltins
 import FSSQLSyntax
 import FSSQLTypes
 

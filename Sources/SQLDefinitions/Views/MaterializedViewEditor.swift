@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax

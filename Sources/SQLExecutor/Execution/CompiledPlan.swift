@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// An instance of a plan: the operators and the compiled expressions of a `StatementPlan`, with their vectors and buffers.

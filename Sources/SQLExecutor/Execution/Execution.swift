@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// A running statement, from which the rows of its result are pulled.

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 import FSTables
@@ -13,7 +14,7 @@ protocol ExecutionCache: AnyObject {
 ///
 /// It is bound to a statement from `begin` to `end`. In between executions it holds no rows and no memory reservation, and refers
 /// to no session.
-package final class ExecutionContext: WriteContext {
+package final class ExecutionContext: WriteContext, SortContext {
   private var boundEnvironment: (any ExecutionEnvironment)?
   /// One value for each parameter.
   let parameters = Vector()
@@ -72,6 +73,8 @@ package final class ExecutionContext: WriteContext {
     return boundEnvironment
   }
 
+  package var storageEnvironment: any StorageEnvironment { environment }
+
   /// Binds the context to a statement.
   package func begin(_ environment: any ExecutionEnvironment, parameters values: [Datum]) {
     precondition(boundEnvironment == nil, "a context serves one execution at a time")
@@ -115,7 +118,7 @@ package final class ExecutionContext: WriteContext {
   var usesKernels: Bool { environment.usesKernels }
 
   /// Whether a batch of this size should be typed.
-  @inline(__always) func usesKernels(rows: Int) -> Bool { rows >= SQLLimits.kernelRowsMin && usesKernels }
+  @inline(__always) package func usesKernels(rows: Int) -> Bool { rows >= SQLLimits.kernelRowsMin && usesKernels }
 
   /// Replaces the values of a vector with `count` integers.
   @inline(__always) func assignIntegers(to vector: Vector, count: Int, _ integer: (Int) -> Int) {
@@ -188,6 +191,12 @@ package final class ExecutionContext: WriteContext {
     hasOuterValues = true
   }
 
+  /// Gives `tableoid` its value in the expressions that are compiled for a row of the table alone: policies and ON CONFLICT. They
+  /// read it like a column of an enclosing query.
+  func enter(leaf: OID, of tree: PartitionTree) {
+    assign(.integer(leaf), to: outerValue(of: tree.tableOID))
+  }
+
   // MARK: - Memory
 
   /// Arranges for a cache to be cleared when the execution ends.
@@ -197,7 +206,7 @@ package final class ExecutionContext: WriteContext {
   func chargeCache(bytes: Int) throws { try reservation(&cacheMemory).add(bytes) }
 
   /// Returns the reservation in `place`, and creates it there if there is none.
-  func reservation(_ place: inout MemoryReservation?) -> MemoryReservation {
+  package func reservation(_ place: inout MemoryReservation?) -> MemoryReservation {
     let reservation = place ?? MemoryReservation(environment.memory)
     place = reservation
     return reservation

@@ -14,8 +14,6 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   var usesKernels: Bool { get }
   /// The setting of pg_trgm from which two texts count as similar.
   func similarityThreshold(_ measure: Trigrams.Measure) throws -> Double
-  /// The most helpers that one parallel scan, and all those of the lane together, may have.
-  var parallelWorkers: (perScan: Int, perLane: Int) { get }
   /// The cluster's version as of the last request, so it may be too low.
   var clusterVersion: ClusterVersion { get }
 
@@ -79,11 +77,6 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   var definitionPrinter: DefinitionPrinter { get }
   /// Whether an error may show the client values of this table.
   func clientCanRead(_ table: TableDescriptor) throws -> Bool
-
-  // MARK: Memory
-
-  /// The memory above which a sort, a join or an aggregation moves rows to disk, in bytes.
-  var spillBytes: Int { get }
 
   // MARK: Measurements
 

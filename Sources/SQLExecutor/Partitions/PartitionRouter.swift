@@ -135,11 +135,3 @@ struct PartitionColumns {
   func forPartition(_ row: [Datum]) -> [Datum] { inTable?.map { row[$0] } ?? row }
   func forTable(_ row: [Datum]) -> [Datum] { inPartition?.map { row[$0] } ?? row }
 }
-
-extension PartitionTree {
-  /// Gives `tableoid` its value in the expressions that are compiled for a row of the table alone: policies and ON CONFLICT. They
-  /// read it like a column of an enclosing query.
-  func enter(leaf: OID, _ context: ExecutionContext) {
-    context.assign(.integer(leaf), to: context.outerValue(of: tableOID))
-  }
-}

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
@@ -105,7 +106,7 @@ final class PartitionScanOperator: Operator {
 
   private func leaf(_ table: TableDescriptor) throws -> Leaf {
     try leaves.value(for: table.oid) {
-      let plan = try tree.scan(of: table, for: scan, context.environment.planning)
+      let plan = try LeafScanPlanner(tree).scan(of: table, for: scan, context.environment.planning)
       return try Leaf(plan, columns: columns, plans.expressions(for: VectorSet([])))
     }
   }

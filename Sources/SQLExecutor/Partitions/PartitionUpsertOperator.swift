@@ -72,7 +72,7 @@ final class PartitionUpsertOperator: ModifyOperator {
     hasWritten = true
     let leaf = try leaves.value(for: table.oid) { try compile(table) }
     defer { leaf.close() }
-    tree.enter(leaf: table.oid, context)
+    context.enter(leaf: table.oid, of: tree)
     try leaf.open()
     var affected = 0
     while let count = try leaf.next() {

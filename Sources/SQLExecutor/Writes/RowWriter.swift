@@ -212,7 +212,7 @@ final class RowWriter {
 
   private func checkPolicies(_ row: [Datum], _ subject: PolicyCheck.Subject, in target: Target) throws {
     guard let policies else { return }
-    modification.partitions?.enter(leaf: target.rules.table.oid, context)
+    if let tree = modification.partitions { context.enter(leaf: target.rules.table.oid, of: tree) }
     try policies.check([row], subject)
   }
 
@@ -240,22 +240,5 @@ final class RowWriter {
       target.origins.recycle()
     }
     currentRow = row
-  }
-}
-
-extension LargeValueReader {
-  /// Decodes the columns at some positions of a table from a row in `layout`, which may belong to one of the table's partitions.
-  func decode(
-    key: [UInt8], row: [UInt8], positions: [Int], of table: TableDescriptor, in layout: TableLayout,
-    from source: Source,
-    _ environment: any ExecutionEnvironment
-  ) throws -> [Datum] {
-    let inLeaf = try layout.table.positions(ofColumnsOf: table)
-    let decoder = TupleDecoder(layout.table, positions: positions.map { inLeaf[$0] }.sorted())
-    environment.noteValue(bytes: row.count)
-    let decoded = try decode(key: key, row: row, with: decoder, in: layout, from: source, environment)
-    var values = [Datum](repeating: .null, count: layout.table.columns.count)
-    for (position, value) in zip(decoder.positions, decoded) { values[position] = value }
-    return positions.map { values[inLeaf[$0]] }
   }
 }

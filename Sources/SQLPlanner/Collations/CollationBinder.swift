@@ -162,7 +162,7 @@ package struct CollationBinder {
 
 extension Expression {
   /// Set if this node is one that only applies a collator.
-  var collationConversion: CollatedFunctions.Conversion? {
+  package var collationConversion: CollatedFunctions.Conversion? {
     guard let function, function.collator != nil else { return nil }
     return CollatedFunctions.Conversion(rawValue: function.name)
   }

@@ -83,7 +83,7 @@ package final class LiteralTracker {
 
   /// Returns the parameter for a constant that the binder has made from the literal at this location. Returns the constant if the
   /// parser has derived it in any other way.
-  func parameter(for constant: Expression, at location: Int) -> Expression {
+  package func parameter(for constant: Expression, at location: Int) -> Expression {
     guard let (position, step) = step(for: constant, at: location), let value = constant.constant else {
       return constant
     }
@@ -156,7 +156,7 @@ package final class LiteralTracker {
   }
 
   /// Returns the elements of an array, or nil if there are too many. Its length is thereby pinned.
-  func elements(of list: Expression, countMax: Int) -> [Expression]? {
+  package func elements(of list: Expression, countMax: Int) -> [Expression]? {
     guard let source = list.literalParameter, case .array(let array)? = uncheckedValue(of: list) else { return nil }
     pinLength(of: list)
     guard array.elements.count <= countMax else { return nil }
@@ -197,7 +197,7 @@ package final class LiteralTracker {
   // MARK: - Using values
 
   /// Returns the value of a constant or a literal. The caller's decision must depend only on what a step requires.
-  func uncheckedValue(of expression: Expression) -> Datum? {
+  package func uncheckedValue(of expression: Expression) -> Datum? {
     expression.constant ?? expression.literalParameter.flatMap { progress?.values[$0] }
   }
 
@@ -213,7 +213,7 @@ package final class LiteralTracker {
   }
 
   /// Requires that an array keeps its numbers of elements and of nulls.
-  func pinLength(of list: Expression) {
+  package func pinLength(of list: Expression) {
     guard let number = list.literalParameter, case .array(let array)? = uncheckedValue(of: list),
       progress?.pinnedLengths.insert(number).inserted == true
     else { return }
@@ -248,12 +248,12 @@ package final class LiteralTracker {
   // MARK: - Estimates
 
   /// Notes that the current estimate depends on the value of a literal.
-  func noteEstimated(_ expression: Expression) {
+  package func noteEstimated(_ expression: Expression) {
     if let number = expression.literalParameter { progress?.estimated.append(number) }
   }
 
   /// Ends an estimate. `compute` repeats it for other values of the parameters.
-  func finishEstimate(_ result: Double, compute: @escaping ([Datum]) -> Double) {
+  package func finishEstimate(_ result: Double, compute: @escaping ([Datum]) -> Double) {
     guard let parameters = progress?.estimated, !parameters.isEmpty else { return }
     progress?.estimated = []
     guard progress?.estimates.contains(where: { $0.parameters == parameters && $0.result == result }) == false else {
@@ -263,7 +263,7 @@ package final class LiteralTracker {
   }
 
   /// Notes that other estimates could have led to another plan.
-  func noteChoice() { progress?.estimatesMatter = true }
+  package func noteChoice() { progress?.estimatesMatter = true }
 
   private func requireEstimates(_ estimates: [Estimate]) {
     guard estimates.count <= Self.estimatesMax else { return estimates.flatMap(\.parameters).forEach(pin) }
@@ -289,16 +289,18 @@ extension Array where Element == Literal {
 
 extension Expression {
   /// The number of the parameter, if it stands for a literal or for a value that was computed from literals.
-  var literalParameter: Int? { if literals != nil, case .parameter(let number) = operation { number } else { nil } }
+  package var literalParameter: Int? {
+    if literals != nil, case .parameter(let number) = operation { number } else { nil }
+  }
 
   /// Whether this is a constant, or stands for one.
-  var isKnown: Bool { literals != nil || constant != nil }
+  package var isKnown: Bool { literals != nil || constant != nil }
 
   /// Returns the value if it is known. The plan is then valid only for this value.
-  func pinValue() -> Datum? { literals?.pinnedValue(of: self) ?? constant }
+  package func pinValue() -> Datum? { literals?.pinnedValue(of: self) ?? constant }
 
   /// Whether the expressions are equal whatever the values of the literals are.
-  func hasSameLiterals(as other: Expression) -> Bool {
+  package func hasSameLiterals(as other: Expression) -> Bool {
     type == other.type && modifier == other.modifier && operation == other.operation
       && arguments.elementsEqual(other.arguments) { $0.hasSameLiterals(as: $1) }
   }

@@ -10,7 +10,7 @@ package final class PartitionPruning {
   /// Unless it is empty, the scan merges the rows of its partitions in this order.
   package let order: [SortColumn]
 
-  init(_ tree: PartitionTree, conditions: [Expression], order: [SortColumn]) {
+  package init(_ tree: PartitionTree, conditions: [Expression], order: [SortColumn]) {
     self.conditions = conditions
     self.order = order
     filter = PartitionFilter(conditions, on: tree.root, columns: tree.columns)
@@ -86,17 +86,5 @@ package struct PartitionFilter {
       return (.compared(comparison), arguments[1])
     default: return nil
     }
-  }
-}
-
-extension Scan {
-  /// Completes the scan of a partitioned table once its access has been chosen.
-  mutating func prune(_ tree: PartitionTree, by conditions: [Expression], order: [SortColumn]) {
-    let isOrdered =
-      order.allSatisfy { columns.contains($0.column) && $0.collationKey == nil }
-      && access.direction(providing: order, in: self) != nil
-    pruning = PartitionPruning(tree, conditions: conditions, order: isOrdered ? order : [])
-    // A partition may choose another index.
-    if !access.isPoint { access.impliedConditions = [] }
   }
 }

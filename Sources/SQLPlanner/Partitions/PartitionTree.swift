@@ -22,7 +22,7 @@ package final class PartitionTree {
   private(set) var interceptsRows = false
   private var assigned: [UInt16] = []
   var hasConflictTarget = false
-  private let catalog: StoredCatalog
+  package let catalog: StoredCatalog
   /// The statement's columns, at least up to `tableOID`.
   private let statementColumns: [ColumnInfo]
 
@@ -47,64 +47,14 @@ package final class PartitionTree {
   }
 
   /// Puts one element for each of the root's columns into the order of a partition's.
-  private func arranged<Element>(_ elements: [Element], for table: TableDescriptor) throws -> [Element] {
+  package func arranged<Element>(_ elements: [Element], for table: TableDescriptor) throws -> [Element] {
     try root.table.positions(ofColumnsOf: table).map { elements[$0] }
   }
 
-  private func binder(_ context: any PlanningContext) -> Binder {
+  package func binder(_ context: any PlanningContext) -> Binder {
     let binder = Binder(context, names: context.cachedNames)
     binder.continueStatement(with: statementColumns)
     return binder
-  }
-
-  // MARK: - Reading
-
-  /// Returns the scan of one leaf. It uses the leaf's part of the index that the optimizer has chosen for `whole`. If the rest of the
-  /// plan does not rely on that choice, the leaf's own indexes compete too.
-  package func scan(of leaf: TableDescriptor, for whole: Scan, _ context: any PlanningContext) throws -> Scan {
-    let positions = try leaf.positions(ofColumnsOf: root.table)
-    let conditions = whole.pruning?.conditions ?? []
-    var scan = whole
-    scan.table = leaf
-    scan.columns = try arranged(columns, for: leaf)
-    scan.positions = whole.positions.map { positions[$0] }.sorted()
-    scan.statistics = catalog.statistics(of: leaf.oid)
-    scan.partitions = nil
-    scan.pruning = nil
-    let access = whole.access
-    let isOrdered = whole.pruning?.order.isEmpty == false
-    let isBinding = isOrdered || access.isPoint || access.prefix.contains { $0.isList }
-    if !isBinding, !conditions.isEmpty, leaf.allIndexes.contains(where: { $0.inheritedFrom == nil }) {
-      scan = try choosingIndex(for: scan, by: conditions, context)
-    } else if access.storedKey == nil,
-      let chosen = access.index ?? (access.isWhole && !isOrdered ? nil : root.table.primaryKey)
-    {
-      guard let index = catalog.index(of: leaf, inheriting: chosen.oid) else { throw SQLError.invalidCatalog }
-      let covered = index.coveredPositions(in: leaf)
-      scan.access.index = index.storage == nil ? nil : index
-      scan.isIndexOnly = whole.isIndexOnly && index.storage != nil && scan.positions.allSatisfy { covered.contains($0) }
-    }
-    if scan.allowsPushdown { scan.pushdown = Pushdown(filtering: scan, by: conditions) }
-    return scan
-  }
-
-  private func choosingIndex(for original: Scan, by conditions: [Expression], _ context: any PlanningContext) throws
-    -> Scan
-  {
-    let binder = binder(context)
-    let folder = ConstantFolder(context, charging: MemoryReservation(context.memory))
-    var scan = original
-    scan.indexes = []
-    for index in scan.table.allIndexes where index.isValid {
-      var rule = try binder.rule(for: index, of: scan.table, columns: scan.columns)
-      rule.keys = try rule.keys.map(folder.fold)
-      rule.predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
-      scan.indexes.append(rule)
-    }
-    var estimator = Estimator(literals: nil)
-    estimator.disabled = context.disabledMethods
-    estimator.add(Plan(.scan(scan)))
-    return AccessChooser(scan, conditions: conditions, estimator).choose(order: [], isLimited: false).scan
   }
 
   // MARK: - Writing

@@ -74,11 +74,11 @@ package struct Expression: Equatable {
   /// Set for a column that a table or a view offers to a query.
   var access: ColumnTracker.Tag?
   /// Set for a parameter that stands for a literal.
-  var literals: LiteralTracker?
+  package var literals: LiteralTracker?
   /// The number of nodes, counting shared ones repeatedly.
-  let size: Int
+  package let size: Int
 
-  init(_ operation: Operation, _ arguments: [Expression] = [], type: SQLType, modifier: Int32 = -1) {
+  package init(_ operation: Operation, _ arguments: [Expression] = [], type: SQLType, modifier: Int32 = -1) {
     self.operation = operation
     self.arguments = arguments
     self.type = type
@@ -88,7 +88,7 @@ package struct Expression: Equatable {
     height = 1 + arguments.reduce(subqueryHeight) { max($0, $1.height) }
   }
 
-  init(_ value: Datum, type: SQLType, modifier: Int32 = -1) {
+  package init(_ value: Datum, type: SQLType, modifier: Int32 = -1) {
     self.init(.constant(Constant(value: value)), type: type, modifier: modifier)
   }
 
@@ -108,7 +108,7 @@ package struct Expression: Equatable {
       : conditions.isEmpty ? Expression(.bool(true), type: .bool) : Expression(.and, conditions, type: .bool)
   }
 
-  static func any(_ conditions: [Expression]) -> Expression {
+  package static func any(_ conditions: [Expression]) -> Expression {
     conditions.count == 1 ? conditions[0] : Expression(.or, conditions, type: .bool)
   }
 
@@ -135,14 +135,14 @@ package struct Expression: Equatable {
   package var stacksArrays: Bool { arguments.first?.type == type }
 
   /// The column whose values this expression returns unchanged.
-  var underlyingColumn: ColumnID? { withoutCasts.column }
+  package var underlyingColumn: ColumnID? { withoutCasts.column }
 
   /// The conditions that must all hold.
-  var conjuncts: [Expression] {
+  package var conjuncts: [Expression] {
     operation == .and ? arguments.flatMap(\.conjuncts) : constant?.isTrue == true ? [] : [self]
   }
 
-  func with(_ arguments: [Expression]) -> Expression {
+  package func with(_ arguments: [Expression]) -> Expression {
     var copy = Expression(operation, arguments, type: type, modifier: modifier)
     copy.fields = fields
     copy.location = location
@@ -157,18 +157,18 @@ package struct Expression: Equatable {
     for argument in arguments { try argument.forEach(visit) }
   }
 
-  func contains(where matches: (Expression) -> Bool) -> Bool {
+  package func contains(where matches: (Expression) -> Bool) -> Bool {
     matches(self) || arguments.contains { $0.contains(where: matches) }
   }
 
   /// Replaces the topmost nodes for which `replacement` returns an expression.
-  func replacing(_ replacement: (Expression) throws -> Expression?) rethrows -> Expression {
+  package func replacing(_ replacement: (Expression) throws -> Expression?) rethrows -> Expression {
     try replacement(self) ?? (arguments.isEmpty ? self : with(arguments.map { try $0.replacing(replacement) }))
   }
 
   /// Replaces the columns that `projections` compute by their values. Returns nil if the result is too large: a chain of
   /// projections can double its size at each step.
-  func inlining(_ projections: [Projection]) -> Expression? {
+  package func inlining(_ projections: [Projection]) -> Expression? {
     let result = replacing { node in projections.first { $0.column == node.column }?.value }
     return result.size <= Self.inlinedSizeMax ? result : nil
   }
@@ -204,7 +204,7 @@ package struct Expression: Equatable {
 
   /// Whether simple rules show that no row can make the expression raise an error. It may then be evaluated for more rows than the
   /// statement requires.
-  var cannotFail: Bool {
+  package var cannotFail: Bool {
     switch operation {
     case .constant, .column, .parameter: return true
     case .subquery: return false
@@ -235,7 +235,7 @@ package struct Expression: Equatable {
   }
 
   /// The expression without the casts that keep its values.
-  var withoutCasts: Expression {
+  package var withoutCasts: Expression {
     guard case .cast = operation, modifier < 0, Cast.preservesValues(from: arguments[0].type, to: type) else {
       return self
     }
@@ -243,7 +243,7 @@ package struct Expression: Equatable {
   }
 
   /// Whether this condition holds for every row that satisfies all of the others, as far as simple rules show.
-  func isImplied(by conditions: [Expression]) -> Bool {
+  package func isImplied(by conditions: [Expression]) -> Bool {
     if operation == .or, arguments.contains(where: { $0.conjuncts.allSatisfy { $0.isImplied(by: conditions) } }) {
       return true
     }
@@ -273,7 +273,7 @@ package struct Expression: Equatable {
     return arguments[0].isKnown ? (arguments[1], comparison.commuted, arguments[0]) : nil
   }
 
-  var hasSubquery: Bool { contains { $0.subquery != nil } }
+  package var hasSubquery: Bool { contains { $0.subquery != nil } }
   var returnsSet: Bool { contains { $0.function?.returnsSet == true } }
 }
 
@@ -295,7 +295,7 @@ package final class Subquery: Equatable {
   /// For ARRAY: the type of the column.
   package var itemType = SQLType.text
 
-  init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
+  package init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
     self.kind = kind
     self.plan = plan
     self.columns = columns

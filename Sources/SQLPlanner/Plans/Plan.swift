@@ -50,7 +50,7 @@ package struct Plan {
   package var estimatedRows: Double?
   package var id = 0
 
-  init(_ operation: Operation, _ inputs: Plan...) {
+  package init(_ operation: Operation, _ inputs: Plan...) {
     self.operation = operation
     self.inputs = inputs
   }
@@ -58,13 +58,15 @@ package struct Plan {
   /// One row without columns.
   static var unit: Plan { Plan(.values([], rows: [[]])) }
 
-  func filtered(by conditions: [Expression]) -> Plan { conditions.isEmpty ? self : Plan(.filter(conditions), self) }
-  func projecting(_ projections: [Projection]) -> Plan {
+  package func filtered(by conditions: [Expression]) -> Plan {
+    conditions.isEmpty ? self : Plan(.filter(conditions), self)
+  }
+  package func projecting(_ projections: [Projection]) -> Plan {
     projections.isEmpty ? self : Plan(.project(projections), self)
   }
 
   /// The columns that this node introduces.
-  var newColumns: [ColumnID] {
+  package var newColumns: [ColumnID] {
     switch operation {
     case .values(let columns, _), .workTable(_, let columns), .commonTable(_, let columns): columns
     case .catalogScan(let scan): scan.columns
@@ -104,7 +106,7 @@ package struct Plan {
   }
 
   /// Replaces each expression of this node.
-  mutating func updateExpressions(_ update: (Expression) throws -> Expression) throws {
+  package mutating func updateExpressions(_ update: (Expression) throws -> Expression) throws {
     func updated(_ list: [Projection]) throws -> [Projection] {
       try list.map { Projection(column: $0.column, value: try update($0.value)) }
     }
@@ -161,7 +163,7 @@ package struct Plan {
   }
 
   /// Visits this node and its inputs, but not subqueries or common tables.
-  func forEach(_ visit: (Plan) -> Void) {
+  package func forEach(_ visit: (Plan) -> Void) {
     visit(self)
     for input in inputs { input.forEach(visit) }
   }
@@ -203,7 +205,7 @@ package struct Plan {
   }
 
   /// Whether running the plan twice could give different results or has effects.
-  var isVolatile: Bool {
+  package var isVolatile: Bool {
     switch operation {
     case .modify, .lock: true
     default: expressions.contains(where: \.isVolatile) || inputs.contains(where: \.isVolatile)
@@ -214,6 +216,11 @@ package struct Plan {
 package struct Projection {
   package var column: ColumnID
   package var value: Expression
+
+  package init(column: ColumnID, value: Expression) {
+    self.column = column
+    self.value = value
+  }
 }
 
 package struct SortColumn: Equatable {
@@ -221,7 +228,7 @@ package struct SortColumn: Equatable {
   package var isDescending = false
   package var nullsFirst = false
   /// Only in an order that the optimizer asks of a scan: the function that computes the collation keys of the column.
-  var collationKey: Function?
+  package var collationKey: Function?
 }
 
 package struct SortOrder: Equatable {
@@ -257,7 +264,7 @@ package struct Scan {
   package var rowColumn: ColumnID
   package var returnsStoredRow = true
   /// The indexes that can be read, starting with the primary key.
-  var indexes: [IndexRule] = []
+  package var indexes: [IndexRule] = []
   package var statistics: TableStatistics?
   package var access = Access()
   /// Whether the entries of the index have all the columns that are read.
@@ -282,6 +289,11 @@ package struct Access {
   package struct Bound {
     package var value: Expression
     package var isInclusive: Bool
+
+    package init(value: Expression, isInclusive: Bool) {
+      self.value = value
+      self.isInclusive = isInclusive
+    }
   }
 
   /// Nil for the primary key.
@@ -304,7 +316,9 @@ package struct Access {
   /// The conditions from which the above were derived.
   package var conditions: [Expression] = []
   /// Those of `conditions` that hold for every row that is read.
-  var impliedConditions: [Expression] = []
+  package var impliedConditions: [Expression] = []
+
+  package init(index: IndexDescriptor? = nil) { self.index = index }
 
   package var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && search == nil && storedKey == nil }
 
@@ -324,6 +338,17 @@ package struct Join {
   package var isLateral = false
   /// If there are any, the right input runs for each batch of the left one.
   package var lookups: [KeyLookup] = []
+
+  package init(
+    kind: JoinKind, conditions: [Expression], keys: [(left: Expression, right: Expression)] = [],
+    isLateral: Bool = false, lookups: [KeyLookup] = []
+  ) {
+    self.kind = kind
+    self.conditions = conditions
+    self.keys = keys
+    self.isLateral = isLateral
+    self.lookups = lookups
+  }
 }
 
 /// Passes the values that a batch of rows has for one key to a plan, whose scan finds them in an index.
@@ -332,6 +357,11 @@ package struct KeyLookup {
   package let key: Int
   /// The outer column that holds the values, as an array.
   package let column: ColumnID
+
+  package init(key: Int, column: ColumnID) {
+    self.key = key
+    self.column = column
+  }
 }
 
 /// The rows that equal some outer values, in a plan that runs for many outer rows (Docs/Decisions/0101).
@@ -349,6 +379,17 @@ package struct HashedRows {
   package var areKeysKnownToCaller: Bool
   /// The number of runs from which hashing all rows costs less than repeating the direct plan.
   package var runsMin: Int
+
+  package init(
+    keys: [(inner: Expression, outer: Expression)], conditions: [Expression], lookups: [KeyLookup] = [],
+    areKeysKnownToCaller: Bool, runsMin: Int
+  ) {
+    self.keys = keys
+    self.conditions = conditions
+    self.lookups = lookups
+    self.areKeysKnownToCaller = areKeysKnownToCaller
+    self.runsMin = runsMin
+  }
 }
 
 /// A call of an aggregate or a window function.
@@ -402,9 +443,9 @@ package final class CommonTable {
   package let outerColumns: [ColumnID]
   /// The height of the plan as it was bound.
   let height: Int32
-  var references = 0
+  package var references = 0
 
-  init(_ name: String, _ plan: Plan, columns: [ColumnID]) {
+  package init(_ name: String, _ plan: Plan, columns: [ColumnID]) {
     self.name = name
     self.plan = plan
     self.columns = columns
@@ -461,7 +502,7 @@ package struct Modification {
 
   /// The expressions, except those that only keep the value of a column. Such a column is taken from the locked row, so a
   /// large value in it is not read.
-  var computedExpressions: [Expression] {
+  package var computedExpressions: [Expression] {
     let unchanged = Set(unchangedPositions)
     func assigned(_ list: [Expression]?) -> [Expression] {
       (list ?? []).enumerated().filter { !unchanged.contains($0.offset) }.map { $0.element }
@@ -490,7 +531,7 @@ package struct Modification {
   }
 
   /// The columns that are needed apart from those in expressions.
-  var usedColumns: [ColumnID] {
+  package var usedColumns: [ColumnID] {
     let stored: [ColumnID] = source.map { [$0.keyColumn, $0.rowColumn] } ?? []
     let usesRows = triggers?.usesRows == true || isRouted || isIntercepted || !viewChecks.isEmpty
     return usesRows ? stored + columns : stored
@@ -506,41 +547,4 @@ package struct Modification {
     copy.viewChecks = try viewChecks.map { ($0.view, try update($0.condition)) }
     return copy
   }
-}
-
-/// A column of a statement's result.
-package struct ResultColumn: Equatable, Sendable {
-  package var name: String
-  package var type: SQLType
-  package var modifier: Int32 = -1
-  /// The table and the column from which the values come unchanged, or 0.
-  package var table: OID = 0
-  package var column: UInt16 = 0
-  /// Nil for the default collation.
-  package var collation: Collation?
-
-  package init(
-    name: String, type: SQLType, modifier: Int32 = -1, table: OID = 0, column: UInt16 = 0, collation: Collation? = nil
-  ) {
-    self.name = name
-    self.type = type
-    self.modifier = modifier
-    self.table = table
-    self.column = column
-    self.collation = collation
-  }
-}
-
-package struct ColumnInfo {
-  package var name: String
-  /// The alias of its table.
-  package var qualifier: String?
-  var type: SQLType
-  var modifier: Int32
-  var fields: [Field]
-  /// The nesting depth of the query that produces it.
-  var depth: Int
-  package var origin: (table: OID, column: UInt16)?
-  /// Nil for the default collation.
-  var collation: Collation?
 }

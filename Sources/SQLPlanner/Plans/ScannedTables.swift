@@ -21,7 +21,7 @@ package final class ScannedTables: Sendable {
 
   /// `plans` are all parts of a statement, and `written` the tables that it changes or locks. Returns nil if the statement
   /// reads no stored table, or reads something else too.
-  init?(_ plans: [Plan], written: [TableDescriptor]) {
+  package init?(_ plans: [Plan], written: [TableDescriptor]) {
     var nativeIDs: Set<TableID> = []
     var names: Set<String> = []
     var lookups: [Lookup] = []

@@ -26,7 +26,7 @@ package struct RoutineCalls {
 ///
 /// The binder creates it, and the optimizer changes it in place. It is immutable from then on, so its identity can stand for it.
 package final class StatementPlan {
-  package internal(set) var plan: Plan
+  package var plan: Plan
   /// Nil if the statement returns no rows.
   package let result: [ResultColumn]?
   package let outputs: [ColumnID]
@@ -35,7 +35,7 @@ package final class StatementPlan {
   /// The data-modifying queries in WITH, which run to completion even if they are not read.
   package let sideEffects: [CommonTable]
   /// The name and type of every column, by id.
-  package internal(set) var columns: [ColumnInfo]
+  package var columns: [ColumnInfo]
   /// The tables whose rows are written or locked.
   package let lockedTables: [LockedTable]
   /// Whether writes must stay invisible until the statement has ended.
@@ -52,12 +52,12 @@ package final class StatementPlan {
   /// Whether the order of evaluation is observable (`VolatileCalls`).
   package let runsRowByRow: Bool
   /// False if the statement reads at most one row, by its primary key.
-  package internal(set) var needsSnapshot = true
+  package var needsSnapshot = true
   /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables,
   /// and is worth caching.
-  package internal(set) var isCacheable = false
+  package var isCacheable = false
   /// Nil if the statement may read more than stored tables, or reads none.
-  package internal(set) var scannedTables: ScannedTables?
+  package var scannedTables: ScannedTables?
   package internal(set) var routineCalls = RoutineCalls()
   /// One for each table with row-level security, and each role that uses it.
   package internal(set) var policySelections: [PolicySelection] = []

@@ -10,6 +10,13 @@ package struct PartialAggregation {
     /// The columns with the number of arguments that are not null, and with their sum, minimum or maximum.
     package let count: Expression
     package let value: Expression
+
+    package init(call: AggregateCall, argument: Expression, count: Expression, value: Expression) {
+      self.call = call
+      self.argument = argument
+      self.count = count
+      self.value = value
+    }
   }
 
   package let grouping: ScanProgram.Grouping
@@ -21,6 +28,18 @@ package struct PartialAggregation {
   package let partials: [Partial]
   /// The column with the number of rows that a partial row stands for.
   package let rows: Expression
+
+  package init(
+    grouping: ScanProgram.Grouping, keys: [Projection], conditions: [Expression], groupConditions: [Expression],
+    partials: [Partial], rows: Expression
+  ) {
+    self.grouping = grouping
+    self.keys = keys
+    self.conditions = conditions
+    self.groupConditions = groupConditions
+    self.partials = partials
+    self.rows = rows
+  }
 
   /// The aggregates that compute the final results from the partial rows.
   package var combiningCalls: [AggregateCall] {

@@ -15,111 +15,12 @@ package final class Pushdown {
   package let constants: [Expression]
   package let template: ScanProgram
 
-  init(_ compiler: ProgramCompiler, conditions: [Expression], aggregation: PartialAggregation? = nil) {
+  package init(
+    conditions: [Expression], aggregation: PartialAggregation?, constants: [Expression], template: ScanProgram
+  ) {
     self.conditions = conditions
     self.aggregation = aggregation
-    constants = compiler.constants
-    template = compiler.program
-  }
-
-  /// Lets the shards apply as many of the conditions as they can.
-  convenience init(filtering scan: Scan, by conditions: [Expression]) {
-    var compiler = ProgramCompiler(scan)
-    let pushed = scan.access.removingImplied(from: conditions).filter { compiler.require($0) }
-    self.init(compiler, conditions: pushed)
-  }
-}
-
-/// Adds a `Pushdown` to each scan of an optimized plan that can have one.
-struct PushdownPlanner {
-  let estimator: Estimator
-  /// Returns a reference to a column of the statement, or to a new one of this type.
-  let reference: (ColumnID) -> Expression
-  let newColumn: (SQLType) -> Expression
-
-  func annotated(_ original: Plan, conditions: [Expression] = []) -> Plan {
-    var plan = original
-    switch plan.operation {
-    case .scan(var scan) where scan.allowsPushdown:
-      scan.pushdown = Pushdown(filtering: scan, by: conditions)
-      plan.operation = .scan(scan)
-    case .filter(let own): plan.inputs[0] = annotated(plan.inputs[0], conditions: own)
-    case .aggregate(let keys, let calls):
-      let pushdown = aggregating(keys, calls, over: plan.inputs[0])
-      plan.inputs[0] = pushdown.map { Self.attaching($0, below: plan.inputs[0]) } ?? annotated(plan.inputs[0])
-    default: plan.inputs = plan.inputs.map { annotated($0) }
-    }
-    return plan
-  }
-
-  private static func attaching(_ pushdown: Pushdown, below original: Plan) -> Plan {
-    var plan = original
-    if case .scan(var scan) = plan.operation {
-      scan.pushdown = pushdown
-      plan.operation = .scan(scan)
-    } else {
-      plan.inputs[0] = attaching(pushdown, below: plan.inputs[0])
-    }
-    return plan
-  }
-
-  /// The shards group by every column that the keys and the remaining conditions use, so these can be any expressions.
-  private func aggregating(_ keys: [ColumnID], _ calls: [AggregateCall], over input: Plan) -> Pushdown? {
-    guard let (scan, conditions, projections) = input.tableScan, scan.allowsPushdown,
-      calls.count <= ScanProgram.listMax,
-      !input.isVolatile, !(conditions + projections.joined().map(\.value)).contains(where: \.hasSubquery)
-    else { return nil }
-    let kinds = calls.compactMap(Self.kind)
-    var values = keys.map(reference) + calls.map { $0.arguments.first ?? Expression(.bool(true), type: .bool) }
-    for list in projections.reversed() { values = values.compactMap { $0.inlining(list) } }
-    guard kinds.count == calls.count, values.count == keys.count + calls.count else { return nil }
-
-    var compiler = ProgramCompiler(scan)
-    let needed = scan.access.removingImplied(from: conditions)
-    let pushed = needed.filter { compiler.require($0) }
-    let keyValues = Array(values[..<keys.count])
-    let arguments = Array(values[keys.count...])
-    let registers = arguments.compactMap { compiler.value(of: $0) }
-    let kept = needed.filter { !pushed.contains($0) }
-    let used = Set((keyValues + kept).flatMap(\.freeColumns))
-    let columns = scan.outputColumns
-    let carried = columns.indices.filter { used.contains(columns[$0]) }
-    let groups = carried.reduce(1.0) { $0 * (estimator.distinctValues(of: reference(columns[$1])) ?? 1) }
-    guard registers.count == calls.count, groups < Double(ScanResult.countMax) else { return nil }
-
-    let grouping = ScanProgram.Grouping(
-      keys: carried, aggregates: zip(kinds, registers).map { ScanProgram.Aggregate($0, of: compiler.number(of: $1)) })
-    let partials = zip(calls, arguments).map {
-      PartialAggregation.Partial(call: $0, argument: $1, count: newColumn(.int8), value: newColumn($1.type))
-    }
-    let aggregation = PartialAggregation(
-      grouping: grouping, keys: zip(keys, keyValues).map { Projection(column: $0, value: $1) }, conditions: needed,
-      groupConditions: kept, partials: partials, rows: newColumn(.int8))
-    return Pushdown(compiler, conditions: pushed, aggregation: aggregation)
-  }
-
-  /// Returns nil unless the result is exact and does not depend on the order of the rows.
-  private static func kind(of call: AggregateCall) -> ScanProgram.Aggregate.Kind? {
-    guard !call.isDistinct, call.order.isEmpty, call.filter == nil else { return nil }
-    guard call.function.name != "count" else { return .count }
-    guard let argument = call.arguments.first else { return nil }
-    switch call.function.name {
-    case "sum", "avg": return argument.type.isWholeNumber || argument.type == .numeric ? .sum : nil
-    case "min", "max":
-      // Without a fixed scale, equal numbers can print differently.
-      let isExact = argument.type.scanEncoding == .integer || argument.type == .numeric && argument.modifier >= 0
-      return !isExact ? nil : call.function.name == "min" ? .min : .max
-    default: return nil
-    }
-  }
-}
-
-extension Scan {
-  /// Whether the scan reads one range, and needs only the values of some columns.
-  var allowsPushdown: Bool {
-    partitions == nil && !returnsStoredRow && !table.oid.isTemporary && !access.isPoint && access.search == nil
-      && !access.prefix.contains(where: \.isList) && (access.index?.storage == nil || isIndexOnly)
-      && positions.count <= ScanProgram.listMax
-      && positions.allSatisfy { table.columns[$0].missingValue?.count ?? 0 <= ScanProgram.cellBytesMax }
+    self.constants = constants
+    self.template = template
   }
 }

@@ -70,7 +70,7 @@ package final class BoundRoutine: Sendable {
 
 extension Expression {
   /// Set for the call of a user-defined function.
-  var routine: BoundRoutine? { function?.definition.flatMap { $0 as? BoundRoutine } }
+  package var routine: BoundRoutine? { function?.definition.flatMap { $0 as? BoundRoutine } }
 }
 
 /// Runs the bodies of user-defined functions. It has no state, because plans outlive sessions: the session is that of the call.

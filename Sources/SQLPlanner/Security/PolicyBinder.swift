@@ -132,7 +132,7 @@ package struct PolicyBinder {
   }
 
   /// Returns a query whose parameters are a row's columns at `positions`, and whose result is the number of the first check that
-  /// the row violates, or null. Returns nil if the table is not restricted.
+  /// the row violates, or null. The caller optimizes it. Returns nil if the table is not restricted.
   package static func test(
     _ subject: PolicyCheck.Subject, for events: [PolicyEvent], of table: TableDescriptor, _ binder: Binder
   )
@@ -154,7 +154,7 @@ package struct PolicyBinder {
     let row: [Expression] = positions.enumerated().map { Expression(.parameter($0), type: table.columns[$1].type) }
     let query = BoundQuery(
       plan: Plan(.values(positions.map { ids[$0] }, rows: [row])), outputs: [Output(name: "violation", value: result)])
-    return (try Optimizer.optimize(binder.finish(query, verb: "SELECT"), binder.context), checks, positions)
+    return (try binder.finish(query, verb: "SELECT"), checks, positions)
   }
 
   // MARK: - Conditions

@@ -1,6 +1,7 @@
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax

@@ -142,3 +142,20 @@ extension ValuePointer {
   /// A row of the stored table can have any bytes, so its pointers are checked before they decide on any work.
   var isWithinLimits: Bool { byteCount <= SQLLimits.valueBytesMax && chunkCount <= Int(UInt16.max) }
 }
+
+extension LargeValueReader {
+  /// Decodes the columns at some positions of a table from a row in `layout`, which may belong to one of the table's partitions.
+  package func decode(
+    key: [UInt8], row: [UInt8], positions: [Int], of table: TableDescriptor, in layout: TableLayout,
+    from source: Source,
+    _ environment: any StorageEnvironment
+  ) throws -> [Datum] {
+    let inLeaf = try layout.table.positions(ofColumnsOf: table)
+    let decoder = TupleDecoder(layout.table, positions: positions.map { inLeaf[$0] }.sorted())
+    environment.noteValue(bytes: row.count)
+    let decoded = try decode(key: key, row: row, with: decoder, in: layout, from: source, environment)
+    var values = [Datum](repeating: .null, count: layout.table.columns.count)
+    for (position, value) in zip(decoder.positions, decoded) { values[position] = value }
+    return positions.map { values[inLeaf[$0]] }
+  }
+}

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLStorage
 import FSVectors
 
 /// The WHERE clause of COPY FROM. It takes the place of the source for the operator above it, so that the remaining rows keep

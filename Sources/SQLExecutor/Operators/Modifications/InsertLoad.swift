@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// One execution of COPY FROM, or the rest of a large INSERT. It checks and writes batches of rows, and chooses the error.

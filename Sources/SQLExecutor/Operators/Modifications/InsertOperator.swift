@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// INSERT and COPY FROM. It computes all columns of the new rows, including defaults.

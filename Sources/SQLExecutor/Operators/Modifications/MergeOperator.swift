@@ -85,7 +85,7 @@ final class MergeOperator: ModifyOperator {
     let first = try actions.first { try $0.isMatched == isMatched && $0.condition.select(Rows(only: row)).count == 1 }
     // A row that the role may not change is not locked either.
     if let policies = first?.policies {
-      modification.partitions?.enter(leaf: leaf(of: row), context)
+      if let tree = modification.partitions { context.enter(leaf: leaf(of: row), of: tree) }
       try policies.check([columns.row(row)], .existing)
     }
     return first?.event == nil ? nil : first

@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// OFFSET, LIMIT and FETCH FIRST WITH TIES.

@@ -1,3 +1,4 @@
+import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes

@@ -1,0 +1,48 @@
+import FSSQLPlanner
+import FSSQLTypes
+
+/// The columns that the consumers of a plan's node need. An operator that copies rows leaves out the others.
+///
+/// Most plans have no such operator, so the sets are computed only when they are asked for. A nil set stands for all columns.
+package final class ColumnDemand {
+  private enum Source {
+    case columns([ColumnID]?)
+    case consumer(ColumnDemand, of: Plan)
+  }
+
+  private let source: Source
+
+  /// Creates the demand of whatever reads the root of a plan.
+  package init(_ columns: [ColumnID]?) { source = .columns(columns) }
+
+  /// Creates the demand for a node that is an input of the given consumer.
+  package init(_ plan: Plan, below consumer: ColumnDemand) { source = .consumer(consumer, of: plan) }
+
+  /// The columns that the node must return.
+  package var ofOutput: Set<ColumnID>? {
+    guard case .consumer(let consumer, _) = source else { return nil }
+    return consumer.ofInputs
+  }
+
+  /// The columns that the node's inputs must return: those that it passes on, and those that it uses itself.
+  package private(set) lazy var ofInputs: Set<ColumnID>? = computeDemandOfInputs()
+
+  private func computeDemandOfInputs() -> Set<ColumnID>? {
+    switch source {
+    case .columns(let columns): return columns.map(Set.init)
+    case .consumer(let consumer, let plan):
+      let passedOn: Set<ColumnID>? =
+        switch plan.operation {
+        // These compare and replace whichever columns of their tables the input has.
+        case .lock, .modify: nil
+        case .aggregate: []
+        default: consumer.ofInputs
+        }
+      guard var needed = passedOn else { return nil }
+      needed.formUnion(plan.usedColumns)
+      for expression in plan.expressions { needed.formUnion(expression.freeColumns) }
+      if case .join(let join) = plan.operation, join.isLateral { needed.formUnion(plan.inputs[1].freeColumns) }
+      return needed
+    }
+  }
+}

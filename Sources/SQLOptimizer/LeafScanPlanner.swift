@@ -1,0 +1,70 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLTypes
+
+/// Plans the scans of a table's partitions, as the executor reaches them (Docs/Decisions/0138).
+package struct LeafScanPlanner {
+  private let tree: PartitionTree
+
+  package init(_ tree: PartitionTree) { self.tree = tree }
+
+  /// Returns the scan of one leaf. It uses the leaf's part of the index that the optimizer has chosen for `whole`. If the rest of the
+  /// plan does not rely on that choice, the leaf's own indexes compete too.
+  package func scan(of leaf: TableDescriptor, for whole: Scan, _ context: any PlanningContext) throws -> Scan {
+    let positions = try leaf.positions(ofColumnsOf: tree.root.table)
+    let conditions = whole.pruning?.conditions ?? []
+    var scan = whole
+    scan.table = leaf
+    scan.columns = try tree.arranged(tree.columns, for: leaf)
+    scan.positions = whole.positions.map { positions[$0] }.sorted()
+    scan.statistics = tree.catalog.statistics(of: leaf.oid)
+    scan.partitions = nil
+    scan.pruning = nil
+    let access = whole.access
+    let isOrdered = whole.pruning?.order.isEmpty == false
+    let isBinding = isOrdered || access.isPoint || access.prefix.contains { $0.isList }
+    if !isBinding, !conditions.isEmpty, leaf.allIndexes.contains(where: { $0.inheritedFrom == nil }) {
+      scan = try choosingIndex(for: scan, by: conditions, context)
+    } else if access.storedKey == nil,
+      let chosen = access.index ?? (access.isWhole && !isOrdered ? nil : tree.root.table.primaryKey)
+    {
+      guard let index = tree.catalog.index(of: leaf, inheriting: chosen.oid) else { throw SQLError.invalidCatalog }
+      let covered = index.coveredPositions(in: leaf)
+      scan.access.index = index.storage == nil ? nil : index
+      scan.isIndexOnly = whole.isIndexOnly && index.storage != nil && scan.positions.allSatisfy { covered.contains($0) }
+    }
+    if scan.allowsPushdown { scan.pushdown = scan.pushdown(filteringBy: conditions) }
+    return scan
+  }
+
+  private func choosingIndex(for original: Scan, by conditions: [Expression], _ context: any PlanningContext) throws
+    -> Scan
+  {
+    let binder = tree.binder(context)
+    let folder = ConstantFolder(context, charging: MemoryReservation(context.memory))
+    var scan = original
+    scan.indexes = []
+    for index in scan.table.allIndexes where index.isValid {
+      var rule = try binder.rule(for: index, of: scan.table, columns: scan.columns)
+      rule.keys = try rule.keys.map(folder.fold)
+      rule.predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
+      scan.indexes.append(rule)
+    }
+    var estimator = Estimator(literals: nil)
+    estimator.disabled = context.disabledMethods
+    estimator.add(Plan(.scan(scan)))
+    return AccessChooser(scan, conditions: conditions, estimator).choose(order: [], isLimited: false).scan
+  }
+}
+
+extension Scan {
+  /// Completes the scan of a partitioned table once its access has been chosen.
+  mutating func prune(_ tree: PartitionTree, by conditions: [Expression], order: [SortColumn]) {
+    let isOrdered =
+      order.allSatisfy { columns.contains($0.column) && $0.collationKey == nil }
+      && access.direction(providing: order, in: self) != nil
+    pruning = PartitionPruning(tree, conditions: conditions, order: isOrdered ? order : [])
+    // A partition may choose another index.
+    if !access.isPoint { access.impliedConditions = [] }
+  }
+}

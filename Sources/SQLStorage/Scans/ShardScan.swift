@@ -1,0 +1,67 @@
+import FSAPI
+import FSPrimitives
+import FSSQLTypes
+import FSTables
+
+/// Runs a `ScanProgram` on a range, on several shards at a time. Results are returned in scan order.
+package final class ShardScan {
+  /// A part of the range, usually within one shard.
+  private struct Part {
+    var results: ArraySlice<ScanResult> = []
+    /// Nil if the part has been read completely.
+    var rest: KeyRange?
+  }
+
+  private let program: ScanProgram
+  private let layout: TableLayout
+  private let environment: any StorageEnvironment
+  private var parts: ArraySlice<Part>
+  /// The number of parts that the next request reads. It starts small, in case the consumer stops early.
+  private var width = 1
+  private let memory: MemoryReservation
+
+  private static let widthMax = 8
+  private static let waitingBytesMax = 12 << 20
+
+  package init(_ program: ScanProgram, on range: KeyRange, _ layout: TableLayout, _ environment: any StorageEnvironment)
+  {
+    self.program = program
+    self.layout = layout
+    self.environment = environment
+    parts = [Part(rest: range)]
+    memory = MemoryReservation(environment.memory)
+  }
+
+  /// Whether anything is left but `rest`. If not, the caller can continue without this scan.
+  package var hasSeveralParts: Bool { parts.count > 1 || parts.first?.results.isEmpty == false }
+  /// What is left of the first part.
+  package var rest: KeyRange? { parts.first?.rest }
+
+  /// Returns the next result, which has up to about `limit` rows and may be empty. It sends at most one request.
+  package func next(limit: Int) throws -> ScanResult {
+    if parts.first?.results.isEmpty == true { try fetch(limit: limit) }
+    let result = parts.isEmpty ? nil : parts[parts.startIndex].results.popFirst()
+    while let first = parts.first, first.results.isEmpty, first.rest == nil { parts.removeFirst() }
+    guard result?.hasInvalidRow != true else { throw layout.corruption }
+    return result ?? ScanResult()
+  }
+
+  /// Continues the first part, and later ones as long as their waiting results need little memory.
+  private func fetch(limit: Int) throws {
+    try environment.checkInterrupt()
+    let waiting = parts.reduce(0) { $1.results.reduce($0) { $0 + 64 + $1.byteCount } }
+    memory.releaseAll()
+    try memory.add(waiting)
+    let free = environment.freeMemoryBytes
+    let partsMax = (min(free / 8, Self.waitingBytesMax) - waiting) / TransactionLimits.responseBytes
+    let active = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
+      .prefix(max(1, min(width, partsMax)))
+    width = min(2 * width, Self.widthMax)
+    let ranges = try environment.storage.evaluate(active.map { $0.range }, program, limit: limit)
+    for (part, range) in zip(active, ranges).reversed() {
+      if !range.result.isEmpty { parts[part.index].results.append(range.result) }
+      parts[part.index].rest = range.rest.first
+      parts.insert(contentsOf: range.rest.dropFirst().map { Part(rest: $0) }, at: part.index + 1)
+    }
+  }
+}
