@@ -70,11 +70,11 @@ final class PartitionWorkload {
     let expected = acknowledged
     let rows = try connection.query(
       """
-      select 'all', id from readings union all select 'pruned', id from readings where bucket = 0
-      union all select 'pruned', id from readings where bucket = 1 order by 2
+      select false as is_pruned, id from readings union all select true, id from readings where bucket = 0
+      union all select true, id from readings where bucket = 1 order by 2
       """)
-    let all: [Int] = rows.filter { $0[0] == "all" }.compactMap { Int($0[1]) }
-    let pruned: [Int] = rows.filter { $0[0] == "pruned" }.compactMap { Int($0[1]) }
+    let all: [Int] = rows.filter { $0[0] == "false" }.compactMap { Int($0[1]) }
+    let pruned: [Int] = rows.filter { $0[0] == "true" }.compactMap { Int($0[1]) }
     if all != pruned { clients.world.fail("each row is in its partition", "\(pruned) of \(all)") }
     // With a second cluster, a promotion may lose commits.
     guard clients.world.site == nil, Set(all).count != all.count || !Set(all).isSuperset(of: expected) else { return }
