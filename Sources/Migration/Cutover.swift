@@ -52,7 +52,7 @@ struct Cutover {
   }
 
   private func requireAllReplicated(_ layouts: TableLayouts) throws {
-    guard try TableLayouts(source) == layouts, try migration.forward.tables.missingTables().isEmpty else {
+    guard try TableLayouts(source) == layouts, try migration.forward.coversAllTables() else {
       throw CommandError.failed("the source has new or changed tables", next: "Run `fscluster migrate start` again.")
     }
     if try source.has(Preflight.foreignSubscriptions) {

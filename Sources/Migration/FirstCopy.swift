@@ -138,10 +138,7 @@ struct FirstCopy {
     // The first refresh forgets dropped tables, so that a new table with the name of one is copied.
     if try !link.tables.missingTables().isEmpty { try link.subscription.refresh() }
     try link.tables.publish()
-    let subscribed = "c.relkind = 'r' AND c.oid IN (SELECT srrelid FROM pg_subscription_rel)"
-    if try link.subscriber.relations(where: subscribed) != source.relations(where: "c.relkind = 'r'") {
-      try link.subscription.refresh()
-    }
+    if try !link.coversAllTables() { try link.subscription.refresh() }
   }
 
   private func waitForRows(_ link: ReplicationLink) throws {

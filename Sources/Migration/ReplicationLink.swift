@@ -83,6 +83,15 @@ struct ReplicationLink {
   var slot: MigrationSlot { MigrationSlot(database: publisher, name: name) }
   var subscription: MigrationSubscription { MigrationSubscription(database: subscriber, name: name) }
 
+  /// A subscriber ignores the changes of a table that was published after its last refresh.
+  func coversAllTables() throws -> Bool {
+    let subscribed = try subscriber.relations(
+      where: """
+        c.oid IN (SELECT r.srrelid FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid WHERE s.subname = '\(name)')
+        """)
+    return try subscribed == publisher.relations(where: "c.relkind = 'r'") && tables.missingTables().isEmpty
+  }
+
   func remove() throws {
     try subscription.drop()
     try slot.drop()
@@ -105,7 +114,8 @@ struct ReplicationLink {
         throw CommandError.failed(
           "\(subscriber.side.rawValue) is not following", next: "See `fscluster migrate status` and the server's log.")
       }
-      if row[1] == "t" { return }
+      // PostgreSQL's view shows only the LSNs of keepalives, which a busy stream may lack.
+      if row[1] == "t", subscriber.side == .source { return }
       if row[0] != confirmed { confirmedAt = Monotonic.now() }
       confirmed = row[0]
       usleep(delayMicroseconds)

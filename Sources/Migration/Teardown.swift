@@ -40,7 +40,7 @@ struct Teardown {
     var migration = try StartedMigration(source, options)
     let link = migration.backward
     try TableLayouts.requireEqual(source, migration.target)
-    guard try link.subscription.exists(), try link.tables.missingTables().isEmpty else {
+    guard try link.subscription.exists(), try link.coversAllTables() else {
       throw CommandError.usage(
         "PostgreSQL does not follow all tables, so it lacks writes since the cutover",
         next: "To use it without them, run there: \(MigrationRecord.dropStatement)")
