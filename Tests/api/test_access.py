@@ -163,7 +163,9 @@ STATEMENTS = {
     "addOn": ("create extension citext", f"grant create on database filestore to x; {CREATE}"),
     "trigger": (
         "create trigger n before update on t for each row execute function suppress_redundant_updates_trigger()", "grant trigger on t to x"),
+    "publication": ("create publication n", "grant create on database filestore to x"),
     "policy": ("create policy n on t using (true)", OWN_TABLE),
+    "subscription": ("create subscription n connection '' publication p with (connect = false)", "alter role x superuser"),
     "alterGroup": ("alter group other add user none_", "grant other to x with admin option"),
     "call": ("call closed()", "grant execute on procedure closed to x"),
     "anonymousBlock": ("do 'begin perform from t; end'", "grant select on t to x"),
