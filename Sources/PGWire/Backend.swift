@@ -20,6 +20,8 @@ package final class Backend {
   private var session: Session?
   /// Set for a replication connection.
   private var replication: ReplicationService?
+  /// While a slot is streamed: the bytes at the start of `output` that have been written.
+  private var streamedBytes = 0
   /// Counts a large message against the node's memory while it is processed.
   private var messageMemory: AnyObject?
   /// Why the body of the current message was discarded.
@@ -249,7 +251,7 @@ package final class Backend {
       let text = try queryText(&reader)
       try reader.finish()
       releaseMessage()
-      if let replication, try replication.run(text) { return }
+      if let replication, try run(text, by: replication) { return }
       try session.query(text)
       try session.sync()
     case "P":
@@ -415,6 +417,12 @@ extension Backend: SessionClient {
 }
 
 extension Backend: ReplicationClient {
+  /// Returns false unless the text is a replication command.
+  @inline(never) private func run(_ text: [UInt8], by service: ReplicationService) throws -> Bool {
+    defer { output.bytes.removeFirst(exchange(&streamedBytes, with: 0)) }
+    return try service.run(text)
+  }
+
   package func send(row: [String?]) {
     output.message("D") { [transcoder = output.transcoder] out in
       out.appendBigEndian(UInt16(row.count))
@@ -438,8 +446,15 @@ extension Backend: ReplicationClient {
   }
 
   package func flushStream(until deadline: Instant) throws -> Bool {
-    guard stream.waitUntilWritable(until: deadline) else { return false }
-    try flush()
+    guard let count = stream.write(output.bytes[streamedBytes...], until: deadline) else {
+      // An unknown part has been written, and none may be repeated.
+      streamedBytes = output.bytes.count
+      throw Self.closed
+    }
+    streamedBytes += count
+    guard streamedBytes == output.bytes.count else { return false }
+    output.bytes.removeAll(keepingCapacity: streamedBytes <= 2 * Self.flushBytes)
+    streamedBytes = 0
     return true
   }
 

@@ -7,8 +7,9 @@ package protocol WireStream: AnyObject {
   func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput
   /// Blocks while too much output is waiting. Returns false if the connection is closed.
   func write(_ bytes: [UInt8]) -> Bool
-  /// Blocks until `write` can begin at once. Returns false at the deadline.
-  func waitUntilWritable(until deadline: Instant) -> Bool
+  /// Like `write`, but blocks only until the deadline. Returns the number of bytes written, or nil if the connection is closed.
+  /// The next write must start with the remaining bytes.
+  func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int?
   /// Called between statements. The session returns to its lane, and lets other sessions run if it has had its share.
   func endStatement()
   /// Called once, with the name of the stored table that has the catalog of the session's database.
@@ -20,7 +21,9 @@ package protocol WireStream: AnyObject {
 
 extension WireStream {
   /// The default is for a stream without backpressure.
-  package func waitUntilWritable(until deadline: Instant) -> Bool { true }
+  package func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int? {
+    write(Array(bytes)) ? bytes.count : nil
+  }
 }
 
 package enum WireInput {

@@ -14,7 +14,7 @@ package protocol ReplicationClient: SessionClient {
   func beginStream()
   /// Queues one message of the stream, without waiting. Returns the number of bytes in the queue.
   func enqueue(header: [UInt8], payload: [UInt8]) -> Int
-  /// Sends the queue. Returns false instead if the client has not read the earlier output by the deadline.
+  /// Sends the queue. Returns false if the client reads so slowly that a part remains at the deadline.
   func flushStream(until deadline: Instant) throws -> Bool
   /// Returns whether `receiveCopyData` would return at once. Throws 57P01 if the node is stopping.
   func pollStream() throws -> Bool

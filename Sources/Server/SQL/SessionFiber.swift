@@ -365,23 +365,26 @@ extension SessionFiber: WireStream {
     fiber.onLane { bytes.count <= Self.pieceBytesMax ? writePiece(bytes) : writeInPieces(bytes) }
   }
 
-  func waitUntilWritable(until deadline: Instant) -> Bool {
-    fiber.onLane {
-      while unsentBytes > Self.bufferBytesMax, !isTerminated {
-        guard wait(until: deadline) else { return false }
+  func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int? {
+    fiber.onLane { () -> Int? in
+      var rest = bytes
+      while !rest.isEmpty {
+        while unsentBytes > Self.bufferBytesMax, !isTerminated {
+          guard wait(until: deadline) else { return bytes.count - rest.count }
+        }
+        guard writePiece(Array(rest.prefix(Self.pieceBytesMax))) else { return nil }
+        rest = rest.dropFirst(Self.pieceBytesMax)
+        isInsideMessage = !rest.isEmpty
+        fiber.yieldIfDue(afterWork: rest.isEmpty ? 0 : ScheduledFiber.sliceWork)
       }
-      return true
+      return bytes.count
     }
   }
 
   private func writeInPieces(_ bytes: [UInt8]) -> Bool {
-    isInsideMessage = true
     for start in stride(from: 0, to: bytes.count, by: Self.pieceBytesMax) {
-      guard writePiece(Array(bytes[start...].prefix(Self.pieceBytesMax))) else {
-        // The client could not find the start of another message.
-        if start > 0 { isDisconnected = true }
-        return false
-      }
+      guard writePiece(Array(bytes[start...].prefix(Self.pieceBytesMax))) else { return false }
+      isInsideMessage = true
       fiber.yieldIfDue(afterWork: ScheduledFiber.sliceWork)
     }
     isInsideMessage = false
@@ -392,6 +395,8 @@ extension SessionFiber: WireStream {
     // A terminated session does not wait for a client that has stopped reading.
     while unsentBytes > Self.bufferBytesMax, !isTerminated { fiber.wait() }
     guard !isDisconnected, unsentBytes <= Self.bufferBytesMax || bytes.count <= Self.lastMessageBytesMax else {
+      // The client could not find the start of another message.
+      if isInsideMessage { isDisconnected = true }
       return false
     }
     unsentBytes += bytes.count
