@@ -100,22 +100,3 @@ extension TableDescriptor {
   /// False for a temporary or unlogged table, and for a materialized view.
   package var isPublishable: Bool { !oid.isTemporary && materialized == nil && hints?[.persistence] == nil }
 }
-
-extension StoredCatalog {
-  /// Sorted by OID.
-  package var publications: [Publication] { index.members(of: .publications).compactMap { $0.publication } }
-
-  package func publication(_ oid: OID) -> Publication? { index[oid]?.publication }
-
-  package func publication(named name: String) -> Publication? {
-    index.members(of: .named(name)).compactMap { $0.publication }.first { $0.name == name }
-  }
-
-  /// Returns the OID of the table or the publication that stores the membership with this OID.
-  package func holder(ofMembership oid: OID) -> OID? {
-    if let table = index.table(withPart: oid)?.table {
-      return table.publications.contains { $0.oid == oid } ? table.oid : nil
-    }
-    return publications.first { $0.schemas.contains { $0.oid == oid } }?.oid
-  }
-}

@@ -107,6 +107,23 @@ package final class StoredCatalog: Sendable {
   /// The tables that were created through the row API, and have been converted.
   package var convertedTables: [TableDescriptor] { index.members(of: .convertedTables).compactMap(\.table) }
 
+  /// Sorted by OID.
+  package var publications: [Publication] { index.members(of: .publications).compactMap { $0.publication } }
+
+  package func publication(_ oid: OID) -> Publication? { index[oid]?.publication }
+
+  package func publication(named name: String) -> Publication? {
+    index.members(of: .named(name)).compactMap { $0.publication }.first { $0.name == name }
+  }
+
+  /// Returns the OID of the table or the publication that stores the membership with this OID.
+  package func holder(ofMembership oid: OID) -> OID? {
+    if let table = index.table(withPart: oid)?.table {
+      return table.publications.contains { $0.oid == oid } ? table.oid : nil
+    }
+    return publications.first { $0.schemas.contains { $0.oid == oid } }?.oid
+  }
+
   package func types(in schema: OID) -> [UserType] { index.members(of: .types(in: schema)).compactMap(\.type) }
 
   // MARK: - Lookups
