@@ -38,6 +38,7 @@ import Testing
       "create function keep() returns trigger language plpgsql as 'begin return new; end'",
       "create trigger keep before insert on bill for each row execute function keep()",
       "create policy shown on bill using (true)",
+      "create publication sent for table bill, tables in schema other", "comment on publication sent is 'x'",
       "create table visit (id int primary key references owner) partition by range (id)",
       "create table other.visit partition of visit default",
       "create trigger keep before insert on visit for each row execute function keep()",

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 
 
-def start(add_cleanup, port=None):
+def start(add_cleanup, port=None, options=""):
     """Starts a server that listens only on a Unix socket, or on a port of the loopback interface, and returns its connection string.
 
     Its superuser has the same name as FileStore's, because results contain that name.
@@ -25,6 +25,6 @@ def start(add_cleanup, port=None):
 
     run("initdb", "--locale=C.UTF-8", "--auth=trust", "--username=admin", "--no-sync")
     address = f"127.0.0.1 -p {port}" if port else ""
-    run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses={address} -k {directory} -c timezone=UTC -c fsync=off -c jit=off")
+    run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses={address} -k {directory} -c timezone=UTC -c fsync=off -c jit=off {options}")
     add_cleanup(run, "pg_ctl", "stop", "-m", "immediate")
     return (f"host=127.0.0.1 port={port}" if port else f"host={directory}") + " user=admin dbname=postgres"

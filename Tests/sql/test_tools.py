@@ -26,7 +26,7 @@ ROLES = """
 # The output of these commands of psql is the same as on PostgreSQL.
 SAME_COMMANDS = r"""\d; \d+ owner; \d+ pet; \d+ history; \d+ address; \d+ pet_weight; \d owners; \d owner_id_seq; \da; \dc; \dd; \dD+; \ddp; \dE+;
     \des+; \det+; \deu+; \dew+; \df; \df+ doubled; \dfp; \dft; \dfn doubled integer; \dF+ words; \dFd+ stems; \dg+ keeper; \di; \dl+; \dm+;
-    \dn+; \do; \dO+; \dp; \dP+; \drds; \dRp; \dRs+; \ds; \dt; \dT+; \du staff; \dv+; \dX; \dy+; \l tools; \sf pets_of; \sf+ feed; \z pet"""
+    \dn+; \do; \dO+; \dp; \dP+; \drds; \dRp; \dRp+; \dRs+; \ds; \dt; \dT+; \du staff; \dv+; \dX; \dy+; \l tools; \sf pets_of; \sf+ feed; \z pet"""
 # These describe the installation, or show sizes. Each has a pattern that its output must contain.
 OTHER_COMMANDS = {
     r"\d+": r"pet .* \d+ (bytes|kB)", r"\dt+": "cache .* unlogged", r"\di+": r"pet_terms .* gin .* \d+ (bytes|kB)", r"\ds+": "pet_id_seq",

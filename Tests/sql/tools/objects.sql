@@ -70,6 +70,10 @@ create trigger unused after delete on pet execute function record_event();
 alter table pet disable trigger unused;
 comment on trigger weighed on pet is 'Records growth';
 
+create publication adoptions for table pet (id, weight) where (id > 0), history;
+create publication additions for tables in schema extensions with (publish = 'insert', publish_via_partition_root);
+comment on publication adoptions is 'For the shelter';
+
 revoke execute on function pets_of from public;
 grant execute on function pets_of to keeper;
 grant select, update on pet to keeper;
