@@ -1,16 +1,15 @@
-"""A PostgreSQL server that can crash, and a driver of `fscluster migrate` that checks every step for leaked passwords."""
+"""A driver of `fscluster migrate` that checks every step for leaked passwords."""
 
-import glob
 import hashlib
 import os
 import shutil
 import subprocess
-import tempfile
 from pathlib import Path
 
 import postgres
 import psycopg
 from cluster import FSCLUSTER, free_ports
+from source_server import SourceServer
 
 # Both passwords contain this, beside characters that need quoting.
 SECRET = "s3cret"
@@ -18,38 +17,16 @@ SOURCE_PASSWORD = f"old {SECRET}'\\"
 TARGET_PASSWORD = f"new {SECRET}'\\"
 
 
-class Source:
-    """A server that requires TLS and SCRAM. `programs` is its directory of programs, by default POSTGRES_PROGRAMS or Debian's."""
-
-    def __init__(self, add_cleanup, programs=None):
-        self.programs = programs or os.environ.get("POSTGRES_PROGRAMS") or os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
-        self.directory = Path(tempfile.mkdtemp(prefix="filestore-source-"))
-        add_cleanup(shutil.rmtree, self.directory)
-        # PostgreSQL refuses to run as root.
-        self.user = "postgres" if os.getuid() == 0 else None
-        if self.user:
-            shutil.chown(self.directory, self.user)
-        self.port = free_ports(1)[0]
-        (self.directory / "password").write_text(SOURCE_PASSWORD)
-        self.run(f"{self.programs}/initdb", "-D", "data", "--locale=C.UTF-8", "--username=postgres", "--pwfile=password", "--no-sync")
-        self.run(*"openssl req -x509 -nodes -subj /CN=source -newkey ec -pkeyopt ec_paramgen_curve:P-256".split(),
-                 "-keyout", "data/server.key", "-out", "data/server.crt")
-        (self.directory / "data/pg_hba.conf").write_text("hostssl all all 127.0.0.1/32 scram-sha-256\n")
-        (self.directory / "data/postgresql.auto.conf").write_text(
-            f"port={self.port}\nlisten_addresses='127.0.0.1'\nunix_socket_directories=''\nssl=on\nwal_level=logical\nfsync=off\njit=off\n"
-            "log_statement=ddl\nmax_prepared_transactions=2\nwal_retrieve_retry_interval=200\n")
-        self.start()
-        add_cleanup(self.kill)
-
-    def run(self, *command):
-        done = subprocess.run(command, user=self.user, cwd=self.directory, capture_output=True, text=True)
-        assert done.returncode == 0, done.stderr
-
-    def start(self):
-        self.run(f"{self.programs}/pg_ctl", "-D", "data", "start", "-l", "log", "-t", "600")
-
-    def kill(self):
-        self.run(f"{self.programs}/pg_ctl", "-D", "data", "stop", "-m", "immediate")
+def start_source(add_cleanup):
+    """Returns a `SourceServer` with the superuser `postgres`, which logs all schema changes."""
+    server = SourceServer(add_cleanup, free_ports(1)[0])
+    with server.connect() as connection:
+        connection.execute(f"create user postgres superuser password $${SOURCE_PASSWORD}$$")
+        for setting in "log_statement = ddl", "max_prepared_transactions = 2", "wal_retrieve_retry_interval = 200":
+            connection.execute(f"alter system set {setting}")
+    server.stop("fast")
+    server.start()
+    return server
 
 
 def environment(settings):

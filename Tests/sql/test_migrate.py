@@ -1,6 +1,6 @@
 """Tests each step of `fscluster migrate` on one node. Tests/sql/live-migration adds load and crashes.
 
-POSTGRES_PROGRAMS selects another version of PostgreSQL as the source.
+FS_POSTGRES selects another version of PostgreSQL as the source.
 """
 
 import json
@@ -11,7 +11,7 @@ import unittest
 import postgres
 import psycopg
 from cluster import Cluster, free_ports
-from migration import SECRET, Migration, Source, environment, execute
+from migration import SECRET, Migration, environment, execute, start_source
 
 SHOP = r"""
     create role readers;
@@ -48,7 +48,7 @@ SHOP = r"""
 class Migrate(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.server = Source(cls.addClassCleanup)
+        cls.server = start_source(cls.addClassCleanup)
         cls.cluster = Cluster("migrate", free_ports(1))
         cls.addClassCleanup(cls.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
         cls.cluster.start(1)
