@@ -127,6 +127,8 @@
     case tableLockNotUpgraded = "table-lock-not-upgraded"
     /// A partition is added while the writers of the default partition continue.
     case defaultPartitionNotLocked = "default-partition-not-locked"
+    /// A statement treats a row that has moved to another partition as deleted.
+    case movedRowSkipped = "moved-row-skipped"
     /// A concurrent index build writes the entries of rows that it has not locked.
     case backfillWithoutLocks = "backfill-without-locks"
     /// A foreign key is checked without locking the referenced key.
