@@ -37,6 +37,8 @@ package enum CatalogKey: Hashable, Sendable {
   case notifications(slot: Int?)
   /// The `SubscriptionPosition` of the subscription with this OID. Needs cluster version 2.
   case subscription(OID)
+  /// Marks a row that has moved to another partition, by the hash of its old key. Needs cluster version 2.
+  case movedRow(hash: String)
 
   /// The counter of `txid_current`, which has no claim. Needs cluster version 2.
   package static var transactionCounter: CatalogKey { .counter(0) }
@@ -47,6 +49,7 @@ package enum CatalogKey: Hashable, Sendable {
     case .log(let slot): "log/\(slot)"
     case .notifications(let slot): "notify/" + (slot.map { String($0) } ?? "head")
     case .subscription(let oid): "subscription/\(oid)"
+    case .movedRow(let hash): "moved/\(hash)"
     case .allocator: "allocator"
     case .object(let oid): "object/\(oid)"
     case .statistics(let oid): "object/\(oid)/statistics"
@@ -101,6 +104,7 @@ package struct CatalogTable: Equatable {
   package var restores: KeyRange { range("restore/") }
   package var builds: KeyRange { range("build/") }
   package var advisoryQueues: KeyRange { range("advisory/") }
+  package var movedRows: KeyRange { range("moved/") }
 
   private func range(_ start: String) -> KeyRange {
     KeyRange(lower: prefix + start.utf8, upper: prefixEnd(prefix + start.utf8))

@@ -80,6 +80,20 @@ class Scenarios:
         self.after_waiting("update part_low set n = 7", "update whole set id = 10000 + n")
         self.assertEqual(self.rows("part_high"), [(10007, 7)])
 
+    def test_a_waiting_statement_fails_if_its_row_has_moved_but_skips_a_deleted_one(self):
+        for statement in ("update whole set n = n + 1", "delete from whole where id = 1", "select from whole for update",
+                          "select from whole for key share", "merge into whole using (select) v on n < 9 when matched then delete"):
+            with self.subTest(statement):
+                self.reset()
+                with self.assertRaises(errors.SerializationFailure), self.b.transaction():
+                    self.after_waiting("update whole set id = 10000", statement)
+                # Neither that earlier move of the key counts, nor one that is rolled back, nor that of another row.
+                self.reset()
+                deletion = """savepoint s; update whole set id = 10000; rollback to s;
+                    delete from whole; insert into whole values (2); update whole set id = 10000"""
+                with self.b.transaction():
+                    self.assertEqual(self.after_waiting(deletion, statement).rowcount, 0)
+
     def test_a_writer_locks_only_its_partitions_and_sees_their_new_indexes(self):
         with self.a.transaction():
             self.a.execute("lock part_high in share mode")
@@ -161,6 +175,10 @@ class RoutedWrites(Scenarios, unittest.TestCase):
     @classmethod
     def connect(cls):
         return postgres.connect(cls.database.cluster, 1)
+
+    def test_a_statement_outside_a_block_is_repeated_if_its_row_has_moved(self):
+        self.after_waiting("update whole set id = 10000", "update whole set n = n + 1")
+        self.assertEqual(self.rows("whole"), [(10000, 1)])
 
     def test_the_row_api_obeys_the_bounds_of_a_partition(self):
         call = self.database.client.call

@@ -50,6 +50,9 @@ package final class StorageSweeper {
   private var garbage: [String: Garbage] = [:]
   private var stillGarbage: [String: Garbage] = [:]
   private var oldestSnapshot: Timestamp?
+  /// No snapshot in use is older than the horizon. `oldestSnapshot` can lack a recent one, so the horizon trails by one survey.
+  private var horizon = Timestamp.zero
+  private var lastSurvey = Timestamp.zero
   private var retention = Retention()
   /// The last progress of each concurrent index build, and when it was first seen. Never iterated.
   private var stalledBuilds: [OID: (progress: [UInt8], since: Instant)] = [:]
@@ -76,6 +79,7 @@ package final class StorageSweeper {
       retention = try session.readRetention()
       let directory = session.engine.directory
       oldestSnapshot = session.oldestSnapshot
+      horizon = min(lastSurvey, oldestSnapshot ?? lastSurvey)
       guard !directory.isStandby, directory.table(named: StorageName.restoreMarker) == nil else {
         needsSurvey = true
         return false
@@ -108,6 +112,7 @@ package final class StorageSweeper {
       let allocator = try state(of: .allocator, in: table).row
     else { return [] }
     let token = try Allocator(json: Array(KeyValueTable.value(in: allocator))).token
+    if item.needsSurvey { lastSurvey = try MovedRows(in: table).remove(before: horizon, session) }
     let surveyed = try item.needsSurvey ? survey(table, token: token) : []
     var distinct: Set<CatalogKey> = []
     let keys = (item.candidates + surveyed).filter { distinct.insert($0).inserted }

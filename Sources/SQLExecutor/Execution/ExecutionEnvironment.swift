@@ -61,6 +61,10 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws
   /// Runs the deletion of a row that moves to another partition of `table`. `new` has the columns of the partition that it leaves.
   func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows
+  /// Records that the rows with these keys, which are locked, move to other partitions.
+  func noteMoved(rowKeys: [[UInt8]]) throws
+  /// Throws 40001 if any of these rows, which were gone when they were locked, has moved to another partition.
+  func requireNotMoved(rowKeys: [[UInt8]]) throws
 
   // MARK: Triggers
 

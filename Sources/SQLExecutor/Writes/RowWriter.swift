@@ -68,6 +68,8 @@ final class RowWriter {
   private var hasWritten = false
   private var opened: [Target] = []
   private var unwritten: [Target] = []
+  /// The old keys of the rows that the batch has moved, if other sessions can see them.
+  private var movedKeys: [[UInt8]] = []
   /// The row of the batch to which the current work, or an error, belongs.
   private(set) var currentRow = 0
 
@@ -90,6 +92,7 @@ final class RowWriter {
       target.origins.recycle()
     }
     unwritten.recycle()
+    movedKeys.recycle()
     hasWritten = false
   }
 
@@ -149,6 +152,7 @@ final class RowWriter {
       }
     }
     try writePending()
+    if !movedKeys.isEmpty { try context.environment.noteMoved(rowKeys: exchange(&movedKeys, with: [])) }
   }
 
   /// Returns nil if a trigger cancels the change, as do `update` and `delete`.
@@ -197,6 +201,7 @@ final class RowWriter {
     }
     let result = target.columns.forTable(new)
     try checkPolicies(result, .updated, in: target)
+    if !row.leaf.isTemporary { movedKeys.append(row.key) }
     let environment = context.environment
     if environment.catalog.stored.ancestors(of: source.rules.table).allSatisfy({ $0.referencedBy.isEmpty }) {
       try replace(row, with: nil, in: source)

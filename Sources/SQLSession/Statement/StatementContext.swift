@@ -248,6 +248,15 @@ extension StatementContext: ExecutionEnvironment {
     try delete()
   }
 
+  package func noteMoved(rowKeys: [[UInt8]]) throws {
+    try MovedRows(in: session.transaction.catalogTable()).add(rowKeys, in: storage)
+  }
+
+  package func requireNotMoved(rowKeys: [[UInt8]]) throws {
+    guard !rowKeys.isEmpty else { return }
+    try MovedRows(in: session.transaction.catalogTable()).requireNone(of: rowKeys, in: storage)
+  }
+
   package var isReplica: Bool { session.settings.current.isReplica }
 
   package func makeTriggerQueue() -> TriggerQueue {

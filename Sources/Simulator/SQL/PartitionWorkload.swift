@@ -7,18 +7,23 @@ import FSSQLTypes
 ///
 /// - At any snapshot, each row is in the partition in which a pruned query looks for it.
 /// - The partitioned table has every acknowledged row, once.
+/// - An update finds the only row of `ferry`, although other updates keep moving it between two partitions.
 final class PartitionWorkload {
   private unowned let clients: SQLClients
   private var lastID = 0
   private var acknowledged: [Int] = []
 
-  static let tables = ["readings", "readings_other", "readings_0", "readings_1"]
+  static let tables = ["readings", "readings_other", "readings_0", "readings_1", "ferry", "ferry_0", "ferry_1"]
 
   static let schema = """
     create table if not exists readings (id integer, bucket integer, primary key (bucket, id)) partition by list (bucket);
     create table if not exists readings_other partition of readings default;
     create table if not exists readings_0 (id integer, bucket integer, primary key (bucket, id));
-    create table if not exists readings_1 (bucket integer, id integer, primary key (bucket, id))
+    create table if not exists readings_1 (bucket integer, id integer, primary key (bucket, id));
+    create table if not exists ferry (side integer primary key) partition by list (side);
+    create table if not exists ferry_0 partition of ferry for values in (0);
+    create table if not exists ferry_1 partition of ferry for values in (1);
+    insert into ferry select 0 where not exists (select from ferry) on conflict do nothing
     """
 
   init(_ clients: SQLClients) { self.clients = clients }
@@ -29,7 +34,7 @@ final class PartitionWorkload {
     func move(from source: String, to target: String) -> String {
       "with moved as (delete from \(source) where bucket = \(bucket) returning id, bucket) insert into \(target) (id, bucket) table moved"
     }
-    switch clients.random.below(8) {
+    switch clients.random.below(10) {
     case 0, 1: try check(connection)
     case 2:
       let attach = "alter table readings attach partition \(partition) for values in (\(bucket))"
@@ -39,6 +44,7 @@ final class PartitionWorkload {
       // At an old snapshot, the move would leave newer rows behind.
       let detach = "set transaction isolation level read committed; alter table readings detach partition \(partition)"
       _ = try commit(detach + "; " + move(from: partition, to: "readings"), [.undefinedTable], connection)
+    case 4, 5: try moveFerry(connection)
     default:
       lastID += 1
       let id = lastID
@@ -48,6 +54,14 @@ final class PartitionWorkload {
         acknowledged.append(id)
       }
     }
+  }
+
+  private func moveFerry(_ connection: SQLConnection) throws(SQLError) {
+    try connection.query("begin isolation level read committed")
+    let rows = try connection.query("update ferry set side = 1 - side returning side")
+    if rows.count != 1 { clients.world.fail("an update does not skip a moved row", "\(rows)") }
+    connection.sleep(.milliseconds(clients.random.below(100)))
+    try connection.query("commit")
   }
 
   /// Returns false if a statement fails with one of the `rejections`.

@@ -53,6 +53,9 @@ final class LockRowsOperator: UnaryOperator {
           latest[row] = try keySharedVersion(of: row, latest: latest[row], target, layout(row))
         }
       }
+      if leaves != nil, target.lock.waiting != .skips {
+        try context.environment.requireNotMoved(rowKeys: keys.indices.filter { latest[$0] == nil }.map { keys[$0] })
+      }
       if !target.joinColumns.isEmpty { try requireSameJoinColumns(keys, latest, of: target, layout) }
       count = try target.refresher.refresh(with: latest, layout: layout)
     }

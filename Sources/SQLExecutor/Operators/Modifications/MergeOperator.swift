@@ -8,7 +8,7 @@ import FSVectors
 /// MERGE (Docs/Decisions/0139). It also runs UPDATE and DELETE on a partitioned table, which are like a single WHEN MATCHED.
 ///
 /// 1. For each row of a batch, it chooses the first clause whose condition holds at the snapshot.
-/// 2. It locks the rows that are to be updated or deleted.
+/// 2. It locks the rows that are to be updated or deleted, and fails with 40001 if one has moved to another partition.
 /// 3. If such a row has changed since the snapshot, it chooses again for the new version. A row that is gone, or that no longer
 ///    satisfies the join's condition, counts as not matched.
 /// 4. It passes the changes to a `RowWriter`.
@@ -98,7 +98,10 @@ final class MergeOperator: ModifyOperator {
     for row in matches { try rowWriter.open(leaf(of: row)) }
     // All rows are first locked in one request, whose order avoids deadlocks between similar statements.
     let mode: LockMode = matches.allSatisfy { chosen[$0]?.event == .delete } ? .update : .noKeyUpdate
-    try context.writes.lock(matches.map { keys[$0].bytes }, mode)
+    let rowKeys = matches.map { keys[$0].bytes }
+    try context.writes.lock(rowKeys, mode)
+    guard router != nil else { return }
+    try context.environment.requireNotMoved(rowKeys: rowKeys.filter { context.writes[$0] == nil })
   }
 
   /// Brings a locked row up to date, and returns the action that then applies. Throws 21000 or 27000.
