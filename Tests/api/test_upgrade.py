@@ -5,6 +5,7 @@ If FS_PREVIOUS_RELEASE names a directory with the `filestored` and `fscluster` o
 tested too.
 """
 
+import contextlib
 import hashlib
 import json
 import os
@@ -137,6 +138,24 @@ class Case(unittest.TestCase):
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout + done.stderr
 
+    @contextlib.contextmanager
+    def previous_release(self):
+        """Makes clusters and commands use the previous release's programs."""
+        programs = {name.upper(): f"{os.environ['FS_PREVIOUS_RELEASE']}/{name}" for name in ("filestored", "fscluster")}
+        with unittest.mock.patch.multiple("cluster", **programs), unittest.mock.patch.dict(globals(), programs):
+            yield
+
+    def execute(self, site, node, statement):
+        """Returns the rows, if any. Repeats the statement while leaders move after a restart."""
+        end = time.monotonic() + 60
+        while True:
+            try:
+                with postgres.connect(site.cluster, node) as connection:
+                    result = connection.execute(statement)
+                    return result.fetchall() if result.description else None
+            except psycopg.errors.SerializationFailure:
+                self.assertLess(time.monotonic(), end, statement)
+
     def finalize(self, site):
         self.assertIn("cluster version 3", self.fscluster(0, "upgrade", "finalize", "--yes", site=site))
 
@@ -246,22 +265,6 @@ class UpgradeFromPreviousRelease(Case):
         create view tables as select relname, relkind from pg_class where relname in ('author', 'book');
         create role reader login; grant select on shelf to reader"""
     GATED = "create database ascii locale 'C' template template0"
-
-    def previous_release(self):
-        """Makes the cluster start the previous release's programs."""
-        directory = os.environ["FS_PREVIOUS_RELEASE"]
-        return unittest.mock.patch.multiple("cluster", FILESTORED=f"{directory}/filestored", FSCLUSTER=f"{directory}/fscluster")
-
-    def execute(self, site, node, statement):
-        """Returns the rows, if any. Repeats the statement while leaders move after a restart."""
-        end = time.monotonic() + 60
-        while True:
-            try:
-                with postgres.connect(site.cluster, node) as connection:
-                    result = connection.execute(statement)
-                    return result.fetchall() if result.description else None
-            except psycopg.errors.SerializationFailure:
-                self.assertLess(time.monotonic(), end, statement)
 
     def work(self, site, step):
         """Changes rows and the schema through each node, and reads the result through the next one."""
@@ -391,6 +394,10 @@ class UpgradeFromPreviousRelease(Case):
                 with self.subTest(query), new.transaction(force_rollback=True):
                     self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create view probe as {query}")
         self.assertIn("unistr", gated)
+        for (name,) in new.execute("select oid::regtype::text from pg_type where typtype in ('b', 'r', 'm')").fetchall():
+            if old.pgconn.prepare(b"", f"select null::{name}".encode()).status != psycopg.pq.ExecStatus.COMMAND_OK:
+                with self.subTest(name), new.transaction(force_rollback=True):
+                    self.assertRaises(psycopg.Error, new.execute, f"create table probe (a {name})")
         for definition in ("a text default unistr('a')", "a text check (unistr(a) <> '')"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create table probe ({definition})")
         for statement in ("create domain d as int", "create type c as ()", "select '{{1}}'::int[]", "select array[[1]]",
@@ -404,6 +411,10 @@ class UpgradeFromPreviousRelease(Case):
                           "create table g (); create policy h on g", "create table g (); alter table g enable row level security",
                           "create table g (a int); grant select (a) on g to public", "create role g bypassrls",
                           "create role g in role pg_read_all_stats",
+                          "create table g (); alter table g owner to pg_read_all_stats", "set role pg_read_all_settings",
+                          "create table g (); create view h as select tableoid from g", "create view g as select mood('sad')",
+                          "create view g as select 'now'::regproc", "create view g as select 1::regconfig::text",
+                          "create table g (a text default 'trigger'::regtype)",
                           "create table g (k int primary key, up int references g on delete set null (up))",
                           "create table g (); create trigger h before update on g execute function suppress_redundant_updates_trigger()"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)

@@ -74,9 +74,7 @@ struct ColumnEditor {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
       let scalar = column.type.element ?? column.type
-      if areStored,
-        scalar.isTextSearch || scalar.isSpecialScalar || scalar == .refcursor || scalar.isOID && scalar != .oid
-      {
+      if column.type.requiresSecondVersion || areStored && (scalar.isTextSearch || scalar.isOID && scalar != .oid) {
         try session.require(.second, for: "a column of type \(column.type.displayName)")
       }
       guard column.collation != .indeterminate else {
@@ -84,7 +82,6 @@ struct ColumnEditor {
       }
       if column.collation != nil { try session.require(.second, for: "a column with a collation") }
       if let definition = column.type.definition {
-        if column.type.requiresSecondVersion { try session.require(.second, for: "a column of a row type") }
         guard (16_384..<TableDescriptor.firstNativeOID).contains(definition.object) else {
           throw SQLError.unsupported("a column with the row type of a system table or a table of the row API")
         }
@@ -225,7 +222,8 @@ struct ColumnEditor {
           isKey ? .invalidTableDefinition : .syntaxError,
           "column \"\(name)\" is \(isKey ? "in a primary key" : "an identity column")")
       }
-      guard isNotNull || ReplicaIdentity(of: table).index?.columns.contains(where: { $0.id == column.id }) != true else {
+      guard isNotNull || ReplicaIdentity(of: table).index?.columns.contains(where: { $0.id == column.id }) != true
+      else {
         throw SQLError(.invalidTableDefinition, "column \"\(name)\" is in the index of the replica identity")
       }
       table.columns[position].isNotNull = isNotNull

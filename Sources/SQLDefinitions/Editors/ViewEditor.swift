@@ -32,9 +32,6 @@ struct ViewEditor {
     if replaces, let existing = try editor.names.find(target) { try editor.require(.ownership, to: existing) }
     var view = try lockDependencies(of: draft, columns: syntax.columns)
     try ColumnEditor(editor).check(view.columns, areStored: false)
-    for column in view.columns where column.type.requiresSecondVersion {
-      try editor.session.require(.second, for: "a column of type \(column.type.displayName)")
-    }
     try setOptions(syntax.parameters, of: &view)
     if replaces, let existing = try editor.lockRelation(target) {
       guard case .view(var old) = existing else { throw SQLError.wrongKind(name, .view) }

@@ -181,6 +181,7 @@ extension Binder {
   /// Resolves the system column `tableoid`. Returns nil in a stored expression, which has no item in FROM. Throws 42702 or 42703.
   private func tableOID(of qualifiers: [String], at location: Int, in scope: Scope) throws -> Expression? {
     guard scope.level.clause.allowsSubqueries else { return nil }
+    newFunction = "of the column tableoid"
     func value(_ range: Scope.Range) -> Expression? {
       if let column = range.tableOID ?? range.scan?.partitions?.tableOID { return reference(column) }
       guard let table = range.scan?.table, !table.storage.isEmpty else { return nil }

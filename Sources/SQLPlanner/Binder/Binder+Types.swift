@@ -55,6 +55,9 @@ extension Binder {
       return nil
     }
     if type == .byte, value.type == .int4 { newFunction = "\"char\"(integer)" }
+    if type == .regconfig || value.type == .regconfig, type.category != .string, value.type.category != .string {
+      newFunction = "that casts between regconfig and a number"
+    }
     var cast = Expression(.cast(isExplicit: castContext == .explicit), [value], type: type, modifier: modifier)
     cast.location = value.location
     return cast
@@ -100,7 +103,7 @@ extension Binder {
         return try addOnConstant(
           literal.bytes, as: type, at: value.location, NamingContext(context: context, names: names))
       }
-      if base.isTextSearch, !literal.isNull { newFunction = base.name + "in" }
+      if base.isTextSearch || base == .regproc, !literal.isNull { newFunction = base.name + "in" }
       // A name must be resolved in the catalog for which the plan is made.
       let literalContext: any TypeContext =
         base == .regclass || base == .regnamespace || base.addOnKind != nil
@@ -151,7 +154,8 @@ extension Binder {
       return Expression(.integer(try known.isArrayType == true ? type.arrayType().oid : type.oid), type: .regtype)
     }
     let value = try TextFormat.parse(text, as: .regtype, context)
-    if !isInDefinition, let type = resolver.catalog.type(OID(value.int)) {
+    guard !isInDefinition else { return Expression(value, type: .regtype) }
+    if let type = resolver.catalog.type(OID(value.int)), !type.isPolymorphic, type != .trigger {
       let isNew = type.dependency == nil ? type.requiresSecondVersion : !(type.element ?? type).isEnum
       if isNew { newFunction = "regtypein for the type \(type.displayName)" }
       if let object = type.dependency, context.clusterVersion >= .second {
@@ -159,6 +163,8 @@ extension Binder {
         reference.isArrayType = type.isArrayOfDefinition
         references.append(reference)
       }
+    } else if text.first?.isDigit == false {
+      newFunction = "regtypein for the type \(String(utf8: text))"
     }
     return Expression(value, type: .regtype)
   }

@@ -57,6 +57,7 @@ extension Binder {
   func castOrField(named name: Syntax.Name, of argument: Expression) throws -> Expression? {
     let isInSystemSchema = name.schema ?? "pg_catalog" == "pg_catalog"
     if name.schema == nil, argument.type.isRow, argument.recordFields.contains(where: { $0.name == name.name }) {
+      newFunction = name.name
       return try field(named: name.name, of: argument)
     }
     if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
@@ -76,6 +77,7 @@ extension Binder {
       references.removeLast(references.count - referenceCount)
       return nil
     }
+    newFunction = name.name
     return try coerce(argument, to: type, in: .explicit)
   }
 

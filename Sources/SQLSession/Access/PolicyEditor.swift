@@ -120,9 +120,7 @@ package struct PolicyEditor {
   /// Throws 42704.
   package func role(named name: String) throws -> Role {
     guard let role = policy.role(named: name) else { throw SQLError.noRole(name) }
-    if PredefinedRole(rawValue: name)?.requiresSecondVersion == true {
-      try session.require(.second, for: "the role \(name)")
-    }
+    try session.access.checkVersion(ofRole: name)
     return role
   }
 
