@@ -62,6 +62,21 @@ import Testing
     #expect(try counts() == before)
   }
 
+  @Test func theMarksOfMovedRowsAreRemoved() throws {
+    node.run([
+      "create table p (k int) partition by list (k)", "create table p0 partition of p for values in (0)",
+      "create table p1 partition of p default", "insert into p select 0 from generate_series(1, 300)",
+      "update p set k = 1",
+    ])
+    let table = try #require(CatalogTable(.standard, in: node.directory))
+    #expect(node.rows(in: table.movedRows).count == 300)
+    for _ in 0..<2 {
+      node.engine.sweeps.requestSurvey()
+      sweep()
+    }
+    #expect(node.rows(in: table.movedRows).isEmpty)
+  }
+
   @Test func aNewTableLeavesNothingToExamine() {
     node.run(Self.create)
     #expect(node.engine.sweeps.take().candidates.isEmpty)
