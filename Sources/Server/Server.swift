@@ -220,7 +220,6 @@ package final class Server {
     guard let process else { return 0 }
     process.threads.waitForEnd(atMost: .seconds(6))
     reporter.logSlowStatements()
-    if phase == .serving { sql.launchSubscriptions() }
     log.info("stopped")
     return 0
   }
@@ -403,6 +402,7 @@ package final class Server {
   private func maintainProcess() {
     certificates.check()
     reporter.logSlowStatements()
+    if phase == .serving { sql.launchSubscriptions() }
     if phase == .serving, node.isLeader, node.catalog.table(named: StorageName.catalog) != nil {
       sql.sweepIfDue(at: now)
     }

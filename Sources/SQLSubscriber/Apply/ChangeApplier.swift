@@ -70,13 +70,18 @@ final class ChangeApplier {
   func truncate(_ relations: [SourceRelation], restartsIdentity: Bool, commitLSN: UInt64) throws {
     try flush()
     let names: [String] = try relations.filter { try route(of: $0).includes(commitLSN) }.map { $0.name.quoted }
-    guard !names.isEmpty, names.count == relations.count else {
+    guard !names.isEmpty else { return }
+    if names.count < relations.count, try relations.contains(where: isReferenced) {
       // The foreign key of a table with a newer copy would make TRUNCATE fail.
       for name in names { try target.execute("DELETE FROM " + name) }
       return
     }
     let truncate = "TRUNCATE " + names.joined(separator: ", ") + (restartsIdentity ? " RESTART IDENTITY" : "")
     try target.execute("SET CONSTRAINTS ALL IMMEDIATE; \(truncate); SET CONSTRAINTS ALL DEFERRED")
+  }
+
+  private func isReferenced(_ relation: SourceRelation) throws -> Bool {
+    try target.statement { try !target.lockTable(relation.name).referencedBy.isEmpty }
   }
 
   // MARK: - Tables

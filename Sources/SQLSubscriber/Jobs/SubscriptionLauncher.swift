@@ -27,6 +27,7 @@ package final class SubscriptionLauncher {
   private var heartbeats: [OID: (number: Int, since: Instant)] = [:]
 
   private static let pollInterval = Nanoseconds.milliseconds(200)
+  private static let idlePollInterval = Nanoseconds.milliseconds(500)
   private static let heartbeatInterval = Nanoseconds.milliseconds(700)
   private static let claimTimeout = Nanoseconds.seconds(5)
 
@@ -43,7 +44,7 @@ package final class SubscriptionLauncher {
     while session.host.interruption == nil {
       // While the table is unavailable, no node can write a heartbeat.
       do { try poll() } catch { heartbeats = [:] }
-      session.host.sleep(heartbeats.isEmpty ? .seconds(1) : Self.pollInterval)
+      session.host.sleep(service.summaries.isEmpty ? Self.idlePollInterval : Self.pollInterval)
     }
     for worker in running { worker.terminate() }
   }
