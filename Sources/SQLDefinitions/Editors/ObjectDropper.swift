@@ -270,7 +270,8 @@ struct ObjectDropper {
     }
     for membership in table.publications where membership.usedColumns.contains(id) {
       let publication: String = catalog.stored.publication(membership.publication)?.name ?? ""
-      try cascade(to: "table \(table.name) in publication \(publication)", from: "column \(name) of table \(table.name)")
+      try cascade(
+        to: "table \(table.name) in publication \(publication)", from: "column \(name) of table \(table.name)")
       try editor.updateTable(oid) { $0.publications.removeAll { $0.oid == membership.oid } }
     }
     let views = catalog.views(using: oid).filter { $0.uses(column: id, of: oid) }.map(\.oid)

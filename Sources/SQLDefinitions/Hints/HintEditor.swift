@@ -168,7 +168,8 @@ struct HintEditor {
       throw SQLError(.invalidTableDefinition, "cannot change logged status of temporary table \"\(table.name)\"")
     }
     guard isLogged || table.publications.isEmpty else {
-      throw SQLError(.objectNotInPrerequisiteState, "table \"\(table.name)\" is in a publication, and cannot be unlogged")
+      throw SQLError(
+        .objectNotInPrerequisiteState, "table \"\(table.name)\" is in a publication, and cannot be unlogged")
     }
     StorageHints.set(.persistence, to: isLogged ? nil : "u", in: &table.hints)
     let catalog = editor.names.catalog

@@ -18,8 +18,11 @@ package final class Binder {
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
     var allowsSubqueries: Bool {
-      ![.check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition, .publication]
-        .contains(self)
+      ![
+        .check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition,
+        .publication,
+      ]
+      .contains(self)
     }
   }
 

@@ -399,7 +399,9 @@ package final class Settings {
 
   /// The value of `wal_sender_timeout`, or nil if it is off.
   package var senderTimeout: Nanoseconds? {
-    guard let text = try? get("wal_sender_timeout").value, let time = Self.milliseconds(text), time > 0 else { return nil }
+    guard let text = try? get("wal_sender_timeout").value, let time = Self.milliseconds(text), time > 0 else {
+      return nil
+    }
     return .milliseconds(UInt64(time))
   }
 
