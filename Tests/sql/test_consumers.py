@@ -52,10 +52,10 @@ class Consumers(unittest.TestCase):
     def setUp(self):
         self.database = Database(self.addCleanup)
         self.cluster = self.database.cluster
-        # The subscriber runs as another user, who cannot read the cluster's CA.
+        # The subscriber runs as another user, who can read neither the CA of the cluster nor the home directory.
         self.source = psycopg.conninfo.make_conninfo(**postgres.settings(
             self.cluster, host=",".join([self.cluster.host] * 3), port=",".join(map(str, self.cluster.ports[:3])), sslmode="require",
-            sslrootcert=None, connect_timeout=10))
+            sslrootcert="absent", sslcert="absent", connect_timeout=10))
         self.target = reference.start(self.addCleanup, options="-c wal_retrieve_retry_interval=200ms")
         self.directory = pathlib.Path(self.cluster.directory)
         self.threads = self.enterContext(concurrent.futures.ThreadPoolExecutor(4))

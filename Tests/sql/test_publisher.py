@@ -240,6 +240,23 @@ class ReplicationProtocol(PublisherCase):
         self.sql.require("alter role ann noreplication")
         self.assertRaisesRegex(StreamError, "^42501", stream.read_until, lambda _: False)
 
+    def test_streaming_an_audited_table_is_recorded(self):
+        self.publish("watched")
+        self.sql.require("alter system set audit_log = on")
+        self.addCleanup(self.sql.require, "alter system set audit_log = off")
+        self.sql.require("grant select on watched to fs_audited; insert into watched values (1)")
+        self.read("watched")
+        self.cluster.wait(lambda: b"logical replication" in self.database.client.call("GET", "/v1/audit").body, "the record")
+
+    def test_a_stopping_node_releases_its_slots(self):
+        stream = self.publish("moved")
+        stream.start("moved", "moved")
+        self.cluster.stop(2)
+        self.addCleanup(self.cluster.wait_ready)
+        self.addCleanup(self.cluster.start, 2)
+        self.assertRaisesRegex(StreamError, "^57P01", stream.read_until, lambda _: False)
+        self.connect(3).start("moved", "moved")
+
     def test_writes_of_the_row_api_are_published_and_checked(self):
         rows = self.database.create("native")
         self.sql.require("create publication native for all tables")
