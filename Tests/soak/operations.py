@@ -7,6 +7,7 @@ import json
 import random
 import secrets
 
+import hotel
 import tables
 from model import ACCOUNTS, broken_invariants, differences
 from session import Session, Transient
@@ -74,6 +75,7 @@ class Operations:
         for site in (self._primary, self._standby):
             state, _ = await tables.read_state(site, ("accounts", "customers", "orders"))
             self._results.check("invariants", [f"on the {site.name}, {problem}" for problem in broken_invariants(state)])
+            await hotel.check_invariants(site)
 
     # -- shards
 
@@ -202,6 +204,7 @@ class Operations:
             await until("restore the backups", site.fscluster, "restore", *self._backups, *options)
             state, _ = await tables.read_state(site)
             self._results.check("backup", differences(expected, state))
+            await hotel.check_invariants(site)
         finally:
             site.destroy(keep=False)
         self._count("restores")

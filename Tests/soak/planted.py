@@ -2,6 +2,7 @@
 
 import base64
 
+import hotel
 from model import register_row
 from session import Session
 
@@ -11,6 +12,8 @@ EXPECTED = (
     ("invariants", "has the balance"), ("indexes", "orders_by_customer"), ("feed", "lacks the acknowledged write"),
     ("feed", "rows of accounts differ"), ("standby", "rows of accounts differ"), ("backup", "rows of accounts differ"),
     ("audit", "changed"), ("descriptors", "n1: sockets on its own port"), ("locks", "row_locks"), ("snapshots", "snapshots_pinned"),
+    ("triggers", "wrong total"), ("partitions", "nights after"), ("exclusion", "overlap"), ("policies", "sees"),
+    ("notifications", "follows visit"), ("slot", "follows visit"), ("slot", "copy of the stays"),
 )
 STORAGE = {"fs-schema": "fs_storage"}
 
@@ -46,6 +49,23 @@ async def plant(primary, standby, registers):
     forged = base64.b64decode(record["value"]).replace(b'"user":"', b'"user":"x')
     await write_stored("sql.audit", op="put", key=record["key"], row={"value": base64.b64encode(forged).decode()})
     return session
+
+
+async def plant_in_hotel(primary):
+    """Call this while the consumers run."""
+    await hotel.query(primary, "damage the hotel", """do $$ begin
+        alter table bookings drop constraint if exists apart;
+        update bookings set during = '[-2,-1)' where k < 2;
+        alter table stays disable row level security;
+        update totals set nights = -1 where tenant = 0;
+        update visits set number = number + 2;
+        perform pg_notify('visits', number::text) from visits;
+    end $$""")
+    guest = hotel.Guest(primary, 0, primary.token_of("app"), receipt=None)
+    await guest.connect()
+    await guest.execute("begin")
+    await guest.check_policy(0)
+    guest.close()
 
 
 async def leak(session):

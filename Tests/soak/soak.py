@@ -1,6 +1,6 @@
 """The soak test. Docs/Soak.md describes it for users, and Tests/soak/run starts it.
 
-One event loop runs everything: the clients (workload.py), the consumer of the change feed (feed.py), the operators
+One event loop runs everything: the clients (workload.py, hotel.py), the consumer of the change feed (feed.py), the operators
 (operations.py), the faults (faults.py) and the monitor (monitor.py). They compare what they read with model.py, and record in
 results.py, which report.py renders. This file sets the clusters up, and runs the checks that need the load to have stopped.
 """
@@ -18,6 +18,7 @@ import sys
 import time
 import traceback
 
+import hotel
 import monitor
 import planted
 import report
@@ -94,7 +95,8 @@ class Soak:
         for name, own in (("primary", ports[:4]), ("standby", ports[4:7])):
             self.sites.append(Site(name, own, settings, self.results))
         self.primary, self.standby = self.sites
-        self.workload = Workload(self.primary, options.seed, options.connections)
+        self.workload = Workload(self.primary, options.seed, options.connections, hotel.Guest)
+        self.consumers = [kind(self.primary, options.seed) for kind in (hotel.Listener, hotel.SlotConsumer)]
         self.feed = Feed(self.primary, self.workload.registers)
         self.monitor = monitor.Monitor(self.primary, self.standby, self.workload)
         self.operations = Operations(
@@ -112,11 +114,12 @@ class Soak:
                     raise Stuck(f"{site.label(node)} did not start:\n{site.log_end(node)}")
             await site.wait_healthy()
         await tables.create(self.primary)
+        await hotel.create(self.primary)
         before = await until("count the resources", monitor.resources, self.sites)
         await until("link the standby", self._link)
 
         async with background(self.monitor.run(), self._report_progress()):
-            async with background(self.feed.run()):
+            async with background(self.feed.run(), *(consumer.follow() for consumer in self.consumers)):
                 await self.feed.has_snapshot.wait()
                 await self._run_load()
                 self.results.log("the load has stopped; checking")
@@ -124,6 +127,10 @@ class Soak:
                 await self.operations.verify_standby()
                 state, _ = await tables.read_state(self.primary)
                 await self._settle(lambda: self._feed_differences(state), SETTLE)
+                if self.options.plant:
+                    await planted.plant_in_hotel(self.primary)
+                for consumer in self.consumers:
+                    await consumer.catch_up()
             if self.options.plant:
                 leaking = await planted.plant(self.primary, self.standby, self.workload.registers)
             await self._check_data()
@@ -134,7 +141,8 @@ class Soak:
         await self._check_resources(before)
         self.results.operations["span exports"] = self.receiver.exports
         self.results.check("progress", [] if self.receiver.exports else ["no span was exported"])
-        self.results.check("progress", [f"the check {name} never ran" for name in ("memory", "writes") if not self.results.checks[name].runs])
+        required = ("memory", "writes", "policies", "notifications", "slot")
+        self.results.check("progress", [f"the check {name} never ran" for name in required if not self.results.checks[name].runs])
 
     async def _link(self):
         _, token = await self.primary.fscluster("dc", "token")
@@ -181,6 +189,7 @@ class Soak:
         for register in self.workload.registers:
             check("writes", register.observe(state["registers"].get(register.key)))
         check("invariants", broken_invariants(state))
+        await hotel.check_invariants(self.primary)
         check("feed", await self._feed_differences(state))
 
         async def standby_differences():

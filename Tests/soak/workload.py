@@ -22,9 +22,10 @@ from session import ATTEMPT, CONFLICTS, GRACE
 from sites import OPERATION_TIMEOUT, Stuck, until
 
 REGISTERS_PER_CLIENT = 4
-TELLERS, SQL_CLIENTS = 24, 12
+TELLERS, SQL_CLIENTS, GUESTS = 24, 12, 4
 # The shares of all requests. The rest are single calls of the row API.
-TRANSFER_SHARE, SQL_SHARE = 0.04, 0.03
+TRANSFER_SHARE, SQL_SHARE, GUEST_SHARE = 0.04, 0.03, 0.01
+SQL_ERRORS = (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError)
 
 
 def compile_messages():
@@ -41,7 +42,7 @@ messages = compile_messages()
 class Client:
     """The schedule of a client. Subclasses implement `request`, which returns its kind, and its error or None.
 
-    A request of the kind None does not follow the retry rules, and is not measured.
+    A request of the kind None is not measured.
     """
 
     def __init__(self, site, seed):
@@ -326,10 +327,12 @@ class SQLClient(TransactionClient, Client):
     # The SQLSTATEs and classes that faults explain: connections, rollbacks, resources, operator intervention, lock timeouts.
     TRANSIENT = ("08", "40", "53", "57", "55P03")
     ROLLED_BACK = ("40001", "40P01")
+    # The timeout of a statement.
+    seconds = ATTEMPT
 
-    def __init__(self, site, seed, token, receipt):
+    def __init__(self, site, seed, token, receipt, user="app"):
         super().__init__(site, seed)
-        self.token, self.receipt = token, receipt
+        self.token, self.receipt, self.user = token, receipt, user
         self.node, self.connection = self.random.choice(site.nodes), None
 
     @property
@@ -340,8 +343,8 @@ class SQLClient(TransactionClient, Client):
         if self.is_connected:
             return
         connecting = asyncio.create_task(asyncpg.connect(
-            host="127.0.0.1", port=self.site.ports[self.node - 1], user="app", password=self.token, database="filestore",
-            ssl=self.site.sql_context, server_settings={"statement_timeout": f"{ATTEMPT}s"}))
+            host="127.0.0.1", port=self.site.ports[self.node - 1], user=self.user, password=self.token, database="filestore",
+            ssl=self.site.sql_context, server_settings={"statement_timeout": f"{self.seconds}s"}))
         # asyncpg 0.27 leaks its socket if it is cancelled while it negotiates TLS, so a late connection is closed afterwards.
         await asyncio.wait([connecting], timeout=ATTEMPT)
         if not connecting.done():
@@ -351,7 +354,7 @@ class SQLClient(TransactionClient, Client):
 
     async def execute(self, statement, *parameters):
         """Returns the first row of a statement with parameters. Closes the connection if the node does not respond."""
-        watchdog = asyncio.get_running_loop().call_later(ATTEMPT + GRACE, self.close)
+        watchdog = asyncio.get_running_loop().call_later(self.seconds + GRACE, self.close)
         try:
             return await (self.connection.fetchrow if parameters else self.connection.execute)(statement, *parameters)
         except AttributeError as error:
@@ -374,14 +377,14 @@ class SQLClient(TransactionClient, Client):
             row = await self.execute("select k, v, padding from registers where k = $1 for update", self.receipt.key)
             if not self.has_committed(row and dict(row), first):
                 sequence = self.receipt.begin()
+                await self.execute(
+                    "insert into registers (k, v, padding) values ($1, $2, $3) on conflict (k) do update set v = $2, padding = $3",
+                    *register_row(self.receipt.key, sequence).values())
                 await self.write(plan, sequence)
             is_committing = bool(sequence) and not rolls_back
             await self.execute("commit" if is_committing else "rollback")
-        except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError) as error:
-            state = getattr(error, "sqlstate", None)
-            self.results.failed_attempt(f"SQL {state or type(error).__name__}")
-            if state and not state.startswith(self.TRANSIENT):
-                self.results.check("responses", [f"SQLSTATE {state} at n{self.node}: {error}"])
+        except SQL_ERRORS as error:
+            state = self.note_error(error)
             if not is_committing or state in self.ROLLED_BACK:
                 self.reject(sequence)
             await self.recover(state, str(error))
@@ -391,11 +394,16 @@ class SQLClient(TransactionClient, Client):
         else:
             self.reject(sequence)
 
+    def note_error(self, error):
+        """Records a failed attempt, and returns its SQLSTATE or None."""
+        state = getattr(error, "sqlstate", None)
+        self.results.failed_attempt(f"SQL {state or type(error).__name__}")
+        if state and not state.startswith(self.TRANSIENT):
+            self.results.check("responses", [f"SQLSTATE {state} at n{self.node}: {error}"])
+        return state
+
     async def write(self, plan, sequence):
         key = plan.randrange(ORDERS // SQL_CLIENTS) * SQL_CLIENTS + self.receipt.key % SQL_CLIENTS
-        await self.execute(
-            "insert into registers (k, v, padding) values ($1, $2, $3) on conflict (k) do update set v = $2, padding = $3",
-            *register_row(self.receipt.key, sequence).values())
         adjust = "update customers set balance = balance + $2 where k = $1"
         if old := await self.execute("select customer, amount from orders where k = $1", key):
             await self.execute(adjust, old["customer"], -old["amount"])
@@ -413,27 +421,29 @@ class SQLClient(TransactionClient, Client):
         if state in self.ROLLED_BACK and not message.startswith("a shard is unavailable"):
             try:
                 return await self.execute("rollback")
-            except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError):
+            except SQL_ERRORS:
                 pass
         self.close()
         self.node = self.node % len(self.site.nodes) + 1
 
 
 class Workload:
-    """All clients. `connections` of them make single calls, and the tellers and SQL clients come in addition."""
+    """All clients. `connections` of them make single calls, and the tellers, SQL clients and guests (hotel.py) come in addition."""
 
-    def __init__(self, site, seed, connections):
+    def __init__(self, site, seed, connections, make_guest):
         token, count = site.token_of("app"), connections * REGISTERS_PER_CLIENT
-        self.registers = [Register(key) for key in range(count + TELLERS + SQL_CLIENTS)]
+        self.registers = [Register(key) for key in range(count + TELLERS + SQL_CLIENTS + GUESTS)]
         receipts = self.registers[count:]
         self._pool = Pool(site, connections + TELLERS)
         # A client's registers are far apart, so that its batches and lookups span shards.
         rows = [RowClient(self._pool, f"{seed}/row/{number}", token, self.registers[number:count:connections], uses_grpc=number % 5 == 0)
                 for number in range(connections)]
         tellers = [Teller(self._pool, f"{seed}/teller/{one.key}", token, one) for one in receipts[:TELLERS]]
-        self._sql = sql = [SQLClient(site, f"{seed}/sql/{one.key}", token, one) for one in receipts[TELLERS:]]
-        self._groups = ((rows, 1 - TRANSFER_SHARE - SQL_SHARE), (tellers, TRANSFER_SHARE), (sql, SQL_SHARE))
-        self._clients = rows + tellers + sql
+        sql = [SQLClient(site, f"{seed}/sql/{one.key}", token, one) for one in receipts[TELLERS:-GUESTS]]
+        guests = [make_guest(site, f"{seed}/guest/{one.key}", token, one) for one in receipts[-GUESTS:]]
+        self._sql = sql + guests
+        self._groups = ((rows, 1 - TRANSFER_SHARE - SQL_SHARE - GUEST_SHARE), (tellers, TRANSFER_SHARE), (sql, SQL_SHARE), (guests, GUEST_SHARE))
+        self._clients = rows + tellers + self._sql
         self._tasks = {}
 
     @property
