@@ -11,7 +11,7 @@
 // - Source/: the connection to the source, and the messages of `pgoutput`.
 // - Apply/: the first copy, and the changes after it.
 //
-// Launchers and workers are sessions that stay on worker threads, where libpq may block. The simulator does not link this module.
+// Launchers and workers are sessions. A worker stays off the lane, because libpq may block. The simulator does not link this module.
 //
 // # Invariants
 //

@@ -66,6 +66,7 @@ package struct SubscriptionStore {
   /// Returns all subscriptions, sorted by OID.
   package func summaries() throws -> [SubscriptionSummary] {
     let rows = try values(under: "subscription/")
+    session.charge(work: rows.reduce(0) { $0 + 4 * $1.count })
     return try stride(from: 1, to: rows.count, by: 2).map { (position: Int) -> SubscriptionSummary in
       SubscriptionSummary(
         try SubscriptionDescriptor(json: rows[position - 1]), try SubscriptionStatus(json: rows[position]),

@@ -40,8 +40,9 @@ package final class SubscriptionLauncher {
 
   /// Returns when the session is terminated.
   package func run() {
-    session.leaveLane()
     while session.host.interruption == nil {
+      // On a busy machine, a worker thread's low priority would delay the heartbeats.
+      session.host.beginShortStep()
       // While the table is unavailable, no node can write a heartbeat.
       do { try poll() } catch { heartbeats = [:] }
       session.host.sleep(service.summaries.isEmpty ? Self.idlePollInterval : Self.pollInterval)
@@ -98,6 +99,7 @@ package final class SubscriptionLauncher {
       guard var status: SubscriptionStatus = try store.lock(key, in: storage, waits: false),
         status.heartbeat == summary.status.heartbeat
       else { return false }
+      session.charge(work: 2_048)
       status.launcher = id
       status.node = service.node
       status.heartbeat += 1
