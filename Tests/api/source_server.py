@@ -37,7 +37,8 @@ class SourceServer:
         add_cleanup(self.stop, "immediate")
 
     def _run(self, *command):
-        done = subprocess.run(command, user=self.user, cwd=self.directory, capture_output=True, text=True)
+        done = subprocess.run(command, user=self.user, cwd=self.directory, env={**os.environ, "HOME": str(self.directory)},
+                              capture_output=True, text=True)
         assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
 
     def start(self):

@@ -199,3 +199,17 @@ class Migrate(unittest.TestCase):
         self.migration.check_equal()
         self.step("abort", "--keep", "filestore")
         self.assertEqual(self.target("select * from pg_replication_slots where database = 'busy'"), [])
+
+    def test_the_output_of_a_newer_pg_dump_is_adapted(self):
+        self.create("newer")
+        program = self.server.directory / "pg_dump"
+        program.write_text(f"""#!/bin/sh
+            {self.server.programs}/pg_dump "$@"
+            echo 'ALTER TABLE ONLY public.items ALTER COLUMN id SET (pg_attver=1);
+                  ALTER TABLE ONLY public.items ALTER COLUMN name SET (pg_attver=2, n_distinct=5);
+                  GRANT MAINTAIN ON TABLE public.items TO PUBLIC; GRANT SELECT,MAINTAIN,UPDATE ON TABLE public.log TO PUBLIC;
+                  CREATE TABLE public.sized (a text, n integer GENERATED ALWAYS AS (length(a)) NOT NULL);
+                  GRANT UNHEARD ON TABLE public.sized TO PUBLIC;'""")
+        program.chmod(0o755)
+        # All these statements belong to the last object, so the report names the first one that fails.
+        self.assertIn('privilege type "unheard"', self.step("check", "--pg-dump", program, codes=(1,)))
