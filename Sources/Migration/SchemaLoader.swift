@@ -27,7 +27,9 @@ struct SchemaLoader {
     }
     try target.query("BEGIN; \(record.createStatements)")
     try SchemaDigests(all).store(in: target)
-    for definition in roles.definitions(except: existing) + dump where !options.skipped.contains(definition.label) {
+    let wanted = (roles.definitions(except: existing) + dump).filter { !options.skipped.contains($0.label) }
+    for (number, definition) in wanted.enumerated() {
+      if number > 0, number.isMultiple(of: 200) { Console.note("\(number) of \(wanted.count) definitions loaded") }
       try create(definition)
     }
     return record
