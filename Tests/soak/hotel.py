@@ -182,11 +182,12 @@ class SlotConsumer(Consumer):
 
     async def poll(self):
         await self.connect()
+        # For an array, asyncpg would run a large query of the catalog on each new connection.
         [messages] = await self.execute("""
-            select array_agg(data) from pg_logical_slot_peek_binary_changes($1, null, 1000, 'proto_version', '1', 'publication_names', 'hotel')
-            """, SLOT)
+            select coalesce(string_agg(encode(data, 'hex'), ' '), '')
+            from pg_logical_slot_peek_binary_changes($1, null, 1000, 'proto_version', '1', 'publication_names', 'hotel')""", SLOT)
         changes = []
-        for message in map(Decoder().decode, messages or ()):
+        for message in map(Decoder().decode, map(bytes.fromhex, messages.split())):
             if message.kind in "IUD":
                 changes.append(message)
             elif message.kind == "C":
