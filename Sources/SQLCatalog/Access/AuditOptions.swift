@@ -3,14 +3,16 @@ import FSSQLTypes
 /// The cluster's parameters `audit_retention` and `audit_fail_closed`. They are stored in the access policy.
 package struct AuditOptions: Codable, Equatable, Sendable {
   /// Records that are older are removed. 0 keeps them for ever.
-  var retentionSeconds: UInt32 = 0
+  package var retentionSeconds: UInt32 = 0
   /// Whether a node rejects the work that it cannot record.
   package private(set) var failsClosed = false
 
   private static let units: [(name: String, seconds: UInt32)] = [("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1)]
 
+  package init() {}
+
   /// The value of `audit_retention`, in the largest unit that divides it.
-  var retentionText: String {
+  package var retentionText: String {
     guard retentionSeconds > 0, let unit = Self.units.first(where: { retentionSeconds % $0.seconds == 0 }) else {
       return "0"
     }
@@ -18,7 +20,7 @@ package struct AuditOptions: Codable, Equatable, Sendable {
   }
 
   /// Sets one of the two parameters. Nil restores its default. Throws 22023.
-  mutating func set(_ name: String, to value: String?) throws {
+  package mutating func set(_ name: String, to value: String?) throws {
     if name == "audit_retention" {
       retentionSeconds = try Self.seconds(value ?? "0")
     } else if let isOn = TextFormat.boolean(value ?? "off") {

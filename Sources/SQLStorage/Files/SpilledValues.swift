@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSQLStorage
 import FSSQLTypes
 
 /// Values of a foreign key that wait for their check or action in a part of a temporary file.
@@ -7,16 +6,16 @@ import FSSQLTypes
 /// The part is never changed and can be read again, so savepoints share it. The file is deleted with its last part.
 ///
 ///     for each value of each list: its length as a varint, and its `RowCodec` cell
-struct SpilledValues {
+package struct SpilledValues {
   /// The number of lists, and the memory that they take once they have been read, in bytes.
-  let count: Int
-  let memoryBytes: Int
+  package let count: Int
+  package let memoryBytes: Int
   private let types: [SQLType]
   private let file: TemporaryFile
   private let place: Range<Int>
 
   /// Appends lists of values to a file. Each has one value of each type, and no null. Throws 53100.
-  init(_ lists: [[Datum]], types: [SQLType], memoryBytes: Int, to file: TemporaryFile) throws {
+  package init(_ lists: [[Datum]], types: [SQLType], memoryBytes: Int, to file: TemporaryFile) throws {
     var writer = ByteWriter(capacity: 16 * lists.count)
     var cell: [UInt8] = []
     for values in lists {
@@ -37,7 +36,7 @@ struct SpilledValues {
   }
 
   /// Throws 58030 or XX001.
-  func read() throws -> [[Datum]] {
+  package func read() throws -> [[Datum]] {
     var bytes = [UInt8](repeating: 0, count: place.count)
     try bytes.withUnsafeMutableBytes { try file.read(at: place.lowerBound, into: $0) }
     do {

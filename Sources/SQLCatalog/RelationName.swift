@@ -1,11 +1,10 @@
-import FSSQLCatalog
 import FSSQLTypes
 
 /// The name of a table or an index in the whole cluster, as administrative commands write it: `[[database.]schema.]name`.
 ///
 /// Case is significant. A part that contains a dot or a double quote is quoted as in SQL.
 package struct RelationName {
-  let parts: [String]
+  package let parts: [String]
 
   private static let quote = UInt8(ascii: "\"")
   private static let dot = UInt8(ascii: ".")
@@ -16,7 +15,7 @@ package struct RelationName {
     parts = Array([database.name, schema, name].suffix(count))
   }
 
-  init(parsing text: String) {
+  package init(parsing text: String) {
     var parts: [[UInt8]] = [[]]
     var isQuoted = false
     var previous: UInt8?

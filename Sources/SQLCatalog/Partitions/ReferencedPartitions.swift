@@ -1,22 +1,21 @@
-import FSSQLCatalog
 import FSSQLTypes
 
 /// Finds the leaf of a partitioned table that would have a referenced value. The referenced index includes the partition keys of all
 /// levels, so the value alone decides.
-struct ReferencedPartitions {
+package struct ReferencedPartitions {
   private let key: ForeignKeyDescriptor
   private let parent: TableDescriptor
   /// The names of the referenced columns.
   private let names: [String]
 
-  init(_ key: ForeignKeyDescriptor, to parent: TableDescriptor) {
+  package init(_ key: ForeignKeyDescriptor, to parent: TableDescriptor) {
     self.key = key
     self.parent = parent
     names = key.parentColumns.map { parent.column($0).name }
   }
 
   /// Returns nil if no partition can have the values, which are in the order of the key's columns. Throws XX001.
-  func leaf(for values: [Datum], in catalog: CatalogSnapshot) throws -> TableDescriptor? {
+  package func leaf(for values: [Datum], in catalog: CatalogSnapshot) throws -> TableDescriptor? {
     var table = parent
     while table.isPartitioned {
       let map = try catalog.stored.partitionMap(of: table.oid)
@@ -35,7 +34,7 @@ struct ReferencedPartitions {
   }
 
   /// Returns the foreign key as if it referred to one leaf. Throws XX001.
-  func key(to leaf: TableDescriptor, in catalog: CatalogSnapshot) throws -> ForeignKeyDescriptor {
+  package func key(to leaf: TableDescriptor, in catalog: CatalogSnapshot) throws -> ForeignKeyDescriptor {
     guard let index = catalog.stored.index(of: leaf, inheriting: key.parentIndex) else { throw SQLError.invalidCatalog }
     var own = key
     own.parent = leaf.oid
