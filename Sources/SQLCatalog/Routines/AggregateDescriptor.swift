@@ -55,6 +55,7 @@ package struct AggregateDescriptor: Codable, Sendable {
   /// Throws 42P13 if the first input would have to become the state, but has another type.
   package func checkInitialValue(inputs: [SQLType], isStrict: Bool) throws {
     guard isStrict, initialValue == nil, inputs.first != stateType else { return }
+    if inputs.first == .varchar, stateType == .text { return }
     throw SQLError.invalidRoutine(
       "an aggregate with a strict transition function needs an initial value, unless its state has the type of its input"
     )
