@@ -77,7 +77,9 @@ package struct CollationBinder {
     guard Collation(of: arguments[0].type) != nil else { return function }
     let variants =
       function.parameters.contains(.int4) && name == "substring" ? nil : Self.variants[ObjectIdentifier(function)]
-    let compares = function.comparison != nil || arguments[0].type.element != nil && Self.elementTests.contains(name)
+    let compares: Bool =
+      function.comparison != nil || name == "width_bucket"
+      || arguments[0].type.element != nil && Self.elementTests.contains(name)
     let searches = Self.searches.contains(name) || variants != nil && TextMapping(rawValue: name) == nil
     guard compares || searches || variants != nil else { return function }
     guard derivation.effective != .indeterminate else {
@@ -103,7 +105,7 @@ package struct CollationBinder {
     throws
     -> Function
   {
-    let orders = function.comparison.map { $0 != .equal && $0 != .notEqual } ?? false
+    let orders = function.comparison.map { $0 != .equal && $0 != .notEqual } ?? (function.name == "width_bucket")
     guard orders || !definition.isDeterministic, let collator = try definition.makeCollator() else { return function }
     for position in 0..<2 { arguments[position] = arguments[position].collationKey(by: collator) }
     guard arguments[0].type == .bytea else { return function }
