@@ -22,6 +22,14 @@ extension Binder {
     if types.contains(.unknown), !isLenient, function.isShadowedInPostgres(for: types) {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
+    // A conversion to `name` would truncate the other string, and keep its index from serving `tenant = current_user`.
+    if function.comparison != nil, function.parameters[0] == .name,
+      let position = types.firstIndex(where: { $0 == .varchar || $0 == .bpchar })
+    {
+      var widened = arguments
+      widened[position] = try require(arguments[position], toBe: .text, in: name)
+      return try call(name, widened, isCollated: isCollated)
+    }
     if function.requiresSecondVersion { newFunction = name }
     if function.traits.contains(.runsStatements) { noteRoutine(.stable) }
     let (parameters, result) = try candidates[0].concreteTypes(types)
