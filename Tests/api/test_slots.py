@@ -168,6 +168,9 @@ class LongerCases(Case):
             [("brief", self.name, True, self.b.info.backend_pid, "reserved"), ("s", self.name, False, None, "reserved")])
         self.assertEqual(state(messages, self.a, "brief"), "55006")
         self.b.close()
+        self.cluster.wait(lambda: value(self.a, "count(*) from pg_replication_slots") == 1, "the temporary slot has ended")
+        # The session's own sweep may have preceded the release of its lock. A schema change requests another one.
+        self.a.execute("drop table t")
         self.cluster.wait(lambda: len(self.subscriptions()) == 1, "the temporary slot is removed")
         self.assertEqual(state(messages, self.a, "brief"), "42704")
 
@@ -224,6 +227,9 @@ class LongerCases(Case):
         self.admin.execute("create index on orders (v)")
         table.put(A, 3)
         self.assertEqual(transactions(messages(self.admin, "native")), [[f"I orders {A},1,", f"I orders {B},2,"], [f"U orders {A},3,"]])
+        self.database.create("mixed").put(A, 1)
+        self.admin.execute("update mixed set v = 2; create index on mixed (v)")
+        self.assertEqual(transactions(messages(self.admin, "native")), [[f"I mixed {A},1,"], ["T mixed", f"I mixed {A},2,"]])
         self.admin.execute("select pg_drop_replication_slot('native')")
         self.assertEqual(messages(self.a), [])
 

@@ -20,7 +20,9 @@ package struct StorageCopies {
   /// The id that stands for a table of the row API.
   package static let nativeID = 0
 
-  package static func id(of table: TableDescriptor) -> Int { StorageName.parse(table.storage)?.id.map { Int($0) } ?? nativeID }
+  package static func id(of table: TableDescriptor) -> Int {
+    StorageName.parse(table.storage)?.id.map { Int($0) } ?? nativeID
+  }
 
   mutating func add(_ old: TableDescriptor, _ new: TableDescriptor, rows: Int) {
     guard !new.oid.isTemporary else { return }
