@@ -25,6 +25,9 @@ final class MigratedDatabase {
     WHERE left(n.nspname, 3) <> 'pg_' AND n.nspname NOT IN ('information_schema', '\(MigrationRecord.schema)')
     """
 
+  /// The row of the setting that keeps a session from reading users' views. PostgreSQL has it since 15.8 and 16.4.
+  static let viewRestriction = "pg_settings WHERE name = 'restrict_nonsystem_relation_kind'"
+
   private static let settings = """
     SET search_path = ''; SET standard_conforming_strings = on; SET row_security = off; SET statement_timeout = 0;
     SET lock_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0;
@@ -67,6 +70,8 @@ final class MigratedDatabase {
         "the source is PostgreSQL \(majorVersion), but must be 15 to 18", next: "Copy it with pg_dump instead.")
     }
     try query("SET lc_monetary = 'C'; SET jit = off" + (majorVersion >= 17 ? "; SET transaction_timeout = 0" : ""))
+    // An owner could replace a listed table or sequence with a view, whose functions would then run as the superuser.
+    try query("SELECT set_config(name, 'view, foreign-table', false) FROM \(Self.viewRestriction)")
   }
 
   var majorVersion: Int { connection.serverVersion / 10_000 }

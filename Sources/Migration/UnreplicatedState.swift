@@ -64,12 +64,14 @@ enum MaterializedViews {
       let label = "MATERIALIZED VIEW \(row[0]).\(row[1])"
       views.append((dump.lastIndex { $0.label == label } ?? dump.count, MigratedDatabase.qualifiedName(row)))
     }
+    let allowViews = "SELECT set_config(name, '', true) FROM \(MigratedDatabase.viewRestriction);"
     for view in views.sorted(by: <) where populated.contains(view.name) {
       Console.note("Refreshing \(Pretty.printable(view.name)).")
       // The query runs as the view's owner, and can depend on the database's settings.
       try link.subscriber.query(
         """
-        BEGIN; SET LOCAL search_path TO DEFAULT; SET LOCAL TimeZone TO DEFAULT; SET LOCAL row_security = on;
+        BEGIN; \(link.subscriber.side == .source ? allowViews : "")
+        SET LOCAL search_path TO DEFAULT; SET LOCAL TimeZone TO DEFAULT; SET LOCAL row_security = on;
         REFRESH MATERIALIZED VIEW \(view.name); COMMIT
         """)
     }

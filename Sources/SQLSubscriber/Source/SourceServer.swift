@@ -188,10 +188,14 @@ final class SourceServer {
     guard try rows("SELECT 1 WHERE current_setting('server_version') LIKE '%FileStore%'", width: 1).isEmpty else {
       return
     }
+    let literals: String = names.map(PGQuoting.literal).joined(separator: ", ")
+    let oids: String = tables.map { String($0.oid ?? 0) }.joined(separator: ",")
+    // By renaming a schema, an owner can still give a locked table's name to a view, whose functions would run as this user.
     let sql = """
-      SELECT part.id FROM unnest(ARRAY[\(names.map(PGQuoting.literal).joined(separator: ", "))]::regclass[]) AS top (id),
+      SELECT set_config(name, 'view', true) FROM pg_settings WHERE name = 'restrict_nonsystem_relation_kind';
+      SELECT part.id FROM unnest(ARRAY[\(literals)]::regclass[], '{\(oids)}'::oid[]) AS top (id, published),
         LATERAL (SELECT top.id UNION SELECT relid FROM pg_partition_tree(top.id)) AS part (id)
-      WHERE NOT EXISTS (
+      WHERE top.id <> top.published OR NOT EXISTS (
         SELECT FROM pg_class c WHERE c.oid = part.id AND c.relfilenode = coalesce(pg_relation_filenode(part.id), 0))
       """
     for row in try rows(sql, width: 1) {
