@@ -101,15 +101,16 @@ struct ReplicationLink {
   /// Waits until the subscriber has all transactions that have committed so far.
   func drain() throws {
     // The message's commit also flushes earlier asynchronous commits, which PostgreSQL would not send yet.
-    let mark = try publisher.value(
+    let position = try publisher.value(
       publisher.side == .source
         ? "SELECT pg_logical_emit_message(true, '\(MigrationRecord.schema)', '')" : "SELECT pg_current_wal_lsn()")
+    let mark = PGQuoting.literal(position)
     var confirmed = ""
     var confirmedAt = Monotonic.now()
     var delayMicroseconds: UInt32 = 2000
-    while try !subscriber.has("pg_stat_subscription WHERE subname = '\(name)' AND latest_end_lsn >= '\(mark)'") {
+    while try !subscriber.has("pg_stat_subscription WHERE subname = '\(name)' AND latest_end_lsn >= \(mark)") {
       if subscriber.side == .target { try SubscriptionProgress(self).requireRunning() }
-      let rows = try publisher.query("SELECT confirmed_flush_lsn, confirmed_flush_lsn >= '\(mark)' FROM \(slot.row)")
+      let rows = try publisher.query("SELECT confirmed_flush_lsn, confirmed_flush_lsn >= \(mark) FROM \(slot.row)")
       guard let row = rows.first, Monotonic.now() - confirmedAt < Self.stallSecondsMax else {
         throw CommandError.failed(
           "\(subscriber.side.rawValue) is not following", next: "See `fscluster migrate status` and the server's log.")
