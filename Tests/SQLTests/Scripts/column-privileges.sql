@@ -1,5 +1,9 @@
 -- Privileges on columns, and the attributes of roles.
-create role cp_owner; create role cp_ann createrole; create role cp_bob replication connection limit 2
+create role cp_owner
+> CREATE ROLE
+create role cp_ann createrole
+> CREATE ROLE
+create role cp_bob replication connection limit 2
 > CREATE ROLE
 select rolreplication, rolbypassrls, rolconnlimit from pg_roles where rolname = 'cp_bob'
 > t|f|2
@@ -165,7 +169,9 @@ select grantor, column_name, privilege_type, is_grantable from information_schem
 > cp_owner|tags|UPDATE|YES
 revoke select (name) on staff from cp_ann
 > ERROR 2BP01
-begin; revoke select on staff from cp_ann cascade
+begin
+> BEGIN
+revoke select on staff from cp_ann cascade
 > REVOKE
 select has_any_column_privilege('cp_ann', 'staff', 'select'), has_any_column_privilege('cp_bob', 'staff', 'select'), has_column_privilege('cp_ann', 'staff', 'name', 'update')
 > f|f|t
@@ -181,5 +187,9 @@ alter group cp_owner add user cp_bob
 > ALTER ROLE
 select pg_has_role('cp_bob', 'cp_owner', 'member')
 > t
-drop role cp_bob; drop owned by cp_owner, cp_ann cascade; drop role cp_owner, cp_ann
+drop role cp_bob
+> DROP ROLE
+drop owned by cp_owner, cp_ann cascade
+> DROP OWNED
+drop role cp_owner, cp_ann
 > DROP ROLE

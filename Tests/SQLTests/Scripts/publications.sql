@@ -1,7 +1,13 @@
 -- Publications and their members.
 create table item (id int primary key, name text, price int not null, twice int generated always as (price * 2) stored)
 > CREATE TABLE
-create table note (body text); create unlogged table scratch (n int); create view shown as select 1; create type mood as enum ('ok')
+create table note (body text)
+> CREATE TABLE
+create unlogged table scratch (n int)
+> CREATE TABLE
+create view shown as select 1
+> CREATE VIEW
+create type mood as enum ('ok')
 > CREATE TYPE
 create publication shop for table item (name, id) where (id > 10), note, note with (publish = 'insert, DELETE')
 > CREATE PUBLICATION
@@ -75,7 +81,9 @@ alter publication shop drop table note where (true)
 > ERROR 42601
 alter publication shop drop tables in schema script
 > ERROR 42704
-alter publication shop rename to store; comment on publication store is 'For sale'
+alter publication shop rename to store
+> ALTER PUBLICATION
+comment on publication store is 'For sale'
 > COMMENT
 select pubname, obj_description(oid, 'pg_publication') from pg_publication
 > store|For sale
@@ -110,7 +118,9 @@ alter table note replica identity full
 > ALTER TABLE
 delete from note
 > DELETE 0
-alter publication store set table item where (price > 0); alter publication store set (publish = 'update')
+alter publication store set table item where (price > 0)
+> ALTER PUBLICATION
+alter publication store set (publish = 'update')
 > ALTER PUBLICATION
 insert into item values (1, 1)
 > INSERT 0 1
@@ -120,7 +130,9 @@ insert into item values (1, 1) on conflict (code) do update set price = 2
 > ERROR 42P10
 merge into item using (select 1) s on true when matched then update set price = 2
 > ERROR 42P10
-create unique index by_price on item (price); alter table item replica identity using index by_price
+create unique index by_price on item (price)
+> CREATE INDEX
+alter table item replica identity using index by_price
 > ALTER TABLE
 select pg_get_replica_identity_index('item'), pg_get_replica_identity_index('copied'), pg_get_replica_identity_index('note')
 > by_price|copied_pkey|NULL
@@ -132,7 +144,9 @@ alter publication store set table item (code)
 > ALTER PUBLICATION
 update item set price = 2
 > ERROR 42P10
-alter publication store set table item; drop index by_price
+alter publication store set table item
+> ALTER PUBLICATION
+drop index by_price
 > DROP INDEX
 update item set price = 2
 > ERROR 55000
@@ -142,7 +156,9 @@ select count(*) from pg_publication_rel
 > 0
 
 -- Partitions.
-create table visit (id int, place text) partition by range (id); create table visit_low partition of visit for values from (0) to (10)
+create table visit (id int, place text) partition by range (id)
+> CREATE TABLE
+create table visit_low partition of visit for values from (0) to (10)
 > CREATE TABLE
 alter publication store set table visit where (id > 0)
 > ERROR 22023
@@ -158,7 +174,9 @@ alter table visit_low replica identity full
 > ALTER TABLE
 update visit set place = 'b'
 > UPDATE 1
-alter publication store set (publish_via_partition_root); alter publication store set table visit where (id > 0), visit_low
+alter publication store set (publish_via_partition_root)
+> ALTER PUBLICATION
+alter publication store set table visit where (id > 0), visit_low
 > ALTER PUBLICATION
 select tablename, rowfilter from pg_publication_tables
 > visit|(id > 0)
@@ -166,7 +184,9 @@ alter publication store set (publish_via_partition_root = false)
 > ERROR 22023
 
 -- Schemas, and all tables.
-create schema pub_other; create table pub_other.far (n int)
+create schema pub_other
+> CREATE SCHEMA
+create table pub_other.far (n int)
 > CREATE TABLE
 alter publication store set tables in schema current_schema, pub_other, table note where (body <> '')
 > ALTER PUBLICATION
@@ -191,13 +211,23 @@ drop publication if exists whole, missing
 > DROP PUBLICATION
 
 -- Owners.
-create role pub_ann; grant all on schema script to pub_ann; set role pub_ann
+create role pub_ann
+> CREATE ROLE
+grant all on schema script to pub_ann
+> GRANT
+set role pub_ann
 > SET
 create publication own
 > ERROR 42501
 drop publication store
 > ERROR 42501
-reset role; alter publication store set table visit; alter publication store owner to pub_ann; set role pub_ann
+reset role
+> RESET
+alter publication store set table visit
+> ALTER PUBLICATION
+alter publication store owner to pub_ann
+> ALTER PUBLICATION
+set role pub_ann
 > SET
 alter publication store add table note
 > ERROR 42501
@@ -205,7 +235,9 @@ alter publication store add tables in schema script
 > ERROR 42501
 alter publication store drop table visit
 > ALTER PUBLICATION
-reset role; revoke all on schema script from pub_ann
+reset role
+> RESET
+revoke all on schema script from pub_ann
 > REVOKE
 drop role pub_ann
 > ERROR 2BP01
@@ -213,7 +245,11 @@ reassign owned by pub_ann to current_user
 > REASSIGN OWNED
 select pubowner::regrole from pg_publication
 > admin
-alter publication store owner to pub_ann; drop owned by pub_ann; drop role pub_ann
+alter publication store owner to pub_ann
+> ALTER PUBLICATION
+drop owned by pub_ann
+> DROP OWNED
+drop role pub_ann
 > DROP ROLE
 select count(*) from pg_publication
 > 0

@@ -1,5 +1,13 @@
 -- Row-level security, security barrier and security invoker views.
-create role rs_owner; create role rs_ann; create role rs_bob; create role rs_staff role rs_bob; create role rs_all bypassrls
+create role rs_owner
+> CREATE ROLE
+create role rs_ann
+> CREATE ROLE
+create role rs_bob
+> CREATE ROLE
+create role rs_staff role rs_bob
+> CREATE ROLE
+create role rs_all bypassrls
 > CREATE ROLE
 grant all on schema script to public
 > GRANT
@@ -11,7 +19,9 @@ insert into docs values (1, 'rs_ann', 1, '10'), (2, 'rs_ann', 5, '20'), (3, 'rs_
 > INSERT 0 4
 create index on docs (level)
 > CREATE INDEX
-create table clearance (name text primary key, level int); insert into clearance values ('rs_ann', 3), ('rs_bob', 9)
+create table clearance (name text primary key, level int)
+> CREATE TABLE
+insert into clearance values ('rs_ann', 3), ('rs_bob', 9)
 > INSERT 0 2
 create function spy(text) returns bool language plpgsql stable cost 0.001 as $$begin if $1 = 'secret' then raise 'leak'; end if; return true; end$$
 > CREATE FUNCTION
@@ -72,7 +82,11 @@ select session_user, current_user, current_setting('role'), current_setting('is_
 > rs_ann|rs_ann|none|off
 set role rs_bob
 > ERROR 42501
-reset all; set search_path = script; select session_user
+reset all
+> RESET
+set search_path = script
+> SET
+select session_user
 > rs_ann
 -- No expression sees a hidden row.
 select id from docs where spy(body) and body::int > 0 and 1 / level >= 0 order by id
@@ -133,7 +147,11 @@ merge into docs using (values (5)) v (n) on id = n when matched then update set 
 > ERROR 42501
 merge into docs using (values (6)) v (n) on id = n when not matched then insert values (n, 'rs_bob')
 > ERROR 42501
-begin; declare c cursor for select id from docs where id = 5; fetch c
+begin
+> BEGIN
+declare c cursor for select id from docs where id = 5
+> DECLARE CURSOR
+fetch c
 > 5
 > FETCH 1
 update docs set level = 3 where current of c returning id, level
@@ -228,7 +246,9 @@ alter table docs alter grade type bigint
 > ERROR 0A000
 drop table clearance
 > ERROR 2BP01
-alter table clearance enable row level security; create policy circle on clearance using (exists (select from docs))
+alter table clearance enable row level security
+> ALTER TABLE
+create policy circle on clearance using (exists (select from docs))
 > CREATE POLICY
 set session authorization rs_ann
 > SET
@@ -242,7 +262,9 @@ select policyname from pg_policies where schemaname = 'script' order by 1
 > mine
 > readers
 -- Views.
-create view as_owner as select * from docs; create view as_invoker with (security_invoker) as select * from docs
+create view as_owner as select * from docs
+> CREATE VIEW
+create view as_invoker with (security_invoker) as select * from docs
 > CREATE VIEW
 create view nested as select * from as_invoker
 > CREATE VIEW
@@ -279,7 +301,9 @@ select count(*) from as_owner
 select relrowsecurity, relforcerowsecurity from pg_class where oid = 'docs'::regclass
 > t|t
 -- Foreign keys see all rows.
-create table notes (doc int references docs on delete cascade, other int references docs); insert into notes values (6, null), (3, 7)
+create table notes (doc int references docs on delete cascade, other int references docs)
+> CREATE TABLE
+insert into notes values (6, null), (3, 7)
 > INSERT 0 2
 alter table notes enable row level security, force row level security
 > ALTER TABLE
@@ -317,11 +341,17 @@ create table events (id int primary key, body text) partition by range (id)
 > CREATE TABLE
 create table early partition of events for values from (0) to (10)
 > CREATE TABLE
-create table late (body text, id int not null); alter table events attach partition late default
+create table late (body text, id int not null)
+> CREATE TABLE
+alter table events attach partition late default
 > ALTER TABLE
 insert into events values (1, 'a'), (2, 'secret'), (11, 'b'), (12, 'secret')
 > INSERT 0 4
-alter table events enable row level security; alter table early enable row level security; grant all on events, early to public
+alter table events enable row level security
+> ALTER TABLE
+alter table early enable row level security
+> ALTER TABLE
+grant all on events, early to public
 > GRANT
 create policy open on events using ((select body) <> 'secret')
 > CREATE POLICY
@@ -356,7 +386,13 @@ select * from events order by id
 > 12|secret
 drop role rs_staff
 > ERROR 2BP01
-drop owned by rs_staff; select policyname from pg_policies where tablename = 'docs'
+drop owned by rs_staff
+> DROP OWNED
+select policyname from pg_policies where tablename = 'docs'
 > mine
-deallocate ids; drop owned by rs_owner, rs_ann cascade; drop role rs_owner, rs_ann, rs_bob, rs_staff, rs_all
+deallocate ids
+> DEALLOCATE
+drop owned by rs_owner, rs_ann cascade
+> DROP OWNED
+drop role rs_owner, rs_ann, rs_bob, rs_staff, rs_all
 > DROP ROLE
