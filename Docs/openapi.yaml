@@ -1460,7 +1460,7 @@ paths:
                              snapshots: *diagnosticList, retained_bytes: *count, standby: {type: object}, history: *diagnosticList,
                              table_limit: {type: string},
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
-                             most_sessions: {type: object}, failing_subscriptions: {type: array},
+                             most_sessions: {type: object}, failing_subscriptions: *diagnosticList,
                              stalls: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
