@@ -34,6 +34,11 @@ class CollatorVersions(unittest.TestCase):
         for table, constraint in ("keyed", "primary key"), ("indexed", "unique"):
             connection.execute(f"""create table {table} (w text collate "en_US" {constraint}); insert into {table} values ('a'), ('b')""")
         connection.execute("create table child (w text references keyed)")
+        computed = {"partial": "(n) where w < 'b'", "compared": "((w < 'b'))", "mapped": "(length(upper(w)))",
+                    "matched": "(n) where w ilike any ('{a}')", "inverted": "using gin ((array[lower(w)]))"}
+        for table, index in {**computed, "bytewise": "(length(w)) where w <> ''"}.items():
+            connection.execute(f"""create table {table} (n int, w text collate "en-x-icu"); create index on {table} {index};
+                                   insert into {table} values (1, 'a'), (1, 'c')""")
         connection.close()
         cluster.stop(1)
 
@@ -52,3 +57,12 @@ class CollatorVersions(unittest.TestCase):
             self.assertEqual(connection.execute(f"select w from {table} where w < 'a'").fetchall(), [("b",)])
             self.assertRaises(psycopg.errors.UniqueViolation, connection.execute, f"insert into {table} values ('a')")
         connection.execute("insert into child values ('a')")
+
+        connection.execute("insert into bytewise values (2, 'b')")
+        search = "select w from partial where n = 1 and w < 'b'"
+        self.assertRaises(refused, connection.execute, search)
+        for table in computed:
+            connection.execute(f"alter table {table} alter n type int")
+            self.assertRaises(refused, connection.execute, f"insert into {table} values (2, 'b')")
+            connection.execute(f"reindex table {table}; insert into {table} values (2, 'b')")
+        self.assertEqual(connection.execute(search).fetchall(), [("c",)])

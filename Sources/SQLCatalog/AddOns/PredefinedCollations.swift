@@ -83,8 +83,10 @@ extension ColumnDescriptor {
 extension IndexDescriptor {
   package var hasCollators: Bool { columns.contains { $0.collator != nil } }
 
-  /// Records this node's versions of the collators, for an index that is about to be built. Returns whether any has changed.
+  /// Records this node's versions of the collators, for an index that is about to be built. Returns whether that of a key
+  /// column has changed.
   @discardableResult package mutating func refreshCollators() throws -> Bool {
+    if let used = expressionCollators { expressionCollators = try used.map { try $0.open().identity } }
     let old = columns.map { $0.collator }
     for position in columns.indices { columns[position].collator = try old[position]?.open().identity }
     return old != columns.map { $0.collator }

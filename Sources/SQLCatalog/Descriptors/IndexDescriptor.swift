@@ -55,6 +55,7 @@ package struct IndexDescriptor: Codable, Sendable {
     var hints: StorageHints?
     var conflicts: ConflictRule?
     var inheritedFrom: OID?
+    var expressionCollators: [CollatorIdentity]?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -93,6 +94,11 @@ package struct IndexDescriptor: Codable, Sendable {
   package var predicate: StoredExpression? {
     get { fields.value.predicate }
     set { fields.value.predicate = newValue }
+  }
+  /// The collators that the key expressions and the condition apply. Nil if there are none. Needs cluster version 2.
+  package var expressionCollators: [CollatorIdentity]? {
+    get { fields.value.expressionCollators }
+    set { fields.value.expressionCollators = newValue }
   }
   /// The OID of the PRIMARY KEY, UNIQUE or EXCLUDE constraint that the index implements.
   package var constraint: OID? {

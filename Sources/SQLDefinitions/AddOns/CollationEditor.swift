@@ -90,11 +90,15 @@ struct CollationEditor {
       old == new ? "version has not changed" : "changing version from \(old ?? "none") to \(new ?? "none")")
   }
 
-  /// Sets the collator of each key column. One that stays the same keeps its version. `keys` are the bound columns.
-  static func assignCollators(to index: inout IndexDescriptor, keys: [Expression], _ binder: Binder) throws {
+  /// Sets the collators of the expressions and of each key column. One that stays the same keeps its version.
+  static func assignCollators(to index: inout IndexDescriptor, boundAs rule: IndexRule, _ binder: Binder) throws {
+    let recorded: [CollatorIdentity] = index.expressionCollators ?? []
+    let used: [CollatorIdentity] = rule.expressionCollators.map { new in recorded.first { $0.hasRules(of: new) } ?? new
+    }
+    index.expressionCollators = used.isEmpty ? nil : used
     guard !index.method.isInverted || index.isExclusion else { return }
     for (position, column) in index.columns.enumerated() {
-      var key = keys[position]
+      var key = rule.keys[position]
       key.collation = column.collation ?? key.collation
       let collation = CollationDerivation(of: [key], columns: binder.columns).effective
       var collator = try CollationBinder(binder).collator(collation ?? .default, for: key.type)?.identity

@@ -307,7 +307,12 @@ struct ColumnEditor {
     let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) {
       $0.columns.map(\.collator) == $1.columns.map(\.collator)
     }
-    let keepsRows = keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    // With another collation, an index's expressions and condition can have other results.
+    let inputs: [UInt16] = old.indexes.flatMap { $0.expressions }.flatMap { $0.columns }
+    let keepsEntries = zip(old.columns, table.columns).allSatisfy {
+      $0.collation == $1.collation || !inputs.contains($0.id)
+    }
+    let keepsRows = keepsOrder && keepsEntries && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
     if keepsRows {
       try validateChecks(of: table, afterChangingCollationsOf: old)
     } else {
@@ -415,7 +420,7 @@ struct ColumnEditor {
       let rule = try binder.rule(for: index, of: table, columns: rules.columns)
       try IndexEditor.check(rule)
       try table.updateIndex(index.oid) { index in
-        try CollationEditor.assignCollators(to: &index, keys: rule.keys, binder)
+        try CollationEditor.assignCollators(to: &index, boundAs: rule, binder)
         for position in index.columns.indices where index.columns[position].id == 0 {
           index.columns[position].expression = try binder.stored(rule.keys[position])
         }

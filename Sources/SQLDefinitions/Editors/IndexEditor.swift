@@ -83,7 +83,7 @@ struct IndexEditor {
     if [IndexMethod.gist, .spgist, .brin].contains(syntax.method) || syntax.method == .gin && keys.count > 1 {
       try editor.session.require(.second, for: "a gist, spgist or brin index, or a gin index with several columns")
     }
-    try CollationEditor.assignCollators(to: &index, keys: binder.rule(for: index, of: table, columns: ids).keys, binder)
+    try CollationEditor.assignCollators(to: &index, boundAs: binder.rule(for: index, of: table, columns: ids), binder)
     try editor.depend(on: index.usedObjects)
     let parts = syntax.columns.map { $0.value.columnName?.name ?? "expr" } + syntax.included.map(\.name)
     (index.name, index.oid) = (

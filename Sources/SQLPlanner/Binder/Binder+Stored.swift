@@ -28,6 +28,17 @@ package struct IndexRule {
   package var predicate: [Expression]
 
   package var isComputed: Bool { index.predicate != nil || index.columns.contains { $0.id == 0 } }
+
+  /// The distinct collators by which the expressions compare text or map its case, with this node's versions.
+  package var expressionCollators: [CollatorIdentity] {
+    var found: [CollatorIdentity] = []
+    for expression in keys + predicate {
+      expression.forEach { node in
+        if let identity = node.appliedFunction?.collator?.identity, !found.contains(identity) { found.append(identity) }
+      }
+    }
+    return found
+  }
 }
 
 extension Binder {

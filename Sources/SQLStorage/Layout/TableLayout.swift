@@ -85,12 +85,16 @@ package final class TableLayout: Sendable {
 
   // MARK: - Keys
 
-  /// Throws 55000 if this node would compute other collation keys than those that are stored.
+  /// Throws 55000 if this node would compute other keys or entries than those that are stored.
   package func checkCollators() throws {
-    guard let collators, let index else { return }
-    for (column, collator) in zip(index.columns, collators) {
-      try column.collator?.checkVersion(
-        of: collator, for: "index \"\(index.name)\"", remedy: "run REINDEX TABLE \(Quoting.identifier(table.name))")
+    guard collators != nil || isSecondary && index?.expressionCollators != nil, let index else { return }
+    let object = "index \"\(index.name)\""
+    let remedy = "run REINDEX TABLE \(Quoting.identifier(table.name))"
+    for (column, collator) in zip(index.columns, collators ?? []) {
+      try column.collator?.checkVersion(of: collator, for: object, remedy: remedy)
+    }
+    for identity in index.expressionCollators ?? [] {
+      try identity.checkVersion(of: try? identity.open(), for: object, remedy: remedy)
     }
   }
 
