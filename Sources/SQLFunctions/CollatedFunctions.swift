@@ -14,12 +14,17 @@ package enum CollatedFunctions {
   package static func function(for conversion: Conversion, _ collator: Collator) -> Function {
     let body: Function.Scalar = { call in
       guard conversion != .value else { return call[0].withoutKey }
-      call.context.charge(work: call[0].byteCount / 4)
-      try SQLLimits.checkMemory(5 * call[0].byteCount)
-      let key = try collator.key(of: call[0])
+      let key = try Self.key(of: call[0], collator, call)
       return conversion == .key ? key : .collated(call[0], key: key)
     }
     return Function(conversion.rawValue, [.any], .any, [], .scalar(body), collator: collator)
+  }
+
+  /// Returns the collation key of a value, and charges the call for the work. Throws 54000 or 53200.
+  package static func key(of value: Datum, _ collator: Collator, _ call: Call) throws -> Datum {
+    call.context.charge(work: value.byteCount / 4)
+    try SQLLimits.checkMemory(5 * value.byteCount)
+    return try collator.key(of: value)
   }
 
   /// Returns the variant of a function that follows the collator's rules for case. Returns nil if it does not map case.
@@ -37,6 +42,17 @@ package enum CollatedFunctions {
       }
     } else {
       return nil
+    }
+    return Function(
+      function.name, function.parameters, function.result, function.traits, .scalar(body), collator: collator)
+  }
+
+  /// Returns the variant of `text_larger` or `text_smaller` that follows the collator's order.
+  package static func choosing(_ function: Function, _ collator: Collator) -> Function {
+    let comparison: Comparison = function.name == "text_larger" ? .greater : .less
+    let body: Function.Scalar = { call in
+      let order = try key(of: call[0], collator, call).compare(key(of: call[1], collator, call))
+      return comparison.holds(for: order) ? call[0] : call[1]
     }
     return Function(
       function.name, function.parameters, function.result, function.traits, .scalar(body), collator: collator)

@@ -75,6 +75,9 @@ package struct CollationBinder {
     if !binder.isLenient { try derivation.checkExplicit(binder.resolver) }
     if name == "pg_collation_for" { return reporting(derivation.effective ?? .default, like: function) }
     guard Collation(of: arguments[0].type) != nil else { return function }
+    if name == "text_larger" || name == "text_smaller", let collator = try collator(of: arguments) {
+      return CollatedFunctions.choosing(function, collator)
+    }
     let variants =
       function.parameters.contains(.int4) && name == "substring" ? nil : Self.variants[ObjectIdentifier(function)]
     let compares: Bool =

@@ -129,9 +129,11 @@ struct UserOperators {
     let result: Expression
     if let name = support.builtInName {
       guard operation != nil else { return try binder.call(name, inputs) }
-      let model = try builtIn(name, taking: inputs.map { $0.type })
+      let collation = binder.usesCollations ? CollationDerivation(of: inputs, columns: binder.columns).collation : nil
+      let model = try builtIn(name, taking: inputs.map { $0.type }, collation: collation)
       let function = Function(
-        "routine \(declared.oid)", model.parameters, model.result, model.traits, model.body, definition: routine)
+        "routine \(declared.oid)", model.parameters, model.result, model.traits, model.body, definition: routine,
+        collator: model.collator)
       result = Expression(.call(function), inputs, type: model.result)
     } else {
       guard declared.result != .trigger else { throw SQLError.unsupported("a trigger function in an operator") }
@@ -143,10 +145,17 @@ struct UserOperators {
   }
 
   /// Returns a built-in scalar function that takes exactly these types. It converts them if the function table has only a wider
-  /// signature, as for `int84pl`.
-  func builtIn(_ name: String, taking types: [SQLType]) throws -> Function {
-    let model = try binder.call(name, types.map { Expression(.null, type: $0) })
-    let wanted: [SQLType] = model.arguments.map { $0.type }
+  /// signature, as for `int84pl`. It compares text by `collation`, or else by that of the database.
+  func builtIn(_ name: String, taking types: [SQLType], collation: Collation? = nil) throws -> Function {
+    var operands: [Expression] = types.map { Expression(.null, type: $0) }
+    for position in types.indices where Collation(of: types[position]) != nil {
+      operands[position].collation = collation
+    }
+    let model = try binder.call(name, operands)
+    let wanted: [SQLType] = model.arguments.map { $0.withoutCollationKey.type }
+    let passed: [SQLType] = model.arguments.map { $0.type }
+    // Set for each argument that the function takes as its collation key.
+    let collators: [Collator?] = model.arguments.map { $0.function?.collator }
     guard let function = model.function, case .scalar(let body) = function.body, wanted.count == types.count,
       zip(types, wanted).allSatisfy({ Cast.isAllowed(from: $0, to: $1, in: .implicit) })
     else { throw SQLError.unsupported("the function \(name) in an operator or an aggregate") }
@@ -154,10 +163,14 @@ struct UserOperators {
       var values = call.values
       for position in values.indices where !values[position].isNull {
         values[position] = try Cast.convert(values[position], from: types[position], to: wanted[position], call.context)
+        if let collator = collators[position] {
+          values[position] = try CollatedFunctions.key(of: values[position], collator, call)
+        }
       }
-      return try body(Call(values: values, types: wanted, resultType: call.resultType, context: call.context))
+      return try body(Call(values: values, types: passed, resultType: call.resultType, context: call.context))
     }
-    return Function(name, types, model.type, function.traits, .scalar(converting))
+    let collator: Collator? = function.collator ?? model.arguments.first?.function?.collator
+    return Function(name, types, model.type, function.traits, .scalar(converting), collator: collator)
   }
 
   // MARK: - Casts
