@@ -5,6 +5,7 @@ import FSSQLTypes
 ///
 /// A text expression has the collation of its text inputs. A COLLATE clause gives an *explicit* collation, and a column
 /// an *implicit* one. An explicit collation overrides an implicit one, and any implicit one overrides the default.
+/// A `name` that inherits no collation, such as `current_user`, has the implicit collation "C".
 package struct CollationDerivation {
   private var explicit: [Collation] = []
   private var implicit: [Collation] = []
@@ -12,6 +13,7 @@ package struct CollationDerivation {
 
   package init(of inputs: [Expression], columns: [ColumnInfo]) {
     var waiting = inputs
+    var hasPlainName = false
     while let input = waiting.popLast() {
       if input.collationConversion == .value { waiting += input.arguments[0].arguments.map { $0.withoutCollationKey } }
       guard let ofType = Collation(of: input.type) else { continue }
@@ -20,12 +22,17 @@ package struct CollationDerivation {
         if !explicit.contains(collation) { explicit.append(collation) }
       } else if let column = input.column ?? input.subquery?.columns.first {
         if let collation = columns[column].collation, !implicit.contains(collation) { implicit.append(collation) }
+        if ofType == .c, columns[column].collation == nil { hasPlainName = true }
       } else if let collation = input.declaredCollation {
         if !implicit.contains(collation) { implicit.append(collation) }
-      } else {
+      } else if input.arguments.contains(where: { Collation(of: $0.type) != nil }) {
         waiting += input.arguments
+      } else if ofType == .c, input.collationConversion == nil {
+        hasPlainName = true
       }
     }
+    // Without a conflict, `effective` supplies "C".
+    if hasPlainName, implicit.contains(where: { $0 != .c && $0 != .default }) { implicit.append(.c) }
   }
 
   /// Nil for the default collation of the inputs' types, and `indeterminate` if the inputs disagree.

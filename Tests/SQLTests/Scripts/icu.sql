@@ -242,3 +242,47 @@ select to_regclass('sorted'), to_regclass('by_number'), to_regtype('label')
 > NULL|NULL|NULL
 drop collation if exists natural_order
 > DROP COLLATION
+
+-- The type name has the implicit collation "C"
+create table login (a text collate caseless, n name, p text, c text collate "C", m name collate caseless primary key)
+> CREATE TABLE
+insert into login values ('ANN', 'ann', 'ann', 'ann', 'Ann')
+> INSERT 0 1
+select a = current_user from login
+> ERROR 42P22
+select a = lower(current_user::text) from login
+> ERROR 42P22
+select a = n from login
+> ERROR 42P22
+select a in (select n from login) from login
+> ERROR 42P22
+select m = 'ann' from login
+> ERROR 42P22
+select a = n collate "C", a = n collate caseless, a = p::name, a = m, c = n, p = n, greatest(m, m) = a from login
+> f|t|t|t|t|t|t
+
+-- Operators that call built-in functions
+create operator === (function = texteq, leftarg = text, rightarg = text)
+> CREATE OPERATOR
+create operator <<< (function = text_lt, leftarg = text, rightarg = text)
+> CREATE OPERATOR
+select a === 'ann', p === 'ANN', a === any ('{x,ann}'), a === null, p <<< 'B' collate swedish, c <<< 'B' from login
+> t|f|t|NULL|t|f
+select a === c from login
+> ERROR 42P22
+select text_larger(p collate swedish, 'B'), text_smaller(p collate swedish, 'B'), text_larger(c, 'B') from login
+> B|ann|ann
+
+-- Another collation changes the entries of a partial index
+create table early (n int, w text collate "C")
+> CREATE TABLE
+create unique index on early (n) where w < 'B'
+> CREATE INDEX
+insert into early values (1, 'a')
+> INSERT 0 1
+alter table early alter w type text collate swedish
+> ALTER TABLE
+select w from early where n = 1 and w < 'B'
+> a
+insert into early values (1, 'A')
+> ERROR 23505
