@@ -140,6 +140,39 @@ class RowSecurity(unittest.TestCase):
         # A feed of all tables is aborted when it reaches a restricted one.
         self.assertRaises((Problem, ConnectionError), reader.call, "GET", path.removesuffix("&table=fed"))
 
+    @marks.full
+    def test_a_policy_covers_the_changes_from_before_a_conversion(self):
+        self.admin.execute("create role historian login in role fs_changes, pg_read_all_data")
+        reader = self.client("converted", self.cluster.make_token("historian"))
+        rows = self.database.create("converted")
+        cursor = rows.call("POST", "/v1/subscriptions", {"name": "history", "table": "converted"}).json["cursor"]
+        self.addCleanup(rows.call, "DELETE", "/v1/subscriptions/history")
+        rows.row("PUT", 1, {"v": 1, "padding": "secret"})
+        path = f"/v1/changes?follow=false&table=converted&after={cursor}"
+        self.assertIn(b"secret", reader.call("GET", path).body)
+        self.admin.execute("alter table converted enable row level security")
+        for feed in (path, "/v1/changes?follow=false&subscription=history"):
+            self.assertEqual(self.rejected(reader.call, "GET", feed), 403)
+
+    def test_a_patch_cannot_guess_a_generated_column(self):
+        self.admin.execute("""create table guessed (k int primary key, v int, twice int generated always as (2 * v) stored);
+                              insert into guessed values (1, 10); grant update on guessed to ann""")
+        rows = self.client("guessed")
+        self.assertEqual([self.rejected(rows.row, "PATCH", 1, {"twice": guess}) for guess in (20, 22)], [403, 403])
+        self.admin.execute("grant select (twice) on guessed to ann")
+        rows.row("PATCH", 1, {"twice": 20})
+
+    def test_a_policy_does_not_ignore_the_case_of_a_role(self):
+        self.admin.execute("""
+            create collation caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+            create table cased (k int primary key, v int, tenant text collate caseless); grant select on cased to ann;
+            insert into cased values (1, 10, 'ann'), (2, 20, 'ANN'); alter table cased enable row level security;
+            create policy mine on cased using (tenant = current_user collate "C")""")
+        self.assertEqual(self.client("cased").scan(), [(1, 10)])
+        with self.assertRaises(psycopg.errors.IndeterminateCollation):
+            self.admin.execute("alter policy mine on cased using (tenant = current_user)")
+            self.sql.execute("table cased")
+
     def test_errors_have_no_values(self):
         self.table("failing")
         self.table("bounded", partitions=True)

@@ -40,7 +40,7 @@ struct FeedAccess {
       Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
       Requirement(object: Securable(nativeTable: table.name), privileges: .select),
     ]
-    guard try !readsAllTables() else { return try check(byName, isAudited: isAudited) }
+    guard try !readsAllRows() else { return try check(byName, isAudited: isAudited) }
     // The list is read first. If the table is current afterwards, that list was not a successor's.
     let unmet = try access.unmet(byName)
     let retention = try call.session.readRetention()
@@ -50,11 +50,16 @@ struct FeedAccess {
     }
     if retention.isCurrent(table.id) { try access.authorize(byName) }
     try access.require(.readAllData, to: "read the changes of a dropped table")
+    try check(byName, isAudited: isAudited)
   }
 
+  /// Whether neither privileges nor policies restrict the user. A table can have got policies with its conversion.
+  ///
   /// A denial is not confirmed with the latest policy, because it only leads to the other checks.
-  private func readsAllTables() throws -> Bool {
-    try access.isAdministrator || access.principal(in: access.policy()).has(.readAllData)
+  private func readsAllRows() throws -> Bool {
+    guard !access.isAdministrator else { return true }
+    let principal = try access.principal(in: access.policy())
+    return principal.isSuperuser || principal.has(.readAllData) && principal.role?.bypassesRowSecurity == true
   }
 
   /// The access list of a converted table has moved to the table of SQL. Returns nil if there is none.

@@ -258,6 +258,7 @@ struct RowWrites {
         try ReplacedValues.of($0, in: table.writer.primary, unchanged: step.unassignedPositions)
       }
       if let interceptor = table.interceptor {
+        if step.kind == .patch { try requireGeneratedColumns(of: step) }
         change = try interceptor.intercept(
           table.withLargeValues(change, session), key: step.key, stored: stored, given: step.assignments,
           isPatch: step.kind == .patch)
@@ -303,6 +304,14 @@ struct RowWrites {
     if needed.contains(.select) { try restrictions.require(.select, at: table.keyPositions, of: table.descriptor) }
     if needed.contains(.insert) { try restrictions.require(.insert, at: given, of: table.descriptor) }
     if needed.contains(.update) { try restrictions.require(.update, at: updated, of: table.descriptor) }
+  }
+
+  /// A patch fails unless its value for a generated column is the computed one. That reveals the value, and so needs SELECT.
+  private func requireGeneratedColumns(of patch: Step) throws {
+    let table = patch.table.descriptor
+    for (position, _) in patch.assignments where table.columns[position].generation != nil {
+      try RowRestrictions(session).require(.select, at: [position], of: table)
+    }
   }
 
   /// Returns the outcome for a missing row if a policy hides the locked one. Throws 42501 if a put would then replace that row.
