@@ -20,6 +20,12 @@ SEARCH = "select author::text from book where to_tsvector('plain', title) @@ 'fo
 
 @marks.full
 class ExtensionObjects(RestoreCase):
+    def test_a_language_keeps_its_owner_with_a_notice(self):
+        session, notices = self.new_database("languages", "create role linguist superuser"), []
+        session.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+        session.execute("alter procedural language plpgsql owner to linguist")
+        self.assertRegex("".join(notices), "its owner was not changed")
+
     def test_dumps_and_restores_keep_the_definitions(self):
         session = self.new_database("library", LIBRARY)
         definitions = self.definitions("library")

@@ -59,6 +59,7 @@ struct AddOnEditor {
     guard try PolicyEditor(session).role(named: role).isSuperuser else {
       throw SQLError.unsupported("a language whose owner is not a superuser")
     }
+    session.notify("language \"\(name)\" is built in and belongs to all superusers, so its owner was not changed")
   }
 
   /// Throws 2BP01 if the object can only be dropped with its extension.
