@@ -307,12 +307,7 @@ struct ColumnEditor {
     let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) {
       $0.columns.map(\.collator) == $1.columns.map(\.collator)
     }
-    // With another collation, an index's expressions and condition can have other results.
-    let inputs: [UInt16] = old.indexes.flatMap { $0.expressions }.flatMap { $0.columns }
-    let keepsEntries = zip(old.columns, table.columns).allSatisfy {
-      $0.collation == $1.collation || !inputs.contains($0.id)
-    }
-    let keepsRows = keepsOrder && keepsEntries && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    let keepsRows = keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
     if keepsRows {
       try validateChecks(of: table, afterChangingCollationsOf: old)
     } else {
