@@ -24,7 +24,7 @@ let fuzzTargets: [FuzzTarget] = [
   .row, .batch, .tableDescription, .key, .read, .command, .peerMessage, .linkMessage, .record, .node, .journal, .store,
   .connection,
   .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile, .sqlText,
-  .postgresProtocol, .postgresHandshake, .plpgsqlBody, .scanProgram,
+  .postgresProtocol, .postgresHandshake, .plpgsqlBody, .scanProgram, .sqlValue, .replicationCommand, .pgoutput,
 ]
 
 /// The maximum memory that one run may hold.
