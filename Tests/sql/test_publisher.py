@@ -358,6 +358,12 @@ class SameMessagesAsPostgreSQL(PublisherCase):
                create unlogged table quiet as select 1 n; create materialized view m as select 1; truncate r, made, quiet;
                alter publication p set table made; insert into r values (9); insert into made values (2); drop table made""")
 
+    def test_options_of_truncate(self):
+        self.compare(
+            "create table t (k serial primary key); create table c (k int references t); create publication p for table t, c",
+            """truncate t cascade; truncate c; truncate t, c restart identity; begin; truncate t restart identity cascade;
+               insert into t default values; commit; begin; truncate c; savepoint s; truncate c cascade; rollback to s; commit""")
+
     def test_partitions(self):
         for publication in ("t", "t (k) where (k <> 2), high with (publish_via_partition_root)", "t with (publish_via_partition_root)"):
             self.compare(

@@ -74,17 +74,21 @@ package final class PGOutput {
     try emit(change.lsn, writer.change(from: old, to: new, of: table, identity: identity))
   }
 
-  private func encode(truncationOf truncated: [TableDescriptor], at lsn: LogSequenceNumber, _ emit: Emit) throws {
+  private func encode(truncationOf truncated: [DecodedTruncation], at lsn: LogSequenceNumber, _ emit: Emit) throws {
     var sent: [PublishedTable] = []
-    for descriptor in truncated {
+    // One message stands for all statements, and must not make the subscriber delete more than they would.
+    var options: TruncateOptions = [.cascade, .restartIdentity]
+    for truncation in truncated {
+      let descriptor = truncation.table
       // The truncation of one partition cannot be expressed in terms of its root.
       guard let table = try published(descriptor), table.publishes(.truncate), table.shown.oid == descriptor.oid else {
         continue
       }
       try announce(table, identity: table.identity.kind, at: lsn, emit)
       sent.append(table)
+      options.formIntersection(truncation.options)
     }
-    if !sent.isEmpty { try emit(lsn, writer.truncate(sent)) }
+    if !sent.isEmpty { try emit(lsn, writer.truncate(sent, options)) }
   }
 
   /// Sends whatever must precede a change of this table.

@@ -73,10 +73,10 @@ struct PGOutputWriter {
     return out
   }
 
-  func truncate(_ tables: [PublishedTable]) -> [UInt8] {
+  func truncate(_ tables: [PublishedTable], _ options: TruncateOptions) -> [UInt8] {
     var out = [UInt8(ascii: "T")]
     out.appendBigEndian(UInt32(tables.count))
-    out.append(0)
+    out.append(options.rawValue)
     for table in tables { out.appendBigEndian(table.shown.oid) }
     return out
   }

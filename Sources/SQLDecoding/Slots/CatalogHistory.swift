@@ -14,7 +14,7 @@ import FSTables
 final class CatalogHistory {
   /// What one transaction's schema changes mean for its rows.
   struct Effects {
-    var truncated: [TableDescriptor] = []
+    var truncated: [DecodedTruncation] = []
     /// The tables whose new rows are only copies of their old ones. Never iterated.
     var rewritten: Set<OID> = []
     /// The earlier definitions of the tables that have changed. Never iterated.
@@ -105,10 +105,11 @@ extension CatalogHistory.Effects {
     // The rows of a new table are insertions, unless it replaces a table of the row API.
     guard old != nil || table.conversion != nil else { return }
     let source = old.map(StorageCopies.id) ?? StorageCopies.nativeID
-    if StorageCopies.origin(of: table, in: copies) == source {
+    let origin = StorageCopies.origin(of: table, in: copies)
+    if origin == source {
       rewritten.insert(table.oid)
     } else {
-      truncated.append(table)
+      truncated.append(DecodedTruncation(table: table, options: TruncateOptions(origin: origin)))
     }
   }
 }

@@ -9,7 +9,7 @@ import FSTables
 /// increase, and are the same for every slot and each time.
 package enum DecodedEvent {
   case begin(DecodedTransaction)
-  case truncate([TableDescriptor], lsn: LogSequenceNumber)
+  case truncate([DecodedTruncation], lsn: LogSequenceNumber)
   case change(DecodedChange)
   case commit(DecodedTransaction)
 }
@@ -26,6 +26,12 @@ package struct DecodedTransaction {
   package let catalog: CatalogSnapshot
   /// Differs from that of the reader's previous transaction if `catalog` does.
   package let catalogGeneration: Int
+}
+
+/// A table that a transaction has emptied, with the options of its last TRUNCATE.
+package struct DecodedTruncation {
+  let table: TableDescriptor
+  let options: TruncateOptions
 }
 
 /// The net effect of a transaction on one row.

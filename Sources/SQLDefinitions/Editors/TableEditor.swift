@@ -2,6 +2,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLOptimizer
 import FSSQLPlanner
+import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 
@@ -229,14 +230,19 @@ struct TableEditor {
       }
       position += 1
     }
+    var options: TruncateOptions = cascades ? .cascade : []
+    if restartsIdentity { options.insert(.restartIdentity) }
     try editor.firingTruncateTriggers(of: oids) {
-      for oid in oids { try empty(oid, restartsIdentity: restartsIdentity) }
+      for oid in oids { try empty(oid, options) }
     }
   }
 
-  private func empty(_ oid: OID, restartsIdentity: Bool) throws {
-    try editor.updateTable(oid) { try replaceStorage(of: &$0, retiring: $0) }
-    for sequence in editor.names.catalog.sequences(ownedBy: oid) where restartsIdentity {
+  private func empty(_ oid: OID, _ options: TruncateOptions) throws {
+    try editor.updateTable(oid) { table in
+      try replaceStorage(of: &table, retiring: table)
+      editor.transaction.noteTruncation(of: table, options)
+    }
+    for sequence in editor.names.catalog.sequences(ownedBy: oid) where options.contains(.restartIdentity) {
       try editor.alterSequence(
         editor.qualifiedName(.sequence(sequence)), [Syntax.Option(name: "restart", values: [], location: -1)],
         ifExists: false)

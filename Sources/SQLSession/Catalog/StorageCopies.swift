@@ -7,6 +7,8 @@ import FSTables
 ///
 /// In the change feed, a rewrite looks like a truncation that insertions follow. The commit therefore lists its copies in one row of
 /// the catalog, whose change tells a slot that those rows are not new. A table whose rows the transaction has also changed is left out.
+///
+/// The row also has the options of TRUNCATE: their negated flags stand for the source of the empty storage.
 package struct StorageCopies {
   /// The id of each copy's source, by the copy's id. Never iterated.
   package typealias Sources = [Int: Int]
@@ -30,6 +32,11 @@ package struct StorageCopies {
     copiedRows[new.oid, default: 0] += rows
   }
 
+  mutating func add(truncated table: TableDescriptor, _ options: TruncateOptions) {
+    guard !options.isEmpty, !table.oid.isTemporary else { return }
+    copies.append(([], -Int(options.rawValue), Self.id(of: table)))
+  }
+
   /// The transaction has locked the catalog's version, so no other one holds the row.
   func write(in transaction: SQLTransaction) throws {
     guard !copies.isEmpty, try transaction.session.isFinalized(at: .second) else { return }
@@ -49,4 +56,16 @@ package struct StorageCopies {
     }
     return origin
   }
+}
+
+/// The options of TRUNCATE, with the values of `pgoutput`'s flags.
+package struct TruncateOptions: OptionSet, Sendable {
+  package let rawValue: UInt8
+
+  package static let cascade = TruncateOptions(rawValue: 1)
+  package static let restartIdentity = TruncateOptions(rawValue: 2)
+
+  package init(rawValue: UInt8) { self.rawValue = rawValue }
+  /// `origin` is a result of `StorageCopies.origin`.
+  package init(origin: Int) { rawValue = UInt8(clamping: -origin) }
 }

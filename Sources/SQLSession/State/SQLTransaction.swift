@@ -461,6 +461,11 @@ package final class SQLTransaction {
     catalogWrites.copies.add(old, new, rows: changedRows.count(in: new.oid) - before)
   }
 
+  /// Records the options for replication slots. The table has its new storage.
+  package func noteTruncation(of table: TableDescriptor, _ options: TruncateOptions) {
+    catalogWrites.copies.add(truncated: table, options)
+  }
+
   // MARK: - Tables
 
   /// Returns the layout of a table's rows, or of one of its secondary indexes.
