@@ -2,6 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLSyntax
 import FSSQLTypes
 
 /// Queues changes, and applies those of each table together.
@@ -76,12 +77,45 @@ final class ChangeApplier {
       for name in names { try target.execute("DELETE FROM " + name) }
       return
     }
-    let truncate = "TRUNCATE " + names.joined(separator: ", ") + (restartsIdentity ? " RESTART IDENTITY" : "")
+    let parents: [String] = try names.count == relations.count ? emptiedParents(referringTo: relations) : []
+    let truncate =
+      "TRUNCATE " + (names + parents).joined(separator: ", ") + (restartsIdentity ? " RESTART IDENTITY" : "")
     try target.execute("SET CONSTRAINTS ALL IMMEDIATE; \(truncate); SET CONSTRAINTS ALL DEFERRED")
   }
 
   private func isReferenced(_ relation: SourceRelation) throws -> Bool {
-    try target.statement { try !target.lockTable(relation.name).referencedBy.isEmpty }
+    try target.statement { try !referrers(of: target.lockTable(relation.name)).isEmpty }
+  }
+
+  /// Returns the tables with a foreign key to a table, or to one of its ancestors.
+  private func referrers(of table: TableDescriptor) -> [OID] {
+    ([table] + target.state.transaction.stored.ancestors(of: table)).flatMap { $0.referencedBy }
+  }
+
+  /// Returns the names of the partitioned tables that refer to the relations, and have no partitions outside them. The source lists
+  /// only the partitions, but TRUNCATE requires each table that has a foreign key.
+  private func emptiedParents(referringTo relations: [SourceRelation]) throws -> [String] {
+    try target.statement { () throws -> [String] in
+      let listed: [TableDescriptor] = try relations.map { try target.lockTable($0.name) }
+      var pending: [TableDescriptor] =
+        listed + listed.flatMap { target.state.transaction.stored.descendants(of: $0.oid) }
+      var emptied = Set(pending.map { $0.oid })
+      var names: [String] = []
+      while let table = pending.popLast() {
+        for oid in referrers(of: table) where !emptied.contains(oid) {
+          // The lock keeps a partition with other rows from being attached.
+          try target.state.transaction.lockDescriptors([oid])
+          let catalog = target.state.transaction.catalog
+          guard let parent = catalog.table(oid),
+            catalog.stored.leaves(of: parent).allSatisfy({ emptied.contains($0.oid) })
+          else { continue }
+          emptied.insert(oid)
+          pending.append(parent)
+          names.append(Syntax.Name(schema: catalog.schema(parent.schema)?.name, name: parent.name).quoted)
+        }
+      }
+      return names
+    }
   }
 
   // MARK: - Tables
