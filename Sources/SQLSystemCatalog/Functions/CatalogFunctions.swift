@@ -91,9 +91,12 @@ extension FunctionTable {
         ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "L": "rw", "f": "X"][call[0].string] ?? "U"
       let owner = try call.view().roleName(call[1]) ?? String(call[1].int)
       let held = Privileges(Privileges.all.filter { privileges.contains($0.letter) }.map(\.privilege))
-      let grantees = ["f", "l", "T"].contains(call[0].string) ? [AccessList.Item.everyone, owner] : [owner]
-      return .list(
-        grantees.map { .text(AccessList.Item(grantee: $0, grantor: owner, privileges: held).text) }, of: .text)
+      var items = [AccessList.Item(grantee: owner, grantor: owner, privileges: held)]
+      if ["d", "f", "l", "T"].contains(call[0].string) {
+        let shared = held.subtracting(.create)
+        items.insert(AccessList.Item(grantee: AccessList.Item.everyone, grantor: owner, privileges: shared), at: 0)
+      }
+      return .list(items.map { .text($0.text) }, of: .text)
     }
     addRows(
       "pg_options_to_table", [.textArray], .record, fields: [Field("option_name", .text), Field("option_value", .text)]
