@@ -1,5 +1,4 @@
 import FSAdmin
-import FSPGClient
 
 /// The step `cutover`. Everything slow happens before or after the pause of the writes. Recording the phase `switched` is the commit
 /// point: a failure before it reopens the source, and a run after it only finishes the cleanup.
@@ -64,16 +63,10 @@ struct Cutover {
   }
 
   private func prepareBackwardLink() throws {
-    // Without a key, PostgreSQL finds a row by comparing all columns.
-    let keyed = "SELECT indrelid FROM pg_index WHERE indimmediate AND (indisprimary OR indisreplident)"
-    for table in try source.relations(where: "c.relkind = 'r' AND c.relnatts > 0 AND c.oid NOT IN (\(keyed))") {
-      do {
-        try source.query("SELECT DISTINCT * FROM ONLY \(table) LIMIT 0")
-      } catch let error as PGError where error.code == "42883" {
-        throw CommandError.failed(
-          Pretty.printable("updates of \(table) could not be replicated back: \(error.message)"),
-          next: "Give the table a primary key in both databases.")
-      }
+    if let obstacle = try WayBack.obstacles(in: source).first {
+      throw CommandError.failed(
+        Pretty.printable("updates of \(obstacle.table) could not be replicated back: \(obstacle.cause)"),
+        next: "Give the table a primary key of ordinary columns in both databases.")
     }
     try migration.backward.tables.publish()
     try migration.backward.subscription.create(

@@ -6,6 +6,7 @@
 //                                                                                     abort
 // - `Preflight`, `SchemaDump`, `RoleDefinitions` and `SchemaLoader` check and copy the definitions.
 // - `PublishedTables`, `ReplicationLink`, `WriteFence` and `SequenceCopier` work in both directions.
+// - `WayBack` checks PostgreSQL as a subscriber.
 // - `FirstCopy`, `Verification`, `Cutover` and `Teardown` are the steps.
 //
 // # Invariants

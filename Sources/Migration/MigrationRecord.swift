@@ -72,7 +72,9 @@ struct StartedMigration {
     guard try MigrationRecord.read(from: target)?.name == record.name else {
       throw CommandError.usage(
         "the source's migration does not lead to this target, or has been removed from it",
-        next: "Correct --target, or run `fscluster migrate abort`.")
+        next: record.phase == .complete
+          ? "Correct --target, unless `abort --keep filestore` has ended the migration."
+          : "Correct --target, or run `fscluster migrate abort`.")
     }
   }
 

@@ -101,9 +101,15 @@ struct MigrationStatus: Encodable {
   private mutating func describe(backward link: ReplicationLink) throws {
     guard try link.subscription.exists() else { return }
     replication = "back to PostgreSQL"
-    if try link.subscriber.has("pg_stat_subscription WHERE subname = '\(name)' AND pid IS NOT NULL") { return }
-    problem = "PostgreSQL is not following"
-    remedy = "Its log has the cause."
+    let wayBack = WayBack(link: link)
+    do {
+      try wayBack.requireResumable()
+      try wayBack.requireWorker()
+      try wayBack.requireAllTables()
+    } catch let failure as CommandError {
+      problem = failure.message
+      remedy = failure.next
+    }
   }
 
   func print(asJSON: Bool) throws {

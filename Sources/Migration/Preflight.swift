@@ -23,7 +23,7 @@ final class Preflight {
     guard problems > 0 else { return }
     throw CommandError.failed(
       "found \(Pretty.count(problems, "problem")), and changed nothing",
-      next: "Change the source, or leave out an unsupported object with --skip 'KIND name'.")
+      next: "Resolve each problem, or leave out an unsupported object with --skip 'KIND name'.")
   }
 
   func checkServer() throws {
@@ -60,6 +60,11 @@ final class Preflight {
       note(
         table,
         "It has no usable key, so publishing would break its updates and deletes. `start` sets REPLICA IDENTITY FULL.")
+    }
+    for obstacle in try WayBack.obstacles(in: source) {
+      note(
+        "TABLE \(obstacle.table)",
+        "`cutover --replicate-back` needs a primary key of ordinary columns: \(obstacle.cause).")
     }
     let hasGenerated = "c.oid IN (SELECT attrelid FROM pg_attribute WHERE attgenerated <> '')"
     for table in try tables("\(PublishedTables.lacksKey) AND \(hasGenerated)") where source.majorVersion >= 18 {

@@ -78,6 +78,8 @@ struct ReplicationLink {
 
   /// How long the subscriber may confirm nothing while a step waits for it.
   private static let stallSecondsMax = 300.0
+  /// The same while PostgreSQL's worker fails repeatedly. A failover causes errors too, but is shorter.
+  private static let failingSecondsMax = 20.0
 
   var tables: PublishedTables { PublishedTables(database: publisher, name: name) }
   var slot: MigrationSlot { MigrationSlot(database: publisher, name: name) }
@@ -108,6 +110,9 @@ struct ReplicationLink {
     var confirmed = ""
     var confirmedAt = Monotonic.now()
     var delayMicroseconds: UInt32 = 2000
+    let wayBack: WayBack? = subscriber.side == .source ? WayBack(link: self) : nil
+    try wayBack?.requireResumable()
+    var errorsAtConfirmation = 0
     while try !subscriber.has("pg_stat_subscription WHERE subname = '\(name)' AND latest_end_lsn >= \(mark)") {
       if subscriber.side == .target { try SubscriptionProgress(self).requireRunning() }
       let rows = try publisher.query("SELECT confirmed_flush_lsn, confirmed_flush_lsn >= \(mark) FROM \(slot.row)")
@@ -117,7 +122,14 @@ struct ReplicationLink {
       }
       // PostgreSQL's view shows only the LSNs of keepalives, which a busy stream may lack.
       if row[1] == "t", subscriber.side == .source { return }
-      if row[0] != confirmed { confirmedAt = Monotonic.now() }
+      if row[0] != confirmed {
+        confirmedAt = Monotonic.now()
+        errorsAtConfirmation = try wayBack?.errorCount() ?? 0
+      } else if let wayBack, Monotonic.now() - confirmedAt > Self.failingSecondsMax,
+        try wayBack.errorCount() > errorsAtConfirmation + 1
+      {
+        try wayBack.requireWorker()
+      }
       confirmed = row[0]
       usleep(delayMicroseconds)
       delayMicroseconds = min(2 * delayMicroseconds, 50_000)

@@ -40,11 +40,13 @@ struct Teardown {
     var migration = try StartedMigration(source, options)
     let link = migration.backward
     try TableLayouts.requireEqual(source, migration.target)
-    guard try link.subscription.exists(), try link.coversAllTables() else {
+    guard try link.subscription.exists() else {
       throw CommandError.usage(
-        "PostgreSQL does not follow all tables, so it lacks writes since the cutover",
+        "PostgreSQL does not follow FileStore, so it lacks writes since the cutover",
         next: "To use it without them, run there: \(MigrationRecord.dropStatement)")
     }
+    let wayBack = WayBack(link: link)
+    try wayBack.requireAllTables()
     try link.catchUp()
     if try !source.relations(where: "c.relkind = 'm'").isEmpty {
       try MaterializedViews.refresh(link, inOrderOf: SchemaDump(source, options).definitions())
@@ -52,6 +54,8 @@ struct Teardown {
     let fence = WriteFence(database: migration.target)
     do {
       try fence.install(isOpen: false)
+      // The application may have created a table during the wait.
+      try wayBack.requireAllTables()
       try link.drain()
       var sequences = SequenceCopier(link)
       try sequences.copy()

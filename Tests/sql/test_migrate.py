@@ -170,6 +170,92 @@ class Migrate(unittest.TestCase):
         self.assertEqual(self.target("select 1 from pg_namespace where nspname = 'filestore_migration'"), [])
         self.assertRaises(psycopg.errors.ReadOnlySqlTransaction, self.source, "delete from log")
 
+    def test_a_table_that_is_published_but_not_subscribed_prevents_the_way_back(self):
+        self.create("ignored")
+        self.step("start")
+        self.step("cutover", "--replicate-back")
+        (publication,), = self.target("select pubname from pg_publication")
+        for side in self.source, self.target:
+            side("create table extra (n int primary key)")
+        self.target(f"insert into extra values (1); alter publication {publication} add table extra")
+        self.assertIn("does not follow all tables", self.step("abort", "--keep", "postgresql", codes=(2,)))
+        self.step("abort", "--keep", "filestore")
+
+    def test_a_view_that_takes_the_name_of_a_table_is_not_read(self):
+        self.create("swapped")
+        self.step("start")
+        with psycopg.connect(**self.migration.source) as owner:
+            owner.execute("lock table items")
+            verify = self.migration.spawn("verify")
+            self.addCleanup(verify.kill)
+            self.cluster.wait(lambda: self.source("select 1 from pg_stat_activity where query like 'COPY%' and wait_event = 'relation'"),
+                              "verify has listed the tables", pause=0.2)
+            owner.execute("alter table log rename to former; create view log as table former")
+        self.assertIn('view "log" is restricted', self.migration.finish(verify, codes=(1,)))
+        self.step("abort")
+
+    def test_a_truncation_cascades_to_a_partitioned_table_in_both_directions(self):
+        self.create("emptied")
+        self.source("""
+            create table events (item int primary key references items) partition by list (item);
+            create table all_events partition of events default; create table remarks (item int references events) partition by list (item)""")
+        refill = "truncate items cascade; insert into items default values; insert into events select id from items"
+        self.step("start")
+        self.source(refill)
+        self.step("cutover", "--replicate-back")
+        self.target(refill)
+        self.step("abort", "--keep", "postgresql")
+        self.migration.check_equal()
+
+    def test_tables_that_cannot_be_replicated_back_are_named_early(self):
+        self.create("oneway")
+        self.source("create table documents (j json); create table derived (n int, k int generated always as (n + 1) stored primary key)")
+        report = self.step("check", codes=(0, 1))
+        self.assertRegex(report, 'documents.*--replicate-back.*type json')
+        self.assertRegex(report, 'derived.*--replicate-back.*generated column')
+        self.source("drop table derived")
+        self.step("start")
+        self.assertIn("could not be replicated back", self.step("cutover", "--replicate-back", codes=(1,)))
+        self.step("abort")
+
+    def test_the_way_back_waits_for_the_copy_of_a_new_table(self):
+        self.create("grown")
+        self.step("start")
+        self.step("cutover", "--replicate-back")
+        (name,), = self.target("select pubname from pg_publication")
+        self.target(f"create table extra (n int primary key); insert into extra values (1); alter publication {name} add table extra")
+        self.source("create table extra (n int primary key constraint obstacle check (n > 1))")
+        self.source(f"alter subscription {name} refresh publication")
+        self.assertIn("not finished copying", self.step("abort", "--keep", "postgresql", codes=(2,)))
+        self.assertIn("not finished copying", self.step("status", codes=(3,)))
+        self.source("alter table extra drop constraint obstacle")
+        self.cluster.wait(self.phase, "PostgreSQL has copied the table", pause=0.5)
+        self.step("abort", "--keep", "postgresql")
+        self.migration.check_equal()
+
+    def test_a_broken_way_back_is_reported(self):
+        self.create("stuck")
+        self.step("start")
+        self.step("cutover", "--replicate-back")
+        (name,), = self.target("select pubname from pg_publication")
+        self.target("create table extra (n int)")
+        self.assertIn("does not follow all tables", self.step("status", codes=(3,)))
+        self.source("alter table items add check (name <> 'rejected')")
+        self.target("drop table extra; insert into items (name) values ('rejected')")
+        self.assertIn("Its log has the cause", self.step("verify", codes=(1,)))
+        self.cluster.wait(lambda: "not following" in self.step("status", codes=(3,)), "status reports the errors")
+        self.source(f"alter subscription {name} disable")
+        self.assertIn("is disabled", self.step("abort", "--keep", "postgresql", codes=(1,)))
+        self.step("abort", "--keep", "filestore")
+
+    def test_a_dump_of_the_moved_database_stays_closed_to_the_public(self):
+        self.create("closed")
+        self.source("revoke connect on database closed from public")
+        self.step("start")
+        dump = subprocess.check_output([f"{self.server.programs}/pg_dump", "-sC"], env=environment(self.migration.target), text=True)
+        self.step("abort")
+        self.assertIn("REVOKE CONNECT,TEMPORARY ON DATABASE closed FROM PUBLIC;", dump)
+
     def test_a_cutover_that_fails_or_is_killed_loses_nothing(self):
         self.create("busy")
         self.step("start")

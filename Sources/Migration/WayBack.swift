@@ -1,0 +1,89 @@
+import FSAdmin
+import FSPGClient
+import Glibc
+
+/// Checks that PostgreSQL follows FileStore after the cutover.
+///
+/// PostgreSQL has no state for a failed subscription. It logs the error, counts it, and starts another worker a few seconds later.
+struct WayBack {
+  let link: ReplicationLink
+
+  /// How long a worker must survive before its subscription counts as recovered.
+  private static let probationSeconds: UInt32 = 2
+
+  /// Returns the tables in which PostgreSQL could not find the row of an update or a delete.
+  static func obstacles(in source: MigratedDatabase) throws -> [(table: String, cause: String)] {
+    let keyed = "SELECT indrelid FROM pg_index WHERE indimmediate AND (indisprimary OR indisreplident)"
+    let isGenerated =
+      "EXISTS (SELECT FROM pg_attribute WHERE attrelid = indrelid AND attnum = ANY (indkey) AND attgenerated <> '')"
+    var found: [(table: String, cause: String)] = []
+    for table in try source.relations(where: "\(PublishedTables.lacksKey) AND c.oid IN (\(keyed) AND \(isGenerated))") {
+      found.append((table, "its key has a generated column"))
+    }
+    // Without a key, PostgreSQL finds a row by comparing all columns.
+    for table in try source.relations(where: "c.relkind = 'r' AND c.relnatts > 0 AND c.oid NOT IN (\(keyed))") {
+      do {
+        try source.query("SELECT DISTINCT * FROM ONLY \(table) LIMIT 0")
+      } catch let error as PGError where error.code == "42883" {
+        found.append((table, error.message))
+      }
+    }
+    return found
+  }
+
+  /// Returns the number of errors that have ended a worker, including lost connections.
+  func errorCount() throws -> Int {
+    try Int(
+      link.subscriber.value("SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subname = '\(link.name)'"))
+      ?? 0
+  }
+
+  private var notFollowing: CommandError {
+    .failed("PostgreSQL is not following", next: "Its log has the cause. It continues when that is removed.")
+  }
+
+  /// Throws if the subscription cannot continue by itself.
+  func requireResumable() throws {
+    guard try link.publisher.has("\(link.slot.row) AND wal_status <> 'lost'") else {
+      throw CommandError.failed(
+        "FileStore's slot is lost, so PostgreSQL cannot follow any more",
+        next: "Run `fscluster migrate abort --keep filestore`. To move back, use pg_dump.")
+    }
+    guard try link.subscriber.has("pg_subscription WHERE subname = '\(link.name)' AND subenabled") else {
+      throw CommandError.failed(
+        "PostgreSQL's subscription is disabled", next: "Run there: ALTER SUBSCRIPTION \(link.name) ENABLE")
+    }
+  }
+
+  /// Throws unless a worker is running, and is not about to repeat an error.
+  func requireWorker() throws {
+    let worker = "SELECT pid FROM pg_stat_subscription WHERE subname = '\(link.name)' AND relid IS NULL"
+    let pid = try link.subscriber.value(worker)
+    guard !pid.isEmpty else { throw notFollowing }
+    guard try errorCount() > 0 else { return }
+    sleep(Self.probationSeconds)
+    guard try link.subscriber.value(worker) == pid else { throw notFollowing }
+  }
+
+  /// Throws unless PostgreSQL applies the changes of every table. It confirms those of a table that it is still copying, so a
+  /// drained link does not prove that.
+  func requireAllTables() throws {
+    guard try link.coversAllTables() else {
+      throw CommandError.usage(
+        "PostgreSQL does not follow all tables, so it lacks writes since the cutover",
+        next: """
+          Create each new table in PostgreSQL, run ALTER PUBLICATION \(link.name) ADD TABLE … in FileStore, and then \
+          ALTER SUBSCRIPTION \(link.name) REFRESH PUBLICATION in PostgreSQL.
+          """)
+    }
+    let copying = try link.subscriber.relations(
+      where: """
+        c.oid IN (SELECT r.srrelid FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid
+          WHERE s.subname = '\(link.name)' AND r.srsubstate NOT IN ('s', 'r'))
+        """)
+    guard let table = copying.first else { return }
+    throw CommandError.usage(
+      "PostgreSQL has not finished copying \(Pretty.printable(table))",
+      next: "Wait for the copy. If it fails, PostgreSQL's log has the cause.")
+  }
+}
