@@ -214,7 +214,10 @@ import FSTables
       guard let lower = bound.lower ?? whole?.lowerBound, let upper = bound.upper ?? whole?.upperBound else {
         throw SQLError(.arraySubscriptError, "array slice subscript must provide both boundaries")
       }
-      guard lower <= upper else { throw SQLError(.arraySubscriptError, "upper bound cannot be less than lower bound") }
+      // The bounds become the dimensions of an empty array, and `elementCount` checks those.
+      guard lower <= upper || own.isEmpty else {
+        throw SQLError(.arraySubscriptError, "upper bound cannot be less than lower bound")
+      }
       if let whole, own.count > 1, lower < whole.lowerBound || upper > whole.upperBound { throw Self.outOfRange }
       block.append(Dimension(count: upper - lower + 1, lowerBound: lower))
     }

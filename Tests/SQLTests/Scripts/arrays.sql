@@ -114,3 +114,18 @@ select pg_get_constraintdef(oid) from pg_constraint where conrelid = 'parts'::re
 > CHECK (((m[1][0] <> 99) AND (m[:1] <> ARRAY[ARRAY[0]])))
 insert into parts (m[1][0]) values (99)
 > ERROR 23514
+
+-- Unusual subscripts in an assignment that creates the container
+create table blank as select null::int[] as a, null::jsonb as j
+update blank set a[5:3] = '{1}'
+> ERROR 54000
+update blank set a[1:0] = '{}' returning a
+> {}
+> UPDATE 1
+update blank set j[-1] = '7'
+> ERROR 22023
+update blank set j['a'][-2][1] = '7' returning j
+> {"a": [[null, 7]]}
+> UPDATE 1
+update blank set j['a'][-2] = '7'
+> ERROR 22023
