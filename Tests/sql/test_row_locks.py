@@ -17,6 +17,7 @@ import marks
 import postgres
 import reference
 from client import Database
+from elections import AssumesStableLeaders
 
 DEADLINE_SECONDS = 120
 # The columns are in the order of the lines.
@@ -242,6 +243,7 @@ class Scenarios:
         self.assertEqual(deleted + self.a.execute("select sum(n) from p").fetchone()[0], 150)
 
     @marks.full
+    @marks.alone
     def test_a_load_of_children_locks_only_their_parents(self):
         self.a.execute("create table owners (id int primary key, n int); create table pets (owner int references owners on delete cascade)")
         self.a.execute("create index on pets (owner); insert into owners select generate_series(0, 30000), 0")
@@ -260,6 +262,7 @@ class Scenarios:
         self.assertEqual(self.count("pets"), 0)
 
     @marks.full
+    @marks.alone
     def test_a_transaction_locks_any_number_of_rows(self):
         self.a.execute("create table synced (id int primary key, v int); insert into synced select generate_series(0, 120000), 0")
         self.a.execute("begin")
@@ -288,7 +291,7 @@ class RowLocksOfPostgreSQL(Scenarios, unittest.TestCase):
         return psycopg.connect(cls.address, autocommit=True, prepare_threshold=None)
 
 
-class RowLocksInOneShard(Scenarios, unittest.TestCase):
+class RowLocksInOneShard(Scenarios, AssumesStableLeaders, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.database = Database(cls.addClassCleanup)
