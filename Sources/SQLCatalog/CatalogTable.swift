@@ -39,6 +39,8 @@ package enum CatalogKey: Hashable, Sendable {
   case subscription(OID)
   /// Marks a row that has moved to another partition, by the hash of its old key. Needs cluster version 2.
   case movedRow(hash: String)
+  /// Says where the rows went that had the primary key with this hash (`KeyChangeLog`). Needs cluster version 2.
+  case changedKey(hash: String)
 
   /// The counter of `txid_current`, which has no claim. Needs cluster version 2.
   package static var transactionCounter: CatalogKey { .counter(0) }
@@ -50,6 +52,7 @@ package enum CatalogKey: Hashable, Sendable {
     case .notifications(let slot): "notify/" + (slot.map { String($0) } ?? "head")
     case .subscription(let oid): "subscription/\(oid)"
     case .movedRow(let hash): "moved/\(hash)"
+    case .changedKey(let hash): "moved/\(hash)/key"
     case .allocator: "allocator"
     case .object(let oid): "object/\(oid)"
     case .statistics(let oid): "object/\(oid)/statistics"

@@ -119,9 +119,7 @@ package final class Optimizer {
   private static func accessesOneRow(_ plan: inout Plan, lock: RowLock.Strength? = nil) -> Bool {
     switch plan.operation {
     case .scan(var scan):
-      guard scan.access.isPoint, scan.access.index == nil, !scan.access.prefix.contains(where: \.isList) else {
-        return false
-      }
+      guard scan.access.isOnePrimaryKey else { return false }
       scan.rowLock = lock
       plan.operation = .scan(scan)
       return true

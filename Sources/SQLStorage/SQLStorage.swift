@@ -12,6 +12,7 @@
 // - Layout/: the keys and the encoding of rows and index entries (Docs/Formats-sql.md).
 // - Vectors/: the values of one column for a batch of rows (Docs/Decisions/0098).
 // - LargeValues/: values that are stored outside their rows (Docs/Decisions/0104).
+// - KeyChanges/: leads a statement to the rows whose primary keys have changed since its snapshot (Docs/Decisions/0155).
 // - Bulk/: sorts the entries of a load, and sends them as runs (Docs/Decisions/0103).
 // - Scans/: reads a range with several helpers, or by a program on the shards.
 // - Copy/: converts the fields of COPY FROM into vectors.

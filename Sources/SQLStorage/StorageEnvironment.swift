@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLTypes
+import FSSchema
 
 /// What reading and writing stored rows needs of the statement: its transaction, the stored tables, and space for temporary data.
 package protocol StorageEnvironment: FunctionContext {
@@ -8,6 +9,8 @@ package protocol StorageEnvironment: FunctionContext {
 
   /// The node's transaction.
   var storage: StorageTransaction { get }
+  /// Whether the statement accesses one row, and so reads its latest version instead of taking a snapshot.
+  var readsLatest: Bool { get }
   /// Changes whenever `layout(of:index:)` could return another stored table for the same descriptor.
   var directoryGeneration: UInt64 { get }
   /// The most helpers that one parallel scan, and all those of the lane together, may have.
@@ -16,6 +19,8 @@ package protocol StorageEnvironment: FunctionContext {
   /// Returns the layout of a table's rows, or of one of its secondary indexes. Throws `StaleCatalog`, 40001 or XX001 if
   /// the stored table is missing.
   func layout(of table: TableDescriptor, index: IndexDescriptor?) throws -> TableLayout
+  /// Returns nil for a temporary table, in a database without a catalog, and before cluster version 2.
+  func keyChangeLog(for table: TableID) throws -> KeyChangeLog?
 
   // MARK: Writes
 

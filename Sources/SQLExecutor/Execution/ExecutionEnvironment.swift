@@ -20,8 +20,6 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   // MARK: Tables
 
   var catalog: CatalogSnapshot { get }
-  /// Whether the statement accesses one row, and so reads its latest version instead of taking a snapshot.
-  var readsLatest: Bool { get }
 
   /// Makes a statement that `readsLatest` take a snapshot with its next read, which may throw `StaleCatalog`. A row and the
   /// chunks of its large values are several reads, between which the row could change.

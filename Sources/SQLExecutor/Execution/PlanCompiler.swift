@@ -22,6 +22,8 @@ final class PlanCompiler {
   private var copiesRenamedColumns = false
   /// The columns that are needed of the node that is being compiled.
   private(set) var demand = ColumnDemand(nil)
+  /// The key columns of the scans so far that look up one primary key. Never iterated.
+  private(set) var pointScans: Set<ColumnID> = []
 
   init(_ context: ExecutionContext, profile: Profile?) {
     self.context = context
@@ -94,6 +96,7 @@ final class PlanCompiler {
     case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
     case .scan(let scan):
       if let tree = scan.partitions { return try PartitionScanOperator(scan, tree, self) }
+      if scan.access.isOnePrimaryKey { pointScans.insert(scan.keyColumn) }
       return try TableScanOperator(scan, expressions(for: VectorSet([])))
     case .catalogScan(let scan): return try CatalogScanOperator(scan, expressions(for: VectorSet([])))
     case .functions(let calls, let ordinality):

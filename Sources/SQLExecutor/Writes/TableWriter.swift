@@ -50,6 +50,8 @@ package final class TableWriter {
   private var keys: [[UInt8]] = []
   /// The rows that are deleted, or changed in a key column.
   private var rowsLosingKeys: [[UInt8]] = []
+  /// The updates that change a primary key.
+  private var keyChanges: [(old: [UInt8], new: [UInt8])] = []
   private var keyValues: [Datum] = []
   private var oldEntries: [IndexWriter.Entry] = []
   private var newEntries: [IndexWriter.Entry] = []
@@ -131,6 +133,7 @@ package final class TableWriter {
       done = ends[position]
     }
     progress(nil)
+    if !keyChanges.isEmpty { try environment.keyChangeLog(for: primary.stored.id)?.add(keyChanges) }
     try environment.note(changes, of: primary.table)
     return lastKey
   }
@@ -203,6 +206,7 @@ package final class TableWriter {
     ends.recycle()
     keys.recycle()
     if !rowsLosingKeys.isEmpty { rowsLosingKeys.recycle() }
+    if !keyChanges.isEmpty { keyChanges.recycle() }
     keyValues.recycle()
     oldEntries.recycle()
     newEntries.recycle()
@@ -236,7 +240,10 @@ package final class TableWriter {
       newKey = key
     }
     if let largeValues = change.largeValues { context.largeValues.remove(largeValues.removed, in: primary) }
-    if !keepsKey, let old = change.old { removals.append(Removal(key: old.key, owner: nil)) }
+    if !keepsKey, let old = change.old {
+      removals.append(Removal(key: old.key, owner: nil))
+      if let newKey { keyChanges.append((old.key, newKey)) }
+    }
     if let old = change.old, losesKey(old.values, becoming: change.new) { rowsLosingKeys.append(old.key) }
     for index in keepsKey ? affectedByUpdates : secondary { try translate(change, newKey: newKey, in: index) }
     for index in start.removals..<removals.count { keys.append(removals[index].key) }

@@ -313,6 +313,7 @@ package struct Access {
   package var providesOrder = false
   /// Whether the prefix covers all columns of a unique index.
   package var isPoint = false
+  package var isOnePrimaryKey: Bool { isPoint && index == nil && !prefix.contains { $0.isList } }
   /// The conditions from which the above were derived.
   package var conditions: [Expression] = []
   /// Those of `conditions` that hold for every row that is read.

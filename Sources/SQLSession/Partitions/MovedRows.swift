@@ -47,7 +47,7 @@ package struct MovedRows {
   }
 
   /// Removes the marks that are older than `horizon`, and returns a current timestamp. A page in which a writer has locked a mark is
-  /// left to the next call.
+  /// left to the next call. The marks of the `KeyChangeLog` are in the same range.
   package func remove(before horizon: Timestamp, _ session: SessionState) throws -> Timestamp {
     var rest: KeyRange? = table.movedRows
     var now = Timestamp.zero

@@ -197,7 +197,7 @@ package final class SQLTransaction {
     return location
   }
 
-  private func existingCatalogTable() throws -> CatalogTable? { try catalogLocation()?.table }
+  func existingCatalogTable() throws -> CatalogTable? { try catalogLocation()?.table }
 
   package func catalogTable() throws -> CatalogTable {
     guard let table = try existingCatalogTable() else {

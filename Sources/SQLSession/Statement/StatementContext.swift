@@ -5,6 +5,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSSchema
 import FSTables
 import Synchronization
 
@@ -255,6 +256,11 @@ extension StatementContext: ExecutionEnvironment {
   package func requireNotMoved(rowKeys: [[UInt8]]) throws {
     guard !rowKeys.isEmpty else { return }
     try MovedRows(in: session.transaction.catalogTable()).requireNone(of: rowKeys, in: storage)
+  }
+
+  package func keyChangeLog(for table: TableID) throws -> KeyChangeLog? {
+    guard clusterVersion >= .second, !table.isTemporary else { return nil }
+    return try session.transaction.existingCatalogTable().map { KeyChangeLog(in: $0, storage) }
   }
 
   package var isReplica: Bool { session.settings.current.isReplica }

@@ -87,6 +87,8 @@ package final class StorageTransaction {
   var writtenTables: [TableID] = []
   /// Increases with each call that can make the node store the transaction's buffer.
   var writeCount = 0
+  /// Numbers the entries of the `KeyChangeLog`. Only their order matters, so it is never reset.
+  var keyChangeCount: UInt64 = 0
   var runs = StagedRuns()
   /// The rows that the current statement has locked or read before it needs them.
   var prefetched: [PrefetchedRow] = []

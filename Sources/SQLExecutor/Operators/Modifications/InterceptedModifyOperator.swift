@@ -52,10 +52,10 @@ final class InterceptedModifyOperator: ModifyOperator {
   /// Returns false if the statement has already changed the row, or if a concurrent change has taken it out of the statement's reach.
   private func lock(with refresher: RowRefresher) throws -> Bool {
     let key = refresher.keys[0].bytes
-    guard !context.changedKeys.contains(key) else { return false }
-    let latest = try context.writes.lock(key, isDeletion ? .update : .noKeyUpdate)
+    let mode: LockMode = isDeletion ? .update : .noKeyUpdate
+    let latest = try context.changedKeys.contains(key) ? nil : context.writes.lock(key, mode)
     try checkUnchangedByRoutines(key, scanned: refresher.storedRows[0].bytes, locked: latest)
-    return try refresher.refresh(with: [latest], writer.primary) == 1
+    return try refresher.refresh(with: [latest], lockedFor: mode, writer.primary) == 1
   }
 
   override func release() {

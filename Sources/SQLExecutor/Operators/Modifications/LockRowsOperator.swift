@@ -53,13 +53,33 @@ final class LockRowsOperator: UnaryOperator {
           latest[row] = try keySharedVersion(of: row, latest: latest[row], target, layout(row))
         }
       }
+      if target.refresher.isCurrent(latest) { continue }
+      // A row that has moved was locked while the statement ran, so SKIP LOCKED may skip it.
+      let moved = try target.lock.waiting == .skips ? [] : follow(&latest, of: target, layout)
       if leaves != nil, target.lock.waiting != .skips {
-        try context.environment.requireNotMoved(rowKeys: keys.indices.filter { latest[$0] == nil }.map { keys[$0] })
+        let gone = latest.indices.filter { latest[$0] == nil }
+        try context.environment.requireNotMoved(rowKeys: gone.map { target.refresher.keys[$0].bytes })
       }
       if !target.joinColumns.isEmpty { try requireSameJoinColumns(keys, latest, of: target, layout) }
-      count = try target.refresher.refresh(with: latest, layout: layout)
+      count = try target.refresher.refresh(with: latest, moved: moved, layout: layout)
     }
     return count
+  }
+
+  /// Locks the rows whose primary keys have changed under their new keys. See `RowRefresher.follow`.
+  private func follow(_ latest: inout [[UInt8]?], of target: Target, _ layout: (Int) throws -> TableLayout) throws
+    -> Set<Int>
+  {
+    let mode = LockMode(target.lock.strength)
+    // Never iterated.
+    var locked: [[UInt8]: [UInt8]] = [:]
+    return try target.refresher.follow(&latest) { keys in
+      for (key, stored) in try zip(keys, lock(keys, mode, of: target)) { locked[key] = stored }
+    } read: { row, key in
+      guard mode == .keyShare, let stored = locked[key], try layout(row).hasPointers(stored) else { return locked[key] }
+      // FOR SHARE keeps the large values while they are read.
+      return try lock([key], .share, of: target)[0]
+    }
   }
 
   /// Returns the leaf of each row.
@@ -116,16 +136,17 @@ final class LockRowsOperator: UnaryOperator {
   {
     for case (let row, let stored?) in latest.enumerated() {
       let seen = target.refresher.storedRows[row].bytes
-      guard stored != seen else { continue }
+      let newKey = target.refresher.keys[row].bytes
+      guard stored != seen || newKey != keys[row] else { continue }
       let reader = LargeValueReader()
       defer { reader.release() }
-      func decode(_ version: [UInt8], from source: LargeValueReader.Source) throws -> [Datum] {
+      func decode(_ version: [UInt8], at key: [UInt8], from source: LargeValueReader.Source) throws -> [Datum] {
         try reader.decode(
-          key: keys[row], row: version, positions: target.joinColumns.positions, of: target.table, in: layout(row),
+          key: key, row: version, positions: target.joinColumns.positions, of: target.table, in: layout(row),
           from: source, context.environment)
       }
-      let old = try decode(seen, from: .snapshot)
-      let new = try decode(stored, from: .lockedRow)
+      let old = try decode(seen, at: keys[row], from: .snapshot)
+      let new = try decode(stored, at: newKey, from: .lockedRow)
       guard !old.elementsEqual(new, by: { $0.isIdentical(to: $1) }) else { continue }
       throw SQLError(
         .serializationFailure, "could not serialize access due to concurrent update",

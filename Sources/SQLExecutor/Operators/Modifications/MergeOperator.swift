@@ -8,7 +8,8 @@ import FSVectors
 /// MERGE (Docs/Decisions/0139). It also runs UPDATE and DELETE on a partitioned table, which are like a single WHEN MATCHED.
 ///
 /// 1. For each row of a batch, it chooses the first clause whose condition holds at the snapshot.
-/// 2. It locks the rows that are to be updated or deleted, and fails with 40001 if one has moved to another partition.
+/// 2. It locks the rows that are to be updated or deleted, and follows those with new primary keys. It fails with 40001 if one
+///    has moved to another partition.
 /// 3. If such a row has changed since the snapshot, it chooses again for the new version. A row that is gone, or that no longer
 ///    satisfies the join's condition, counts as not matched.
 /// 4. It passes the changes to a `RowWriter`.
@@ -37,6 +38,7 @@ final class MergeOperator: ModifyOperator {
   private lazy var rowWriter = RowWriter(modification, router: router, self)
   private let affected = Selection()
   private let largeValues = LargeValueReader()
+  private var follower = RowFollower()
 
   init(_ input: Operator, _ modification: Modification, _ scan: Scan, _ plans: PlanCompiler) throws {
     let rows = input.output
@@ -65,9 +67,10 @@ final class MergeOperator: ModifyOperator {
     largeValues.release()
     affected.removeAll()
     let chosen: [Action?] = try (0..<count).map { try action(for: $0, isMatched: !keys.isNull(at: $0)) }
-    try lockRows(for: chosen)
+    let outcomes = try lockRows(for: chosen)
     try rowWriter.writeBatch(count: count) { row in
-      guard let first = chosen[row], let action = try first.isMatched ? confirm(first, for: row) : first,
+      guard let first = chosen[row],
+        let action = try first.isMatched ? confirm(first, for: row, outcomes[row] ?? .stayed) : first,
         let (values, leaf) = try perform(action, for: row)
       else { return }
       affected.append(row)
@@ -93,19 +96,32 @@ final class MergeOperator: ModifyOperator {
 
   private func leaf(of row: Int) -> OID { tableOIDs.map { OID($0[row].int) } ?? modification.table.oid }
 
-  private func lockRows(for chosen: [Action?]) throws {
+  /// Returns the outcomes of the rows that have not stayed at their keys. The result is never iterated.
+  private func lockRows(for chosen: [Action?]) throws -> [Int: RowFollower.Outcome] {
     let matches = chosen.indices.filter { chosen[$0]?.isMatched == true }
     for row in matches { try rowWriter.open(leaf(of: row)) }
     // All rows are first locked in one request, whose order avoids deadlocks between similar statements.
     let mode: LockMode = matches.allSatisfy { chosen[$0]?.event == .delete } ? .update : .noKeyUpdate
     let rowKeys = matches.map { keys[$0].bytes }
     try context.writes.lock(rowKeys, mode)
-    guard router != nil else { return }
-    try context.environment.requireNotMoved(rowKeys: rowKeys.filter { context.writes[$0] == nil })
+    let isCurrent = zip(matches, rowKeys).allSatisfy { context.writes[$1] == storedRows[$0].bytes }
+    guard !isCurrent || follower.hasFollowed else { return [:] }
+    var outcomes: [Int: RowFollower.Outcome] = [:]
+    let followed = try follower.follow(rowKeys, context.environment) { try context.writes.lock($0, mode) }
+    for (row, outcome) in zip(matches, followed) where outcome != .stayed {
+      outcomes[row] = outcome
+      if case .moved(let key) = outcome { keys[row] = .bytes(key) }
+    }
+    if router != nil {
+      try context.environment.requireNotMoved(
+        rowKeys: matches.map { keys[$0].bytes }.filter { context.writes[$0] == nil })
+    }
+    return outcomes
   }
 
   /// Brings a locked row up to date, and returns the action that then applies. Throws 21000 or 27000.
-  private func confirm(_ first: Action, for row: Int) throws -> Action? {
+  private func confirm(_ first: Action, for row: Int, _ outcome: RowFollower.Outcome) throws -> Action? {
+    guard outcome != .superseded else { return try action(for: row, isMatched: false) }
     let key = keys[row].bytes
     guard !context.changedKeys.contains(key) else {
       try checkRepeatedRow()
@@ -113,8 +129,10 @@ final class MergeOperator: ModifyOperator {
     }
     let scanned = storedRows[row].bytes
     let latest = try context.writes.lock(key, .noKeyUpdate)
-    guard latest != scanned else { return first }
-    try checkUnchangedByRoutines(key, scanned: scanned, locked: latest)
+    if outcome == .stayed {
+      guard latest != scanned else { return first }
+      try checkUnchangedByRoutines(key, scanned: scanned, locked: latest)
+    }
     guard let latest else { return try action(for: row, isMatched: false) }
     let values = try rowWriter.decode(key: key, stored: latest, in: leaf(of: row), largeValues)
     for (vector, value) in zip(columns, values) { vector[row] = value }
@@ -149,6 +167,7 @@ final class MergeOperator: ModifyOperator {
   override func release() {
     super.release()
     rowWriter.reset()
+    if follower.hasFollowed { follower = RowFollower() }
     largeValues.release()
     affected.reset()
     for action in actions { action.values.reset() }

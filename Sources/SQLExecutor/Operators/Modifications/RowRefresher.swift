@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 import FSVectors
 
 /// Brings a batch up to date with the rows that have just been locked for it. This is the recheck of read committed, which
@@ -10,7 +11,7 @@ import FSVectors
 ///
 /// The scan has read each row at the snapshot, and has kept its stored bytes. If the locked row has the same bytes, nothing is
 /// decoded again. If it is gone, it is dropped. If it has changed, its new values replace the old ones in the batch, and it is
-/// dropped unless it still satisfies the statement's conditions.
+/// dropped unless it still satisfies the statement's conditions. A row with a new primary key counts as changed (`RowFollower`).
 final class RowRefresher {
   /// The stored key and the stored row of each row of the batch.
   let keys: Vector
@@ -24,6 +25,9 @@ final class RowRefresher {
   private let changed = Selection()
   private let kept = Selection()
   private let largeValues = LargeValueReader()
+  private var follower = RowFollower()
+  /// False if no row can match with another primary key. That spares a contended row the follower's read.
+  private let followsRows: Bool
   private let context: ExecutionContext
 
   /// No other column of `batch` may share a vector with one of the table's.
@@ -36,23 +40,76 @@ final class RowRefresher {
     self.positions = positions
     columnVectors = positions.map { batch.vector(of: scan.columns[$0]) }
     self.recheck = try Conjunction(recheck, plans.expressions(for: batch))
+    followsRows = !plans.pointScans.contains(scan.keyColumn)
     context = plans.context
   }
 
-  /// `latest` has the locked version of each row of the batch, or nil to drop the row. Returns the number of rows that remain.
-  func refresh(with latest: [[UInt8]?], _ layout: TableLayout) throws -> Int {
-    try refresh(with: latest) { _ in layout }
+  /// Whether `keys` may differ from the keys that the scan has returned.
+  var hasNewKeys: Bool { follower.hasFollowed }
+
+  /// Takes all the steps below for rows that the statement's `WriteSet` has locked. Returns the number of rows that remain.
+  @inline(__always) func refresh(with latest: [[UInt8]?], lockedFor mode: LockMode, _ layout: TableLayout) throws -> Int
+  {
+    try isCurrent(latest) ? latest.count : refreshChanged(latest, mode, layout)
   }
 
-  /// Like the other `refresh`, for rows that can be in different partitions.
-  @inline(__always) func refresh(with latest: [[UInt8]?], layout: (_ row: Int) throws -> TableLayout) throws -> Int {
+  @inline(never) private func refreshChanged(_ locked: [[UInt8]?], _ mode: LockMode, _ layout: TableLayout) throws
+    -> Int
+  {
+    var latest = locked
+    let moved = try follow(&latest) {
+      try context.writes.lock($0, mode)
+    } read: { _, key in
+      context.changedKeys.contains(key) ? nil : context.writes[key]
+    }
+    return try refresh(with: latest, moved: moved) { _ in layout }
+  }
+
+  /// Returns true if the batch needs no further step. `latest` has the locked version of each row, or nil to drop the row.
+  func isCurrent(_ latest: [[UInt8]?]) -> Bool {
+    for row in latest.indices where !isScanned(latest[row], at: row) { return false }
+    return !follower.hasFollowed
+  }
+
+  @inline(__always) private func isScanned(_ stored: [UInt8]?, at row: Int) -> Bool {
+    guard let stored else { return false }
+    return withBytes(stored, storedRows[row].bytes) { $0.equals($1) }
+  }
+
+  /// Updates `keys` and `latest` for the rows whose primary keys have changed, and returns those rows. The result is never iterated.
+  /// `read` returns the row of a key that `lock` has locked.
+  func follow(
+    _ latest: inout [[UInt8]?], lock: ([[UInt8]]) throws -> Void, read: (_ row: Int, _ key: [UInt8]) throws -> [UInt8]?
+  ) throws -> Set<Int> {
+    guard followsRows else { return [] }
+    let old = latest.indices.map { keys[$0].bytes }
+    let isContended = latest.indices.contains {
+      !isScanned(latest[$0], at: $0) && !context.changedKeys.contains(old[$0])
+    }
+    guard isContended || follower.hasFollowed else { return [] }
+    var moved: Set<Int> = []
+    for (row, outcome) in try follower.follow(old, context.environment, lock: lock).enumerated() {
+      switch outcome {
+      case .stayed: break
+      case .superseded: latest[row] = nil
+      case .moved(let key):
+        keys[row] = .bytes(key)
+        latest[row] = try read(row, key)
+        moved.insert(row)
+      }
+    }
+    return moved
+  }
+
+  /// Replaces the rows that have changed or moved, and rechecks them. Returns the number of rows that remain.
+  func refresh(with latest: [[UInt8]?], moved: Set<Int>, layout: (_ row: Int) throws -> TableLayout) throws -> Int {
     largeValues.release()
     changed.removeAll()
     kept.removeAll()
     for row in latest.indices {
       guard let stored = latest[row] else { continue }
       kept.append(row)
-      guard !withBytes(stored, storedRows[row].bytes, { $0.equals($1) }) else { continue }
+      guard !isScanned(stored, at: row) || moved.contains(row) else { continue }
       try replace(row, with: stored, layout(row))
       changed.append(row)
     }
@@ -89,6 +146,7 @@ final class RowRefresher {
 
   func reset() {
     largeValues.release()
+    if follower.hasFollowed { follower = RowFollower() }
     recheck.reset()
     changed.reset()
     kept.reset()

@@ -61,8 +61,8 @@ final class UpdateOperator: ModifyOperator {
     if claimsRows { count = try keepUnclaimedRows(count: count) }
     unreadVectors.removeValues()
     let layout = writer.primary
-    // Unless rows were dropped, the arrays that were used for locking spare a copy of each key and row.
-    let isAligned = count == inputCount
+    // Unless rows were dropped or have moved, the arrays that were used for locking spare a copy of each key and row.
+    let isAligned = count == inputCount && !refresher.hasNewKeys
     for row in 0..<count {
       let key = isAligned ? keys[row] : refresher.keys[row].bytes
       let stored = (isAligned ? latest[row] : nil) ?? refresher.storedRows[row].bytes
@@ -75,7 +75,8 @@ final class UpdateOperator: ModifyOperator {
   private func lockRows(count: Int) throws -> Int {
     let writes = context.writes
     for row in 0..<count { keys.append(refresher.keys[row].bytes) }
-    try writes.lock(keys, values == nil ? .update : .noKeyUpdate)
+    let mode: LockMode = values == nil ? .update : .noKeyUpdate
+    try writes.lock(keys, mode)
     for key in keys {
       latest.append(!context.changedKeys.isEmpty && context.changedKeys.contains(key) ? nil : writes[key])
     }
@@ -84,7 +85,7 @@ final class UpdateOperator: ModifyOperator {
         try checkUnchangedByRoutines(keys[row], scanned: refresher.storedRows[row].bytes, locked: latest[row])
       }
     }
-    return try refresher.refresh(with: latest, writer.primary)
+    return try refresher.refresh(with: latest, lockedFor: mode, writer.primary)
   }
 
   private func keepUnclaimedRows(count: Int) throws -> Int {
