@@ -25,6 +25,14 @@ package struct PostgresType: Sendable {
   package let array: OID
   package let functions: [OID]
 
+  /// `typbyval`: whether PostgreSQL holds a value in one aligned machine integer.
+  package var isPassedByValue: Bool {
+    switch (length, alignment) {
+    case (1, "c"), (2, "s"), (4, "i"), (8, "d"): true
+    default: false
+    }
+  }
+
   init(_ row: inout PostgresRows.Reader) {
     oid = row.oid()
     schema = row.text()

@@ -166,7 +166,7 @@ extension SystemTable {
       "attrelid": .integer(oid), "attname": .text(column.name), "atttypid": .integer(type.oid),
       "attstattarget": .int(-1), "attlen": .integer(type.length), "attnum": .integer(column.id),
       "attndims": .int(type.isPlainArray ? 1 : 0), "attcacheoff": .int(-1), "atttypmod": .integer(column.modifier),
-      "attbyval": .bool((1...8).contains(type.length)), "attalign": .text(layout.alignment),
+      "attbyval": .bool(layout.isPassedByValue), "attalign": .text(layout.alignment),
       "attstorage": .text(layout.storage),
       "attcompression": .text(""), "attnotnull": .bool(column.isNotNull),
       "atthasdef": .bool(column.shownDefault != nil),

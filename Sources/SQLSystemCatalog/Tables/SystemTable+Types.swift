@@ -28,7 +28,7 @@ extension SystemTable {
   private static func typeRow(_ type: PostgresType) -> Row {
     var row: Row = [
       "oid": .integer(type.oid), "typname": .text(type.name), "typnamespace": .integer(SchemaDescriptor.system.oid),
-      "typowner": owner, "typlen": .integer(type.length), "typbyval": .bool((1...8).contains(type.length)),
+      "typowner": owner, "typlen": .integer(type.length), "typbyval": .bool(type.isPassedByValue),
       "typtype": .text(type.kind), "typcategory": .text(type.category), "typisdefined": .bool(true),
       "typdelim": .text(","), "typelem": .integer(type.element),
       "typarray": .integer(ImplementedBuiltins.hasType(type.array) ? type.array : 0),
