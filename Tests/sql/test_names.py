@@ -17,6 +17,9 @@ EXAMPLES = {
     "anyarray": "null::int[]", "anycompatiblearray": "null::int[]", "anyenum": "null::mood", "record": "row(1, 2)",
     "anyrange": "null::int4range", "anymultirange": "null::int4multirange"}
 
+# Result types that Docs/SQL.md lists as different from PostgreSQL's: transaction numbers are `bigint`, not `xid8`.
+DOCUMENTED_TYPES = {'select "pg_current_xact_id"()': (20,), 'select "pg_current_xact_id_if_assigned"()': (20,)}
+
 
 def argument(type_name):
     return EXAMPLES.get(type_name, f"null::{type_name}")
@@ -55,8 +58,9 @@ class Names(unittest.TestCase):
             if expected.state:
                 continue
             actual = self.server.describe(statement)
-            if actual.state != UNSUPPORTED and (actual.state or self.built_in(actual.types) != self.built_in(expected.types)):
-                problems.append(f"{statement}: {actual.state} {actual.message} {actual.types}, expected {expected.types}")
+            types = DOCUMENTED_TYPES.get(statement, expected.types)
+            if actual.state != UNSUPPORTED and (actual.state or self.built_in(actual.types) != self.built_in(types)):
+                problems.append(f"{statement}: {actual.state} {actual.message} {actual.types}, expected {types}")
         self.assertEqual(problems, [])
 
     @staticmethod
@@ -176,7 +180,9 @@ class Names(unittest.TestCase):
         for query in (
                 "select oid, proname, prokind, proretset, provolatile, pronargs, proargnames, proargmodes, oid::regproc from pg_proc "
                 "where proname !~ '^fs_'",
-                "select oid, oid::regprocedure, pg_get_function_arguments(oid), pg_get_function_result(oid) from pg_proc "
+                # FileStore stores expressions as text.
+                "select oid, oid::regprocedure, replace(pg_get_function_arguments(oid), 'pg_node_tree', 'text'), "
+                "pg_get_function_result(oid) from pg_proc "
                 "where proname !~ '^fs_' and proname not in ('pg_get_expr', 'acldefault', 'aclexplode')",
                 "select oid, oid::regoperator, oid::regoper, oprkind, oprresult, oprcode from pg_operator",
                 "select * from pg_cast", "select oid, lanname, lanispl, lanpltrusted from pg_language",
