@@ -80,13 +80,18 @@ class Compatibility(unittest.TestCase):
         self.assertEqual(mutations.run(self.server, seed=1, count=100_000 if os.environ.get("FS_LONG") else 10_000), [])
 
     def split(self, fill):
-        """Creates the tables and indexes, and spreads each of them over two shards with different leaders."""
+        """Creates the tables and indexes, and spreads each one that has rows over two shards with different leaders."""
         before = self.database.stored_tables()
         connection = fill()
+        split_count = 0
         for table in self.database.stored_tables() - before:
             (key,) = self.database.client.call("GET", f"/v1/tables/{table}").json["primary_key"]
             rows = self.database.client.call("GET", f"/v1/tables/{table}/rows?columns={key}").json["rows"]
             self.database.detach(table)
+            if not rows:
+                continue
             self.database.split(table, 0, rows[len(rows) // 2][key].replace("+", "-").replace("/", "_").rstrip("="))
             self.database.spread_leaders(table)
+            split_count += 1
+        self.assertGreater(split_count, 0)
         return connection
