@@ -414,12 +414,13 @@ struct ColumnEditor {
     for index in table.allIndexes {
       let rule = try binder.rule(for: index, of: table, columns: rules.columns)
       try IndexEditor.check(rule)
+      let predicate = try index.predicate.map { try binder.condition($0, in: table, columns: rules.columns) }
       try table.updateIndex(index.oid) { index in
         try CollationEditor.assignCollators(to: &index, boundAs: rule, binder)
         for position in index.columns.indices where index.columns[position].id == 0 {
           index.columns[position].expression = try binder.stored(rule.keys[position])
         }
-        if index.predicate != nil { index.predicate = try binder.stored(.all(rule.predicate)) }
+        index.predicate = try predicate.map { try binder.stored($0) }
       }
     }
   }

@@ -72,7 +72,7 @@ struct IndexEditor {
       method: syntax.method,
       included: try syntax.included.map { table.columns[try table.position(of: $0)].id },
       predicate: try syntax.predicate.map {
-        try binder.stored(.all(binder.bindCondition($0, in: scope, clause: .index, construct: "WHERE")))
+        try binder.stored(binder.require(binder.bind($0, in: scope, clause: .index), toBe: .bool, in: "WHERE"))
       })
     index.conflicts = syntax.conflicts
     if index.conflicts != nil {

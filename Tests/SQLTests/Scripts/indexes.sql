@@ -152,3 +152,15 @@ update a set v = 0 where exists (select from b where b.k = a.k and w > 5) return
 delete from a where k in (select k from b) and v = 0 returning k
 > 1
 > DELETE 1
+
+-- A predicate is shown with the nesting that it was written with
+create table nesting (a bool, n int)
+> CREATE TABLE
+create index nesting_n on nesting (n) where a and n between 1 and 2
+> CREATE INDEX
+select pg_get_indexdef('nesting_n'::regclass)
+> CREATE INDEX nesting_n ON script.nesting USING btree (n) WHERE (a AND ((n >= 1) AND (n <= 2)))
+alter table nesting alter a type bool using not a
+> ALTER TABLE
+select pg_get_indexdef('nesting_n'::regclass)
+> CREATE INDEX nesting_n ON script.nesting USING btree (n) WHERE (a AND ((n >= 1) AND (n <= 2)))
