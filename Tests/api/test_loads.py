@@ -73,6 +73,21 @@ class Loads(unittest.TestCase):
             self.assertRaises(psycopg.errors.UniqueViolation, load.result)
         self.assertEqual(self.row(self.a, "select count(*) from t"), (1,))
 
+    def test_a_load_of_new_storage_commits_after_another_table_is_removed(self):
+        self.copy(self.a, lines(range(300)))
+        self.a.execute("create table emptied (id integer)")
+        database.create("unrelated")
+        loads = {load: self.connect(2) for load in [
+            "create table u as table t", "create index on t (name)", "truncate emptied; insert into emptied select id from t",
+            "savepoint s; create table undone as table t; rollback to s"]}
+        for load, connection in loads.items():
+            connection.execute(f"begin; {load}")
+        database.client.call("DELETE", "/v1/tables/unrelated?confirm=unrelated")
+        for load, connection in loads.items():
+            with self.subTest(load):
+                connection.execute("commit")
+        self.assertEqual(self.row(self.a, "select count(*) from u join emptied using (id)"), (300,))
+
     def test_progress_is_shown_on_all_nodes(self):
         self.a.execute("create role load_watcher login password 'watching loads'")
         watcher = self.connect(3, user="load_watcher", password="watching loads")

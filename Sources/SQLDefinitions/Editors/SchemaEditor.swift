@@ -367,6 +367,7 @@ package struct SchemaEditor {
     let storage = StorageName.make(token: transaction.reserved.token, id: id, nonce: randomToken(), name: name)
     try session.perform(
       .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
+    transaction.storage.preferAnchor(try transaction.catalogTable().key(.claim(id)))
     return storage
   }
 

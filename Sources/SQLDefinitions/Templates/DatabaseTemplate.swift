@@ -68,6 +68,7 @@ struct DatabaseTemplate {
     }
     guard try storage.lock([key], SessionLock(.update))[0] == row else { throw SQLError.droppedConcurrently }
     try editor.write(record, nil)
+    storage.preferAnchor(key)
   }
 
   private func copyObjects(to target: DatabaseDescriptor) throws {

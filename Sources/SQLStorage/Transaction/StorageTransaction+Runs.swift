@@ -14,15 +14,25 @@ struct StagedRuns {
   fileprivate var nextNumber = 0
   fileprivate var firstUnfinished = 0
   var duplicates: [RunDuplicate] = []
-
-  /// Whether the transaction has staged any.
-  var isUsed: Bool { nextNumber > 0 }
+  /// See `preferAnchor`.
+  fileprivate var anchor: [UInt8]?
+  /// Whether the transaction has staged a run, or has named an anchor for one.
+  fileprivate(set) var isUsed = false
 
   /// Called after a rollback to a savepoint.
   mutating func forgetDuplicates() { duplicates = [] }
 }
 
 extension StorageTransaction {
+  /// Makes the shard of this key decide the commit, if the first run would otherwise choose the anchor.
+  ///
+  /// A transaction that creates a stored table must name a key of an older one. With its anchor in the new table, it would be
+  /// aborted if any table of the cluster were removed before its commit (Docs/Decisions/0048).
+  package func preferAnchor(_ key: [UInt8]) {
+    runs.anchor = key
+    runs.isUsed = true
+  }
+
   /// Queues runs in this order, and waits only while the node has too many unfinished ones. A row that another transaction has
   /// locked or written delays its run as it would delay a lock.
   ///
@@ -30,11 +40,16 @@ extension StorageTransaction {
   @discardableResult package func stage(_ new: [SortedRun]) throws -> Int {
     let first = runs.nextNumber
     runs.nextNumber += new.count
+    runs.isUsed = true
     mustCommit = true
     prefetched = []
     writeCount += 1
     for run in new where !run.isEmpty && !writtenTables.contains(run.table) { writtenTables.append(run.table) }
-    try awaitRuns(after: [.stage(new, firstNumber: first)], all: false)
+    var calls: [SessionCall] = [.stage(new, firstNumber: first)]
+    if let anchor = runs.anchor, new.contains(where: { !$0.isEmpty && !$0.table.isTemporary }) {
+      calls.insert(.setAnchor(anchor), at: 0)
+    }
+    try awaitRuns(after: calls, all: false)
     return first
   }
 
