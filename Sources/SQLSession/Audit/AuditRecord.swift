@@ -1,6 +1,4 @@
 import FSAPI
-import FSCPgQuery
-import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
 
@@ -33,7 +31,7 @@ package struct AuditRecord: Codable, Sendable {
   /// The client's IP address.
   package var address: String?
 
-  fileprivate static let textBytesMax = 8_192
+  static let textBytesMax = 8_192
 
   /// `time` is in microseconds since 1970.
   package init(_ event: Event, _ action: String, user: String, node: String, time: Int64) {
@@ -109,27 +107,5 @@ extension SQLError {
       hint: "Connect to another node.")
     error.cause = .auditUnavailable
     return error
-  }
-}
-
-extension AuditRecord {
-  /// Returns the text of the first statement in `source`, without comments. Passwords and connection strings become `?`.
-  static func text(of source: ArraySlice<UInt8>, hidesConstants: Bool) -> String {
-    let constants = [
-      PG_QUERY__TOKEN__SCONST, PG_QUERY__TOKEN__USCONST, PG_QUERY__TOKEN__BCONST, PG_QUERY__TOKEN__XCONST,
-      PG_QUERY__TOKEN__ICONST, PG_QUERY__TOKEN__FCONST,
-    ]
-    let text = Array(source)
-    let statements = Tokens(text).list.split { $0.kind == PG_QUERY__TOKEN__ASCII_59 }
-    var output = [UInt8]()
-    var previous = (range: 0..<0, kind: PG_QUERY__TOKEN__NUL)
-    for token in statements.first ?? [] where output.count < AuditRecord.textBytesMax {
-      if !output.isEmpty, previous.range.upperBound < token.range.lowerBound { output.append(" ") }
-      let isSecret = previous.kind == PG_QUERY__TOKEN__PASSWORD || previous.kind == PG_QUERY__TOKEN__CONNECTION
-      let isHidden = constants.contains(token.kind) && (hidesConstants || isSecret)
-      output += isHidden ? [UInt8(ascii: "?")] : text[token.range].prefix(AuditRecord.textBytesMax)
-      previous = token
-    }
-    return String(utf8: output).truncated(toBytes: AuditRecord.textBytesMax)
   }
 }

@@ -246,7 +246,7 @@ package final class PreparedStatement {
 
   /// Returns the text of this statement alone, without comments. Passwords are always replaced with `?`.
   package func auditedText(hidesConstants: Bool) -> String {
-    AuditRecord.text(of: text[range], hidesConstants: hidesConstants)
+    RedactedText(text[range], hidesConstants: hidesConstants, bytesMax: AuditRecord.textBytesMax).text
   }
 
   // MARK: - Planning
