@@ -40,7 +40,12 @@ final class ChangeApplier {
 
   /// Writes the queued changes to the transaction.
   func flush() throws {
-    try memory.resize(to: queuedBytes)
+    do { try memory.resize(to: queuedBytes) } catch {
+      // A large change is the last one, because it causes a flush.
+      guard let last = queue.last else { throw error }
+      let subject = "\(last.verb) of \(last.message.count) bytes on table \(last.relation.name.quoted)"
+      throw SQLError(error).adding(context: subject)
+    }
     var groups: [(route: Route, changes: [SourceChange])] = []
     var positions: [UInt32: Int] = [:]
     func applyGroups() throws {

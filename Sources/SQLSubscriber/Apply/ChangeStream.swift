@@ -15,6 +15,7 @@ final class ChangeStream {
   private let service: SubscriptionService
   private let source: SourceServer
   private let isolatedThrough: UInt64
+  private let failedLSN: UInt64?
   private lazy var applier = ChangeApplier(target) { [unowned self] in try self.acknowledgeIfDue() }
   /// Never iterated.
   private var relations: [UInt32: SourceRelation] = [:]
@@ -44,11 +45,15 @@ final class ChangeStream {
   private var now: Instant { target.state.host.now }
   private var clockTime: Int64 { target.state.statement.clockTime }
 
-  init(into target: TargetSession, isolatedThrough: UInt64, _ job: SubscriptionJob, _ service: SubscriptionService)
+  init(
+    into target: TargetSession, isolatedThrough: UInt64, failedLSN: UInt64?, _ job: SubscriptionJob,
+    _ service: SubscriptionService
+  )
     throws
   {
     self.target = target
     self.isolatedThrough = isolatedThrough
+    self.failedLSN = failedLSN
     self.job = job
     self.service = service
     source = try SourceServer(target.definition, service, target.state)
@@ -96,10 +101,16 @@ final class ChangeStream {
     } else if silence >= Self.silenceMax {
       throw PGError(code: SQLState.connectionFailure.code, "the source has not replied for a minute")
     } else if current == nil {
-      progress.failure = nil
-      progress.lagMilliseconds = 0
+      noteRecovery()
       job.progress = progress
     }
+  }
+
+  /// Clears the last attempt's error once its transaction is applied. The source is also silent while it decodes that transaction.
+  private func noteRecovery() {
+    if let failedLSN, target.position.lsn <= failedLSN { return }
+    progress.failure = nil
+    progress.lagMilliseconds = 0
   }
 
   private var silence: Nanoseconds { silentSince.map { now - $0 } ?? .zero }
@@ -194,8 +205,7 @@ final class ChangeStream {
     precondition(current == nil, "a commit contains whole source transactions")
     try applier.flush()
     try target.commit(reached)
-    progress.failure = nil
-    progress.lagMilliseconds = 0
+    noteRecovery()
     if case let count = UInt64(group.transactions), count > 0 {
       progress.lagMilliseconds = UInt64(clamping: (clockTime - lastCommitTime) / 1_000)
       service.totals.withLock { totals in

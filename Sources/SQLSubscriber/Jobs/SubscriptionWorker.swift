@@ -20,6 +20,8 @@ final class SubscriptionWorker {
   private let processID: Int32
   /// The transactions up to this commit LSN are committed one by one.
   private var isolatedThrough: UInt64 = 0
+  /// The commit LSN of the first transaction that the last failed attempt could not commit.
+  private var failedLSN: UInt64?
   private var pauseMilliseconds = SubscriptionWorker.pauseMillisecondsMin
 
   private static let pauseMillisecondsMin: UInt64 = 100
@@ -61,12 +63,14 @@ final class SubscriptionWorker {
       try target.session.payingForTransients {
         try SourceServer(definition, service, target.state).verifyPosition(of: target)
         try FirstCopy(target: target, job: job, service: service).run()
-        let stream = try ChangeStream(into: target, isolatedThrough: isolatedThrough, job, service)
+        let stream = try ChangeStream(
+          into: target, isolatedThrough: isolatedThrough, failedLSN: failedLSN, job, service)
         defer { uncommitted = stream.uncommitted }
         try stream.run()
       }
     } catch {
       guard !(error is Superseded), session.host.interruption == nil else { throw Superseded() }
+      failedLSN = uncommitted?.lowerBound
       let isTransient = Self.isTransient(error)
       if !isTransient || SQLError(error).state == .deadlockDetected, let uncommitted,
         uncommitted.lowerBound < uncommitted.upperBound
@@ -127,14 +131,16 @@ final class SubscriptionWorker {
     if let lsn {
       remedy += " To discard the whole transaction instead, first run \(alter) SKIP (lsn = '\(lsn.asLSN)')."
     }
-    return SubscriptionFailure(SQLError(ofSubscription: error), remedy: remedy, lsn: lsn)
+    var cause = SQLError(ofSubscription: error)
+    if cause.exceedsWholeBudget { cause.hint = "Increase the setting memory on every node." }
+    return SubscriptionFailure(cause, remedy: remedy, lsn: lsn)
   }
 
-  /// Whether the error concerns a connection, a conflict or a resource, and not the data or the definitions.
+  /// Whether the error concerns a connection, a conflict or a temporary shortage, and not the data or the definitions.
   private static func isTransient(_ original: any Error) -> Bool {
     if original is StaleCatalog || (original as? PGError)?.code == SQLState.objectInUse.code { return true }
     let error = SQLError(ofSubscription: original)
-    guard !error.isRaised else { return false }
+    guard !error.isRaised, !error.exceedsWholeBudget else { return false }
     if error.state == .internalError { return error.cause != nil }
     return ["0800", "25006", "40", "53", "55P03", "57", "72"].contains { error.state.code.hasPrefix($0) }
   }

@@ -95,14 +95,18 @@ package final class MemoryAccount {
 
   fileprivate func add(_ bytes: Int) throws {
     let needed = (used + bytes) / Self.chunkBytes * Self.chunkBytes - taken
-    guard needed <= 0 || pool.take(needed) || takeFromReserve(needed) else {
-      throw SQLError(
-        .outOfMemory, "out of memory", detail: "The statements on this node can hold \(pool.limit >> 20) MiB together.",
-        hint:
-          "Process fewer rows at a time, add an index, close unused cursors and prepared statements, or increase the node's memory setting."
-      )
-    }
+    guard needed <= 0 || pool.take(needed) || takeFromReserve(needed) else { throw outOfMemory(needing: needed) }
     (used, taken) = (used + bytes, taken + max(needed, 0))
+  }
+
+  @inline(never) private func outOfMemory(needing bytes: Int) -> any Error {
+    var error = SQLError(
+      .outOfMemory, "out of memory", detail: "The statements on this node can hold \(pool.limit >> 20) MiB together.",
+      hint:
+        "Process fewer rows at a time, add an index, close unused cursors and prepared statements, or increase the node's memory setting."
+    )
+    error.exceedsWholeBudget = taken + bytes > pool.limit
+    return error
   }
 
   private func takeFromReserve(_ bytes: Int) -> Bool {
