@@ -176,12 +176,22 @@ class Basics(Case):
         self.fails("42601", f"create subscription s connection 'postgresql://u:x@{PASSWORD}@host/d' publication p")
         self.fails("25001", f"do $$ begin {self.creation()}; end $$")
         self.subscribe()
-        self.alter(f"connection 'postgresql://admin:{PASSWORD}@127.0.0.1:{self.server.port}/{self.name}'")
+        uri = f"postgresql://admin:{PASSWORD}@127.0.0.1:{self.server.port}/{self.name}"
+        self.target.execute(f"""
+            create procedure plain() language plpgsql as $b$ begin {self.creation()}; /* {PASSWORD} */ end $b$;
+            create function quoted(a text default $$PASSWORD={PASSWORD}$$) returns text language sql as 'select ''{uri}''';
+            create function harmless() returns text language sql as $$ select 'http://kept' $$;
+            do $o$ begin create procedure built() language plpgsql as $$ begin
+                execute format('alter role watcher password %L', '{PASSWORD}'); end $$; end $o$""")
+        self.target.execute(f"do $$ begin alter subscription s connection '{uri}'; end $$")
+        self.alter(f"connection '{uri}'")
         views = "pg_subscription pg_stat_activity fs_statement_statistics fs_slow_statements fs_events fs_subscription_status"
         texts = [self.rows(f"select * from {view}") for view in views.split()]
         self.wait(lambda: "alter subscription s connection ?" in str(self.cluster.call("GET", "/v1/audit").json))
         texts += [self.cluster.call("GET", path).json for path in ("/v1/audit", "/v1/diagnostics")]
         self.assertNotIn(PASSWORD, str(texts) + pathlib.Path(self.cluster.path, "n1/out").read_text())
+        for code in "$b$begin create subscription s connection ? publication p", "execute format(?, ?); end$$", "http://kept":
+            self.assertIn(code, str(texts))
         token = self.cluster.make_token("watcher")
         with postgres.connect(self.cluster, dbname=self.name, user="watcher", password=token) as watcher:
             self.assertEqual(watcher.execute("select subname, subconninfo from pg_subscription").fetchall(), [("s", None)])
@@ -422,7 +432,7 @@ class Operations(Case):
         self.target.execute("delete from t")
         self.assert_equal("t", "log")
 
-    def test_a_table_that_is_rewritten_as_its_copy_begins(self):
+    def change_as_the_copy_begins(self, change):
         self.both(f"create table a (k int); {SIMPLE}")
         self.source.execute("insert into t values (1); create publication p for all tables")
         self.target.execute(self.creation("enabled = false"))
@@ -433,9 +443,51 @@ class Operations(Case):
             select pg_advisory_lock(1)""")
         self.alter("enable")
         self.wait_for_source("select 1 from pg_locks where locktype = 'advisory' and not granted")
-        self.source.execute("alter table t alter v type text using 'rewritten'")
+        self.source.execute(change)
         self.source.execute("select pg_advisory_unlock(1)")
+
+    def test_a_table_that_is_rewritten_as_its_copy_begins(self):
+        self.change_as_the_copy_begins("alter table t alter v type text using 'rewritten'")
         self.assert_equal("t")
+
+    def test_a_view_that_takes_the_name_of_a_table_is_not_copied(self):
+        self.source.execute("create view other as select 2 as k, 'view' as v")
+        self.change_as_the_copy_begins("alter table t rename to former; alter view other rename to t")
+        self.stops("42P01", '"t" is no longer published')
+        self.assertEqual(self.rows("table t"), [])
+
+    def test_a_row_that_can_never_fit_in_memory_stops_until_the_node_has_more(self):
+        self.cluster = start_cluster(self.addCleanup, FILESTORED_MEMORY="128MiB")
+        self.setUp()
+        self.both(f"{SIMPLE}; create table copied (v text)")
+        self.subscribe("for table t")
+        huge = "repeat('x', 24 << 20)"
+        with self.backlog():
+            self.source.execute("insert into t values (1)")
+            self.source.execute(f"insert into t values (2, {huge}); insert into copied values ({huge})")
+        self.stops("53200", r'INSERT of \d+ bytes on table "public"."t".*setting memory.*ENABLE.*SKIP')
+        self.assertEqual(self.rows("select k from t"), [(1,)])
+        self.alter("set (disable_on_error = false)", "enable")
+        self.wait(lambda: self.status()["state"] == "retrying")
+        (errors,), = self.rows("select apply_error_count from pg_stat_subscription_stats")
+
+        def has_failed_again():
+            self.assertEqual(self.status()["error_code"], "53200")
+            return self.rows(f"select 1 from pg_stat_subscription_stats where apply_error_count > {errors + 2}")
+
+        self.wait(has_failed_again)
+        self.alter("set (disable_on_error)")
+        self.stops("53200", "INSERT")
+        self.source.execute("alter publication p add table copied")
+        self.alter("refresh publication", "enable")
+        self.stops("53200", "COPY copied.*setting memory")
+        self.cluster.kill(1)
+        self.cluster.settings[1] = {"FILESTORED_MEMORY": "2GiB"}
+        self.cluster.start(1)
+        self.cluster.wait_ready(1)
+        self.connect()
+        self.alter("enable")
+        self.assert_equal("t", "copied", columns="length(v)")
 
     def test_a_lost_slot(self):
         self.both(SIMPLE)

@@ -47,6 +47,14 @@ import Testing
     #expect(found.count == count)
   }
 
+  @Test func aReplicationSlotIsNamedAsInSQL() throws {
+    let backlogs = """
+      [{"subscription":"fs_slot_1","owner":"replication slot s","bytes":99,"bytes_max":100,"dropped_tables":0,"dropped_ms":0}]
+      """
+    let found = try causes(["backlogs": backlogs])
+    #expect(found.first?.hasPrefix("The replication slot s retains") == true)
+  }
+
   @Test(arguments: [("search", 1, 1), ("backup-1", 99, 0), ("backup-1", 100, 1)])
   func onlyABackupMayRetainSomeDroppedTables(name: String, tables: Int, count: Int) throws {
     let backlogs = """

@@ -38,7 +38,8 @@ SHOP = r"""
     create trigger noted after insert on items for each row execute function note();
     create function sign_of(int) returns int begin atomic select 1; select case when $1 < 0 then -1 else 1 end; end;
     comment on table items is E'a;\n\\b';
-    create materialized view z_count as select count(*) from items;
+    create view names as select name from items;
+    create materialized view z_count as select count(*) from names;
     create materialized view a_double as select 2 * count as n from z_count;
     create materialized view unfilled as select 1 as n with no data;
     create sequence unused start 7;
