@@ -33,10 +33,14 @@ class Connection:
             raise ConnectionError(self.connection.error_message.decode())
         self.connection.notice_handler = lambda notice: None
 
-    def run(self, statement, binary=False):
+    def run(self, statement, binary=False, copy_data=b""):
         """Runs a statement. Values are text, or hexadecimal digits with `binary`; NULL is None."""
         text = statement.encode()
         result = self.connection.exec_params(text, [], result_format=1) if binary else self.connection.exec_(text)
+        if result.status == pq.ExecStatus.COPY_IN:
+            self.connection.put_copy_data(copy_data)
+            self.connection.put_copy_end()
+            *_, result = iter(self.connection.get_result, None)
         if self.connection.status != pq.ConnStatus.OK:
             raise ConnectionError(f"the connection was lost in: {statement}")
         if result.status == pq.ExecStatus.FATAL_ERROR:

@@ -12,11 +12,14 @@ import re
 import sys
 
 import partitioned
-from connection import Connection
+import script_forms
+from connection import Connection, Result
 from generator import TABLES, BatchGenerator, Generator
 from grammar import TYPES
 
-MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete")
+MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete", *script_forms.SCRIPTS)
+# The forms for which the layout of the tables does not matter.
+ONE_VARIANT = ("expression", "nested", "special_type", *script_forms.ON_OWN_TABLES)
 
 
 def prepare(settings, schema, statements):
@@ -27,8 +30,24 @@ def prepare(settings, schema, statements):
     return connection
 
 
+def run_script(connection, script):
+    """Returns the first error, if any, and as rows the results of the statements before it. Only FETCH has a defined order."""
+    connection.require("begin")
+    steps = []
+    for number, statement in enumerate(script.split(script_forms.SEPARATOR)):
+        result = connection.run(statement, copy_data=script_forms.COPY_DATA)
+        if result.state:
+            break
+        rows = result.rows if statement.startswith("fetch") else sorted(result.rows, key=repr)
+        steps.append((number, result.tag, result.names, result.types, *rows))
+    connection.require("rollback")
+    return Result(result.state, result.message, rows=tuple(steps))
+
+
 def outcome(connection, form, statement, binary):
     """Returns a statement's result and, for a modification, the rows that it left."""
+    if form in script_forms.SCRIPTS:
+        return run_script(connection, statement), None
     if form not in MODIFICATIONS:
         return connection.run(statement, binary), None
     connection.require("begin")
@@ -51,8 +70,8 @@ def difference(statement, form, ours, theirs):
         # may or may not evaluate a failing expression in an unused branch or for a row that it discards.
         states = [state for state in (ours.state, theirs.state) if state]
         if ours.state == theirs.state:
-            return None
-        if form == "special_type":
+            return None if ours.rows == theirs.rows else "rows"
+        if form == "special_type" or form in script_forms.SCRIPTS:
             return "SQLSTATE"
         if len(states) == 2 and form != "expression" and is_data_error(ours) and is_data_error(theirs):
             return "order of evaluation"
@@ -67,7 +86,7 @@ def difference(statement, form, ours, theirs):
 
 
 def show(result, other):
-    if result.state:
+    if result.state and (result.state != other.state or result.rows == other.rows):
         return f"{result.state} {result.message}"
     rows = [row for row in result.rows if row not in other.rows] or result.rows
     return f"{result.names} {result.types} {len(result.rows)} rows {rows[:3]}"[:400]
@@ -102,7 +121,7 @@ def compare(server, reference, seed, count, extra_variants=(), kernels=False):
         if not theirs[0].state:
             forms.add(form)
             types.update(theirs[0].types)
-        for name in variants if form not in ("expression", "nested", "special_type") else ["plain"]:
+        for name in variants if form not in ONE_VARIANT else ["plain"]:
             ours = outcome(variants[name], form, statement, binary)
             if kind := difference(statement, form, ours, theirs):
                 counts[kind] += 1

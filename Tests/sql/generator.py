@@ -9,6 +9,7 @@ from collation_forms import CollationForms
 from grammar import NUMBERS, ORDERED, TYPES
 from query_forms import QueryForms
 from range_forms import RangeForms
+from script_forms import ScriptForms
 from security_forms import SecurityForms
 
 TABLES = ("t1", "t2", "t3")
@@ -17,7 +18,7 @@ ROWS = 12
 EXACT = ["bool", "int2", "int4", "int8", "text", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "ints", "texts"]
 
 
-class Generator(RangeForms, CollationForms, SecurityForms, QueryForms):
+class Generator(RangeForms, CollationForms, SecurityForms, QueryForms, ScriptForms):
     rows = ROWS
 
     def __init__(self, seed):
@@ -43,7 +44,7 @@ class Generator(RangeForms, CollationForms, SecurityForms, QueryForms):
     def statement(self):
         """Returns the name of a form and a statement of that form. Half of the statements are plain expressions."""
         self.aliases = []
-        name = self.pick(["expression", "nested", "nested"]) if self.random.random() < 0.5 else self.pick(sorted(self.forms))
+        name = self.pick(["expression", "nested", "nested", "special_type"]) if self.random.random() < 0.5 else self.pick(sorted(self.forms))
         return name, self.forms[name]()
 
     # -- expressions

@@ -52,6 +52,14 @@ class QueryForms:
                 f"union {self.pick(['', 'all'])} select n * {self.pick([2, 3])} % 7, v from r) {search} "
                 f"cycle {self.pick(['n', 'n, v'])} set m {mark} using p select r::text from r")
 
+    def form_column_definitions(self):
+        source = self.source("a")
+        call = self.pick(["jsonb_to_record(jsonb_build_object('x', <int2>, 'y', <any>)) as f (x int8, y text, z date)",
+                          "json_to_recordset(json_build_array(json_build_object('x', <ints>), '{}'::json)) as f (x numeric[])",
+                          "unnest(array[row(<int4>, <text>)]) as f (x int, y text)",
+                          "rows from (json_to_record(to_json(a)) as (c_date date, c_texts text[]), unnest(<ints>)) with ordinality f"])
+        return f"select id, f.* from {source}, {self.fill(call)}"
+
     def form_sample(self):
         source = self.source("a")
         return (f"select id from {source} tablesample {self.pick(['system', 'bernoulli'])} ({self.pick([0, 100, 100])}) "

@@ -6,6 +6,7 @@ BOUNDS = {
     "int8": ("int8", "-9223372036854775808 -1 0 1 255 256 5000000000 9223372036854775806".split()),
     "num": ("numeric", "-Infinity -1e30 -0.5 0 0.1 0.10000000000000000001 7 NaN".split()),
     "date": ("date", "-infinity 1999-12-31 2000-01-01 2000-01-02 2024-02-29 infinity".split()),
+    "ts": ("timestamp", "-infinity 1969-12-31T23:59:59.5 2000-01-01 2000-01-01T00:00:01 2024-03-01 infinity".split()),
     "tstz": ("timestamptz", "-infinity 1999-12-31 2024-02-29T10:00 2024-02-29T10:00:00.000001 2024-03-01 infinity".split()),
     "word": ("text", "A a aaaaaaaaa aaaaaaaab b z".split()),
 }

@@ -1,4 +1,4 @@
-"""Random expressions of the special-purpose types, for the differential generator. They need the extension hstore, and no table."""
+"""Random expressions of the special-purpose types and functions, for the differential generator. They need the extension hstore, and no table."""
 
 import re
 
@@ -19,13 +19,15 @@ LITERALS = {
     "int4": ["0", "1", "2", "3", "-1", "8", "24", "33"],
     "float8": ["0", "0.5", "-2.5", "1e30"],
     "numeric": ["0", "1.005", "-0.5", "4096"],
+    "timestamp": ["2000-01-01", "2020-02-29 12:34:56.789", "2020-02-29 13:00", "2021-01-03 23:59:59", "0044-03-15 BC"],
+    "varchar": ["", "abcabc", "a,b,,c", "Ab.\"c D\"", "a\u0308\ufb01", r"d\0061t\+000061"],
     "interval": ["1 hour", "-9:30", "0.5 seconds"],
     "jsonb": ['1.5', 'null', '"ab"', '[]', '[1, "2", [3, -4.5], null]', '{"a": 1, "b": [1, 2, {"a": "Ab"}]}', '[{"a": 2}, {"b": true}, {}]',
               '{"a": {"a": [0], "b": "a\\nb"}}', '["2020-02-29", "2020-02-29T01:00:00+01", "2020-02-29 00:00:00.5", "01:02:03", "1:02:03-8:30"]'],
 }
 ORDERED = ["inet", "cidr", "macaddr", "macaddr8", "timetz", "varbit", "money", "pg_lsn"]
 
-# {name} stands for a literal of a type, or for a production of PATHS. {T} is the same ordered type throughout.
+# {name} stands for a literal of a type, or for a production of PRODUCTIONS. {T} is the same ordered type throughout.
 EXPRESSIONS = """
     {T}; {T}::text; {T} < {T}; {T} = {T}; array[{T}, {T}]; to_json({T}); greatest({T}, {T})
     (select array_agg(distinct v order by v) from unnest(array[{T}, {T}, {T}, {T}, {T}]) v)
@@ -45,12 +47,26 @@ EXPRESSIONS = """
     ({hstore} || {hstore})::text; ({hstore} - {hstore})::text; ({hstore} - {texts})::text; slice({hstore}, {texts})::text; %# {hstore}
     hstore({texts})::text; hstore({text}, {text})::text; avals({hstore}); hstore_to_json_loose({hstore}); to_jsonb({hstore})
 """
+FUNCTIONS = """
+    ({timestamp}, {timestamp}) overlaps ({timestamp}, {timestamp}); ({timestamp}, {interval}) overlaps ({timestamp}::date, {interval})
+    date_bin({interval}, {timestamp}, {timestamp}); date_trunc('day', {timestamp}::timestamptz, 'Asia/Kolkata')
+    make_timestamptz(2020, 3, 29, {int4}, 0, 0.5, 'Europe/Paris'); to_char({interval}, 'HH24:MI:SS.FF2')
+    to_char({timestamp}, '{moment}'); to_timestamp(to_char({timestamp}, 'IYYY-IW-ID SSSS'), 'IYYY-IW-ID SSSS'); to_date(to_char({timestamp}, 'J'), 'J')
+    to_char({numeric}, '{digits}'); to_char({int4}, '{digits}'); to_number({numeric}::text, 'S9999D999')
+    regexp_count({varchar}, {text}, {int4}); regexp_instr({varchar}, '(a)(.)', 1, {int4}, 1, 'i', 2); regexp_substr({varchar}, '[a-c]+', {int4})
+    regexp_like({varchar}, {text}, 'i'); regexp_replace({varchar}, {text}, '-', 1, {int4}); substring({varchar} similar '%#"b_#"%' escape '#')
+    normalize({varchar}, nfkc); {varchar} is nfd normalized; unistr({varchar}); parse_ident({varchar}, false); {varchar} ^@ {text}
+    array(select string_to_table({varchar}, ',', {text})); trim_array({texts}, {int4}); min_scale({numeric}); width_bucket({numeric}, 0, 5, {int4})
+    jsonb_insert({jsonb}, '{"b",1}', {jsonb}, true); jsonb_set_lax({jsonb}, '{"a"}', null, true, 'delete_key'); jsonb_object({texts})
+"""
 PATH_EXPRESSIONS = """
     jsonb_path_query_array({jsonb}, '{mode}{value}'); jsonb_path_query_array({jsonb}, '{mode}${step}{step}', silent => true)
     jsonb_path_query_array_tz({jsonb}, '{mode}$[*]{step}', silent => true); {jsonb} @? '{mode}{value}'; {jsonb} @@ '{mode}{test}'
     '{mode}{value}'::jsonpath; jsonb_path_query_first({jsonb}, '({path} - 1).abs()')
 """
-PATHS = {
+PRODUCTIONS = {
+    "moment": ["Y,YYY BC CC", "FMRM DDth", "IDDD W WW", "J SSSS FF3", "DAY a.m."],
+    "digits": ["RN", "9.99EEEE", "9999PR", "FM9999th", "99V99", "SG0999.9", "L9G999"],
     "mode": ["", "lax ", "strict "],
     "value": ["{path}", "{path}", "{path}{step}", "-{path}", "{path} + 1", "2 * ({path} % 2)", "1 / {path}"],
     "path": ["$", "${step}", "${step}", "$[*]"],
@@ -71,13 +87,13 @@ def statement(random):
 
     def replace(match):
         name = ordered if match[1] == "T" else match[1]
-        if name in PATHS:
-            return fill(random.choice(PATHS[name]))
+        if name in PRODUCTIONS:
+            return fill(random.choice(PRODUCTIONS[name]))
         value = "null" if random.random() < 0.03 else f"'{random.choice(LITERALS[name])}'"
         return f"{value}::{'text[]' if name == 'texts' else name}"
 
     def fill(template):
         return re.sub(r"\{(T|[a-z]\w*)\}", replace, template)
 
-    templates = random.choice([EXPRESSIONS, EXPRESSIONS, PATH_EXPRESSIONS])
+    templates = random.choice([EXPRESSIONS, EXPRESSIONS, FUNCTIONS, PATH_EXPRESSIONS])
     return "select " + fill(random.choice(re.split(r"[;\n] *", templates.strip())))
