@@ -70,6 +70,12 @@ class Partitions(unittest.TestCase):
             self.assertFalse(future.done())
         future.result()
 
+    def test_a_bound_that_cannot_be_read_back_is_rejected(self):
+        with self.assertRaises(errors.InvalidTimeZoneDisplacementValue):
+            self.a.execute("""
+                create table shifts (start timetz) partition by list (start);
+                create table far partition of shifts for values in (timetz '1:00Z' at time zone interval '20 hours')""")
+
     def test_of_an_attachment_and_a_row_that_contradicts_it_the_second_fails(self):
         attach = "alter table whole attach partition loose for values in (2)"
         self.a.execute("create table rest partition of whole default")

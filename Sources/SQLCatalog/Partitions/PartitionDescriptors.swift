@@ -65,6 +65,8 @@ package struct PartitionKey: Codable, Sendable {
     try bound.map { (value: Datum, column: Int) -> [UInt8] in
       var bytes: [UInt8] = []
       try StoredFormat.append(value, as: columns[column].type, to: &bytes)
+      // Functions can compute values that input would reject. Such a bound would make the whole table unreadable.
+      _ = try StoredFormat.parse(bytes, as: columns[column].type)
       return bytes
     }
   }
