@@ -33,7 +33,9 @@ extension FuzzTarget {
       let reprinted = try TextFormat.format(restored, as: type, context)
       require(reprinted == printed, "\(text(printed)) survives a round trip")
     } catch {
-      require(false, "the forms of a value are valid input, but: \(error)")
+      // As in PostgreSQL, a zone such as `abc20` gives a `timetz` an offset that input rejects. `RowCodec` does not store it.
+      let isOffsetTooLarge = (type.element ?? type) == .timetz && SQLError(error).state == .invalidTimeZoneDisplacement
+      require(isOffsetTooLarge, "the forms of a value are valid input, but: \(error)")
     }
   }
 }
