@@ -119,11 +119,13 @@ class ScriptForms:
                       self.write_to("elements.shown"), "table elements.shown")
 
     def form_deferred_constraint(self):
-        constraint = self.pick(["unique (n)", "primary key (n)", "exclude using gist (n with =, r with &&)", "exclude using gist (n with <>, r with &&)"])
+        constraint = self.pick(["unique (n)", "primary key (n)", "exclude using gist (n with =, r with &&)",
+                                "exclude using gist (n with <>, r with &&)"])
         rows = (f"insert into bookings values ({row}, {self.random.randrange(2)}, {self.ranges('ts', 'range')})" for row in range(3))
         return script("create extension if not exists btree_gist",
                       f"create table bookings (id int, n int, r tsrange, {constraint} initially deferred)", *rows,
-                      self.pick(["update bookings set n = id", "update bookings set n = 0", "delete from bookings where id = 1"]), "set constraints all immediate", "table bookings")
+                      self.pick(["update bookings set n = id", "update bookings set n = 0", "delete from bookings where id = 1"]),
+                      "set constraints all immediate", "table bookings")
 
     def form_stored_special_type(self):
         def value():
