@@ -202,13 +202,27 @@ class Settings(unittest.TestCase):
         self.assertIn(b"C08P01", self.scram(b"SCRAM-SHA-256-PLUS", b"p=tls-server-end-point,,", bytes(32)))
         self.assertIn(b"C28P01", self.scram(b"SCRAM-SHA-256", b"n,,"))
 
-    def scram(self, mechanism, header, certificate_hash=b""):
-        """Returns the error that ends an exchange with a wrong proof."""
+    def test_tls_records_are_no_larger_than_those_of_postgresql(self):
+        messages = [(b"", struct.pack("!i", 3 << 16) + b"user\0admin\0database\0filestore\0\0"), (b"p", self.cluster.token.encode() + b"\0"),
+                    (b"Q", b"select repeat('x', 100000)\0"), (b"X", b"")]
+        with self.secure_socket() as secure:
+            for kind, body in messages:
+                secure.sendall(kind + struct.pack("!i", len(body) + 4) + body)
+            # Each read returns one record.
+            records = list(iter(lambda: secure.recv(1 << 16), b""))
+        self.assertTrue(b"x" * 100000 in b"".join(records))
+        self.assertLessEqual(max(map(len, records)), 8192)
+
+    def secure_socket(self):
         plain = self.enterContext(socket.create_connection((self.cluster.host, self.cluster.ports[0]), timeout=60))
         plain.sendall(struct.pack("!ii", 8, 80877103))
         self.assertEqual(plain.recv(1), b"S")
         context = ssl.create_default_context(cafile=f"{self.cluster.path}/ca/nodes.pem")
-        with context.wrap_socket(plain, server_hostname=self.cluster.host) as secure, secure.makefile("rb") as replies:
+        return context.wrap_socket(plain, server_hostname=self.cluster.host)
+
+    def scram(self, mechanism, header, certificate_hash=b""):
+        """Returns the error that ends an exchange with a wrong proof."""
+        with self.secure_socket() as secure, secure.makefile("rb") as replies:
             def exchange(kind, body):
                 secure.sendall(kind + struct.pack("!i", len(body) + 4) + body)
                 kind, length = struct.unpack("!ci", replies.read(5))

@@ -78,6 +78,8 @@ final class PostgreSQLHandler {
   /// With this startup parameter set to `token`, a role that has a password can present a token instead.
   private static let authenticationParameter = "filestore.authentication"
   private static let handshakeBytesMax = 64 << 10
+  /// The plaintext of one TLS record. Like PostgreSQL's own records, it fits in the space that libpq reserves for a read.
+  private static let recordBytesMax = 8 << 10
 
   /// Takes over a connection whose first bytes belong to PostgreSQL's protocol.
   func open(_ connection: Connection) { connection.postgreSQL = PostgreSQLConnection() }
@@ -340,11 +342,22 @@ final class PostgreSQLHandler {
     return request
   }
 
+  /// The transport encrypts each call separately.
+  @inline(never) private func sendInRecords(_ bytes: [UInt8], _ connection: Connection) {
+    for start in stride(from: 0, to: bytes.count, by: Self.recordBytesMax) {
+      connection.transport.send(Array(bytes[start...].prefix(Self.recordBytesMax)))
+    }
+  }
+
   private func deliver(_ message: SessionFiber.Message, _ state: PostgreSQLConnection, _ connection: Connection) {
     guard !connection.isEnding else { return }
     switch message {
     case .output(let bytes):
-      connection.transport.send(bytes)
+      if bytes.count > Self.recordBytesMax, connection.transport.isEncrypted {
+        sendInRecords(bytes, connection)
+      } else {
+        connection.transport.send(bytes)
+      }
       state.unacknowledgedBytes += bytes.count
     case .resumedInput: state.isInputFull = false
     case .finished: if state.fiber != nil { close(state, connection) }
