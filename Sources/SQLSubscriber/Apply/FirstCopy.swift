@@ -25,6 +25,8 @@ struct FirstCopy {
         .undefinedTable, "table \(name) is no longer published", hint: "Run ALTER SUBSCRIPTION … REFRESH PUBLICATION.")
     }
     try source.lock(tables)
+    // Any other error of the last attempt may recur, and is shown until a table is complete.
+    if job.progress.failure?.code == SQLState.connectionFailure.code { job.progress.failure = nil }
     for table in tables { try copy(table, at: lsn, from: source.connection) }
     job.progress.copyingTable = nil
   }
