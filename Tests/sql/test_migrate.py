@@ -195,7 +195,7 @@ class Migrate(unittest.TestCase):
         self.assertIn('view "log" is restricted', self.migration.finish(verify, codes=(1,)))
         self.step("abort")
 
-    def test_a_truncation_cascades_to_a_partitioned_table_in_both_directions(self):
+    def test_a_truncation_cascades_to_a_partitioned_table(self):
         self.create("emptied")
         self.source("""
             create table events (item int primary key references items) partition by list (item);
@@ -204,7 +204,12 @@ class Migrate(unittest.TestCase):
         self.step("start")
         self.source(refill)
         self.step("cutover", "--replicate-back")
+        self.migration.check_equal()
         self.target(refill)
+        # PostgreSQL's subscriber never cascades, and needs the remedy of Docs/Migrating.md.
+        self.source("alter table events drop constraint events_item_fkey; alter table remarks drop constraint remarks_item_fkey")
+        self.step("verify")
+        self.source("alter table events add foreign key (item) references items; alter table remarks add foreign key (item) references events")
         self.step("abort", "--keep", "postgresql")
         self.migration.check_equal()
 
