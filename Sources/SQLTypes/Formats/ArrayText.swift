@@ -123,6 +123,7 @@ enum ArrayText {
     var literalCount = 0
     while !scanner.isAtEnd, !scanner.next.is("\""), isQuoted || !",{}".utf8.contains(scanner.next) {
       if scanner.take("\\") { literalCount = text.count + 1 }
+      guard !scanner.isAtEnd else { return nil }
       text.append(scanner.next)
       scanner.offset += 1
     }

@@ -129,3 +129,9 @@ update blank set j['a'][-2][1] = '7' returning j
 > UPDATE 1
 update blank set j['a'][-2] = '7'
 > ERROR 22023
+
+-- The text ends within an escape
+select '{"a\'::text[]
+> ERROR 22P02
+select '{a\'::text[]
+> ERROR 22P02
