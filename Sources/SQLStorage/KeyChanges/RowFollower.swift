@@ -32,6 +32,9 @@ package struct RowFollower {
 
   package init() {}
 
+  /// Whether a row has been followed to this key.
+  package func hasReached(_ key: [UInt8]) -> Bool { origins[key] != nil }
+
   /// Returns one outcome for each of the scan's `keys`, which must be locked. `lock` locks further keys. Throws 53200.
   package mutating func follow(
     _ keys: [[UInt8]], _ environment: any StorageEnvironment, lock: ([[UInt8]]) throws -> Void

@@ -54,7 +54,9 @@ final class InterceptedModifyOperator: ModifyOperator {
     let key = refresher.keys[0].bytes
     let mode: LockMode = isDeletion ? .update : .noKeyUpdate
     let latest = try context.changedKeys.contains(key) ? nil : context.writes.lock(key, mode)
-    try checkUnchangedByRoutines(key, scanned: refresher.storedRows[0].bytes, locked: latest)
+    if !refresher.hasReached(key) {
+      try checkUnchangedByRoutines(key, scanned: refresher.storedRows[0].bytes, locked: latest)
+    }
     return try refresher.refresh(with: [latest], lockedFor: mode, writer.primary) == 1
   }
 

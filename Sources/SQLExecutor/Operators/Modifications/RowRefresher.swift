@@ -47,6 +47,9 @@ final class RowRefresher {
   /// Whether `keys` may differ from the keys that the scan has returned.
   var hasNewKeys: Bool { follower.hasFollowed }
 
+  /// Whether a row has been followed to this key, so that the statement itself may have written it.
+  func hasReached(_ key: [UInt8]) -> Bool { follower.hasReached(key) }
+
   /// Takes all the steps below for rows that the statement's `WriteSet` has locked. Returns the number of rows that remain.
   @inline(__always) func refresh(with latest: [[UInt8]?], lockedFor mode: LockMode, _ layout: TableLayout) throws -> Int
   {

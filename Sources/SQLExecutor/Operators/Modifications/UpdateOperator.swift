@@ -81,7 +81,7 @@ final class UpdateOperator: ModifyOperator {
       latest.append(!context.changedKeys.isEmpty && context.changedKeys.contains(key) ? nil : writes[key])
     }
     if context.callsVolatileRoutine {
-      for row in 0..<count {
+      for row in 0..<count where !refresher.hasReached(keys[row]) {
         try checkUnchangedByRoutines(keys[row], scanned: refresher.storedRows[row].bytes, locked: latest[row])
       }
     }
