@@ -191,7 +191,8 @@ class Basics(Case):
         texts += [self.cluster.call("GET", path).json for path in ("/v1/audit", "/v1/diagnostics")]
         self.assertNotIn(PASSWORD, str(texts) + pathlib.Path(self.cluster.path, "n1/out").read_text())
         for code in "$b$begin create subscription s connection ? publication p", "execute format(?, ?); end$$", "http://kept":
-            self.assertIn(code, str(texts))
+            # An audit record is a JSON text, in which slashes are escaped.
+            self.assertIn(code, str(texts).replace("\\", ""))
         token = self.cluster.make_token("watcher")
         with postgres.connect(self.cluster, dbname=self.name, user="watcher", password=token) as watcher:
             self.assertEqual(watcher.execute("select subname, subconninfo from pg_subscription").fetchall(), [("s", None)])
