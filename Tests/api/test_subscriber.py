@@ -180,7 +180,7 @@ class Basics(Case):
         self.target.execute(f"""
             create procedure plain() language plpgsql as $b$ begin {self.creation()}; /* {PASSWORD} */ end $b$;
             create function quoted(a text default $$PASSWORD={PASSWORD}$$) returns text language sql as 'select ''{uri}''';
-            create function harmless() returns text language sql as $$ select 'http://kept' $$;
+            create function harmless() returns text language sql as $$ select 'http://kept.example' $$;
             do $o$ begin create procedure built() language plpgsql as $$ begin
                 execute format('alter role watcher password %L', '{PASSWORD}'); end $$; end $o$""")
         self.target.execute(f"do $$ begin alter subscription s connection '{uri}'; end $$")
@@ -190,7 +190,7 @@ class Basics(Case):
         self.wait(lambda: "alter subscription s connection ?" in str(self.cluster.call("GET", "/v1/audit").json))
         texts += [self.cluster.call("GET", path).json for path in ("/v1/audit", "/v1/diagnostics")]
         self.assertNotIn(PASSWORD, str(texts) + pathlib.Path(self.cluster.path, "n1/out").read_text())
-        for code in "$b$begin create subscription s connection ? publication p", "execute format(?, ?); end$$", "http://kept":
+        for code in "$b$begin create subscription s connection ? publication p", "execute format(?, ?); end$$", "kept.example":
             # An audit record is a JSON text, in which slashes are escaped.
             self.assertIn(code, str(texts).replace("\\", ""))
         token = self.cluster.make_token("watcher")
