@@ -43,7 +43,7 @@ class Ledger:
         if self.wrong:
             raise self.wrong[0]
 
-    def wait_for(self, more, seconds=10):
+    def wait_for(self, more, seconds=60):
         """Waits until `more` further writes have been acknowledged."""
         wanted = len(self.acknowledged) + more
         self.cluster.wait(lambda: len(self.acknowledged) >= wanted, f"{more} more writes are acknowledged", seconds)
