@@ -115,7 +115,7 @@ extension Binder {
       } catch {
         throw SQLError(error).located(at: value.location)
       }
-      if type.category != .string, let constant = typed.constant { try count(constant: constant) }
+      if type.category != .string, let constant = typed.constant { try count(constant: constant, replacing: literal) }
       if type == .regclass, view == nil, !isBindingStored, case .int(let oid)? = typed.constant,
         literal.bytes.first?.isDigit == false
       {

@@ -78,6 +78,8 @@ package final class Binder {
   private var nodeCount = 0
   /// The estimated size of the expressions, with their constants.
   private var nodeBytes = 0
+  /// The part of `nodeBytes` for the texts of literals that no value has replaced.
+  private var literalTextBytes = 0
   /// Pays for the plan, which takes it over.
   private lazy var memory = MemoryReservation(context.memory)
 
@@ -224,14 +226,21 @@ package final class Binder {
     }
     guard expression.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
     nodeBytes += max(expression.arguments.count, 1) * MemoryLayout<Expression>.stride
-    if case .constant(let constant) = expression.operation { nodeBytes += constant.value.byteCount }
+    if case .constant(let constant) = expression.operation {
+      let bytes = constant.value.byteCount
+      nodeBytes += bytes
+      if expression.type == .unknown { literalTextBytes += bytes }
+    }
     if nodeBytes - memory.bytes > Self.unchargedBytesMax { try chargeMemory() }
     if nodeCount % 4_096 == 0 { try context.checkInterrupt() }
   }
 
-  /// Counts the value of a literal, which can be much larger than its text. Throws 53200.
-  func count(constant: Datum) throws {
-    nodeBytes += constant.byteCount
+  /// Counts the value of a literal instead of its text, which can be much smaller or larger. Throws 53200.
+  func count(constant: Datum, replacing text: Datum) throws {
+    // One literal can be converted several times.
+    let replacedBytes = min(text.byteCount, literalTextBytes)
+    literalTextBytes -= replacedBytes
+    nodeBytes += constant.byteCount - replacedBytes
     try chargeMemory()
     try context.checkInterruptOccasionally()
   }
