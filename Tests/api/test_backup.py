@@ -420,7 +420,8 @@ class WithSQL(BackupCase):
             self.assertTrue(done.returncode == 0 or "still has the storage" in done.stderr, done.stderr)
             return done.returncode == 0
 
-        self.database.cluster.wait(succeeds, "the restore succeeds", 120, pause=1)
+        # If the node has not noticed a brief restore, unused storage from that backup stays until the survey, every five minutes.
+        self.database.cluster.wait(succeeds, "the restore succeeds", 420, pause=1)
 
     def test_tables_keep_their_indexes_and_sequences(self):
         def sql(cluster, statement):

@@ -5,6 +5,7 @@ import FSPGWire
 import FSPrimitives
 import FSRing
 import FSSQL
+import FSSQLCatalog
 import FSSQLSession
 import FSSQLSubscriber
 import FSSQLSystemCatalog
@@ -235,6 +236,11 @@ final class SQLSessions {
 
   /// Called periodically on the leader of the system shard, while the cluster has SQL tables.
   func sweepIfDue(at now: Instant) {
+    // A backup can include unused storage, which only a survey finds. So one is due when the restore ends.
+    guard node.catalog.table(named: StorageName.restoreMarker) == nil else {
+      nextSweep = now
+      return
+    }
     guard now >= nextSweep else { return }
     nextSweep = now + Self.sweepInterval
     engine.sweeps.requestSurvey()
