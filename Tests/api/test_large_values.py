@@ -146,6 +146,7 @@ class Megabytes(Values, Case):
 
 
 @marks.full
+@marks.alone
 class Largest(Values, Case):
     nodes, size = 3, 64 * MIB
 
