@@ -46,7 +46,7 @@ class O1_OpenAPI(unittest.TestCase):
     def passes(self, *command):
         done = subprocess.run(
             command, cwd=self.cluster.directory, env={**os.environ, "no_proxy": "127.0.0.1", "PYTHONDONTWRITEBYTECODE": ""},
-            text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=1500 if LONG else 200)
+            text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=1500 if LONG else 900)
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
 

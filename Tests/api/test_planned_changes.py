@@ -150,6 +150,7 @@ class Clients:
 
 
 @marks.full
+@marks.alone
 class PlannedChanges(Case):
     def test_clients_that_never_retry_see_no_error(self):
         self.sql.execute("create table receipts (id serial primary key)")

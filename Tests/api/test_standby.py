@@ -108,6 +108,7 @@ class Guide(Case):
 
 @marks.full
 class Standby(Case):
+    @marks.alone
     def test_the_largest_values_are_copied_and_followed(self):
         query = "select id, n, length(body), md5(body) from t order by id"
         with postgres.connect(self.east.cluster) as primary, postgres.connect(self.west.cluster) as standby:
