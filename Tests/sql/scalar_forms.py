@@ -51,7 +51,7 @@ FUNCTIONS = """
     ({timestamp}, {timestamp}) overlaps ({timestamp}, {timestamp}); ({timestamp}, {interval}) overlaps ({timestamp}::date, {interval})
     date_bin({interval}, {timestamp}, {timestamp}); date_trunc('day', {timestamp}::timestamptz, 'Asia/Kolkata')
     make_timestamptz(2020, 3, 29, {int4}, 0, 0.5, 'Europe/Paris'); to_char({interval}, 'HH24:MI:SS.FF2')
-    to_char({timestamp}, '{moment}'); to_timestamp(to_char({timestamp}, 'IYYY-IW-ID SSSS'), 'IYYY-IW-ID SSSS'); to_date(to_char({timestamp}, 'J'), 'J')
+    to_char({timestamp}, '{timeformat}'); to_timestamp(to_char({timestamp}, 'IYYY-IW-ID SSSS'), 'IYYY-IW-ID SSSS'); to_date(to_char({timestamp}, 'J'), 'J')
     to_char({numeric}, '{digits}'); to_char({int4}, '{digits}'); to_number({numeric}::text, 'S9999D999')
     regexp_count({varchar}, {text}, {int4}); regexp_instr({varchar}, '(a)(.)', 1, {int4}, 1, 'i', 2); regexp_substr({varchar}, '[a-c]+', {int4})
     regexp_like({varchar}, {text}, 'i'); regexp_replace({varchar}, {text}, '-', 1, {int4}); substring({varchar} similar '%#"b_#"%' escape '#')
@@ -65,7 +65,7 @@ PATH_EXPRESSIONS = """
     '{mode}{value}'::jsonpath; jsonb_path_query_first({jsonb}, '({path} - 1).abs()')
 """
 PRODUCTIONS = {
-    "moment": ["Y,YYY BC CC", "FMRM DDth", "IDDD W WW", "J SSSS FF3", "DAY a.m."],
+    "timeformat": ["Y,YYY BC CC", "FMRM DDth", "IDDD W WW", "J SSSS FF3", "DAY a.m."],
     "digits": ["RN", "9.99EEEE", "9999PR", "FM9999th", "99V99", "SG0999.9", "L9G999"],
     "mode": ["", "lax ", "strict "],
     "value": ["{path}", "{path}", "{path}{step}", "-{path}", "{path} + 1", "2 * ({path} % 2)", "1 / {path}"],
