@@ -3,6 +3,7 @@
 #include "walk.h"
 #include <execinfo.h>
 #include <link.h>
+#include <setjmp.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
@@ -30,6 +31,9 @@ static int log_descriptor, writes_json;
 static atomic_int reporter;
 static char line[16 << 10];
 static size_t line_length;
+// Where the reporter continues after a fault in the unwinder, while `is_unwinding` is set.
+static sigjmp_buf after_unwinding;
+static volatile sig_atomic_t is_unwinding;
 
 static int note_segments(struct dl_phdr_info *object, size_t size, void *unused) {
   const char *slash = strrchr(object->dlpi_name, '/');
@@ -106,19 +110,28 @@ static void append_frame(uintptr_t address) {
 // Whether a process sent the signal, as `kill` and `abort` do. Otherwise an instruction caused it.
 static int was_sent(const siginfo_t *information) { return information->si_code <= 0; }
 
-static void flush_line(void) {
-  // Nothing can be done about an error.
-  (void)!write(log_descriptor, line, line_length);
-  line_length = 0;
+// Fills `frames` from the unwind tables, and returns their number. Unlike fs_walk_stack, this works in libraries that have no
+// frame pointers, but a damaged stack can make it fault. The handler then runs again and jumps back here, and the result is 0.
+static int unwind(void **frames) {
+  sigset_t faults, previous;
+  sigemptyset(&faults);
+  sigaddset(&faults, SIGSEGV);
+  sigaddset(&faults, SIGBUS);
+  volatile int depth = 0;
+  if (sigsetjmp(after_unwinding, 1) == 0) {
+    is_unwinding = 1;
+    pthread_sigmask(SIG_UNBLOCK, &faults, &previous);
+    depth = backtrace(frames, FS_PROFILE_DEPTH_MAX);
+    pthread_sigmask(SIG_SETMASK, &previous, NULL);
+  }
+  is_unwinding = 0;
+  return depth;
 }
 
-// Appends the callers of the interrupted instruction, which the C library finds with the unwind tables. Unlike
-// fs_walk_stack, this works in libraries that have no frame pointers, but a damaged stack can make it fault. So what is
-// known already is written first.
+// Appends the callers of the interrupted instruction, if the unwinder can find them.
 static void append_unwound_callers(uintptr_t interrupted) {
-  flush_line();
   void *frames[FS_PROFILE_DEPTH_MAX];
-  int depth = backtrace(frames, FS_PROFILE_DEPTH_MAX);
+  int depth = unwind(frames);
   // The first frames are those of this handler.
   int index = 0;
   while (index < depth && (uintptr_t)frames[index] != interrupted) index++;
@@ -161,7 +174,8 @@ static void write_report(const char *name, const siginfo_t *information, const u
     append_unwound_callers(frames[0]);
   }
   append(writes_json ? "\"}\n" : "\n");
-  flush_line();
+  // One write, so that no line of another thread gets into the middle. Nothing can be done about an error.
+  (void)!write(log_descriptor, line, line_length);
 }
 
 static void handle(int number, siginfo_t *information, void *context) {
@@ -173,6 +187,8 @@ static void handle(int number, siginfo_t *information, void *context) {
   } else if (reporter != fs_thread_id()) {
     // Another thread has failed first. Give it time to finish its report.
     sleep(1);
+  } else if (is_unwinding) {
+    siglongjmp(after_unwinding, 1);
   }
   // The previous action is the default one, or the handler of a sanitizer or of Swift's backtracer.
   sigaction(number, &signals[index].previous, NULL);

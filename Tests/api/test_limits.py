@@ -214,10 +214,11 @@ class RetainedMemory(NodeCase):
 
 class FatalSignals(NodeCase):
     def die_of(self, number):
-        """Returns the last line of the log."""
+        """Returns the report's line of the log. Other threads may have written lines after it."""
         self.process.send_signal(number)
         self.assertEqual(self.process.wait(timeout=60), -number)
-        return self.cluster.log_end(1, lines=1)
+        (report,) = (line for line in self.cluster.log_end(1, lines=1000).splitlines() if "fatal signal" in line)
+        return report
 
     def test_the_log_has_the_signal_and_a_backtrace(self):
         self.start()
