@@ -32,12 +32,19 @@ package final class SlotSweeper {
     let checksRetention = session.host.now >= nextRetentionCheck
     if checksRetention { nextRetentionCheck = session.host.now + Self.retentionInterval }
     for slot in slots {
-      let database = try store.database(of: slot)
+      guard let database = try store.database(of: slot) else {
+        // Its name is already free, so taking the lock would make the creation of another slot with that name fail.
+        try store.remove(slot)
+        continue
+      }
       let lock = SlotLock(slot.name, in: store)
-      if slot.isTemporary || database == nil, try !lock.isTaken(), try lock.acquire(waits: false) {
+      // It may have been listed during its creation. Locking it after that would make its consumer fail to connect.
+      if slot.isTemporary, try !lock.isTaken(), try store.slot(named: slot.name)?.isTemporary == true,
+        try lock.acquire(waits: false)
+      {
         defer { lock.release() }
         _ = try Self.removingIfAbandoned(slot.name, in: store)
-      } else if checksRetention, let database {
+      } else if checksRetention {
         _ = try LogNumbering(database: database, store: store).checkRetention(of: slot)
       }
     }
