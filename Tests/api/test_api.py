@@ -625,14 +625,15 @@ class A5_Identity(Case):
         self.expect(401, "unauthenticated", "GET", "/v1/nothing", token=None)
 
     def test_a_token_expires_while_its_connection_is_open(self):
-        token = cluster.make_token("admin", seconds=2)
+        token = cluster.make_token("admin", seconds=5)
         connection = frames.Connection(cluster.ports[0], f"{cluster.path}/ca/nodes.pem", token)
         seen = []
         for stream in (1, 3):
             connection.send(connection.headers(stream, "GET", "/v1/tables/none"))
             connection.read_until(frames.HEADERS, stream)
             seen.append(connection.read_until(frames.DATA, stream)[3])
-            time.sleep(2.5)
+            if stream == 1:
+                time.sleep(5.5)
         connection.close()
         self.assertIn(b"table-not-found", seen[0])
         self.assertIn(b"unauthenticated", seen[1])
