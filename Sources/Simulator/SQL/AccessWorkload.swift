@@ -64,7 +64,12 @@ final class AccessWorkload {
 
   private func checkPolicies(of role: String, _ reader: SQLConnection, administrator: SQLConnection) throws(SQLError) {
     guard administrator.engine.directory.clusterVersion >= .second else { return }
-    if !log.hasPolicies {
+    var hasPolicies = log.hasPolicies
+    // The promotion of a standby may have lost them.
+    if hasPolicies, world.site != nil {
+      hasPolicies = try !administrator.query("select 1 from pg_policy where polname = 'hidden'").isEmpty
+    }
+    if !hasPolicies {
       try administrator.query(
         """
         alter table accounts enable row level security;
