@@ -7,8 +7,8 @@ let isFuzzing = Context.environment["FILESTORE_FUZZ"] != nil
 /// FILESTORE_THREADS reduces the package to the targets that start threads, and their tests. Pure targets start none.
 let hasThreadsOnly = Context.environment["FILESTORE_THREADS"] != nil
 
-/// FILESTORE_OPTIMIZED optimizes our libraries in debug builds and keeps their assertions. Tests under the address
-/// sanitizer would otherwise take five times as long.
+/// FILESTORE_OPTIMIZED optimizes the targets in `busyInTests` in debug builds, and keeps their assertions. Tests under the
+/// address sanitizer would otherwise take five times as long.
 let isOptimized = Context.environment["FILESTORE_OPTIMIZED"] != nil
 
 /// FILESTORE_TEST_TARGETS, which Tests/unit sets, lists the test targets to build, separated by spaces. SwiftPM links all
@@ -26,8 +26,16 @@ let strict: [SwiftSetting] =
     .treatAllWarnings(as: .error),
   ] + (isFuzzing ? [.unsafeFlags(["-sanitize=fuzzer,address", "-enable-testing"])] : [])
 
-let optimized: [SwiftSetting] =
-  isOptimized ? [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))] : []
+/// The targets in which the tests spend most of their time. For the others, optimizing takes longer than it saves.
+let busyInTests: Set = [
+  "FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSJournal", "FSStore", "FSVectors", "FSTables", "FSPlacement",
+  "FSCheckers", "FSNode", "FSSimulator", "FSRing", "FSVolume", "FSTransport", "FSSealing",
+]
+
+func optimized(_ name: String) -> [SwiftSetting] {
+  guard isOptimized, busyInTests.contains(name) else { return [] }
+  return [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+}
 
 /// Library modules have the prefix `FS`, because target names must be unique across an application's whole package
 /// graph. Their folders do not.
@@ -44,7 +52,7 @@ func target(
   _ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = [], path: String? = nil
 ) -> Target {
   .target(
-    name: name, dependencies: dependencies, path: path ?? folder(name), swiftSettings: strict + more + optimized)
+    name: name, dependencies: dependencies, path: path ?? folder(name), swiftSettings: strict + more + optimized(name))
 }
 
 /// Settings for targets on the request path that other packages cannot depend on. Run-time exclusivity checks are off
