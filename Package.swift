@@ -298,7 +298,7 @@ let package = Package(
     .testTarget(
       name: "SQLTests",
       dependencies: ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives", "TestSQL"],
-      exclude: ["Scripts"], swiftSettings: strict),
+      exclude: ["Golden", "Scripts"], swiftSettings: strict),
     tests("RingTests", ["FSRing", "FSFiber", "FSPrimitives"]),
     tests("VolumeTests", ["FSVolume", "FSRing", "FSPrimitives"]),
     tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),

@@ -1,6 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSchema
 import FSTables
 import Testing
 
@@ -69,6 +70,61 @@ import Testing
     let sent = LinkRequest(clusterID: "west", record: record).encoded
     record.failover = nil
     #expect(sent == LinkRequest(clusterID: "west", record: record).encoded)
+  }
+
+  /// Checks the bytes of a record, and that they decode to the record.
+  private func check(_ record: LinkRecord, _ golden: String...) throws {
+    var writer = ByteWriter()
+    record.encode(into: &writer)
+    #expect(Hex.encode(writer.bytes) == golden.joined())
+    let decoded = try decode(writer.bytes) { (reader) throws(DecodeError) in try LinkRecord(from: &reader) }
+    #expect(decoded == record)
+  }
+
+  @Test func failoverSettingsHaveTheirGoldenBytes() throws {
+    var record = LinkRecord()
+    record.epoch = 3
+    record.term = 1
+    // The phase, five counters and two flags. The format of the peer and the flag for a handover follow.
+    let head = "077072696d61727903010000000000"
+    try check(record, head, "00", "00")
+
+    record.peer = LinkRecord.Peer(clusterID: "a", endpoints: ["b"], nodeAuthority: "c", clientAuthority: "d")
+    let peer = "016101016201630164"
+    try check(record, head, "01", "00", peer)
+    record.sequenceMargin = 7
+    try check(record, head, "02", "00", peer, "07000000", "00")
+
+    record.sequenceMargin = LinkRecord.standardSequenceMargin
+    let witness = FailoverRecord.Witness(clusterID: "e", endpoints: ["f"], authority: "g", token: "h")
+    record.failover = FailoverRecord(witness: witness, maxDataLoss: .seconds(10))
+    // The margin, a flag, the witness and the data loss. The stage and the candidacy follow.
+    let failover: String = ["a0860100", "01", "016501016601670168", "00e40b5402000000"].joined()
+    try check(record, head, "02", "00", peer, failover, "01", "00")
+    record.failover?.stage = .active
+    record.failover?.candidacy = .automatic
+    try check(record, head, "02", "00", peer, failover, "02", "01")
+
+    record.failover?.stage = .stopping
+    record.failover?.candidacy = .manual
+    let kept = TimeMark(Timestamp(5), DateTime(microseconds: 6))
+    record.handover = LinkRecord.Handover(kept: kept, start: Timestamp(7), isPlanned: true)
+    let handover: String = ["0500000000000000", "0600000000000000", "0700000000000000", "01"].joined()
+    try check(record, head, "02", "01", peer, failover, "03", "02", handover)
+  }
+
+  @Test func aPrimaryLeaseHasItsGoldenBytes() throws {
+    let now = Instant(nanoseconds: 100)
+    func expect(_ lease: PrimaryLease, _ golden: String...) throws {
+      let bytes = lease.encoded(at: now)
+      #expect(Hex.encode(bytes) == golden.joined())
+      let decoded = try decode(bytes) { (reader) throws(DecodeError) in try PrimaryLease(from: &reader, sentAt: now) }
+      #expect(decoded == lease)
+    }
+    var lease = PrimaryLease(term: 2, expiry: Instant(nanoseconds: 104), replicatedAt: Instant(nanoseconds: 99))
+    try expect(lease, "0200000000000000", "0400000000000000", "0100000000000000")
+    lease.replicatedAt = nil
+    try expect(lease, "0200000000000000", "0400000000000000", "ffffffffffffffff")
   }
 
   @Test func theMarginDoesNotExhaustASequence() throws {

@@ -57,7 +57,7 @@ import Testing
     #expect(follower.node.statistics.forwardsLost == 0)
   }
 
-  @Test func theMessagesHaveTheirDocumentedBytes() throws {
+  @Test func forwardAuditsHaveTheirGoldenBytes() throws {
     let messages: [PeerMessage] = [.forwardsPending([7]), .forwardsMissing([9])]
     var writer = ByteWriter()
     for message in messages { message.encode(into: &writer) }

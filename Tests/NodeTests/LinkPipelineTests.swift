@@ -100,6 +100,42 @@ import Testing
     #expect(IntentWriter.layers(of: rows[...], generation: 7) == expected)
   }
 
+  @Test func theMessagesOfWorkersHaveTheirGoldenBytes() throws {
+    func expect(_ body: LinkWorkMessage.Body, _ golden: String...) throws {
+      let message = LinkWorkMessage(page: 9, body: body)
+      var writer = ByteWriter()
+      message.encode(into: &writer)
+      let expected = "0900000000000000\(golden.joined())"
+      #expect(Hex.encode(writer.bytes) == expected)
+      let decoded = try decode(writer.bytes) { (reader) throws(DecodeError) in try LinkWorkMessage(from: &reader) }
+      #expect(decoded == message)
+    }
+    let zero = "0000000000000000"
+    let record: String = ["077072696d617279", "0000000000", "00000000"].joined()
+    var request = LinkRequest(clusterID: "c", record: LinkRecord(), pull: .backlog)
+    request.versions.supported = VersionRange(ClusterVersion.first...ClusterVersion.second)
+    request.versions.finalized = .second
+    try expect(.fetch(request), "01", "02", "0163", "010002000200", record, zero, zero, "04")
+
+    var response = LinkResponse(record: LinkRecord(), endpoints: ["e"])
+    response.clusterVersion = .second
+    response.backlogBytes = 300
+    try expect(
+      .fetched(response, rowCount: 3), "02", "03000000", record, "010165", "0200", "00", zero, "000000", "ac02")
+
+    let key = StateKey.rowPrefix(TableID(100))
+    let idText = "0000000000000102000000030a0b0c0d"
+    let id = try #require(TransactionID(text: idText.utf8))
+    let target = IntentTarget(transaction: id, anchor: key, generation: 4)
+    try expect(
+      .store(target, catalogVersion: Timestamp(5)), "03", idText, "052000000064", "04000000", "0500000000000000")
+    try expect(.stored([StoredIntents.Holder(shard: ShardID(300), key: key)]), "04", "01", "ac02", "052000000064")
+
+    let problem = Problem(.noQuorum, "x", retry: .later)
+    let reply: String = ["06", zero, "00", "00", "ffffffffffffffff", "00", "01"].joined()
+    try expect(.failed(problem), "05", reply, "17", "01", "0178", "000000", "00", zero, "01000000")
+  }
+
   @Test func theMessagesOfWorkersSurviveEncoding() throws {
     let key = StateKey.rowPrefix(TableID(100))
     let id = TransactionID(begin: Timestamp(3), coordinator: NodeID(1), user: "u")

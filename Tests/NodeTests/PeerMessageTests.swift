@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPlacement
 import FSPrimitives
 import FSRaft
@@ -277,6 +278,39 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     let memory: [UInt8] = [6, 0x81, 1]
     let expected = head + node + limits + leader + state + follower + disk + scrub + memory + [0, 0]
     #expect(encoded([.statusReply(id: 1, PeerSamples.status)]) == expected.withLength())
+  }
+
+  @Test func operationsOfClusterVersionTwoHaveTheirGoldenBytes() throws {
+    func expect(_ operation: Operation, _ golden: String...) throws {
+      var writer = ByteWriter()
+      operation.encode(into: &writer)
+      #expect(Hex.encode(writer.bytes) == golden.joined())
+      let decoded = try decode(writer.bytes) { (reader) throws(DecodeError) in try Operation(from: &reader) }
+      #expect(decoded == operation)
+    }
+    try expect(.lease(.share), "32", "01")
+    try expect(.lease(.renew(term: 7, isEnforced: true)), "32", "02", "0700000000000000", "01")
+    try expect(.lease(.status), "32", "03")
+    try expect(.delete(PeerSamples.path, .ifInline), "04", "0174", "056125324662", "03")
+
+    let idText = "0000000000000102000000030a0b0c0d"
+    let id = try #require(TransactionID(text: idText.utf8))
+    var request = ShardRequest(id, .abort([0x20, 0, 0, 0, 0x64, 0x61]))
+    request.freesSpace = true
+    try expect(.shard(request), "29", idText, "00", "c801", "0a", "06200000006461")
+
+    let measure = ChangeRequest(ChangeSpan([TableID(100)]), .measure(after: Timestamp(7)), entriesMax: 2, bytesMax: 3)
+    try expect(.changes(measure), "23", "01640000000000", "02000000", "03000000", "05", "0700000000000000")
+  }
+
+  @Test func theResponseToMeasureHasItsGoldenBytes() throws {
+    var response = ChangeResponse(covered: ChangeSpan([TableID(100)]))
+    response.bytes = 300
+    let zero = "0000000000000000"
+    let golden: [String] = ["01640000000000", zero, zero, zero, "00", "00", "00", "ac02"]
+    #expect(Hex.encode(response.encoded) == golden.joined())
+    let decoded = try decode(response.encoded) { (reader) throws(DecodeError) in try ChangeResponse(from: &reader) }
+    #expect(decoded == response)
   }
 
   /// Covers the kinds of message that have no golden test of their own.

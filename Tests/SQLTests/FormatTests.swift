@@ -1,8 +1,11 @@
 import FSEncoding
+import FSSQLCatalog
 import FSSchema
 import FSTables
+import Foundation
 import Testing
 
+@testable import FSSQLDecoding
 @testable import TestSQL
 
 /// The stored forms of Docs/Formats-sql.md.
@@ -49,5 +52,95 @@ import Testing
       rows.map { String(decoding: $0.value, as: UTF8.self).replacing(/16385\.\w{6}\./, with: "16385.NONCE.") } == [
         expected
       ])
+  }
+
+  /// Each text has every optional member, because decoding ignores a member that has been renamed.
+  @Test func subscriptionsAndSlotsHaveTheirGoldenText() throws {
+    func check<Record: Codable>(_ type: Record.Type, _ text: String) throws {
+      #expect(String(decoding: try Record(json: Array(text.utf8)).json, as: UTF8.self) == text)
+    }
+    let failure = #"{"code":"23505","detail":"d","lsn":7,"message":"m","remedy":"r"}"#
+    try check(
+      SubscriptionDescriptor.self,
+      #"""
+      {"cluster":"c","comment":"x","database":5,"disablesOnError":true,"failure":\#(failure),"ignoredTable":"t",\#
+      "isBinary":false,"isEnabled":true,"name":"s","oid":9,"owner":"admin","publications":["p"],"revision":2,\#
+      "secretConnection":"host=a password=b","shownConnection":"host=a","skipLSN":7,"slot":"s","synchronousCommit":"off"}
+      """#)
+    try check(
+      SubscriptionStatus.self,
+      #"""
+      {"applyErrors":1,"copyErrors":2,"heartbeat":3,"launcher":4,"node":"n1","progress":{"copyingTable":5,\#
+      "failure":\#(failure),"isStreaming":true,"lagMilliseconds":6,"processID":7,"receivedAt":8,"receivedLSN":9,\#
+      "rowsCopied":10,"sentAt":11},"revision":12}
+      """#)
+    try check(SubscriptionPosition.self, #"{"epoch":1,"lsn":2,"system":"3","time":4}"#)
+    try check(
+      SubscribedTable.self, #"{"columns":[{"modifier":-1,"name":"k","type":23}],"copiedAt":1,"oid":2,"sourceOID":3}"#)
+    try check(LogHead.self, #"{"epoch":1,"position":{"lsn":{"position":2},"through":3}}"#)
+    try check(
+      SlotRecord.self,
+      #"""
+      {"confirmed":{"position":4},"epoch":1,"group":"g","isTemporary":false,"name":"s","processID":5,\#
+      "restart":{"lsn":{"position":2},"through":3},"subscription":"x"}
+      """#)
+  }
+}
+
+/// Each script `Golden/NAME.sql` has one statement per line, and `NAME.txt` lists the rows that it leaves in storage.
+///
+/// The names of Swift's properties and cases are part of the catalog's format. After a renaming, every other test would pass, and an
+/// upgraded cluster would lose its triggers or policies without an error.
+@Suite struct StoredStateTests {
+  private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Golden")
+  private let node = MemoryNode()
+
+  private static func names() throws -> [String] {
+    let files = try FileManager.default.contentsOfDirectory(atPath: folder.path)
+    return files.filter { $0.hasSuffix(".sql") }.map { String($0.dropLast(4)) }.sorted()
+  }
+
+  private func lines(of file: String) throws -> [String] {
+    let text = try String(contentsOf: Self.folder.appending(path: file), encoding: .utf8)
+    return text.split(separator: "\n").map(String.init)
+  }
+
+  @Test(arguments: try names())
+  func scriptsLeaveTheirGoldenRows(name: String) throws {
+    let statements = try lines(of: name + ".sql").filter { !$0.hasPrefix("--") }
+    for (statement, result) in zip(statements, node.run(statements)) {
+      #expect(result.first?.hasPrefix("ERROR") != true, "\(statement): \(result)")
+    }
+    let actual = node.directory.tables.sorted { $0.id < $1.id }.flatMap(listing).map(masked)
+    if (try? lines(of: name + ".txt")) == actual { return }
+    let copy = FileManager.default.temporaryDirectory.appending(path: "filestore-golden-\(name).txt")
+    try (actual.joined(separator: "\n") + "\n").write(to: copy, atomically: true, encoding: .utf8)
+    Issue.record("the stored rows have changed: diff \(Self.folder.path)/\(name).txt \(copy.path)")
+  }
+
+  /// Returns the name and the rows of a table, unless it is empty.
+  private func listing(of table: Table) -> [String] {
+    let hasTextKeys = table.name.hasSuffix(".catalog") || table.name == "sql.access"
+    let rows = node.rows(of: table).compactMap { row -> String? in
+      let key = Array(row.key.dropFirst(StateKey.rowPrefixBytes))
+      let value = Array(KeyValueTable.value(in: row.row))
+      guard hasTextKeys else { return "\(Hex.encode(key)) \(Hex.encode(value))" }
+      let name = String(decoding: key.dropLast(KeyValueTable.keyTerminator.count), as: UTF8.self)
+      // Versions are random, and one entry of the log shows its form.
+      if name == "version" || name.hasPrefix("log/") && name != "log/2" { return nil }
+      if value.isEmpty { return name }
+      let isText = value.allSatisfy { (0x20...0x7E).contains($0) }
+      return name + " " + (isText ? String(decoding: value, as: UTF8.self) : Hex.encode(value))
+    }
+    return rows.isEmpty ? [] : ["# " + table.name] + rows
+  }
+
+  /// Hides what is random, and the version of a collator, which depends on the installed ICU.
+  private func masked(_ line: String) -> String {
+    let masks = [
+      (#"(sql\.\w+\.\d+)\.\w{6}\."#, "$1.NONCE."), (#"[^"]+(#\d+")"#, "VERSION$1"),
+      (#"("[A-Za-z]*[vV]ersion"):"\d{2,}[.\d]+""#, #"$1:"ICU""#),
+    ]
+    return masks.reduce(line) { $0.replacingOccurrences(of: $1.0, with: $1.1, options: .regularExpression) }
   }
 }

@@ -75,6 +75,29 @@ import Testing
         == [1, 3, 1, 1, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0] + table.description.encoded())
   }
 
+  @Test func aSubscriptionMoveHasItsGoldenBytes() throws {
+    let move = SubscriptionCommand.move(name: "s", to: TableID(100))
+    var writer = CommandWriter()
+    writer.subscription(move)
+    let golden: [String] = ["011b", "07", "64000000", "0173"]
+    #expect(hex(writer.bytes) == golden.joined())
+    let fields: [UInt8] = Array(writer.bytes.dropFirst(2))
+    let decoded = try decode(fields) { (reader) throws(DecodeError) in try SubscriptionCommand(from: &reader) }
+    #expect(decoded == move)
+  }
+
+  @Test func theInlineConditionHasItsGoldenBytes() throws {
+    let table = try makeTable(simple)
+    let delete = try command { (writer) throws(Rejection) in
+      try bytes("a").withBytes { (path) throws(Rejection) in try writer.delete(table, path: path, condition: .ifInline)
+      }
+    }
+    let golden: [String] = ["0101", "03", "03", "01000000", "0800", "2000000064610001", "00000000"]
+    #expect(hex(delete) == golden.joined())
+    let decoded: Condition? = delete.withUnsafeBytes { OperationView(single: $0)?.condition }
+    #expect(decoded == Condition.ifInline)
+  }
+
   @Test func aBatchHasItsGoldenBytes() throws {
     var shard = Shard()
     _ = try shard.create(simple)

@@ -218,6 +218,92 @@ import Testing
     #expect(shard.entries.map { "\(hex($0.key)) \(hex($0.value))" } == expected)
   }
 
+  @Test func lockModesHaveTheirGoldenBytes() throws {
+    let modes: [LockMode] = [
+      .share, .update, .keyShare, .noKeyUpdate, .accessShare, .shareUpdateExclusive, .tableShare, .exclusive,
+    ]
+    #expect(modes == LockMode.allCases)
+    let codes: [UInt8] = modes.map { $0.rawValue }
+    let tags: [UInt8] = modes.map { IntentTag.put($0) }
+    #expect(hex(codes) == "0102030405060708")
+    #expect(hex(tags) == "1101131415161718")
+    for (index, mode) in modes.enumerated() {
+      let decoded = try LockMode.decode(codes[index])
+      #expect(decoded == mode)
+      #expect(IntentTag.mode(of: tags[index]) == mode)
+    }
+  }
+
+  @Test func aRequestToStoreLocksHasItsGoldenBytes() throws {
+    var row = RowWrite(key: a, version: seven, row: nil, generation: 4)
+    row.mode = .keyShare
+    row.releasesLock = true
+    var write = WriteRequest(key: a, rows: [row], anchor: b, prepares: false)
+    write.storesLocks = true
+    let request = ShardRequest(id, .write(write))
+    var writer = ByteWriter()
+    request.encode(into: &writer)
+    let golden: [String] = [
+      Golden.id, "00", "c801", "07", Golden.a,  // header, kind, key
+      "01", Golden.a, Golden.seven, "00", "04000000", "07",  // one write, which ends with its mode and flag
+      Golden.b, "04",  // anchor, flags
+    ]
+    try check(request, writer.bytes, golden) { (reader) throws(DecodeError) in try ShardRequest(from: &reader) }
+  }
+
+  /// Returns the key and the value of each entry in hexadecimal.
+  private func hexEntries(of shard: TransactionShard) -> [String] {
+    shard.entries.map { "\(hex($0.key)) \(hex($0.value))" }
+  }
+
+  @Test func storedLocksAndWeakIntentsHaveTheirGoldenBytes() throws {
+    let shard = try TransactionShard(version: 0x1FF)
+    var lock = RowWrite(key: shard.key("a"), version: nil, row: nil, generation: 4)
+    lock.mode = .keyShare
+    var request = WriteRequest(key: lock.key, rows: [lock], anchor: lock.key, prepares: false)
+    request.storesLocks = true
+    try shard.send(id, .write(request))
+    let row = "0001000100000000000000010078"
+    var intent = RowWrite(key: shard.key("b"), version: nil, row: Hex.decode(row.utf8), generation: 4)
+    intent.mode = .noKeyUpdate
+    try shard.send(id, .write(WriteRequest(key: intent.key, rows: [intent], anchor: lock.key, prepares: false)))
+
+    let locked = "00000064610001"
+    let written = "00000064620001"
+    let begin = "0000000000000102"
+    let participant: [String] = [
+      Golden.id, "0820", locked, "0820", locked, "0820", written,  // anchor, lowest and highest key
+      "0200000000000000", Golden.zero,  // intents and locks, not prepared
+      "02", "0100000000000000",  // flags, stored locks
+      Golden.zero, "00", "00",
+    ]
+    let expected: [String] = [
+      "34\(written)\(begin)00000004 14\(row)",
+      "35\(begin)0000000420\(written) ",
+      "36\(begin) \(participant.joined())",
+      "39\(locked)\(begin) 03",
+      "3a\(begin)20\(locked) ",
+    ]
+    #expect(hexEntries(of: shard) == expected)
+    shard.audit()
+
+    let stored: [UInt8] = try #require(Hex.decode(participant.joined().utf8))
+    let decoded: Participant? = stored.withUnsafeBytes { Participant($0) }
+    #expect(decoded?.intents == 2)
+    #expect(decoded?.storedLocks == 1)
+  }
+
+  @Test func theSchemaEpochHasItsGoldenBytes() throws {
+    let shard = try TransactionShard(version: 0x1FF)
+    let expected: [String] = ["2c00 0700000000000000"]
+    // The second command decodes the stored epoch, and keeps it because it is higher.
+    for epoch in [seven, Timestamp(6)] {
+      try shard.send(id, .raiseSchemaEpoch(shard.key("a"), to: epoch))
+      #expect(hexEntries(of: shard) == expected)
+    }
+    shard.audit()
+  }
+
   @Test func anUnknownFormatOrKindIsNotTakenForAMalformedCommand() {
     var shard = Shard()
     let replies: [CommandResult] = [

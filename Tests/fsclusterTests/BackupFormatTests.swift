@@ -1,3 +1,4 @@
+import FSAdmin
 import FSEncoding
 import FSPrimitives
 import FSSealing
@@ -5,6 +6,7 @@ import Foundation
 import Testing
 
 @testable import FSBackup
+@testable import FSMigration
 @testable import fscluster
 
 @Suite struct BackupFormatTests {
@@ -63,6 +65,40 @@ import Testing
       for length in 0..<golden.count {
         #expect(throws: BackupError.self) { try BackupRecord.parse(golden.part(0, length), of: file) }
       }
+    }
+  }
+
+  @Test func aRestoreMarkerHasItsGoldenText() throws {
+    func expect(_ state: RestoreMarker.State, _ golden: String) throws {
+      let text = String(decoding: BackupArchive.json(state), as: UTF8.self)
+      #expect(text == golden)
+      let decoded = try JSONDecoder().decode(RestoreMarker.State.self, from: Data(golden.utf8))
+      #expect(decoded == state)
+    }
+    var state = RestoreMarker.State(target: "t", timestamp: 9, full: BackupID(sequence: 12, random: "0000abcd"))
+    try expect(state, #"{"files":0,"full":{"random":"0000abcd","sequence":12},"target":"t","timestamp":9}"#)
+    state.id = 5
+    state.tables = "ab"
+    state.lastTable = 101
+    state.files = 3
+    let complete = """
+      {"files":3,"full":{"random":"0000abcd","sequence":12},"id":5,"lastTable":101,"tables":"ab","target":"t",\
+      "timestamp":9}
+      """
+    try expect(state, complete)
+  }
+
+  @Test func aMigrationRecordHasItsGoldenText() throws {
+    let phases: [(MigrationRecord.Phase, String)] = [
+      (.following, "following"), (.draining, "draining"), (.switched, "switched"), (.complete, "complete"),
+      (.returned, "returned"),
+    ]
+    for (phase, name) in phases {
+      let record = MigrationRecord(name: "m", origin: "7_5", phase: phase, identities: ["16384": "DEFAULT"])
+      let golden = #"{"identities":{"16384":"DEFAULT"},"name":"m","origin":"7_5","phase":"\#(name)"}"#
+      #expect(Console.json(record) == golden)
+      let decoded = try JSONDecoder().decode(MigrationRecord.self, from: Data(golden.utf8))
+      #expect(Console.json(decoded) == golden)
     }
   }
 
