@@ -123,7 +123,7 @@ enum PublicationListing {
       guard let state = record.text("sender_state"), let user = record.text("usename"),
         view.session.access.canSee(rowOf: user)
       else { return nil }
-      var row = record.row(copied.map(PostgresTables.field))
+      var row = Row(record.row(copied.map(PostgresTables.field)))
       row["usesysid"] = SystemView.roleOID(user)
       row["client_addr"] = record.text("client_addr").map(SessionEndpoints.address) ?? .null
       row["backend_xmin"] = Datum.null

@@ -98,7 +98,7 @@ struct InformationSchema {
 
   private func naming(_ relation: Relation) -> Row { naming("table", relation.identity.schema, relation.identity.name) }
 
-  func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.merge($1) { _, later in later } } }
+  func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.assign($1) } }
 
   private func owns(_ relation: Relation) -> Bool { principal.owns(view.session.securable(relation)) }
 

@@ -106,7 +106,8 @@ struct LockListing {
   ) {
     let values = Self.identityColumns.map { identity[$0] ?? .null }
     guard listed.insert([.text(type), .text(owner.virtualID), .text(mode.lockName)] + values).inserted else { return }
-    var row = SystemTable.Row(uniqueKeysWithValues: zip(Self.identityColumns, values))
+    var row: SystemTable.Row = [:]
+    for (column, value) in zip(Self.identityColumns, values) { row[column] = value }
     row["locktype"] = .text(type)
     row["virtualtransaction"] = .text(owner.virtualID)
     row["pid"] = owner.processID.map(Datum.int) ?? .null

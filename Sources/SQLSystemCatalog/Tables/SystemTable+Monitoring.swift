@@ -54,7 +54,7 @@ extension SystemTable {
   {
     table(oid, name, columns) { session, columns in
       try ClusterReport(kind, session).records().filter { session.access.canSee(rowOf: $0.text("user_name")) }.map {
-        $0.row(columns)
+        Row($0.row(columns))
       }
     }
   }
@@ -66,7 +66,7 @@ extension SystemTable {
       first
     }
     return activity.sessions.filter { session.access.canSee(rowOf: $0.text("usename")) }.map { record in
-      var row = record.row(columns)
+      var row = Row(record.row(columns))
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
       row["usesysid"] = record.text("usename").map(SystemView.roleOID) ?? .null
       row["client_addr"] = record.text("client_addr").map(SessionEndpoints.address) ?? .null
@@ -91,12 +91,13 @@ extension SystemTable {
     return try ClusterReport(.activity, session).records("sessions").compactMap { record -> Row? in
       guard let command = record.text("command") else { return nil }
       func number(_ name: String) -> Datum { record.integer(name).map(Datum.int) ?? .null }
-      let details: Row = [
+      let details: [String: Datum] = [
         "relid": number("relid"), "command": .text(command), "type": .text("PIPE"),
         "bytes_processed": number("bytes_processed"), "bytes_total": .int(0),
         "tuples_processed": number("tuples_processed"), "tuples_excluded": .int(0),
       ]
-      var row = session.access.canSee(rowOf: record.text("usename")) ? details : details.mapValues { _ in Datum.null }
+      let isVisible = session.access.canSee(rowOf: record.text("usename"))
+      var row = Row(isVisible ? details : details.mapValues { _ in Datum.null })
       row["pid"] = number("pid")
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
       row["datname"] = record.text("datname").map(Datum.text) ?? .null
@@ -108,7 +109,7 @@ extension SystemTable {
     let activity = try ClusterActivity(session)
     let idle = Set(activity.sessions.filter { $0.text("state") != "active" }.compactMap { $0.integer("pid") })
     return activity.transactions.filter { session.access.canSee(rowOf: $0.text("user_name")) }.map { record in
-      var row = record.row(columns)
+      var row = Row(record.row(columns))
       // The coordinator counts a session's transaction as running for its whole life.
       if record.integer("pid").map(idle.contains) == true { row["state"] = .text("idle") }
       return row
@@ -121,7 +122,7 @@ extension SystemTable {
     return activity.lockWaits.compactMap { wait in
       let waiter = activity.waiter(of: wait)
       guard session.access.canSee(rowOf: waiter?.text("user_name")) else { return nil }
-      var row = wait.row(columns)
+      var row = Row(wait.row(columns))
       row["pid"] = waiter?.integer("pid").map(Datum.int) ?? .null
       row["user_name"] = waiter?.text("user_name").map(Datum.text) ?? .null
       row["table_name"] =

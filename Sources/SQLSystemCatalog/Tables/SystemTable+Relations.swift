@@ -239,14 +239,15 @@ extension SystemTable {
     func row(_ oid: OID, _ name: String, _ kind: String, _ columns: [UInt16], isValidated: Bool = true, _ own: Row)
       -> Row
     {
-      let common: Row = [
+      var row: Row = [
         "oid": .integer(oid), "conname": .text(name), "contype": .text(kind), "conkey": list(columns),
         "connamespace": .integer(table.schema),
         "convalidated": .bool(isValidated), "conrelid": .integer(table.oid), "conislocal": .bool(true),
         "connoinherit": .bool(true),
         "confupdtype": .text(" "), "confdeltype": .text(" "), "confmatchtype": .text(" "),
       ]
-      return own.merging(common) { own, _ in own }
+      row.assign(own)
+      return row
     }
     let keys = table.allIndexes.compactMap { index in
       index.constraint.map {

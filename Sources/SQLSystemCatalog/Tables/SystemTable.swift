@@ -9,7 +9,7 @@ import FSSQLTypes
 package final class SystemTable: Sendable {
   /// The values by column name. A missing value is null in `information_schema`, and false, zero or null elsewhere.
   /// In `information_schema`, a column `X_catalog` has the database's name wherever `X_schema` has a value.
-  package typealias Row = [String: Datum]
+  package typealias Row = SystemRow
   typealias MakeRows = @Sendable (SystemView) throws -> [Row]
   /// The key columns by name. A table that has any must compute its rows from `SystemView.sources`.
   typealias Keys = KeyValuePairs<String, SystemKey>
@@ -17,6 +17,8 @@ package final class SystemTable: Sendable {
   let descriptor: SystemTableDescriptor
   /// For each column, its meaning if it is a key.
   private let keys: [SystemKey?]
+  /// Never iterated.
+  private let positionsByName: [String: Int]
   private let makeRows: MakeRows
   /// Returns the rows that describe built-in objects, which are the same in every database and for every user.
   private let makeBuiltInRows: MakeRows?
@@ -74,6 +76,7 @@ package final class SystemTable: Sendable {
     }
     precondition(described.count == named.count, "each key of \(name) is one of its columns")
     descriptor = SystemTableDescriptor(oid: oid, schema: schema.oid, name: name, columns: fields, keys: described)
+    positionsByName = Dictionary(uniqueKeysWithValues: fields.enumerated().map { ($0.element.name, $0.offset) })
     makeRows = rows
     makeBuiltInRows = builtInRows
   }
@@ -94,13 +97,13 @@ package final class SystemTable: Sendable {
     if let wanted { view.sources = try sources(of: wanted, view) }
     let builtInMatches = wanted.map(builtIn.rows)
     let rows = try makeRows(view)
-    func values(at position: Int) -> [Datum] {
-      builtIn.vector(position, rows: builtInMatches) + vector(position, of: rows)
-    }
+    let stored = positions.map { namesDatabase($0) ? $0 + 1 : $0 }
+    let computed = vectors(stored, of: rows)
     let database = Datum.text(view.names.database)
-    let vectors = positions.map { position in
-      guard namesDatabase(position) else { return values(at: position) }
-      return values(at: position + 1).map { $0.isNull ? .null : database }
+    let vectors = positions.indices.map { index -> [Datum] in
+      let known = builtIn.vector(stored[index], rows: builtInMatches)
+      let values = known.isEmpty ? computed[index] : known + computed[index]
+      return stored[index] == positions[index] ? values : values.map { $0.isNull ? .null : database }
     }
     return (vectors, (builtInMatches?.count ?? builtIn.count) + rows.count)
   }
@@ -122,15 +125,18 @@ package final class SystemTable: Sendable {
   private func loadBuiltInRows(_ view: SystemView) throws -> BuiltInRows {
     if let known = builtInRows.withLock({ $0 }) { return known }
     let rows = try makeBuiltInRows?(view) ?? []
-    let loaded = BuiltInRows(vectors: columns.indices.map { vector($0, of: rows) }, keys: descriptor.keys)
+    let loaded = BuiltInRows(vectors: vectors(Array(columns.indices), of: rows), keys: descriptor.keys)
     builtInRows.withLock { $0 = loaded }
     return loaded
   }
 
-  private func vector(_ position: Int, of rows: [Row]) -> [Datum] {
-    let column = columns[position]
-    let missing = missingValue(of: column.type)
-    return rows.map { $0[column.name] ?? missing }
+  /// Returns the values of the columns at `positions`, which may repeat.
+  private func vectors(_ positions: [Int], of rows: [Row]) -> [[Datum]] {
+    let missingValues = positions.map { missingValue(of: columns[$0].type) }
+    let vectors = Row.transpose(rows, missingValues: missingValues) { name in
+      positionsByName[name].flatMap { positions.firstIndex(of: $0) }
+    }
+    return positions.compactMap { positions.firstIndex(of: $0) }.map { vectors[$0] }
   }
 
   private func missingValue(of type: SQLType) -> Datum {
