@@ -1,6 +1,7 @@
 """A cluster of three real nodes for one test run, with a client that records every error code it sees."""
 
 import base64
+import contextlib
 import functools
 import json
 import os
@@ -134,7 +135,18 @@ class Cluster:
     def resume(self, node):
         self.processes[node].send_signal(signal.SIGCONT)
 
+    def _save_coverage(self):
+        """Stops the nodes cleanly, because a killed process writes no profile."""
+        for process in self.processes.values():
+            process.send_signal(signal.SIGCONT)
+            process.terminate()
+        for process in self.processes.values():
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(timeout=40)
+
     def destroy(self, keep):
+        if "LLVM_PROFILE_FILE" in os.environ:
+            self._save_coverage()
         for process in self.processes.values():
             process.send_signal(signal.SIGCONT)
             process.kill()
