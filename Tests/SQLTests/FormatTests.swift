@@ -138,7 +138,8 @@ import Testing
   /// Hides what is random, and the version of a collator, which depends on the installed ICU.
   private func masked(_ line: String) -> String {
     let masks = [
-      (#"(sql\.\w+\.\d+)\.\w{6}\."#, "$1.NONCE."), (#"[^"]+(#\d+")"#, "VERSION$1"),
+      (#"sql\.\w+\.(\d+)\.\w{6}\."#, "sql.TOKEN.$1.NONCE."), (#"("(token|incarnation)"):[^,}]+"#, "$1:RANDOM"),
+      (#"[^"]+(#\d+")"#, "VERSION$1"),
       (#"("[A-Za-z]*[vV]ersion"):"\d{2,}[.\d]+""#, #"$1:"ICU""#),
     ]
     return masks.reduce(line) { $0.replacingOccurrences(of: $1.0, with: $1.1, options: .regularExpression) }
