@@ -228,9 +228,14 @@ final class SQLSessions {
   func launchSubscriptions() {
     guard launcher == nil, node.catalog.table(named: SubscriptionStore.tableName) != nil else { return }
     launcher = try? start(.service, deliver: { _ in }) { [subscriptions] fiber, engine, _ in
-      SubscriptionLauncher(subscriptions, engine: engine, host: fiber, spawn: fiber.startService).run()
+      let launcher = SubscriptionLauncher(
+        subscriptions, engine: engine, host: fiber, spawn: fiber.startService, leadsTable: fiber.leadsTable)
+      launcher.run()
     }
   }
+
+  /// Whether any lane of this node leads the first shard of a stored table.
+  func leadsTable(named name: String) -> Bool { node.leadingLane(ofTable: name) != nil }
 
   // MARK: - Sweeping
 
