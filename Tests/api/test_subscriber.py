@@ -15,7 +15,7 @@ import psycopg
 
 import marks
 import postgres
-from client import Client, retrying
+from client import Client, Connections, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
 from source_server import PASSWORD, SourceServer
 
@@ -555,7 +555,7 @@ class Placement(Case):
     def test_a_new_subscription_runs_on_the_leader_of_its_database(self):
         self.both(SIMPLE)
         self.source.execute("create publication p for all tables")
-        client = Client(self.cluster).using({"fs-schema": "fs_storage"})
+        client = Client(Connections(self.cluster), "t").using({"fs-schema": "fs_storage"})
         table, = (one["name"] for one in client.call("GET", "/v1/tables").json["tables"] if one["name"].endswith(".t"))
         shard, = retrying(client.call, "GET", f"/v1/shards?table={table}").json["shards"]
         misplaced = []
