@@ -15,7 +15,6 @@ import psycopg
 
 import marks
 import postgres
-from client import Client, Connections, retrying
 from cluster import FSCLUSTER, Cluster, free_ports
 from source_server import PASSWORD, SourceServer
 
@@ -546,28 +545,6 @@ class Operations(Case):
         self.stops("55000", "another cluster")
         self.alter("enable")
         self.assert_equal("t")
-
-
-@marks.full
-class Placement(Case):
-    nodes = 3
-
-    def test_a_new_subscription_runs_on_the_leader_of_its_database(self):
-        self.both(SIMPLE)
-        self.source.execute("create publication p for all tables")
-        client = Client(Connections(self.cluster), "t").using({"fs-schema": "fs_storage"})
-        table, = (one["name"] for one in client.call("GET", "/v1/tables").json["tables"] if one["name"].endswith(".t"))
-        shard, = retrying(client.call, "GET", f"/v1/shards?table={table}").json["shards"]
-        misplaced = []
-        for leader in ["n1", "n2", "n3"] * 2:
-            retrying(client.call, "POST", f"/v1/shards/{shard['id']}/leader", {"to": leader}, seconds=60)
-            self.target.execute(self.creation())
-            self.wait(lambda: self.status()["state"] == "streaming")
-            if self.status()["node"] != leader:
-                misplaced.append(leader)
-            self.target.execute("drop subscription s")
-        # A stall can cost the leader its head start.
-        self.assertLessEqual(len(misplaced), 1, misplaced)
 
 
 @marks.full

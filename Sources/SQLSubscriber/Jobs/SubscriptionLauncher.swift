@@ -8,7 +8,6 @@ import Synchronization
 /// Keeps a worker running for each enabled subscription that this node has claimed.
 ///
 /// Every node polls the subscriptions. It claims one that has no node, or whose heartbeat it has not seen change for `claimTimeout`.
-/// The node that leads the database's shard has a head start, because any other has to forward each lock and each row to it.
 /// A claim only avoids wasted work: `SubscriptionPosition` keeps two workers from both committing.
 package final class SubscriptionLauncher {
   /// Runs a body in a new session with this pid. Returns a function that terminates the session, or nil if none can be started.
@@ -22,7 +21,6 @@ package final class SubscriptionLauncher {
   private let service: SubscriptionService
   private let session: SessionState
   private let spawn: Spawn
-  private let leadsTable: (String) -> Bool
   private let id: UInt64
   private var running: [Running] = []
   /// When each subscription's heartbeat was first seen. Iterated only where the order does not matter.
@@ -32,15 +30,8 @@ package final class SubscriptionLauncher {
   private static let idlePollInterval = Nanoseconds.milliseconds(500)
   private static let heartbeatInterval = Nanoseconds.milliseconds(700)
   private static let claimTimeout = Nanoseconds.seconds(5)
-  /// Exceeds `idlePollInterval`, so that the leader polls within it.
-  private static let leaderHeadStart = Nanoseconds.seconds(1)
 
-  /// `leadsTable` returns whether this node leads the stored table with a name.
-  package init(
-    _ service: SubscriptionService, engine: SQLEngine, host: any SessionHost, spawn: @escaping Spawn,
-    leadsTable: @escaping (String) -> Bool
-  ) {
-    self.leadsTable = leadsTable
+  package init(_ service: SubscriptionService, engine: SQLEngine, host: any SessionHost, spawn: @escaping Spawn) {
     self.service = service
     self.spawn = spawn
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
@@ -88,9 +79,7 @@ package final class SubscriptionLauncher {
     if summary.status.launcher == id {
       guard job == nil || age >= Self.heartbeatInterval else { return }
     } else {
-      let timeout = summary.status.launcher == nil ? .zero : Self.claimTimeout
-      guard age >= timeout else { return }
-      guard try age >= timeout + Self.leaderHeadStart || leadsDatabase(summary.definition.database) else { return }
+      guard summary.status.launcher == nil || age >= Self.claimTimeout else { return }
     }
     guard try claim(summary, reporting: job, store), job == nil else { return }
     let next = SubscriptionJob(summary.definition)
@@ -99,10 +88,6 @@ package final class SubscriptionLauncher {
       next.hasEnded.store(true, ordering: .releasing)
     }
     if let terminate { running.append(Running(job: next, terminate: terminate)) }
-  }
-
-  private func leadsDatabase(_ oid: OID) throws -> Bool {
-    try session.databases().contains { $0.oid == oid && leadsTable($0.catalogName) }
   }
 
   /// Writes a heartbeat, unless another node has written one since `summary` was read.

@@ -228,14 +228,9 @@ final class SQLSessions {
   func launchSubscriptions() {
     guard launcher == nil, node.catalog.table(named: SubscriptionStore.tableName) != nil else { return }
     launcher = try? start(.service, deliver: { _ in }) { [subscriptions] fiber, engine, _ in
-      let launcher = SubscriptionLauncher(
-        subscriptions, engine: engine, host: fiber, spawn: fiber.startService, leadsTable: fiber.leadsTable)
-      launcher.run()
+      SubscriptionLauncher(subscriptions, engine: engine, host: fiber, spawn: fiber.startService).run()
     }
   }
-
-  /// Whether any lane of this node leads the first shard of a stored table.
-  func leadsTable(named name: String) -> Bool { node.leadingLane(ofTable: name) != nil }
 
   // MARK: - Sweeping
 

@@ -147,8 +147,6 @@ final class SessionFiber: @unchecked Sendable {
     return { [fiber] in fiber.onLane { started.terminate(isDisconnected: false) } }
   }
 
-  func leadsTable(named name: String) -> Bool { fiber.onLane { home.sessions.leadsTable(named: name) } }
-
   /// Returns to the lane for good, and releases the client's handler, which holds this object.
   func finish() {
     fiber.move(to: .lane)
