@@ -220,8 +220,9 @@ struct RoutineListing {
         row[noun + "_name"] = .text(relation.identity.name)
         if !byColumn { rows.append(row) }
         for column in relation.columns where byColumn && routine.uses(column: column.id, of: oid) {
-          row["column_name"] = .text(column.name)
-          rows.append(row)
+          var columnRow = row
+          columnRow["column_name"] = .text(column.name)
+          rows.append(columnRow)
         }
       }
     }

@@ -11,7 +11,7 @@ package struct SystemRow: ExpressibleByDictionaryLiteral, Equatable, Sendable {
 
   init(_ values: [String: Datum]) { assignments = values.map { ($0.key, $0.value) } }
 
-  /// Reading takes linear time.
+  /// Reading takes linear time. Each assignment makes the row longer, so a loop should assign to copies of a common row.
   subscript(column: String) -> Datum? {
     get { assignments.last { $0.0 == column }?.1 }
     set {

@@ -79,8 +79,9 @@ extension SystemTable {
   @Sendable private static func updateColumnRows(_ view: SystemView) throws -> [Row] {
     var rows: [Row] = []
     for (trigger, relation) in view.triggers {
-      guard var row = try naming(trigger, of: relation, view) else { continue }
+      guard let common = try naming(trigger, of: relation, view) else { continue }
       for column in relation.columns where trigger.columns.contains(column.id) {
+        var row = common
         row["event_object_column"] = .text(column.name)
         rows.append(row)
       }
