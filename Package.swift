@@ -26,7 +26,7 @@ let strict: [SwiftSetting] =
     .treatAllWarnings(as: .error),
   ] + (isFuzzing ? [.unsafeFlags(["-sanitize=fuzzer,address", "-enable-testing"])] : [])
 
-/// The targets in which the tests spend most of their time. For the others, optimizing takes longer than it saves.
+/// The node, the simulator and the libraries below them. Optimizing the others too more than doubles the build time.
 let busyInTests: Set = [
   "FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSJournal", "FSStore", "FSVectors", "FSTables", "FSPlacement",
   "FSCheckers", "FSNode", "FSSimulator", "FSRing", "FSVolume", "FSTransport", "FSSealing",
