@@ -19,6 +19,8 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
   package static let first = ClusterVersion(1)
   /// The version of release 1.1.
   package static let second = ClusterVersion(2)
+  /// The version of release 1.2.
+  package static let third = ClusterVersion(3)
   /// The version that adds `UpgradeCommand.setTestNote`. No release supports it.
   package static let testNote = ClusterVersion(VersionRange.release.newest.rawValue + 1)
 
@@ -41,7 +43,7 @@ package struct VersionRange: Hashable, Sendable, CustomStringConvertible {
   package init(_ range: ClosedRange<ClusterVersion>) { (oldest, newest) = (range.lowerBound, range.upperBound) }
 
   /// The range of this release.
-  package static let release = VersionRange(ClusterVersion.first...ClusterVersion.second)
+  package static let release = VersionRange(ClusterVersion.first...ClusterVersion.third)
   /// The range with which this release plays the part of the next one in tests.
   package static let nextRelease = VersionRange(release.oldest...ClusterVersion.testNote)
   /// The environment variable that selects `nextRelease` if it is `on`.
