@@ -253,6 +253,12 @@
     case exclusionReadsOldSnapshot = "exclusion-reads-old-snapshot"
     /// A commit does not repeat the checks of deferred unique and exclusion constraints.
     case deferredConflictForgotten = "deferred-conflict-forgotten"
+    /// A serializable transaction commits although a table that it has read has got other storage.
+    case replacedTableIgnored = "replaced-table-ignored"
+    /// A serializable transaction commits although an index that it has read is no longer maintained.
+    case replacedIndexIgnored = "replaced-index-ignored"
+    /// A serializable transaction commits although a table that it has read has got other partitions.
+    case newPartitionIgnored = "new-partition-ignored"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?
