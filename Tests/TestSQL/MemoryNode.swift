@@ -34,7 +34,7 @@ final class MemoryNode {
     largeValues: LargeValueSettings = LargeValueSettings(), loads: LoadSettings = LoadSettings()
   ) {
     directory = TableDirectory(
-      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .second : .first)
+      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .third : .first)
     engine = SQLEngine(
       version: "test", builtIns: SystemCatalog(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,

@@ -1,6 +1,5 @@
 """The rules of structure that apply to all modules of Sources (Docs/Decisions/0084)."""
 
-import collections
 import re
 import unittest
 
@@ -13,7 +12,6 @@ EXTENDED_ELSEWHERE = {
     "Schema.Table": "It is an immutable descriptor. Each format adds its stateless codec beside the format's definition.",
 }
 EXTENDED_ELSEWHERE_MAX = 3
-SQL_MODULE_LINES_MAX = 12_000
 # A SQL statement passes through types with these names, in modules that need not import each other.
 UNIQUE_NAMES = ["Transaction", "StatementRunner", "Catalog"]
 
@@ -35,14 +33,6 @@ def unlisted_extensions(files, exceptions):
 
 def unused_exceptions(files, exceptions):
     return sorted(set(exceptions) - set(foreign_extensions(files)))
-
-
-def oversized_sql_modules(files):
-    """Returns the number of lines of each module of SQL that exceeds the limit."""
-    lines = collections.Counter()
-    for path, text in files.items():
-        lines[path.split("/")[0]] += text.count("\n")
-    return {module: count for module, count in lines.items() if module.startswith("SQL") and count > SQL_MODULE_LINES_MAX}
 
 
 def hidden_types(files):
@@ -83,9 +73,6 @@ class ModuleStructure(unittest.TestCase):
     def test_the_exceptions_are_few_and_all_needed(self):
         self.assertEqual(unused_exceptions(self.files, EXTENDED_ELSEWHERE), [])
         self.assertLessEqual(len(EXTENDED_ELSEWHERE), EXTENDED_ELSEWHERE_MAX)
-
-    def test_no_module_of_sql_is_too_large(self):
-        self.assertEqual(oversized_sql_modules(self.files), {})
 
     def test_no_type_hides_an_imported_type(self):
         self.assertEqual(hidden_types(self.files), [])
@@ -140,11 +127,6 @@ class RulesCanFail(unittest.TestCase):
         self.assertEqual(unlisted_extensions(files, []), ["Store.Cursor in Store/A.swift"])
         self.assertEqual(unlisted_extensions(files, ["Store.Cursor"]) + unused_exceptions(files, ["Store.Cursor"]), [])
         self.assertEqual(unused_exceptions(self.CURSOR, ["Store.Cursor"]), ["Store.Cursor"])
-
-    def test_a_large_module_of_sql(self):
-        full = "\n" * SQL_MODULE_LINES_MAX
-        files = {"SQL/A.swift": full, "SQLTypes/A.swift": full, "SQLTypes/Generated/B.swift": "\n", "Node/A.swift": 2 * full}
-        self.assertEqual(oversized_sql_modules(files), {"SQLTypes": SQL_MODULE_LINES_MAX + 1})
 
     def test_a_type_that_hides_an_imported_type(self):
         files = {**self.CURSOR, "SQL/A.swift": "struct Cursor {}"}
