@@ -410,9 +410,9 @@ final class Harness {
     }
   }
 
-  /// Raises the cluster version, which starts at 1, to 2. The system shard needs a leader.
+  /// Raises the cluster version, which starts at 1, to this release's newest. The system shard needs a leader.
   func finalize() {
-    for machine in machines { deliver(machine, .clusterVersionHeard(.second)) }
+    for machine in machines { deliver(machine, .clusterVersionHeard(VersionRange.release.newest)) }
     pass(.milliseconds(200))
   }
 

@@ -75,7 +75,7 @@ import struct FSTables.VersionRange
   @Test func anOldNodeBlocksFinalizingAndTheOthersCanStillRollBack() throws {
     let world = try makeWorld(upgraded: [1, 2])
     let problem = try execute(.upgrade(.finalize), on: world.machines[2], world).problem
-    #expect(problem?.detail.contains("n3 supports versions 1 to 2") == true)
+    #expect(problem?.detail.contains("n3 supports versions 1 to 3") == true)
     try restart(world.machines[0], with: .release, world)
     #expect(versions(world) == [.first, .first, .first])
   }
@@ -105,7 +105,7 @@ import struct FSTables.VersionRange
     world.interceptor = nil
     #expect(try wait(for: request, world).problem?.detail.contains("\(follower.identity.node) did not record") == true)
     #expect(versions(world) == [.first, .first, .first] && follower.node.failure == nil)
-    #expect(startupError(leader, with: .release, world).contains("is being finalized at version 3"))
+    #expect(startupError(leader, with: .release, world).contains("is being finalized at version 4"))
     try restart(follower, with: .nextRelease, world)
     _ = try world.elect()
     #expect(try execute(.upgrade(.finalize), on: follower, world).problem == nil)
@@ -131,7 +131,7 @@ import struct FSTables.VersionRange
     filter(world) { to, message in if case .raft = message { to == away.identity.node } else { false } }
     #expect(try execute(.upgrade(.finalize), on: leader, world).problem == nil)
     (world.isolated, world.interceptor) = ([away.identity.node.rawValue], nil)
-    #expect(startupError(away, with: .release, world).contains("but this binary supports versions 1 to 2"))
+    #expect(startupError(away, with: .release, world).contains("but this binary supports versions 1 to 3"))
     for number in 0..<100 { world.request(leader, .upgradeCommand(.setTestNote("\(number)"))) }
     world.pass(.seconds(1))
     #expect(away.node.catalog.clusterVersion == .first)
@@ -151,7 +151,7 @@ import struct FSTables.VersionRange
     follower.node.checkpointer.requestCheckpoints(2)
     world.pass(.seconds(2))
     follower.files.peers = [UInt8](repeating: 0, count: PeerMemory.fileBytes)
-    #expect(startupError(follower, with: .release, world).contains("was finalized at version 3"))
+    #expect(startupError(follower, with: .release, world).contains("was finalized at version 4"))
   }
 
   @Test func aBinaryThatHasDroppedTheClusterVersionDoesNotStart() throws {
@@ -164,8 +164,8 @@ import struct FSTables.VersionRange
     let machine = try world.join(4)
     world.deliver(machine, .clusterVersionHeard(next))
     world.settle()
-    #expect(machine.node.failure?.text.contains("was finalized at version 3") == true)
-    #expect(startupError(machine, with: .release, world).contains("was finalized at version 3"))
+    #expect(machine.node.failure?.text.contains("was finalized at version 4") == true)
+    #expect(startupError(machine, with: .release, world).contains("was finalized at version 4"))
   }
 
   @Test func aNewClusterStartsAtItsVersionEvenWithoutAllNodes() throws {

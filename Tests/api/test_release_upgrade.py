@@ -135,14 +135,14 @@ class WholeUpgradeFromPreviousRelease(Case):
                 counts_at_backup = (orders.count, len(transfers.receipts))
                 for place in (old_backup, chain):
                     self.command(east, "backup", "create", place, "--incremental")
-            restart_all(newest_version=2)
+            restart_all(newest_version=3)
             for feature in FEATURES:
                 self.assertRaises(errors.ObjectNotInPrerequisiteState, self.execute, east, 1, feature)
             with self.previous_release():
                 restart_all(newest_version=1)
-            restart_all(newest_version=2)
+            restart_all(newest_version=3)
             for site in (west, east):
-                self.assertIn("cluster version 2", self.command(site, "upgrade", "finalize", "--yes"))
+                self.assertIn("cluster version 3", self.command(site, "upgrade", "finalize", "--yes"))
                 work()
 
         mirror.catch_up(2)

@@ -1,4 +1,4 @@
-"""Tests rolling upgrades. With NEW in its environment, a program plays the next release: it supports cluster version 3,
+"""Tests rolling upgrades. With NEW in its environment, a program plays the next release: it supports cluster version 4,
 which adds the command behind `PUT /v1/upgrade/test-note`.
 
 If FS_PREVIOUS_RELEASE names a directory with the `filestored` and `fscluster` of release 1.0.0, the upgrade from that release is
@@ -24,7 +24,7 @@ from client import A, B, C, CUTS, NODES, Database, Problem, retrying
 from cluster import FILESTORED, FSCLUSTER, free_ports
 
 OLD, NEW = {}, {"FS_TEST_NEXT_RELEASE": "on", "FILESTORED_FAULTS": "on"}
-TOO_OLD = "the cluster was finalized at version 3, but this binary supports versions 1 to 2"
+TOO_OLD = "the cluster was finalized at version 4, but this binary supports versions 1 to 3"
 # The rows that are moved between, and the first key of the receipts.
 ACCOUNTS, RECEIPTS = {A: 100, B: 100, C: 100}, 1000
 
@@ -157,7 +157,7 @@ class Case(unittest.TestCase):
                 self.assertLess(time.monotonic(), end, statement)
 
     def finalize(self, site):
-        self.assertIn("cluster version 3", self.fscluster(0, "upgrade", "finalize", "--yes", site=site))
+        self.assertIn("cluster version 4", self.fscluster(0, "upgrade", "finalize", "--yes", site=site))
 
     def status(self, site):
         return retrying(site.client.call, "GET", "/v1/upgrade").json
@@ -187,7 +187,7 @@ class Case(unittest.TestCase):
                 env=os.environ | {"FS_TEST_NEXT_RELEASE": "on"})
             self.assertEqual(done.returncode, 1)
             self.assertIn(TOO_OLD, done.stderr)
-        self.assertIn("requires cluster version 3, but", self.fscluster(2, "inspect", "--data", home / "data", release=OLD))
+        self.assertIn("requires cluster version 4, but", self.fscluster(2, "inspect", "--data", home / "data", release=OLD))
         self.assertEqual(contents(), before)
         self.restart(site, NEW, node)
 
@@ -199,23 +199,23 @@ class Upgrade(Case):
         with Transfers(table) as load:
             self.assertEqual(self.status(site)["state"], "finalized")
             self.restart(site, NEW, 1, 2, load=load)
-            self.assert_blocked(site, "n3 supports versions 1 to 2")
+            self.assert_blocked(site, "n3 supports versions 1 to 3")
             self.assertIn("not-found", self.rejection(site, *note, node=3))
             site.cluster.stop(3)
             self.assertIn("n3 is not responding", self.rejection(site, "POST", "/v1/upgrade/finalize"))
             self.restart(site, NEW, 3, load=load)
             self.assertEqual(json.loads(self.fscluster(0, "upgrade", "status", "--json", site=site))["state"], "ready")
-            self.assertIn("requires cluster version 3, but the cluster is at version 2", self.rejection(site, *note))
+            self.assertIn("requires cluster version 4, but the cluster is at version 3", self.rejection(site, *note))
             self.fscluster(2, "upgrade", "finalize", site=site)
 
             self.restart(site, OLD, load=load)
-            self.assertEqual([node["newest_supported_version"] for node in self.status(site)["nodes"]], [2, 2, 2])
+            self.assertEqual([node["newest_supported_version"] for node in self.status(site)["nodes"]], [3, 3, 3])
             self.restart(site, NEW, load=load)
             self.finalize(site)
             for node in NODES:
                 retrying(site.client.via(node).call, *note)
             self.assertEqual(site.client.call("GET", "/v1/tables/fs_settings/rows/test_note").json["value"], note[2])
-            self.assertEqual(site.metrics("cluster_version", "oldest_supported_version", "newest_supported_version"), [9, 3, 9])
+            self.assertEqual(site.metrics("cluster_version", "oldest_supported_version", "newest_supported_version"), [12, 3, 12])
             self.assert_old_binary_declines(site, 2)
             load.advance()
         self.assertEqual(dict(retrying(table.scan)), load.rows)
@@ -224,28 +224,28 @@ class Upgrade(Case):
     def test_a_new_cluster_starts_at_the_newest_version_and_rejects_old_nodes(self):
         site = self.site(NEW)
         cluster = site.cluster
-        cluster.wait(lambda: site.client.call("GET", "/v1/cluster").json["cluster_version"] == 3, "the version is recorded")
+        cluster.wait(lambda: site.client.call("GET", "/v1/cluster").json["cluster_version"] == 4, "the version is recorded")
         token = self.fscluster(0, "token", "--join", site=site).splitlines()[0]
         address = f"127.0.0.1:{free_ports(1)[0]}"
         via = "--via", f"127.0.0.1:{cluster.ports[0]}", "--token", token, "--data", f"{cluster.directory}/far"
-        self.assertIn("the node's binary supports versions 1 to 2", self.fscluster(2, "join", *via, "--address", address, release=OLD))
-        self.assertIn("this release supports versions 1 to 2", self.fscluster(2, "join", "--address", address, site=site, release=OLD))
+        self.assertIn("the node's binary supports versions 1 to 3", self.fscluster(2, "join", *via, "--address", address, release=OLD))
+        self.assertIn("this release supports versions 1 to 3", self.fscluster(2, "join", "--address", address, site=site, release=OLD))
         self.assertEqual(len(self.status(site)["nodes"]), 3)
 
         with unittest.mock.patch.dict(os.environ, NEW):
             node = cluster.prepare()
         cluster.start(node)
         cluster.wait(lambda: TOO_OLD in cluster.log_end(node, 100), "the old node learns why it cannot join")
-        cluster.wait(lambda: "the binary of the peer supports versions 1 to 2" in cluster.log_end(1, 100), "n1 rejects it")
+        cluster.wait(lambda: "the binary of the peer supports versions 1 to 3" in cluster.log_end(1, 100), "n1 rejects it")
         self.assertEqual(self.status(site)["nodes"][3]["state"], "down")
 
     def test_a_backup_is_restored_only_at_its_version_or_later(self):
         source, target = self.site(NEW), self.site()
         source.create("accounts").write(ACCOUNTS)
         backups = f"{source.cluster.directory}/backups"
-        self.assertIn("this release supports versions 1 to 2", self.fscluster(2, "backup", "create", backups, site=source, release=OLD))
+        self.assertIn("this release supports versions 1 to 3", self.fscluster(2, "backup", "create", backups, site=source, release=OLD))
         self.fscluster(0, "backup", "create", backups, site=source)
-        self.assertIn("the backup was taken at cluster version 3", self.fscluster(2, "restore", backups, site=target))
+        self.assertIn("the backup was taken at cluster version 4", self.fscluster(2, "restore", backups, site=target))
         self.assertEqual(target.stored_tables(), set())
         self.restart(target, NEW)
         self.finalize(target)
@@ -306,7 +306,7 @@ class UpgradeFromPreviousRelease(Case):
             self.restart(site, OLD, 1, 2)
         self.work(site, "rolled_back")
         self.restart(site, OLD)
-        self.assertIn("cluster version 2", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
+        self.assertIn("cluster version 3", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
         self.execute(site, 3, self.GATED)
         self.work(site, "finalized")
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
@@ -437,13 +437,13 @@ class UpgradeWithStandby(Case):
         self.link(0, east, west)
         with Transfers(table) as load:
             self.restart(east, NEW, load=load)
-            self.assert_blocked(east, "The standby is at cluster version 2")
+            self.assert_blocked(east, "The standby is at cluster version 3")
             for release in (NEW, OLD):
                 self.restart(west, release, load=load)
                 self.restart(east, release, 1, load=load)
             self.restart(east, NEW, 1, load=load)
             self.restart(west, NEW, load=load)
-            self.assert_blocked(east, "The standby is at cluster version 2")
+            self.assert_blocked(east, "The standby is at cluster version 3")
             self.finalize(west)
 
             self.assertIn("could not follow the standby", self.fscluster(2, "dc", "switchover", "--yes", site=west))
@@ -468,16 +468,16 @@ class UpgradeWithStandby(Case):
     def test_a_standby_at_an_older_version_gets_no_changes(self):
         east, west = self.site(NEW), self.site()
         east.create("accounts").write(ACCOUNTS)
-        self.assertIn("the primary is at cluster version 3", self.link(2, east, west))
+        self.assertIn("the primary is at cluster version 4", self.link(2, east, west))
 
         linking = east.client.using({"authorization": "Bearer " + self.fscluster(0, "dc", "token", site=east).strip()})
         primary, standby = (site.client.call("GET", "/v1/replication/identity").json for site in (east, west))
-        with self.assertRaisesRegex(Problem, "the standby is at version 2"):
+        with self.assertRaisesRegex(Problem, "the standby is at version 3"):
             linking.call("POST", "/v1/replication/standby", standby)
         # A false version passes the check at linking, but not the one for each pull.
-        linking.call("POST", "/v1/replication/standby", standby | {"cluster_version": "3"})
+        linking.call("POST", "/v1/replication/standby", standby | {"cluster_version": "4"})
         west.client.call("POST", "/v1/replication/primary", primary)
-        self.wait_for_problem(west, "the standby is at version 2")
+        self.wait_for_problem(west, "the standby is at version 3")
         self.restart(west, NEW)
         self.finalize(west)
         self.wait_for_copy(west, ACCOUNTS)
