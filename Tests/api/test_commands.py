@@ -210,12 +210,13 @@ class Data(CommandTest):
         self.create(name, "x:y:text", "n,m:int64", "note:json:nullable", key='"n,m",x:y')
         self.fscluster("tables", "create", name, "k:text", "--key", "k", code=5)
         self.assertRegex(self.fscluster("tables").stdout, r"a/b, c\? +3 +range +n,m, x:y")
-        self.assertRegex(self.fscluster("tables", "describe", name).stdout, r"note +json +yes")
+        self.assertRegex(self.fscluster("tables", "describe", name).stdout, r"(?s)note +json +yes.*auto split +yes")
         description = self.fscluster("tables", "describe", name, "--json").stdout
         self.assertIn(json.loads(description), self.json_lines("tables")[0]["tables"])
         copy = self.fscluster("tables", "create", "copy", "--schema", "-", "--replicas", "2", "--no-auto-split", "--colocation", "g",
                               "--json", input=description)
         self.assertEqual(json.loads(copy.stdout), {**json.loads(description), "name": "copy", "replicas": 2, "auto_split": False, "colocation": "g"})
+        self.assertRegex(self.fscluster("tables", "describe", "copy").stdout, r"auto split +no")
         self.put(name, {"x:y": "a", "n,m": 1})
         self.assertEqual(self.json_lines("get", name, "1", "a", "--columns", '"n,m",note'), [{"n,m": 1, "note": None}])
         self.assertIn("--yes", self.fscluster("tables", "drop", name, input=name + "\n", code=2).stderr)

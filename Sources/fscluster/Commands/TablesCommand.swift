@@ -71,7 +71,7 @@ struct TablesCommand: ParsableCommand {
       let options: [[String]] = [
         ["primary key", key.joined(separator: ", ")], ["partition", text(description["partition"])],
         ["replicas", text(description["replicas"])],
-        ["auto split", text(description["auto_split"]) == "true" ? "yes" : "no"],
+        ["auto split", text(description["auto_split"]) == "false" ? "no" : "yes"],
       ]
       return Pretty.table(columns) + [""] + Pretty.table(options)
     }
