@@ -96,6 +96,18 @@ class Conversion(unittest.TestCase):
             self.assertEqual(patch(table.via(3))["columns"][-1]["name"], "note")
         self.assert_converted(table, writers.acknowledged)
 
+    def test_a_put_on_a_converted_table_needs_no_transaction(self):
+        table = database.create("commented")
+        self.sql.execute("comment on table commented is 'converted'")
+
+        def needs_no_transaction(node):
+            before = database.metrics("transactions_committed_total")
+            table.via(node).put(1, node)
+            return database.metrics("transactions_committed_total") == before
+
+        # Only the node that leads the database has this path, and it declines while its caches are cold.
+        database.wait(lambda: any(needs_no_transaction(node) for node in NODES), "a put is one command")
+
     def test_alter_table_loses_no_write_and_fails_no_request(self):
         notices = []
         self.sql.add_notice_handler(lambda notice: notices.append(notice.message_primary))

@@ -11,6 +11,8 @@ import FSTables
 ///
 /// The command is a batch that first checks the version of the table's descriptor. Every schema change locks and rewrites that row,
 /// so the put takes effect either before the change or not at all.
+///
+/// A put with an idempotency key never comes here, so the records that a converted table has inherited do not matter.
 final class BlindPut {
   /// The state key of the table's descriptor.
   let descriptorKey: [UInt8]
@@ -29,7 +31,7 @@ final class BlindPut {
   init?(_ table: RowTable, _ session: SessionState) throws {
     let descriptor = table.descriptor
     guard descriptor.indexes.isEmpty, descriptor.checks.isEmpty, descriptor.foreignKeys.isEmpty,
-      descriptor.referencedBy.isEmpty, descriptor.conversion == nil, descriptor.partitionOf == nil,
+      descriptor.referencedBy.isEmpty, descriptor.partitionOf == nil,
       !descriptor.columns.contains(where: { $0.type.hasDomains }), descriptor.triggers.isEmpty,
       descriptor.generatedPositions.isEmpty, descriptor.hints?[.replicaIdentity] == nil,
       descriptor.publications.allSatisfy({ $0.isWholeTable }),
