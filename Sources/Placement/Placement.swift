@@ -35,6 +35,8 @@ package struct PlacementSettings: Sendable {
   /// The row bytes and the requests per second at which a shard is split, or a colocated table is detached.
   package var splitBytes: UInt64 = 64 << 20
   package var splitLoad: UInt64 = 10_000
+  /// One in this many requests of a busy shard is sampled to find its split key. It is a power of two.
+  package var loadSamplePeriod: UInt32 = 16
   /// The shard of an SQL database is divided only beyond this size, or when its lane has been saturated for this long.
   package var databaseBytesMax: UInt64 = 4 << 30
   package var saturatedFor = Nanoseconds.seconds(60)
@@ -57,6 +59,14 @@ package struct PlacementSettings: Sendable {
   package var bytesSlack: UInt64 = 4 << 20
 
   package init() {}
+
+  /// Lowers the thresholds for load to their minimum, so that a few requests reach the code that runs only under load. For tests.
+  package mutating func minimizeLoadThresholds() {
+    splitLoad = 1
+    busyLoad = 1
+    loadSamplePeriod = 1
+    saturatedFor = .zero
+  }
 
   /// Returns the size of the rows at which the largest table is detached from the shard of an SQL database.
   ///

@@ -247,6 +247,8 @@
     case slotIgnoresUniqueOrder = "slot-ignores-unique-order"
     /// A transaction commits before its AFTER triggers run, which then write in a transaction of their own.
     case triggerNotAtomic = "trigger-not-atomic"
+    /// The sample of a shard's load takes the address of every request for a row's key.
+    case sampledKeyNotValidated = "sampled-key-not-validated"
     /// A writer looks for conflicting rows without locking their group.
     case exclusionNotLocked = "exclusion-not-locked"
     /// The check of an exclusion constraint reads at its statement's snapshot.

@@ -1,6 +1,7 @@
 import FSPlacement
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSTables
 import Testing
 
@@ -304,6 +305,24 @@ import Testing
     }
     let isNoted = String(decoding: try world.execute(.nodesStatus).body, as: UTF8.self).contains("one hot key")
     #expect(isNoted == (keys == 1) && (world.shards.count == 1) == (keys == 1))
+  }
+
+  /// Transactions address a shard by range bounds and key prefixes, and a client may send any bytes as a typed key.
+  @Test(arguments: [[], [0], [0x80, 0, 0], [UInt8](repeating: 0xFF, count: 9)] as [[UInt8]])
+  func aBusyShardDoesNotSampleAddressesThatAreNotRowKeys(address: [UInt8]) throws {
+    let world = try World(nodes: 1, more: autoSplit) { $0.placement.minimizeLoadThresholds() }
+    let table = try #require(world.catalog.table(named: "t"))
+    let write = TypedWrite(batch: [TypedWrite.Change(.delete, TableReference(table), key: address)])
+    let transaction = TransactionID(begin: Timestamp(1), coordinator: NodeID(1), user: "ada")
+    let check = ShardRequest(transaction, .checkActive(StateKey.rowPrefix(table.id) + address))
+    for _ in 0..<3 {
+      for _ in 0..<100 {
+        #expect(try world.execute(.write(write)).problem?.code == .invalidKey)
+        try world.execute(.shard(check))
+      }
+      world.harness.pass(.seconds(1))
+    }
+    #expect(world.shards.count == 1)
   }
 
   private func path(_ key: Int) -> RowPath { RowPath(table: "t", key: Array("\(key)".utf8)) }

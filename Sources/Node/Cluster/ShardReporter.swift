@@ -97,7 +97,7 @@ final class ShardReporter {
     }
     var key =
       bytes >= lane.settings.placement.splitBytes
-      ? middleKey(of: replica).map { ShardSpan.splitKey(near: $0, of: table) } : nil
+      ? middleKey(of: replica).flatMap { ShardSpan.splitKey(near: $0, of: table) } : nil
     if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
       key = sample.splitKey
       report.hasHotKey = key == nil

@@ -42,6 +42,7 @@ struct ShardPlace {
 /// - The system shard is never reported.
 final class ShardActivity {
   private let lane: Lane
+  private let loadSampleMask: UInt32
 
   /// The replicas to report at the end of this turn.
   private var changed: [Replica] = []
@@ -52,7 +53,9 @@ final class ShardActivity {
   private(set) var utilization = LaneUtilization()
 
   init(lane: Lane) {
+    precondition(lane.settings.placement.loadSamplePeriod.nonzeroBitCount == 1, "the period is a power of two")
     self.lane = lane
+    loadSampleMask = lane.settings.placement.loadSamplePeriod - 1
   }
 
   func noteChanged(_ replica: Replica) {
@@ -65,9 +68,10 @@ final class ShardActivity {
 
   /// Counts a request on the shard's leader. It `isRemote` if another lane has sent it.
   @inline(__always) func countLoad(_ replica: Replica, _ operation: Operation, isRemote: Bool = false) {
+    let isSampled = replica.place.requests & loadSampleMask == 0
     replica.place.requests &+= 1
     if isRemote { replica.place.remoteRequests &+= 1 }
-    if replica.place.requests % 16 == 1 { sampleLoad(replica, operation, isRemote: isRemote) }
+    if isSampled { sampleLoad(replica, operation, isRemote: isRemote) }
     if keySampler.isOn { sampleKey(replica, operation) }
   }
 
@@ -121,7 +125,7 @@ final class ShardActivity {
     machine.isShared && machine.catalog.ownTable?.description.isInSQLDatabase == true
   }
 
-  /// Returns a row's key. A shared shard is divided by table, so there it returns the table's row prefix, or
+  /// Returns a split point near the request's row, or nil if it names no row. A shared shard is divided by table, so there it returns the table's row prefix, or
   /// `LoadSample.undivided` for a request that uses several tables.
   private func sampledKey(of operation: Operation, in machine: ShardMachine) -> [UInt8]? {
     guard let table = machine.catalog.table(of: operation) else { return nil }

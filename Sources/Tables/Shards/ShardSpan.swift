@@ -101,8 +101,17 @@ package enum KeyPlace: Equatable, Sendable {
 }
 
 extension ShardSpan {
-  /// Returns a split point near a valid key, such that rows with the same first key value stay together.
-  package static func splitKey(near key: [UInt8], of table: Table) -> [UInt8] {
-    key.withBytes { Array($0.prefix(min(table.keyOffset + table.component(0, of: $0).count, keyBytesMax))) }
+  /// Returns a split point near an encoded key, such that rows with the same first key value stay together.
+  ///
+  /// Returns nil unless `key` is a row's whole key. Requests are also addressed by range bounds and key prefixes, and a
+  /// client's key is validated only when its request is executed.
+  package static func splitKey(near key: [UInt8], of table: Table) -> [UInt8]? {
+    key.withBytes { key in
+      #if PLANTED_BUGS
+        if PlantedBug.sampledKeyNotValidated.isPlanted { _ = table.component(0, of: key) }
+      #endif
+      guard table.isValidKey(key) else { return nil }
+      return Array(key.prefix(min(table.keyOffset + table.component(0, of: key).count, keyBytesMax)))
+    }
   }
 }
