@@ -16,6 +16,10 @@ struct Traits {
   /// moved. With `autoSplits`, shards are also split by size.
   var hasPlacement: Bool
   var autoSplits: Bool
+  /// The size at which a shard is split or a table is detached.
+  var splitBytes: UInt64 = 60_000
+  /// Whether every request counts as load, lanes are saturated at times, and the busiest keys are sampled.
+  var hasMinimalLoadThresholds = false
   /// Whether all tables start in a shared shard. With placement, they are detached from it during the run.
   var colocates: Bool
   /// Whether nodes have datacenter and zone labels and leader preferences.
@@ -133,6 +137,10 @@ struct Traits {
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
     if options.sql, options.scenario == nil { focus = options.focus ?? SQLFocus(seed: seed) }
     if focus != .mixed { concentrate(options) }
+    if hasPlacement, focus != .planned {
+      hasMinimalLoadThresholds = seed % 89 % 2 == 1
+      splitBytes = [60_000, 60_000, 4_000, 1][Int(seed % 101 % 4)]
+    }
     guard let scenario = options.scenario else { return }
     (initialVoters, hasChurn, hasTargetedCrashes, tablesMax) = (3, false, false, 0)
     if scenario.outageMax != nil { (hasLulls, isLogShort, hasPacer) = (false, false, true) }

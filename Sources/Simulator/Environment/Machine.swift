@@ -82,6 +82,8 @@ final class Machine {
   var turnsSinceWalk: UInt64 = 0
   /// The number of entries at that check.
   var walkLength: UInt64 = 0
+  /// When the node is next told its CPU use.
+  var loadMeasurementAt = Instant.zero
 
   init(index: Int, nodes: Int, lanes: Int, driftPerMillion: Int64, clockOffset: UInt64) {
     self.index = index

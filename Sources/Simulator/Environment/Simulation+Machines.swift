@@ -1,3 +1,5 @@
+import FSAPI
+import FSEncoding
 import FSJournal
 import FSNode
 import FSPrimitives
@@ -45,6 +47,7 @@ extension Simulation {
     guard machine.generation == generation, let node = machine.node else { return }
     if isPaused(machine) { return queue.add(.turnEnd(machine.index, generation: generation), at: machine.pausedUntil) }
     machine.isTurnScheduled = false
+    if traits.hasMinimalLoadThresholds { measureLoadWhenDue(of: machine, node) }
     if node.needsTurn { node.step(.turnEnded, at: machine.clock(now), into: &machine.effects) }
     var effects = NodeEffects()
     swap(&effects, &machine.effects)
@@ -55,6 +58,17 @@ extension Simulation {
     shareDirectory(of: machine)
     continueStopping(machine, drained: effects.drained)
     scheduleTick(machine)
+  }
+
+  /// Does what a server and `fscluster top` do periodically: reports the lane's CPU use, and reads the busiest keys.
+  /// The machines take turns at being saturated, so that others have spare capacity.
+  private func measureLoadWhenDue(of machine: Machine, _ node: Node) {
+    guard node.isOpen, now >= machine.loadMeasurementAt else { return }
+    machine.loadMeasurementAt = now + .milliseconds(200)
+    let isSaturated = (Int(now.nanoseconds / Nanoseconds.seconds(4).rawValue) + machine.index) % 3 == 0
+    node.step(.utilizationMeasured(percent: isSaturated ? 100 : 0), at: machine.clock(now), into: &machine.effects)
+    var json = JSONObjectWriter()
+    node.addDiagnostics(to: &json, includesKeys: true, NoSessions())
   }
 
   /// Returns whether to check the whole log. A log of n entries is checked every n turns, so the amortized cost is
@@ -262,4 +276,12 @@ extension Simulation {
     noteLogWrite(machine, DurableLogWrite(file: file, offset: Int(offset), count: bytes.count, id: id))
     stepNode(machine, .journal(.written(id)))
   }
+}
+
+/// The context of diagnostics on a node without a server, which knows no clients.
+private struct NoSessions: WorkloadContext {
+  func client(of session: SessionID) -> (processID: Int32, user: String, isIdle: Bool)? { nil }
+  func target(of key: [UInt8]) -> (lock: String, object: String?) { ("row", nil) }
+  func tableNames(of keys: [[UInt8]], for session: SessionID) -> [(object: String, table: String)] { [] }
+  var usage: [LimitUsage] { [] }
 }

@@ -193,10 +193,11 @@ extension Simulation {
     // In half of the seeds, groups quiesce during every longer pause instead of only in a lull.
     if options.seed % 2 == 0 { settings.raft.quiesceAfter = .milliseconds(70) }
     settings.raft.leases = traits.hasLeases
-    (settings.placement.splitBytes, settings.placement.deadAfter, settings.limits.mergeEntriesMax) = (
-      60_000, .seconds(3), 8
-    )
-    settings.placement.databaseBytesMax = settings.placement.splitBytes
+    settings.placement.deadAfter = .seconds(3)
+    settings.limits.mergeEntriesMax = 8
+    settings.placement.splitBytes = traits.splitBytes
+    settings.placement.databaseBytesMax = traits.splitBytes
+    if traits.hasMinimalLoadThresholds { settings.placement.minimizeLoadThresholds() }
     // Small steps make a tally overlap with writes and faults.
     settings.limits.tallyStepBytes = options.seed % 3 == 0 ? 64 << 10 : 4 << 10
     (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))

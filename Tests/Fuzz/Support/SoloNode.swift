@@ -28,10 +28,13 @@ final class SoloNode {
     var limits = StoreLimits(framesMax: 512, pagesMax: 2048)
     limits.growPages = 64
     limits.memory = FramePool.memory
+    var settings = NodeSettings(
+      clusterName: "fuzz", clusterID: "00", node: NodeID(1), addresses: SoloNode.addresses, version: "0", seed: 1)
+    settings.placement.minimizeLoadThresholds()
+    settings.placement.splitBytes = 1
     do throws(OpenError) {
       node = try Node.open(
-        NodeSettings(
-          clusterName: "fuzz", clusterID: "00", node: NodeID(1), addresses: SoloNode.addresses, version: "0", seed: 1),
+        settings,
         identity: PageFile.identity, start: NumberedStart(Boots.Boot(number: 1, nonce: 1)), files: files,
         storeLimits: limits,
         journalSettings: journal, now: now)
