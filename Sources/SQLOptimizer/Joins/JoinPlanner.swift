@@ -26,7 +26,7 @@ struct JoinPlanner {
     let plan: Plan
     /// The types of the arrays of all keys, whose columns have yet to be added to the statement.
     let listTypes: [SQLType]
-    /// The keys that the index uses.
+    /// The keys whose arrays the scan reads. Those that the index uses come first.
     let lookups: [KeyLookup]
     let costPerKey: Double
     /// Whether each key finds a few rows of a system table. Computing them costs the same as in a scan, so a join within the
@@ -167,7 +167,7 @@ struct JoinPlanner {
     var estimator = estimator
     var listTypes: [SQLType] = []
     var candidates: [KeyLookup] = []
-    // These conditions only select the access. The join itself compares the keys.
+    // These conditions only select the access and the partitions. The join itself compares the keys.
     var listConditions: [Expression] = []
     for (position, key) in keys.enumerated() {
       guard let type = key.type.array, let value = projections.reversed().reduce(Optional(key), { $0?.inlining($1) })
@@ -182,8 +182,11 @@ struct JoinPlanner {
     }
     let (chosen, cost) = AccessChooser(scan, conditions: listConditions + conditions, estimator)
       .choose(order: [], isLimited: false)
-    let lookups = candidates.filter { lookup in chosen.access.prefix.contains { $0.value.column == lookup.column } }
+    func isIndexed(_ lookup: KeyLookup) -> Bool { chosen.access.prefix.contains { $0.value.column == lookup.column } }
+    var lookups = candidates.filter(isIndexed)
     guard !lookups.isEmpty else { return nil }
+    // Any level of a partitioned table may be pruned by the other keys, so the join must supply their arrays too.
+    if chosen.pruning != nil { lookups += candidates.filter { !isIndexed($0) } }
     let plan = projections.reduce(Plan(.scan(chosen)).filtered(by: conditions)) { $0.projecting($1) }
     return IndexLookup(
       plan: plan, listTypes: listTypes, lookups: lookups, costPerKey: chosen.access.isPoint ? cost : cost - Cost.request
