@@ -29,6 +29,8 @@ package final class Function: Sendable, Equatable {
     package static let variadic = Traits(rawValue: 8)
     /// The repeated arguments come as one array (`takingArray`).
     package static let takesArray = Traits(rawValue: 16)
+    /// A stable function that depends on the session only through the casts of its arguments to `text`.
+    package static let castsToText = Traits(rawValue: 32)
     /// The body runs a query, as a stable user-defined function may.
     package static let runsStatements = Traits(rawValue: 128)
   }

@@ -178,8 +178,8 @@ extension FunctionTable {
       @Sendable func literal(_ call: Call) throws -> Datum {
         call[0].isNull ? .text("NULL") : try .checked(Array(Quoting.literal(Self.castToText(call, 0).string).utf8))
       }
-      add("quote_literal", [type], .text, .stable, literal)
-      add("quote_nullable", [type], .text, [.stable, .acceptsNull], literal)
+      add("quote_literal", [type], .text, [.stable, .castsToText], literal)
+      add("quote_nullable", [type], .text, [.stable, .castsToText, .acceptsNull], literal)
     }
   }
 
@@ -189,7 +189,9 @@ extension FunctionTable {
 
   private mutating func addConcatenation() {
     for pair in [[SQLType.text, .anyNonArray], [.anyNonArray, .text]] {
-      add("||", pair, .text, .stable) { try .checked(Self.castToText($0, 0).bytes + Self.castToText($0, 1).bytes) }
+      add("||", pair, .text, [.stable, .castsToText]) {
+        try .checked(Self.castToText($0, 0).bytes + Self.castToText($0, 1).bytes)
+      }
     }
     let traits: Function.Traits = [.stable, .acceptsNull, .variadic]
     @Sendable func texts(_ call: Call) throws -> [[UInt8]?] {

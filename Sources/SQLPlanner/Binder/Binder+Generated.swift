@@ -19,14 +19,7 @@ extension Binder {
         "cannot use generated column \"\(table.columns[position].name)\" in column generation expression")
     }
     _ = try assign(value, to: column)
-    let isMutable = value.contains { node in
-      guard node.function?.name == "||", node.type == .text, node.routine == nil else {
-        return node.dependsOnSession
-      }
-      // A concatenation is as stable as the text forms of its operands.
-      return node.dependsOnSession && node.arguments.contains { Cast.isStable(from: $0.type, to: .text) }
-    }
-    guard !isMutable else { throw SQLError(.invalidObjectDefinition, "generation expression is not immutable") }
+    guard value.isImmutable else { throw SQLError(.invalidObjectDefinition, "generation expression is not immutable") }
     return try stored(value.type == .unknown ? coerce(value, to: column.type, modifier: -1) ?? value : value)
   }
 

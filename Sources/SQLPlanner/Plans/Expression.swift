@@ -196,10 +196,10 @@ package struct Expression: Equatable {
 
   /// Whether this node itself is a stable or volatile operation.
   package var dependsOnSession: Bool {
-    guard case .cast = operation else {
-      return appliedFunction?.traits.isDisjoint(with: [.stable, .volatile]) == false
-    }
-    return Cast.isStable(from: arguments[0].type, to: type)
+    if case .cast = operation { return Cast.isStable(from: arguments[0].type, to: type) }
+    guard let traits = appliedFunction?.traits else { return false }
+    if traits.contains(.castsToText) { return arguments.contains { Cast.isStable(from: $0.type, to: .text) } }
+    return !traits.isDisjoint(with: [.stable, .volatile])
   }
 
   /// Whether simple rules show that no row can make the expression raise an error. It may then be evaluated for more rows than the
