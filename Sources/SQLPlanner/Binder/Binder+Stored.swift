@@ -180,7 +180,7 @@ extension Binder {
     let name = syntax.name
     do {
       guard let base = try baseType(name), !base.isPolymorphic, base != .trigger else { throw try missingType(name) }
-      return (syntax.isArray ? try base.arrayType() : base, try TypeModifier.encode(syntax.modifiers, for: base))
+      return (syntax.isArray ? try base.arrayType() : base, try syntax.modifier(for: base))
     } catch let error as SQLError { throw error.located(at: name.location) }
   }
 

@@ -122,7 +122,7 @@ extension Parser {
   /// The only value with a type is that of `SET TIME ZONE INTERVAL '2' HOUR`.
   static func settingValue(_ node: Node) throws -> String {
     guard node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_CAST else { return try word(node) }
-    let modifier = try TypeModifier.encode(typeName(node.pointee.type_cast.pointee.type_name).modifiers, for: .interval)
+    let modifier = try typeName(node.pointee.type_cast.pointee.type_name).modifier(for: .interval)
     let interval = try IntervalParser.parse(Array(word(node).utf8), modifier: modifier, style: .postgres)
     return "INTERVAL '\(String(utf8: IntervalText.format(try interval.fitted(to: modifier), style: .postgres)))'"
   }

@@ -188,15 +188,20 @@ package enum Parser {
   static func typeName(_ type: UnsafeMutablePointer<PgQuery__TypeName>) throws -> Syntax.TypeName {
     let type = type.pointee
     guard type.setof == 0, type.pct_type == 0 else { throw unsupported("SETOF or %TYPE", type.location) }
-    let modifiers = try words(type.n_typmods, type.typmods).map { text in
-      guard let number = Int32(text) else {
-        throw SQLError.invalidText(.int4, text.utf8).located(at: Int(type.location))
+    let modifiers = try nodes(type.n_typmods, type.typmods).map { (node: Node) -> String in
+      switch try expression(node).kind {
+      case .string(let text): return String(utf8: text)
+      case .number(let text): return text
+      case .column(let parts) where parts.count == 1: return parts[0]
+      default:
+        throw SQLError(.syntaxError, "type modifiers must be simple constants or identifiers", at: Int(type.location))
       }
-      return Int(number)
     }
-    return Syntax.TypeName(
-      name: try name(words(type.n_names, type.names), at: type.location), modifiers: modifiers,
-      isArray: type.n_array_bounds > 0)
+    var result = Syntax.TypeName(
+      name: try name(words(type.n_names, type.names), at: type.location),
+      modifiers: modifiers.compactMap { Int32($0).map(Int.init) }, isArray: type.n_array_bounds > 0)
+    result.invalidModifier = modifiers.first { Int32($0) == nil }
+    return result
   }
 
   static func options(_ count: Int, _ list: NodeList) throws -> [Syntax.Option] {

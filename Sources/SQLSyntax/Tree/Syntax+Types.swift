@@ -1,3 +1,5 @@
+import FSSQLTypes
+
 // Composite types, domains, and the parts of values.
 
 extension Syntax {
@@ -70,4 +72,16 @@ extension Syntax.Expression {
 
 extension Syntax.ObjectKind {
   package var isType: Bool { self == .type || self == .domain }
+}
+
+extension Syntax.TypeName {
+  /// Encodes the modifiers for the type that the name stands for. Returns -1 if there are none.
+  ///
+  /// Throws 42601 if the type takes no modifier, and 22P02 or 22023 if one is invalid.
+  package func modifier(for type: SQLType) throws -> Int32 {
+    guard let invalidModifier else { return try TypeModifier.encode(modifiers, for: type) }
+    // Every type that takes modifiers accepts this one.
+    _ = try TypeModifier.encode([1], for: type)
+    throw SQLError.invalidText(.int4, invalidModifier.utf8)
+  }
 }

@@ -27,6 +27,8 @@ package enum Syntax {
   package struct TypeName: Sendable {
     package var name: Name
     package var modifiers: [Int] = []
+    /// The first modifier that is not an integer. It is an error only if the type exists and takes modifiers.
+    package var invalidModifier: String?
     package var isArray = false
     /// The COLLATE clause of a column's definition.
     package var collation: Name?

@@ -69,7 +69,7 @@ struct ObjectAliases {
       case .null = operand.kind
     else { throw SQLError(.syntaxError, "invalid type name \"\(text)\"") }
     // Some types can be named although no value can be cast to them.
-    if let type = PostgresBuiltins.type(named: name.name), name.modifiers.isEmpty {
+    if let type = PostgresBuiltins.type(named: name.name), name.modifiers.isEmpty, name.invalidModifier == nil {
       let oid = name.isArray ? type.array : type.oid
       if ImplementedBuiltins.hasType(oid) { return oid }
     }
