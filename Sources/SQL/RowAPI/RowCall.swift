@@ -99,7 +99,7 @@ final class RowCall {
   private func openTransaction(_ isolation: Isolation) -> SQLTransaction {
     let outer = request.transaction
     session.currentTransaction = nil
-    if outer == nil, isolation == session.settings.current.isolation { return session.openTransaction() }
+    if outer == nil, isolation == session.settings.current.isolationLevel.isolation { return session.openTransaction() }
     let transaction = SQLTransaction(
       session, database: database, isolation: outer?.isolation ?? isolation, within: outer?.id)
     session.currentTransaction = transaction

@@ -32,6 +32,8 @@ package final class SQLTransaction {
   package let storage: StorageTransaction
   /// In microseconds since 2000.
   package internal(set) var startTime: Int64
+  /// The value of `transaction_isolation`.
+  private(set) var isolationLevel: IsolationLevel
   package private(set) var isReadOnly: Bool
   /// The choice of DEFERRABLE or NOT DEFERRABLE, if one was made.
   private var deferral: Bool?
@@ -90,8 +92,8 @@ package final class SQLTransaction {
     triggers = TriggerDispatcher(session)
     initialSettings = session.settings.committed
     initialSettingsVersion = session.settingsVersion
-    storage = StorageTransaction(
-      .main, isolation: isolation ?? session.settings.current.isolation, within: outer, session)
+    isolationLevel = isolation.map(IsolationLevel.init) ?? session.settings.current.isolationLevel
+    storage = StorageTransaction(.main, isolation: isolationLevel.isolation, within: outer, session)
     startTime = session.timer.startTime
     isReadOnly = session.settings.current.isReadOnly
     stored = session.catalog(of: database)
@@ -114,7 +116,8 @@ package final class SQLTransaction {
     let settings = session.settings.current
     initialSettings = session.settings.committed
     initialSettingsVersion = session.settingsVersion
-    storage.reset(isolation: settings.isolation)
+    isolationLevel = settings.isolationLevel
+    storage.reset(isolation: isolationLevel.isolation)
     startTime = session.timer.startTime
     isReadOnly = settings.isReadOnly
     deferral = nil
@@ -136,14 +139,15 @@ package final class SQLTransaction {
     let invalid = SQLError.invalidParameter("invalid value for parameter \"\(name)\": \"\(value)\"")
     let isEarly = statementCount == 0 && savepoints.isEmpty
     guard name != "transaction_isolation" else {
-      guard let level = Isolation(sql: value) else { throw invalid }
-      guard isEarly || level == storage.isolation else {
+      guard let level = IsolationLevel(name: value) else { throw invalid }
+      guard isEarly || level == isolationLevel else {
         throw SQLError(.activeTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
       }
-      guard level != storage.isolation else { return }
+      isolationLevel = level
+      guard level.isolation != storage.isolation else { return }
       // Preparing a statement may have begun a transaction, which has only read the catalog.
       storage.rollBack()
-      storage.reset(isolation: level)
+      storage.reset(isolation: level.isolation)
       isCatalogChecked = false
       return
     }

@@ -463,7 +463,7 @@ package final class SessionState: CatalogContext, StorageSession {
     case "audit_log": return (key, try access.currentPolicy().isAuditing ? "on" : "off")
     case "audit_fail_closed": return (key, try access.currentPolicy().auditOptions.failsClosed ? "on" : "off")
     case "audit_retention": return (key, try access.currentPolicy().auditOptions.retentionText)
-    case "transaction_isolation": return (key, transaction.storage.isolation.sql)
+    case "transaction_isolation": return (key, transaction.isolationLevel.rawValue)
     case "transaction_read_only": return (key, transaction.isReadOnly || isStandby ? "on" : "off")
     case "transaction_deferrable": return (key, try transaction.isDeferrable() ? "on" : "off")
     default: return try settings.current.get(name)

@@ -54,7 +54,7 @@ package final class Settings {
   package private(set) var idleInTransactionTimeout: Nanoseconds?
   package private(set) var idleSessionTimeout: Nanoseconds?
   package private(set) var slowStatementThreshold: Nanoseconds?
-  package private(set) var isolation = Isolation.readCommitted
+  package private(set) var isolationLevel = IsolationLevel.readCommitted
   private(set) var isReadOnly = false
   private(set) var usesResultCache = true
   /// Whether `session_replication_role` is `replica`.
@@ -88,7 +88,7 @@ package final class Settings {
     idleInTransactionTimeout = other.idleInTransactionTimeout
     idleSessionTimeout = other.idleSessionTimeout
     slowStatementThreshold = other.slowStatementThreshold
-    isolation = other.isolation
+    isolationLevel = other.isolationLevel
     isReadOnly = other.isReadOnly
     usesResultCache = other.usesResultCache
     isReplica = other.isReplica
@@ -130,7 +130,7 @@ package final class Settings {
   private static let definitions: [Definition] = [
     Definition("application_name", "") { String(utf8: $0.utf8.prefix(63).map { (32...126).contains($0) ? $0 : 0x3F }) },
     Definition("client_min_messages", "notice") { value in messageLevels.first { $0 == value.asciiLowercased } },
-    Definition("default_transaction_isolation", "read committed") { Isolation(sql: $0)?.sql },
+    Definition("default_transaction_isolation", "read committed") { IsolationLevel(name: $0)?.rawValue },
     Definition("default_transaction_read_only", "off", boolean),
     Definition("default_transaction_deferrable", "off", boolean),
     Definition("enable_kernels", "on", boolean),
@@ -389,7 +389,7 @@ package final class Settings {
     case "idle_session_timeout": idleSessionTimeout = timeout
     case "log_min_duration_statement": slowStatementThreshold = canonical == "-1" ? nil : timeout ?? .zero
     case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10
-    case "default_transaction_isolation": isolation = Isolation(sql: canonical) ?? .readCommitted
+    case "default_transaction_isolation": isolationLevel = IsolationLevel(name: canonical) ?? .readCommitted
     case "default_transaction_read_only": isReadOnly = canonical == "on"
     default:
       guard let method = PlanMethods.parameters.first(where: { $0.name == key })?.method else { return }
@@ -415,16 +415,4 @@ package final class Settings {
     return Self.messageLevels.firstIndex(of: level) ?? .max >= Self.messageLevels.firstIndex(
       of: values["client_min_messages"] ?? "notice") ?? 0
   }
-}
-
-extension Isolation {
-  /// Read uncommitted behaves as read committed, as in PostgreSQL.
-  init?(sql: String) {
-    let name = sql.asciiLowercased
-    guard let level = name == "read uncommitted" ? .readCommitted : Self.allCases.first(where: { $0.sql == name })
-    else { return nil }
-    self = level
-  }
-
-  var sql: String { String(rawValue.map { $0 == "-" ? " " : $0 }) }
 }
