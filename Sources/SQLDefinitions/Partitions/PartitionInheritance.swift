@@ -11,6 +11,8 @@ struct PartitionInheritance {
   private let editor: SchemaEditor
   /// Whether no rows have to be checked or indexed.
   private let isEmpty: Bool
+  /// False while a table becomes a partition, because the parent's indexes must stay valid.
+  private var adoptsInvalidIndexes = true
 
   init(_ editor: SchemaEditor, isEmpty: Bool = false) {
     self.editor = editor
@@ -29,7 +31,7 @@ struct PartitionInheritance {
     let partitions = editor.names.catalog.stored.partitions(of: oid)
     guard isOnly, !partitions.isEmpty else {
       for partition in partitions { try inherit(from: table, except: known, to: partition.oid) }
-      return
+      return try invalidateIncompleteIndexes(of: oid, except: known)
     }
     for partition in partitions
     where try !Self.columnsLackingNotNull(in: editor.lockTable(partition.oid), of: table).isEmpty {
@@ -41,9 +43,21 @@ struct PartitionInheritance {
     try editor.save(.table(table))
   }
 
+  /// A new index that has adopted an invalid one is itself invalid, until `PartitionIndexes` completes both.
+  private func invalidateIncompleteIndexes(of oid: OID, except known: Set<OID>) throws {
+    for partition in editor.names.catalog.stored.partitions(of: oid) {
+      for index in partition.allIndexes where !index.isValid {
+        guard let parentIndex = index.inheritedFrom, !known.contains(parentIndex) else { continue }
+        try editor.updateTable(oid) { $0.updateIndex(parentIndex) { $0.isValid = false } }
+      }
+    }
+  }
+
   /// Gives a new partition all parts of its parent.
   func inheritAll(from parent: TableDescriptor, to oid: OID) throws {
-    try inherit(from: parent, except: [], to: oid)
+    var attaching = self
+    attaching.adoptsInvalidIndexes = false
+    try attaching.inherit(from: parent, except: [], to: oid)
     for trigger in parent.triggers { try PartitionTriggers(editor).copy(trigger, of: parent, to: oid, replaces: false) }
   }
 
@@ -96,7 +110,10 @@ struct PartitionInheritance {
   }
 
   private func inherit(_ index: IndexDescriptor, to table: inout TableDescriptor, _ copier: DefinitionCopier) throws {
-    for own in table.allIndexes where try own.inheritedFrom == nil && own.isValid && copier.canStand(own, for: index) {
+    // An invalid index of a leaf is still being built, and is removed if that fails.
+    let adoptsInvalid = adoptsInvalidIndexes && table.isPartitioned
+    for own in table.allIndexes where own.inheritedFrom == nil && (own.isValid || adoptsInvalid) {
+      guard try copier.canStand(own, for: index) else { continue }
       return table.updateIndex(own.oid) { $0.inheritedFrom = index.oid }
     }
     // The entries are computed with the rights of the partition's owner, so no other role may choose the code.
