@@ -52,7 +52,9 @@ final class ExpressionCompiler {
       let isUniform = subquery.outerColumns.isEmpty && expression.arguments.isEmpty
       return compiled(try node(for: subquery, in: expression, slot: slot), isUniform: isUniform, slot: slot)
     default:
-      let node = try node(for: expression, slot: slot)
+      let node =
+        try expression.operation == .nullIf
+        ? nullIfNode(for: expression, slot: slot) : node(for: expression, slot: slot)
       return compiled(
         node, isUniform: node.operands.allSatisfy { $0.isUniform } && !expression.dependsOnSession, slot: slot)
     }
@@ -83,12 +85,7 @@ final class ExpressionCompiler {
   }
 
   @inline(never) private func node(for expression: Expression, slot: Int) throws -> ExpressionNode {
-    var arguments = expression.arguments
-    // Unless the comparison of NULLIF was folded or is between collation keys, its first operand is the value, which must be evaluated only once.
-    let comparesValue =
-      expression.operation == .nullIf && arguments[1].function?.comparison != nil
-      && (Collation(of: expression.type) == nil || Collation(of: arguments[1].arguments[0].type) != nil)
-    if comparesValue { arguments[1] = arguments[1].arguments[1] }
+    let arguments = expression.arguments
     let operands = try operands(arguments, above: slot)
     switch expression.operation {
     case .call(let function):
@@ -103,15 +100,32 @@ final class ExpressionCompiler {
     case .isNull(let isNegated): return TestNode(.isNull(isNegated: isNegated), operands, context)
     case .isTruth(let wanted, let isNegated): return TestNode(.isTruth(wanted, isNegated: isNegated), operands, context)
     case .isDistinct: return TestNode(.isDistinct, operands, context)
-    case .nullIf: return TestNode(comparesValue ? .nullIfEqual : .nullIfTrue, operands, context)
     case .arrayComparison(let function, let isAll):
       let types = [arguments[0].type, arguments[1].type.element ?? .text]
       return ArrayComparisonNode(ListComparison(function, isAll: isAll, types: types), operands, context)
     case .extremum, .array, .row, .wholeRow, .field, .element, .slice, .replacePart, .domainCheck:
       return CompositeNode(expression, operands, context)
-    case .constant, .parameter, .column, .keyword, .rowComparison, .subquery:
+    case .constant, .parameter, .column, .keyword, .rowComparison, .subquery, .nullIf:
       preconditionFailure("the caller compiles these operations")
     }
+  }
+
+  /// The comparison of NULLIF repeats the value, which must be evaluated only once if it is volatile.
+  @inline(never) private func nullIfNode(for expression: Expression, slot: Int) throws -> ExpressionNode {
+    let value = expression.arguments[0]
+    let test = expression.arguments[1]
+    if test.function?.comparison != nil, Cast.preservesValues(from: value.type, to: test.arguments[0].type) {
+      return TestNode(.nullIfEqual, try operands([value, test.arguments[1]], above: slot), context)
+    }
+    guard test.function != nil, value.isVolatile else {
+      return TestNode(.nullIfTrue, try operands([value, test], above: slot), context)
+    }
+    let pair = VectorSet([0, 1])
+    let converted = test.arguments[0].replacing { $0 == value ? Expression(.column(0), type: value.type) : nil }
+    let pairTest = test.with([converted, Expression(.column(1), type: test.arguments[1].type)])
+    return NullIfNode(
+      try operands([value, test.arguments[1]], above: slot),
+      test: try ExpressionCompiler(for: pair, context).compile(pairTest), over: pair, context)
   }
 
   @inline(never) private func node(for subquery: Subquery, in expression: Expression, slot: Int) throws

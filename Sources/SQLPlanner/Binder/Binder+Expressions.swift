@@ -65,10 +65,7 @@ extension Binder {
     case .inList(let value, let list, let isNegated):
       return try inList(bound(value), list.map(bound), isNegated: isNegated, in: scope)
     case .isDistinct(let left, let right): return try isDistinct(bound(left), bound(right))
-    case .nullIf(let left, let right):
-      let equality = try equality(bound(left), bound(right), in: "NULLIF")
-      let value = equality.arguments[0].withoutCollationKey
-      return Expression(.nullIf, [value, equality], type: value.type.base, modifier: value.modifier)
+    case .nullIf(let left, let right): return try nullIf(bound(left), bound(right))
     case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
     case .or(let operands): return Expression(.or, try operands.map { try truth($0, "OR") }, type: .bool)
     case .not(let operand): return Expression(.not, [try truth(operand, "NOT")], type: .bool)
@@ -336,6 +333,21 @@ extension Binder {
       return Expression(.isDistinct, [value, Expression(.null, type: value.type)], type: .bool)
     }
     return Expression(.conditional, [.all(present), Expression(.not, [test], type: .bool), .any(present)], type: .bool)
+  }
+
+  /// The result is the first operand, in the type that PostgreSQL's `=` takes. For some pairs of types, such as `date` and
+  /// `timestamptz`, PostgreSQL has an operator and FileStore converts an operand. That conversion serves only the comparison.
+  private func nullIf(_ left: Expression, _ right: Expression) throws -> Expression {
+    let test = try equality(left, right, in: "NULLIF")
+    var value = test.arguments[0].withoutCollationKey
+    if value.type != left.type, left.type != .unknown, test.routine == nil {
+      let operators = PostgresBuiltins.resolve("=", [left.type.base, right.type.base])
+      if operators.count == 1, operators[0].parameters[0] == left.type {
+        value = left
+        newConstruct = "NULLIF of \(left.type.displayName) and \(right.type.displayName)"
+      }
+    }
+    return Expression(.nullIf, [value, test], type: value.type.base, modifier: value.modifier)
   }
 
   private func equality(_ left: Expression, _ right: Expression, in construct: String) throws -> Expression {

@@ -97,6 +97,7 @@ extension Binder {
   /// Throws 55000 if a function that has been bound may not appear in the catalog yet.
   package func checkVersionOfFunctions() throws {
     if let newFunction { try context.require(.second, for: "the function \(newFunction) in a definition") }
+    if let newConstruct { try context.require(.third, for: "\(newConstruct) in a definition") }
   }
 
   package func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule

@@ -15,7 +15,6 @@ package struct CollationDerivation {
     var waiting = inputs
     var hasPlainName = false
     while let input = waiting.popLast() {
-      if input.collationConversion == .value { waiting += input.arguments[0].arguments.map { $0.withoutCollationKey } }
       guard let ofType = Collation(of: input.type) else { continue }
       if ofType == .c { hasName = true }
       if let collation = input.collation {
@@ -25,8 +24,8 @@ package struct CollationDerivation {
         if ofType == .c, columns[column].collation == nil { hasPlainName = true }
       } else if let collation = input.declaredCollation {
         if !implicit.contains(collation) { implicit.append(collation) }
-      } else if input.arguments.contains(where: { Collation(of: $0.type) != nil }) {
-        waiting += input.arguments
+      } else if case let sources = input.collationSources, sources.contains(where: { Collation(of: $0.type) != nil }) {
+        waiting += sources
       } else if ofType == .c, input.collationConversion == nil {
         hasPlainName = true
       }
@@ -51,6 +50,19 @@ package struct CollationDerivation {
       SQLState("42P21"),
       "collation mismatch between explicit collations \(names.name(of: explicit[1])) and \(names.name(of: explicit[0]))",
       hint: "Use the same COLLATE clause for both, or remove one.")
+  }
+}
+
+extension Expression {
+  /// The operands, as they were written, from which the result takes its collation.
+  fileprivate var collationSources: [Expression] {
+    switch operation {
+    case .call where collationConversion == .value: arguments[0].arguments.flatMap { $0.arguments }
+    case .nullIf: [arguments[0]] + arguments[1].arguments.dropFirst().map { $0.withoutCollationKey }
+    case .simpleCase:
+      arguments.indices.filter { $0 > 0 && $0 % 2 == 0 || $0 == arguments.count - 1 }.map { arguments[$0] }
+    default: arguments
+    }
   }
 }
 

@@ -172,8 +172,8 @@ extension Expression {
     return CollatedFunctions.Conversion(rawValue: function.name)
   }
 
-  /// The expression as it was written.
-  package var withoutCollationKey: Expression { collationConversion == nil ? self : arguments[0] }
+  /// The operand of a comparison as it was written. The other conversions are part of a value, such as that of GREATEST.
+  package var withoutCollationKey: Expression { collationConversion == .key ? arguments[0] : self }
 
   /// Returns the value whose key this is under a collator, or nil if it is no such key.
   package func operand(ofKeyBy collator: CollatorIdentity) -> Expression? {

@@ -155,7 +155,7 @@ package struct Deparser {
     case .isDistinct: return try infix("IS DISTINCT FROM")
     case .nullIf where isStored && arguments[1].routine != nil:
       return "CASE WHEN \(try text(arguments[1])) THEN NULL ELSE \(try text(arguments[0])) END"
-    case .nullIf: return "NULLIF(\(try list(arguments[1].arguments.count == 2 ? arguments[1].arguments : arguments)))"
+    case .nullIf: return "NULLIF(\(try list(expression.nullIfOperands)))"
     case .conditional: return try conditional("CASE", arguments)
     case .simpleCase: return try conditional("CASE " + text(arguments[0]), Array(arguments.dropFirst()))
     case .coalesce: return "COALESCE(\(try list(arguments)))"
@@ -282,6 +282,14 @@ extension Expression {
     let types: [OID] = plain.map { $0.type.oid }
     guard types != arguments.map({ $0.type.oid }), let symbol = function?.name else { return arguments }
     return PostgresBuiltins.operators(named: symbol).contains { $0.signature.inputs == types } ? plain : arguments
+  }
+
+  /// The operands of NULLIF. If its comparison has been folded, that takes the place of the second one.
+  fileprivate var nullIfOperands: [Expression] {
+    let test = arguments[1]
+    guard test.arguments.count == 2 else { return arguments }
+    let written = test.writtenOperands
+    return [arguments[0], written[0].type == arguments[0].type ? written[1] : test.arguments[1]]
   }
 
   /// Casts a whole row to its own type, for a list in which `t.*` would stand for the columns.
