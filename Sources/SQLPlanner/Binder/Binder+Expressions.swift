@@ -59,7 +59,12 @@ extension Binder {
     case .star(let name) where try isRowVariable(name, in: scope): return try bound(Syntax.Expression(.column(name)))
     case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
     case .defaultValue: throw SQLError(.syntaxError, "DEFAULT is not allowed in this context")
-    case .operation(let symbol, let operands): return try operation(symbol, operands.map(bound))
+    case .operation(let symbol, let operands):
+      if operands.count == 2, case .row = operands[0].kind, case .scalarSubquery(let query) = operands[1].kind {
+        return try RowSubqueryBinder(self).comparison(
+          symbol, of: bound(operands[0]), with: bind(subquery: query, in: scope))
+      }
+      return try operation(symbol, operands.map(bound))
     case .arrayComparison(let symbol, let value, let array, let isAll):
       return try arrayComparison(symbol, bound(value), bound(array), isAll: isAll)
     case .inList(let value, let list, let isNegated):
@@ -457,13 +462,15 @@ extension Binder {
 
   // MARK: - Subqueries
 
-  private func subquery(_ kind: Syntax.Expression.Kind, in scope: Scope) throws -> Expression {
-    func bound(_ syntax: Syntax.Query) throws -> BoundQuery {
-      guard scope.level.clause.allowsSubqueries else {
-        throw SQLError(.featureNotSupported, "cannot use subquery in \(scope.level.clause.rawValue)")
-      }
-      return try bind(syntax, in: scope)
+  private func bind(subquery syntax: Syntax.Query, in scope: Scope) throws -> BoundQuery {
+    guard scope.level.clause.allowsSubqueries else {
+      throw SQLError(.featureNotSupported, "cannot use subquery in \(scope.level.clause.rawValue)")
     }
+    return try bind(syntax, in: scope)
+  }
+
+  private func subquery(_ kind: Syntax.Expression.Kind, in scope: Scope) throws -> Expression {
+    func bound(_ syntax: Syntax.Query) throws -> BoundQuery { try bind(subquery: syntax, in: scope) }
     switch kind {
     case .exists(let syntax):
       return Expression(.subquery(Subquery(.exists, try bound(syntax).plan, columns: [])), type: .bool)
