@@ -61,6 +61,7 @@ extension Binder {
     guard syntax.arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
     let arguments = try syntax.arguments.map { try bind($0, in: scope) }
     let routines = try routines(named: syntax.name)
+    if arguments.count == 1, let cast = try requestedCast(syntax, of: arguments[0], among: routines) { return cast }
     if !routines.isEmpty || !syntax.isPositional, !syntax.isWithinGroup,
       let result = try RoutineBinder(self, syntax, arguments: arguments).function(among: routines)
     {

@@ -52,6 +52,29 @@ extension Binder {
     throw RoutineBinder(self, syntax, arguments: arguments).failure(.function, isAmbiguous: false)
   }
 
+  /// Binds a call that is a request for a cast although functions have the type's name (PostgreSQL's manual, section 10.3).
+  /// No function may take exactly the argument's type, and the argument must be an untyped literal, or be converted to or from a
+  /// string. Returns nil for any other call.
+  func requestedCast(_ syntax: Syntax.Call, of argument: Expression, among routines: [RoutineDescriptor]) throws
+    -> Expression?
+  {
+    let name = syntax.name
+    let builtIn = name.schema ?? "pg_catalog" == "pg_catalog" ? SQLType(name: name.name) : nil
+    // A definition keeps the routine that it has called so far.
+    guard routines.isEmpty ? builtIn != nil : !isInDefinition, !argument.type.isRow else { return nil }
+    let isLiteral = argument.type == .unknown && (argument.constant != nil || argument.literals != nil)
+    guard isLiteral || argument.type.category == .string || builtIn?.category == .string, syntax.isPositional,
+      !syntax.isDistinct, syntax.order.isEmpty, syntax.filter == nil, syntax.window == nil
+    else { return nil }
+    let signatures: [[SQLType]] =
+      context.functions.named(name.name).map { $0.parameters } + routines.map { $0.inputTypes }
+    guard signatures.contains(where: { $0.count == 1 }) || !routines.isEmpty, !signatures.contains([argument.type]),
+      let cast = try castOrField(named: name, of: argument)
+    else { return nil }
+    newConstruct = "a cast that is written as a call of \(name.name)"
+    return cast
+  }
+
   /// Binds `name(argument)` if the function table has no such signature: a cast to the type of that name, or the field of a
   /// record. Returns nil if it is neither.
   func castOrField(named name: Syntax.Name, of argument: Expression) throws -> Expression? {
