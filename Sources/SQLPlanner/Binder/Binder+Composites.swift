@@ -36,6 +36,9 @@ extension Binder {
       let row = try row(value.arguments, as: type.base, in: castContext)
       return type.isDomain ? try checkingDomains(of: row, as: type) : row
     }
+    if let row = try RowTypeConversion(self).convert(value, to: type.base) {
+      return type.isDomain ? try checkingDomains(of: row, as: type) : row
+    }
     // The check applies a domain's modifier as an assignment does, but an explicit cast truncates.
     let needsModifier = type.isDomain && (castContext == .explicit || type == .interval)
     let target = isParameter && value.type == .unknown ? type : type.base

@@ -214,7 +214,8 @@ extension Binder {
     values: [Expression], type: SQLType, modifier: Int32
   ) {
     let (common, mismatch) = SQLType.common(values.lazy.map(\.type))
-    let type = common.isDomain && values.contains { $0.type == .unknown } ? common.base : common
+    var type = common.isDomain && values.contains { $0.type == .unknown } ? common.base : common
+    if type.isComposite { type = RowTypeConversion(self).widest(type, among: values) }
     if let mismatch {
       throw SQLError(
         .datatypeMismatch, "\(construct) types \(type.displayName) and \(mismatch.displayName) cannot be matched",

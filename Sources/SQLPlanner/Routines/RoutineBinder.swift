@@ -67,7 +67,8 @@ struct RoutineBinder {
       try binder.context.checkInterrupt()
       resolver.add(routine)
     }
-    switch resolver.resolve(userCasts: UserOperators(binder).implicitCasts) {
+    let rowCasts = RowTypeConversion(binder).casts(from: arguments.map { $0.type })
+    switch resolver.resolve(userCasts: UserOperators(binder).implicitCasts + rowCasts) {
     case .found(let match): return match
     case .missing: return nil
     case .ambiguous: throw failure(kind, isAmbiguous: true)

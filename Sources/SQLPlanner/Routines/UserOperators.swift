@@ -108,7 +108,7 @@ struct UserOperators {
       if let match = candidates.first(where: { $0.parameters.map { $0.oid } == exact }) { return [match.function] }
     }
     var overloads = Overloads(candidates: candidates, arguments: types, isOperator: false)
-    overloads.userCasts = implicitCasts
+    overloads.userCasts = implicitCasts + RowTypeConversion(binder).casts(from: types)
     return overloads.resolve().map { $0.function }
   }
 
