@@ -58,7 +58,10 @@ package final class Session {
     state.access.checksSearchPath = true
     state.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.database.oid)
     state.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) } }
+    state.cursors.portals = self
   }
+
+  deinit { state.cursors.portals = nil }
 
   /// Calls `observer` with the conversion that `client_encoding` needs, now and whenever that may have changed.
   package func observeEncoding(_ observer: @escaping (Transcoder?) -> Void) {
@@ -266,7 +269,7 @@ package final class Session {
         .protocolViolation, "bind message has \(count) result formats but query has \(columns.count) columns")
     }
     try blocks.checkUsable(for: statement)
-    guard name.isEmpty || portals[name] == nil else {
+    guard name.isEmpty || !state.cursors.isTaken(name) else {
       throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists")
     }
     state.startStatementTimer()
@@ -307,16 +310,28 @@ package final class Session {
   package func describe(portal name: String) throws -> (columns: [ResultColumn]?, formats: Formats) {
     if let portal = portals[name] { return (portal.statement.description ?? nil, portal.formats) }
     guard let cursor = state.cursors[name] else { throw SQLError.noPortal(name) }
-    return (cursor.columns, cursor.isBinary ? .binary : .text)
+    return (cursor.columns, cursor.formats)
   }
 
   /// Runs a portal until it has sent `rowsMax` rows. Returns false if it is suspended. `commits` says that `sync` follows, so that
   /// a statement outside a transaction block can commit at once, and be retried if that fails.
   package func execute(portal name: String, rowsMax: Int, commits: Bool) throws -> Bool {
-    guard let portal = portals[name] else { throw SQLError.noPortal(name) }
+    guard let portal = portals[name] else { return try execute(cursor: name, rowsMax: rowsMax, commits: commits) }
+    portal.isActive = true
+    defer { portal.isActive = false }
     let isFinished = try execute(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits)
     if isFinished, portal.isReusable { finishedPortal = portal }
     return isFinished
+  }
+
+  /// Execute on a cursor is a FETCH that can be suspended. The cursor keeps the position, so the portal serves only this message.
+  @inline(never) private func execute(cursor name: String, rowsMax: Int, commits: Bool) throws -> Bool {
+    guard let cursor = state.cursors[name], !name.isEmpty else { throw SQLError.noPortal(name) }
+    let fetch = try PreparedStatement.parse(Array("FETCH ALL FROM \(Quoting.identifier(name))".utf8), state)[0]
+    let portal = Portal(fetch, state)
+    try portal.bind(fetch, name: "", formats: cursor.formats, parameterCount: 0, state) { _ in .null }
+    portal.state = .running(cursor.remainingRows)
+    return try execute(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits)
   }
 
   package func close(statement name: String) {
@@ -378,6 +393,7 @@ package final class Session {
     defer { StackGuard.releaseUnusedPages() }
     do {
       if portals.hasNamed || portals.unnamed != nil && portals.unnamed !== resuming, !statement.endsTransaction {
+        if resuming?.isReady == true { try convertPortal(fetchedBy: statement) }
         try completeSuspendedPortals(except: resuming)
       }
       if state.cursors.hasUnfinished, statement.disturbsCursors {
@@ -395,8 +411,34 @@ package final class Session {
         continue
       }
       state.leaveLane()
+      let wasActive = exchange(&portal.isActive, with: true)
+      defer { portal.isActive = wasActive }
       try execution.materialize(defersErrors: true)
     }
+  }
+
+  /// If a statement is FETCH or MOVE on a portal, starts that portal and turns it into a cursor, which goes on streaming its rows.
+  @inline(never) private func convertPortal(fetchedBy fetch: PreparedStatement) throws {
+    guard case .cursor(.fetch(let name, _, _))? = fetch.utility, let portal = portal(named: name) else { return }
+    try portal.checkCanBeCursor(named: name)
+    state.leaveLane()
+    if portal.isReady {
+      let statement = portal.statement
+      state.clientStatement = statement
+      portal.isActive = true
+      defer {
+        state.clientStatement = fetch
+        portal.isActive = false
+      }
+      if portal.largestValueBytes > SQLLimits.smallValueBytes { state.noteValue(bytes: portal.largestValueBytes) }
+      let result = try state.statements.run {
+        try working(on: statement, resuming: portal) {
+          try dispatcher.start(statement, portal.parameters, at: state.host.now, rowsWanted: 1, commits: false)
+        }
+      }
+      portal.state = .running(result)
+    }
+    _ = try state.cursors.cursor(named: name, state)
   }
 
   private func run(
@@ -432,6 +474,7 @@ package final class Session {
         try client.send(ResultRows(columns: columns, batch: batch, formats: portal.formats, context: state))
       }
       state.statement.counters.rows += sent
+      portal.rowsSent += sent
     }
     guard sent < rowsMax else {
       try result.chargeRetention(state)
@@ -451,6 +494,12 @@ package final class Session {
     }
     try client.begin(columns)
   }
+}
+
+extension Session: PortalRegistry {
+  package var namedPortals: [(key: String, value: Portal)] { portals.byName }
+  package func portal(named name: String) -> Portal? { name.isEmpty ? nil : portals[name] }
+  package func removePortal(named name: String) { portals[name] = nil }
 }
 
 extension SQLError {

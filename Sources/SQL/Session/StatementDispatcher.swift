@@ -59,7 +59,7 @@ final class StatementDispatcher {
     case .cursor(.declare):
       _ = try described()
       columns = nil
-    case .cursor(.fetch(let name, _, returnsRows: true)): columns = session.cursors[name]?.columns
+    case .cursor(.fetch(let name, _, returnsRows: true)): columns = session.cursors.columns(of: name)
     case .show(let name): columns = try show(name).columns
     case .execute(let name, _): columns = statements[name]?.description ?? nil
     case .unsupported(let error): throw error
@@ -269,7 +269,7 @@ final class StatementDispatcher {
         try Cursor(result, scrolling, isHeld: isHeld, isBinary: isBinary, text: statement.excerpt, session), as: name)
       return StatementResult(tag: "DECLARE CURSOR")
     case .fetch(let name, let movement, let returnsRows):
-      let cursor = try session.cursors.cursor(named: name)
+      let cursor = try session.cursors.cursor(named: name, session)
       if returnsRows { try statement.check(cursor.columns) }
       var result = StatementResult(tag: "FETCH")
       let rows = try cursor.move(movement)

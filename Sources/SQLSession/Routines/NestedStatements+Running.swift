@@ -217,7 +217,7 @@ extension NestedStatements {
   package func fetch(from name: String, _ movement: Syntax.CursorCommand.Movement) throws -> (
     row: [Datum]?, count: Int, columns: [ResultColumn]
   ) {
-    let cursor = try session.cursors.cursor(named: name)
+    let cursor = try session.cursors.cursor(named: name, session)
     if cursor.isHeld { noteLastingEffect() }
     let next = try cursor.move(movement)
     var last: [Datum]?
@@ -231,7 +231,7 @@ extension NestedStatements {
   }
 
   /// Keeps the cursor of a loop open when the transaction ends.
-  package func holdCursor(named name: String) throws { try session.cursors.cursor(named: name).hold() }
+  package func holdCursor(named name: String) throws { try session.cursors.cursor(named: name, session).hold() }
 }
 
 extension SQLError {

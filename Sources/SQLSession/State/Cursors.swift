@@ -6,7 +6,21 @@ import FSSQLSyntax
 import FSSQLTypes
 
 /// The cursors that a session has declared.
+///
+/// SQL can also name a portal that the protocol's Bind has made. The first FETCH or MOVE turns that portal into a cursor, which the
+/// protocol can still describe, execute and close (Docs/Decisions/0166).
 package final class Cursors {
+  /// A row of `pg_cursors`.
+  package struct Summary {
+    package let name: String
+    /// The statement that has made the cursor, and its time in microseconds since 2000.
+    package let text: String
+    package let creationTime: Int64
+    package var isHeld = false
+    package var isBinary = false
+    package var isScrollable = false
+  }
+
   /// Savepoints are numbered in the order of their creation. Cursors and portals note the latest number, so that a rollback can
   /// tell which of them are younger than its savepoint.
   package typealias SavepointNumber = Int
@@ -15,6 +29,8 @@ package final class Cursors {
   /// Iterated only in sorted order, or where the order does not matter.
   private var cursors: [String: Cursor] = [:]
 
+  /// Nil in a session without a client. The registry resets this before it is released.
+  package unowned(unsafe) var portals: (any PortalRegistry)?
   private var unnamedCount = 0
 
   private static let countMax = 10_000
@@ -25,15 +41,28 @@ package final class Cursors {
     .scalar { call in
       guard !call[0].isNull else { throw SQLError(.nullValueNotAllowed, "the cursor variable is null") }
       let name = call[0].string
-      return try call.session.cursors.cursor(named: name).currentKey(in: OID(call[1].int), name: name, call.session)
+      return try call.session.cursors.currentKey(of: name, in: OID(call[1].int), call.session)
     })
 
   /// Sorted by name.
-  package var all: [(key: String, value: Cursor)] { cursors.sorted { $0.key < $1.key } }
+  private var all: [(key: String, value: Cursor)] { cursors.sorted { $0.key < $1.key } }
+
+  /// The cursors and then the named portals, each sorted by name.
+  package var summaries: [Summary] {
+    let declared = all.map { (name: String, cursor: Cursor) -> Summary in
+      Summary(
+        name: name, text: cursor.text, creationTime: cursor.creationTime, isHeld: cursor.isHeld,
+        isBinary: cursor.isBinary, isScrollable: cursor.scrolling != .forbidden)
+    }
+    let bound = (portals?.namedPortals ?? []).map { (name: String, portal: Portal) -> Summary in
+      Summary(name: name, text: portal.statement.excerpt, creationTime: portal.creationTime)
+    }
+    return declared + bound
+  }
 
   /// Returns a name for a routine's cursor that has none.
   func makeName() -> String {
-    repeat { unnamedCount += 1 } while cursors["<unnamed portal \(unnamedCount)>"] != nil
+    repeat { unnamedCount += 1 } while isTaken("<unnamed portal \(unnamedCount)>")
     return "<unnamed portal \(unnamedCount)>"
   }
 
@@ -42,13 +71,36 @@ package final class Cursors {
 
   package subscript(name: String) -> Cursor? { cursors[name] }
 
-  package func cursor(named name: String) throws -> Cursor {
-    guard let cursor = cursors[name] else { throw SQLError(.invalidCursorName, "cursor \"\(name)\" does not exist") }
+  /// Returns the columns of a cursor or a portal, or nil if there is none or it returns no rows.
+  package func columns(of name: String) -> [ResultColumn]? {
+    cursors[name]?.columns ?? portals?.portal(named: name)?.statement.description ?? nil
+  }
+
+  /// Returns a cursor, after making it from the portal of that name if necessary. Throws 34000, 55000 or 0A000.
+  package func cursor(named name: String, _ session: SessionState) throws -> Cursor {
+    if let cursor = cursors[name] { return cursor }
+    guard let portal = portals?.portal(named: name) else { throw SQLError.noCursor(name) }
+    try portal.checkCanBeCursor(named: name)
+    let cursor = try Cursor(continuing: portal, session)
+    // The end of the transaction closes the cursor, even if the portal's statement needed none.
+    session.openTransaction()
+    portal.state = .finished(tag: nil)
+    portals?.removePortal(named: name)
+    cursors[name] = cursor
     return cursor
   }
 
+  private func currentKey(of name: String, in table: OID, _ session: SessionState) throws -> Datum {
+    guard portals?.portal(named: name) == nil, cursors[name]?.boundFormats == nil else {
+      throw SQLError.unsupported("WHERE CURRENT OF a portal of the protocol", hint: "Use DECLARE to open the cursor.")
+    }
+    return try cursor(named: name, session).currentKey(in: table, name: name, session)
+  }
+
+  package func isTaken(_ name: String) -> Bool { cursors[name] != nil || portals?.portal(named: name) != nil }
+
   package func checkIsFree(_ name: String) throws {
-    guard cursors[name] == nil else { throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists") }
+    guard !isTaken(name) else { throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists") }
     guard cursors.count < Self.countMax else {
       throw SQLError(.programLimitExceeded, "a session can have \(Self.countMax) cursors")
     }
@@ -56,10 +108,17 @@ package final class Cursors {
 
   package func add(_ cursor: Cursor, as name: String) { cursors[name] = cursor }
 
-  /// Nil closes all cursors.
+  /// Closes a cursor or a portal. Nil closes all, apart from the portal that is running. Throws 34000 or 24000.
   package func close(_ name: String?) throws {
-    guard let name else { return cursors = [:] }
-    (_, cursors[name]) = (try cursor(named: name), nil)
+    guard let name else {
+      cursors = [:]
+      for (name, portal) in portals?.namedPortals ?? [] where !portal.isActive { portals?.removePortal(named: name) }
+      return
+    }
+    guard cursors.removeValue(forKey: name) == nil else { return }
+    guard let portal = portals?.portal(named: name) else { throw SQLError.noCursor(name) }
+    guard !portal.isActive else { throw SQLError(SQLState("24000"), "cannot drop active portal \"\(name)\"") }
+    portals?.removePortal(named: name)
   }
 
   /// Computes the remaining rows of all cursors, so that they do not depend on what the transaction does next.
@@ -93,6 +152,12 @@ package final class Cursors {
     guard !cursors.isEmpty else { return }
     cursors = cursors.filter { $0.value.isHeld && (hasCommitted || $0.value.hasCommitted) }
     for cursor in cursors.values { cursor.hasCommitted = true }
+  }
+}
+
+extension SQLError {
+  fileprivate static func noCursor(_ name: String) -> SQLError {
+    SQLError(.invalidCursorName, "cursor \"\(name)\" does not exist")
   }
 }
 
@@ -131,15 +196,17 @@ package final class Cursor {
   package let isBinary: Bool
   package private(set) var isHeld: Bool
   /// The statement that has declared the cursor, and its time in microseconds since 2000.
-  package let text: String
-  package let creationTime: Int64
+  fileprivate let text: String
+  fileprivate private(set) var creationTime: Int64
+  /// Set if the cursor was a portal: the formats that Bind has chosen.
+  fileprivate private(set) var boundFormats: Formats?
   /// See `StatementPlan.rowKeys`.
   private let keyedTables: [OID]
   /// The key in each of those, or nil unless the cursor is on a row.
   private var currentKeys: [Datum]?
   /// Whether rows are being computed, so that a function in the query must not use the cursor.
   private var isRunning = false
-  fileprivate let savepoint: Cursors.SavepointNumber
+  fileprivate private(set) var savepoint: Cursors.SavepointNumber
   fileprivate let changedRows: ChangedRows?
   fileprivate var hasCommitted = false
   private let account: MemoryAccount
@@ -176,6 +243,40 @@ package final class Cursor {
     account = session.memory
     try self.result.chargeRetention(session)
     if isHeld { try result.execution?.materialize() }
+  }
+
+  /// Takes over the rows that a portal has not sent. Like PostgreSQL's portals, the cursor cannot move backward.
+  ///
+  /// Throws 0A000 if the portal has not been started. Only the client may start it, because a routine can have other rights.
+  fileprivate convenience init(continuing portal: Portal, _ session: SessionState) throws {
+    var result: StatementResult
+    switch portal.state {
+    case .ready:
+      throw SQLError.unsupported(
+        "a routine's use of a portal that has not been started", hint: "Run MOVE 0 on the portal first.")
+    case .running(let suspended): result = suspended
+    case .finished(let tag):
+      result = StatementResult(tag ?? CommandTag("SELECT"))
+      result.columns = portal.statement.description ?? nil
+      result.countsRows = tag?.count != nil
+    }
+    try self.init(result, .forbidden, isHeld: false, isBinary: false, text: portal.statement.excerpt, session)
+    creationTime = portal.creationTime
+    boundFormats = portal.formats
+    savepoint = portal.savepoint
+    position = portal.rowsSent
+  }
+
+  /// The formats in which the protocol's Execute returns the rows.
+  package var formats: Formats { boundFormats ?? (isBinary ? .binary : .text) }
+
+  /// The rows after the current one, with the tag of the cursor's own statement, for the protocol's Execute.
+  package var remainingRows: StatementResult {
+    var rest = StatementResult(result.tag)
+    rest.columns = columns
+    rest.countsRows = result.countsRows
+    rest.fetch = { [self] wanted in try move(.forward(wanted))(wanted) }
+    return rest
   }
 
   fileprivate var isMaterialized: Bool { result.execution?.isFinished ?? true }

@@ -18,6 +18,12 @@ package final class Portal {
   package private(set) var savepoint: Cursors.SavepointNumber
   /// The memory of the largest parameter, in bytes.
   package private(set) var largestValueBytes = 0
+  /// The number of rows that the client has received.
+  package var rowsSent = 0
+  /// Whether rows are being computed, so that a function in the statement must not use or close the portal.
+  package var isActive = false
+  /// The time of Bind, in microseconds since 2000. Set only for a named portal.
+  private(set) var creationTime: Int64 = 0
   private var memory: MemoryReservation?
 
   /// A session has only one unnamed portal, so a small one is not counted.
@@ -39,6 +45,8 @@ package final class Portal {
     state = .ready
     savepoint = session.cursors.latestSavepoint
     largestValueBytes = 0
+    rowsSent = 0
+    if !name.isEmpty { creationTime = session.timer.startTime }
     while parameters.count > parameterCount { parameters.removeLast() }
     var bytes = 512 + name.utf8.count + (formats.count ?? 0)
     for position in 0..<parameterCount {
@@ -54,6 +62,28 @@ package final class Portal {
   /// Whether the portal is unnamed, and holds so little that it may be kept for another `bind` once it has finished.
   package var isReusable: Bool { memory == nil }
   package var isReady: Bool { if case .ready = state { true } else { false } }
+
+  /// Throws 55000 or 0A000 unless FETCH and MOVE can read the portal.
+  package func checkCanBeCursor(named name: String) throws {
+    guard !isActive else {
+      throw SQLError(.objectNotInPrerequisiteState, "portal \"\(name)\" cannot be used by its own statement")
+    }
+    guard case .some(.some) = statement.description else {
+      throw SQLError(.objectNotInPrerequisiteState, "portal \"\(name)\" returns no rows", hint: "Run it with Execute.")
+    }
+    switch statement.utility {
+    case .call?, .cursor?: throw SQLError.unsupported("FETCH or MOVE on a portal of CALL or FETCH")
+    default: break
+    }
+  }
+}
+
+/// The named portals of a session. They share their names with its cursors.
+package protocol PortalRegistry: AnyObject {
+  /// Sorted by name.
+  var namedPortals: [(key: String, value: Portal)] { get }
+  func portal(named name: String) -> Portal?
+  func removePortal(named name: String)
 }
 
 /// Which parameters, or which columns of a result, are sent in binary.
