@@ -32,6 +32,11 @@ struct RoleEditor {
     guard roles.count < Self.rolesMax else {
       throw SQLError(.programLimitExceeded, "a cluster can have at most \(Self.rolesMax) roles")
     }
+    if let subscription = try feedSubscription(ownedBy: name) {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "a dropped role named \"\(name)\" still owns subscription \"\(subscription)\"",
+        hint: "Choose another name, or drop the subscription with DELETE /v1/subscriptions/\(subscription).")
+    }
     var role = Role(name: name, incarnation: session.host.random(), canLogIn: canLogIn)
     try apply(options, to: &role)
     try require("must be superuser to create superusers") { $0.isSuperuser || !role.isSuperuser }
@@ -231,6 +236,12 @@ struct RoleEditor {
         detail: "It owns objects, or has privileges or policies, in database \(database).",
         hint: "Run REASSIGN OWNED and DROP OWNED in that database.")
     }
+    if let subscription = try feedSubscription(ownedBy: name) {
+      throw SQLError(
+        .dependentObjectsStillExist, "role \"\(name)\" cannot be dropped because some objects depend on it",
+        detail: "It owns subscription \"\(subscription)\" to a change feed.",
+        hint: "Drop the subscription with DELETE /v1/subscriptions/\(subscription).")
+    }
     if session.transaction.storage.isolation != .readCommitted,
       let table = CatalogTable(session.transaction.database, in: session.engine.directory)
     {
@@ -258,6 +269,14 @@ struct RoleEditor {
       try editor.write(key, nil, isRestrictive: true)
     }
     try editor.write(AccessPolicy.key(ofRole: name), nil, isRestrictive: true)
+  }
+
+  /// Returns the name of a subscription to a change feed that has this owner.
+  ///
+  /// Such a subscription has only its owner's name, and is created outside transactions. One can therefore outlast its role, and
+  /// must then not pass to a new role of that name.
+  private func feedSubscription(ownedBy role: String) throws -> String? {
+    try session.readRetention().subscriptions.first { $0.owner.utf8.elementsEqual(role.utf8) }?.name
   }
 
   private func databaseThatDepends(on role: String) throws -> String? {
