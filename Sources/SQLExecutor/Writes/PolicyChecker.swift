@@ -2,7 +2,7 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 
-/// Checks rows against the policies of row-level security.
+/// Checks rows against the policies of row-level security, and against the views through which ON CONFLICT reaches them.
 ///
 /// It runs after the BEFORE triggers and before the constraints, so a row that a role may not write cannot probe a unique index.
 final class PolicyChecker {
@@ -17,7 +17,7 @@ final class PolicyChecker {
     self.checks = try checks.map { ($0, try ExpressionList([$0.condition], plans.expressions(for: batch))) }
   }
 
-  /// Throws 42501 unless all rows pass the checks for this subject.
+  /// Throws 42501 or 55000 unless all rows pass the checks for this subject.
   func check(_ rows: [[Datum]], _ subject: PolicyCheck.Subject) throws {
     guard !rows.isEmpty else { return }
     defer { batch.vectors.reset() }

@@ -61,6 +61,7 @@ extension Binder {
     let outputs = try bind(syntax.returning, in: scope, clause: .returning)
     let reads = (used + outputs.map(\.value)).contains(where: target.isRead)
     try PolicyBinder(scan, self)?.restrict(&change, input: &input, reads: reads || privileges.contains(.select))
+    if change.onConflict?.values != nil { change.policyChecks += target.conflictChecks }
     need(reads ? [privileges, .select] : privileges, on: target)
     change.buffersInput = isReadAgain(table) || table.isPartitioned && syntax.event == .update
     return (BoundQuery(plan: try plan(change, input, assignments: assignments), outputs: outputs), change.verb)

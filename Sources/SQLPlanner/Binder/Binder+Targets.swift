@@ -22,6 +22,8 @@ struct ModificationTarget {
   /// One for each of `relations`.
   var usedColumns: [UsedColumns] = []
   var checks: [(view: String, condition: Expression)] = []
+  /// For an INSERT: the condition of each view, from the base up. A row that ON CONFLICT updates comes from no scan, and must pass them.
+  var conflictChecks: [PolicyCheck] = []
 
   var isThroughView: Bool { relations.count > 1 }
 
@@ -144,6 +146,9 @@ extension Binder {
     else { throw SQLError.notUpdatable(named.name, event) }
     let conditions = try bindCondition(select.condition, in: scope, clause: .condition)
     target.conditions += conditions
+    if event == .insert, !conditions.isEmpty {
+      target.conflictChecks.append(PolicyCheck(subject: .existing, origin: .view(named.name), condition: .all(conditions)))
+    }
     if isChecked || named.checkOption != nil, event != .delete, !conditions.isEmpty {
       // The subqueries of a check are its own, because the scan's are planned for other rows.
       target.checks.append((named.name, .all(try bindCondition(select.condition, in: scope, clause: .condition))))

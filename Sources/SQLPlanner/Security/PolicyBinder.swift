@@ -2,7 +2,7 @@ import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
 
-/// A condition of row-level security whose violation is an error.
+/// A condition of row-level security or of a view whose violation is an error.
 package struct PolicyCheck {
   /// The rows to which a check applies.
   package enum Subject {
@@ -13,17 +13,28 @@ package struct PolicyCheck {
     case existing
   }
 
+  enum Origin {
+    /// The name is that of a restrictive policy. Nil stands for all permissive ones.
+    case policy(String?, table: String)
+    case view(String)
+  }
+
   package let subject: Subject
-  /// The name of a restrictive policy. Nil stands for all permissive ones.
-  let policy: String?
-  let table: String
+  let origin: Origin
   package var condition: Expression
 
   package var violation: SQLError {
-    let name: String = policy.map { " \"\($0)\"" } ?? ""
-    let clause: String = subject == .existing ? " (USING expression)" : ""
-    return SQLError(
-      .insufficientPrivilege, "new row violates row-level security policy\(name)\(clause) for table \"\(table)\"")
+    switch origin {
+    case .policy(let policy, let table):
+      let name: String = policy.map { " \"\($0)\"" } ?? ""
+      let clause: String = subject == .existing ? " (USING expression)" : ""
+      return SQLError(
+        .insufficientPrivilege, "new row violates row-level security policy\(name)\(clause) for table \"\(table)\"")
+    case .view(let view):
+      return SQLError(
+        .objectNotInPrerequisiteState, "ON CONFLICT cannot update a row that view \"\(view)\" hides",
+        hint: "Use another key, or ON CONFLICT DO NOTHING.")
+    }
   }
 
   func updating(_ update: (Expression) throws -> Expression) rethrows -> PolicyCheck {
@@ -172,7 +183,7 @@ package struct PolicyBinder {
       seen.append(identity)
       let alternatives: [Expression] = try group.map { try bind($0.condition) }
       let condition: Expression = alternatives.isEmpty ? Expression(.bool(false), type: .bool) : .any(alternatives)
-      checks.append(PolicyCheck(subject: subject, policy: name, table: scan.table.name, condition: condition))
+      checks.append(PolicyCheck(subject: subject, origin: .policy(name, table: scan.table.name), condition: condition))
     }
     for event in events {
       var found: [(policy: RowPolicy, condition: RowPolicy.Condition)] = []
