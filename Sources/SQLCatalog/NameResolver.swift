@@ -1,6 +1,12 @@
 import FSSQLSyntax
 import FSSQLTypes
 
+/// Decides whether a name may be looked up in the schema with which it is qualified.
+package protocol SchemaAuthorizer: AnyObject {
+  /// Throws 42501 if the current role lacks USAGE on the schema.
+  func authorizeUsage(of schema: SchemaDescriptor) throws
+}
+
 /// Resolves names with a session's search path.
 package struct NameResolver {
   package let catalog: CatalogSnapshot
@@ -9,8 +15,13 @@ package struct NameResolver {
   package let existingSchemas: [SchemaDescriptor]
   /// A table that only a qualified name finds, because it is being created from a query that may use its namesake.
   package var unlisted: OID?
+  /// Nil if any schema may be named.
+  package var authorizer: (any SchemaAuthorizer)?
 
-  package init(_ catalog: CatalogSnapshot, database: String, searchPath: [String]) {
+  package init(
+    _ catalog: CatalogSnapshot, database: String, searchPath: [String], authorizer: (any SchemaAuthorizer)? = nil
+  ) {
+    self.authorizer = authorizer
     self.catalog = catalog
     self.database = database
     existingSchemas = searchPath.compactMap(catalog.schema(named:))
@@ -25,14 +36,23 @@ package struct NameResolver {
     return [temporary] + schemas
   }
 
-  func checkDatabase(of name: Syntax.Name) throws {
+  /// Must precede the lookup of an existing object, so that no error shows whether it exists. Throws 0A000 or 42501.
+  package func checkQualifiers(of name: Syntax.Name) throws {
+    try checkDatabase(of: name)
+    guard name.isWritten, let authorizer, let schema = name.schema.flatMap(catalog.schema(named:)), !schema.isBuiltIn,
+      !schema.oid.isTemporary
+    else { return }
+    try authorizer.authorizeUsage(of: schema)
+  }
+
+  private func checkDatabase(of name: Syntax.Name) throws {
     guard name.catalog ?? database == database else {
       throw SQLError.unsupported("a cross-database reference", at: name.location)
     }
   }
 
   package func find(_ name: Syntax.Name) throws -> Relation? {
-    try checkDatabase(of: name)
+    try checkQualifiers(of: name)
     for schema in schemas(for: name) {
       guard let relation = catalog.relation(named: name.name, in: schema.oid) else { continue }
       if unlisted == nil || name.schema != nil || relation.identity.oid != unlisted { return relation }
@@ -47,7 +67,7 @@ package struct NameResolver {
 
   /// Returns a type that is not built in.
   package func findType(_ name: Syntax.Name) throws -> SQLType? {
-    try checkDatabase(of: name)
+    try checkQualifiers(of: name)
     for schema in schemas(for: name) {
       if let type = catalog.type(named: name.name, in: schema.oid) { return type }
     }

@@ -30,6 +30,8 @@ package protocol PlanningContext: FunctionContext {
   func policies(of table: TableDescriptor, for role: String?) throws -> [OID]?
   /// Whether the current role is a superuser. It may have to read the access policy.
   func isSuperuser() throws -> Bool
+  /// Reads a literal of a stored definition. The schemas that it names need no privilege.
+  func readingStoredLiteral(_ read: () throws -> Datum) rethrows -> Datum
   /// Returns the executor's evaluator, so that a folded constant has the value that execution would give it.
   func makeConstantEvaluator() -> ConstantEvaluator
 }

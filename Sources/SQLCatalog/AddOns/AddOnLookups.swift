@@ -40,7 +40,7 @@ extension CatalogSnapshot {
 extension NameResolver {
   /// Throws 42704 or 3F000.
   package func addOn(_ kind: AddOnKind, _ name: Syntax.Name) throws -> AddOnDescriptor {
-    try checkDatabase(of: name)
+    try checkQualifiers(of: name)
     for schema in routineSchemas(for: name) {
       if let found = catalog.addOn(kind, named: name.name, in: schema) { return found }
     }

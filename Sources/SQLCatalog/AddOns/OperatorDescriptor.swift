@@ -70,7 +70,7 @@ extension CatalogSnapshot {
 extension NameResolver {
   /// Finds the operator with exactly these operands. Throws 42883 or 3F000.
   package func operatorOID(_ name: Syntax.Name, operands: [SQLType]) throws -> OID {
-    try checkDatabase(of: name)
+    try checkQualifiers(of: name)
     for schema in routineSchemas(for: name) {
       if let oid = catalog.operatorOID(name.name, operands: operands.map { $0.oid }, in: schema) { return oid }
     }

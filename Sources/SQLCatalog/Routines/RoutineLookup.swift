@@ -57,9 +57,9 @@ extension NameResolver {
 
   /// Returns the routines that a name can mean, in the order of the search path. Some may be hidden by earlier ones.
   package func routines(named name: Syntax.Name) throws -> [RoutineDescriptor] {
+    try checkQualifiers(of: name)
     let all = catalog.routines(named: name.name)
     guard !all.isEmpty else { return [] }
-    try checkDatabase(of: name)
     var seen: Set<OID> = []
     return routineSchemas(for: name).filter { seen.insert($0).inserted }.flatMap { schema in
       all.filter { $0.schema == schema }

@@ -110,7 +110,7 @@ extension Binder {
         ? NamingContext(context: context, names: names) : styleContext(for: literal, as: type, modifier: modifier)
       do {
         typed = Expression(
-          literal.isNull ? .null : try TextFormat.parse(literal.bytes, as: type, modifier: modifier, literalContext),
+          literal.isNull ? .null : try parse(literal.bytes, as: type, modifier: modifier, literalContext),
           type: type)
       } catch {
         throw SQLError(error).located(at: value.location)
@@ -124,6 +124,11 @@ extension Binder {
     }
     typed.location = value.location
     return typed
+  }
+
+  private func parse(_ text: [UInt8], as type: SQLType, modifier: Int32, _ style: any TypeContext) throws -> Datum {
+    guard isInDefinition else { return try TextFormat.parse(text, as: type, modifier: modifier, style) }
+    return try context.readingStoredLiteral { try TextFormat.parse(text, as: type, modifier: modifier, style) }
   }
 
   /// Returns the context in which a literal is read, and notes whether the session's style changes its meaning.
@@ -153,7 +158,7 @@ extension Binder {
     {
       return Expression(.integer(try known.isArrayType == true ? type.arrayType().oid : type.oid), type: .regtype)
     }
-    let value = try TextFormat.parse(text, as: .regtype, context)
+    let value = try parse(text, as: .regtype, modifier: -1, context)
     guard !isInDefinition else { return Expression(value, type: .regtype) }
     if let type = resolver.catalog.type(OID(value.int)), !type.isPolymorphic, type != .trigger {
       let isNew = type.dependency == nil ? type.requiresSecondVersion : !(type.element ?? type).isEnum

@@ -44,6 +44,8 @@ package final class Binder {
   /// One element for each reference to a table.
   package var referencedTables: [OID] = []
   var requirements: [Requirement] = []
+  /// The schemas that have passed `authorizeUsage`. Never iterated.
+  private var namedSchemas: Set<OID> = []
   package var security = StatementSecurity()
   package internal(set) var usesCatalog = false
   var readsSystemTables = false
@@ -100,9 +102,25 @@ package final class Binder {
     self.parameterTypes = parameterTypes
   }
 
+  /// Returns a binder for SQL that the server has written, which may run with other rights than those of the client.
+  ///
+  /// Nothing that a user creates or sets can change the meaning of that text: it has no search path, and must qualify the names
+  /// of relations. The definitions of those relations keep their meaning (Docs/Decisions/0159).
+  package static func forInternalText(
+    _ context: any PlanningContext, catalog: CatalogSnapshot, parameterTypes: [SQLType]? = nil
+  ) -> Binder {
+    let names = NameResolver(catalog, database: context.database.name, searchPath: [])
+    let binder = Binder(context, names: names, parameterTypes: parameterTypes)
+    binder.isInternal = true
+    return binder
+  }
+
   package var names: NameResolver {
     usesCatalog = true
-    return resolver
+    var names = resolver
+    // The names in a definition were authorized when it was created.
+    names.authorizer = isInDefinition || isInternal ? nil : self
+    return names
   }
 
   /// Binds a query or a modification. Afterwards, all `parameterTypes` are known.
@@ -334,6 +352,16 @@ package final class Binder {
       Scope.Range(
         alias: table.name, columns: zip(table.columns, ids).map { Output(name: $0.name, value: reference($1)) }))
     return (scope, ids)
+  }
+}
+
+extension Binder: SchemaAuthorizer {
+  /// Other roles can use the plan, so it also gets the requirement.
+  package func authorizeUsage(of schema: SchemaDescriptor) throws {
+    guard !namedSchemas.contains(schema.oid) else { return }
+    try resolver.authorizer?.authorizeUsage(of: schema)
+    namedSchemas.insert(schema.oid)
+    requirements.append(Requirement(object: Securable(schema, in: context.database), privileges: .usage))
   }
 }
 

@@ -384,9 +384,7 @@ package final class SessionState: CatalogContext, StorageSession {
 
   /// Resolves names with the cached catalog, which may be out of date.
   package var cachedNames: NameResolver {
-    NameResolver(
-      transaction.catalog, database: database.name,
-      searchPath: usableSearchPath)
+    NameResolver(transaction.catalog, database: database.name, searchPath: usableSearchPath, authorizer: access)
   }
 
   /// Returns what a plan would depend on if it were made now. It is the same object for as long as nothing changes.

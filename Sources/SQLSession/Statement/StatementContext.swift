@@ -124,6 +124,9 @@ extension StatementContext: PlanningContext {
     try PolicySelector(session).policies(of: table, for: role)
   }
   package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
+  package func readingStoredLiteral(_ read: () throws -> Datum) rethrows -> Datum {
+    try session.access.allowingAllSchemas(read)
+  }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
 }
 

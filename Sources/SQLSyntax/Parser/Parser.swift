@@ -161,8 +161,10 @@ package enum Parser {
         .syntaxError, "improper qualified name (too many dotted names): \(parts.joined(separator: "."))",
         at: Int(location))
     }
-    return Syntax.Name(
+    var name = Syntax.Name(
       catalog: parts.count == 3 ? parts[0] : nil, schema: parts.dropLast().last, name: last, location: Int(location))
+    name.isWritten = true
+    return name
   }
 
   static func name(_ relation: UnsafeMutablePointer<PgQuery__RangeVar>) throws -> Syntax.Name {
@@ -171,6 +173,7 @@ package enum Parser {
       catalog: string(relation.catalogname), schema: string(relation.schemaname), name: string(relation.relname) ?? "",
       location: Int(relation.location))
     name.isOnly = relation.inh == 0
+    name.isWritten = true
     return string(relation.relpersistence) == "t" ? try name.inTemporarySchema() : name
   }
 

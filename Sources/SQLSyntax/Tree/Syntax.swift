@@ -13,6 +13,8 @@ package enum Syntax {
     package var commitAction: CommitAction?
     /// Whether ONLY precedes the name of a table, which excludes its partitions.
     package var isOnly = false
+    /// Whether the name comes from a text, and was not made from the catalog. Only then does its schema need a privilege.
+    package var isWritten = false
 
     package init(catalog: String? = nil, schema: String? = nil, name: String, location: Int = -1) {
       self.catalog = catalog

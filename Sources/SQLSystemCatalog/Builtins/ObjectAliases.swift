@@ -138,6 +138,7 @@ struct ObjectAliases {
 
   private func userOperators(named name: Syntax.Name) throws -> [Routine] {
     let names = try session.names()
+    try names.checkQualifiers(of: name)
     let schemas = names.routineSchemas(for: name)
     return names.catalog.operatorsAndCasts.compactMap { addOn -> Routine? in
       guard addOn.name == name.name, schemas.contains(addOn.schema), name.schema != nil || names.isVisible(addOn),
