@@ -341,7 +341,7 @@ package final class ForeignKeyChecks {
         if event.isImmediate {
           try run(event)
           release(event)
-        } else if isDeferred(event) {
+        } else if isDeferred(event), session.statement.routineAccess != .rowsAsOwner {
           event.add(to: &state.deferred)
         } else {
           event.add(to: &checks)
@@ -349,7 +349,12 @@ package final class ForeignKeyChecks {
       }
     }
     for event in checks {
-      try run(event)
+      if session.statement.routineAccess == .rowsAsOwner, isDeferred(event) {
+        guard event.kind == .indexed else { throw SQLError.restricted("a deferred constraint") }
+        try ConflictCheck(session).runInsteadOfDeferring(event)
+      } else {
+        try run(event)
+      }
       release(event)
     }
     if state.deferred.isEmpty { releaseValues() }

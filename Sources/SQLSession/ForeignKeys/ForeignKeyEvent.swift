@@ -27,6 +27,8 @@ struct ForeignKeyEvent {
   /// The memory of `values` and `replacements`, in bytes.
   var byteCount = 0
   var spilled: [SpilledValues] = []
+  /// Set if the check evaluates the expressions of an index. A foreign key needs none: it always acts as the table's owner.
+  var context: SecurityContext?
 
   var count: Int { spilled.reduce(values.count) { $0 + $1.count } }
 
@@ -36,12 +38,11 @@ struct ForeignKeyEvent {
   /// A cascading update must see all of a statement's changes at once, because a new value may be another row's old one.
   var canSpill: Bool { !values.isEmpty && replacements.isEmpty }
 
-  /// Joins the event with a recent one of the same kind, or else appends it.
+  /// Joins the event with a recent one of the same kind and context, or else appends it.
   func add(to events: inout [ForeignKeyEvent]) {
     let recent = max(events.count - 64, 0)..<events.count
-    guard let position = recent.last(where: { events[$0].key == key && events[$0].kind == kind }) else {
-      return events.append(self)
-    }
+    let same = recent.last { events[$0].key == key && events[$0].kind == kind && events[$0].context == context }
+    guard let position = same else { return events.append(self) }
     events[position].values += values
     events[position].replacements += replacements
     events[position].byteCount += byteCount

@@ -164,6 +164,11 @@ extension NestedStatements {
     case .prepare?, .deallocate?:
       try frame.context.routineAccess.checkCanLeave("PREPARE or DEALLOCATE")
       noteLastingEffect()
+    case .notification(.listen)?, .notification(.unlisten)?:
+      try frame.context.routineAccess.checkCanLeave("LISTEN or UNLISTEN")
+    case .cursor(.close)?:
+      try frame.context.routineAccess.checkCanLeave("CLOSE")
+      noteLastingEffect()
     case .cursor?: noteLastingEffect()
     default: break
     }

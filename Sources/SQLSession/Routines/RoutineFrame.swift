@@ -12,8 +12,13 @@ package enum RoutineAccess {
 
   /// Throws 42501 for `rowsAsOwner`.
   func checkCanLeave(_ object: String) throws {
-    guard self == .rowsAsOwner else { return }
-    throw SQLError(.insufficientPrivilege, "cannot use \(object) within security-restricted operation")
+    if self == .rowsAsOwner { throw SQLError.restricted(object) }
+  }
+}
+
+extension SQLError {
+  static func restricted(_ object: String) -> SQLError {
+    SQLError(.insufficientPrivilege, "cannot use \(object) within security-restricted operation")
   }
 }
 

@@ -410,6 +410,10 @@ package final class Settings {
     values.reduce(transcoder == nil ? 0 : Transcoder.byteCount) { $0 + 128 + $1.key.utf8.count + $1.value.utf8.count }
   }
 
+  func hasSameValues(as other: Settings) -> Bool {
+    self === other || values == other.values && role == other.role && sessionUser == other.sessionUser
+  }
+
   func shows(_ severity: SQLError.Severity) -> Bool {
     let level = severity == .debug ? "debug1" : severity.rawValue.asciiLowercased
     return Self.messageLevels.firstIndex(of: level) ?? .max >= Self.messageLevels.firstIndex(

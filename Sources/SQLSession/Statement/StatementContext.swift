@@ -218,7 +218,7 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func note(rowKeys: [[UInt8]], toCheckAgainst index: IndexDescriptor, of table: TableDescriptor) throws {
-    try session.transaction.foreignKeys.note(ConflictCheck.event(for: rowKeys, in: index, of: table))
+    try session.transaction.foreignKeys.note(ConflictCheck(session).event(for: rowKeys, in: index, of: table))
   }
 
   package func prefetch(for changes: [TableWriter.Change], of table: TableDescriptor) -> Prefetch {
