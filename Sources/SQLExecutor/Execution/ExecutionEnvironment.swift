@@ -77,8 +77,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   // MARK: Errors
 
   var definitionPrinter: DefinitionPrinter { get }
-  /// Whether an error may show the client values of this table.
-  func clientCanRead(_ table: TableDescriptor) throws -> Bool
+  /// Whether an error may show the current role values of this table.
+  func mayShowValues(of table: TableDescriptor) throws -> Bool
 
   // MARK: Measurements
 

@@ -37,7 +37,7 @@ package final class PartitionRouter {
 
 /// Checks that rows belong to a partition. Rows have the partition's columns.
 final class PartitionChecker {
-  private let table: TableDescriptor
+  private let rules: TableRules
   private let ancestors: [PartitionSelector]
   private let context: ExecutionContext
   /// The ids of the columns that the check reads.
@@ -47,7 +47,7 @@ final class PartitionChecker {
   init?(_ rules: TableRules, _ context: ExecutionContext) {
     guard let levels = rules.partition?.ancestors else { return nil }
     let keys: [Expression] = levels.flatMap { $0.keys }
-    table = rules.table
+    self.rules = rules
     ancestors = levels.map { PartitionSelector($0, columns: rules.columns, context) }
     usedColumns = zip(rules.table.columns, rules.columns).compactMap { column, id in
       keys.contains { $0.freeColumns.contains(id) } ? column.id : nil
@@ -58,7 +58,7 @@ final class PartitionChecker {
   func contains(_ row: [Datum]) throws -> Bool {
     // From the top down, because a key's expression may fail for the rows that a higher level excludes.
     for position in ancestors.indices.reversed() {
-      let child = position == 0 ? table.oid : ancestors[position - 1].level.table.oid
+      let child = position == 0 ? rules.table.oid : ancestors[position - 1].level.table.oid
       guard try ancestors[position].partition(for: row) == child else { return false }
     }
     return true
@@ -67,9 +67,8 @@ final class PartitionChecker {
   /// Throws 23514.
   func check(_ row: [Datum]) throws {
     guard try !contains(row) else { return }
-    let message = "new row for relation \"\(table.name)\" violates partition constraint"
-    throw SQLError(.checkViolation, message, detail: try table.describe(row, context.environment))
-      .naming(table, context.environment)
+    let message = "new row for relation \"\(rules.table.name)\" violates partition constraint"
+    throw try rules.violation(.checkViolation, message, by: row, context.environment)
   }
 }
 

@@ -86,7 +86,6 @@ package final class ConstraintChecker {
   }
 
   private func violation(_ state: SQLState, _ message: String, _ row: [Datum]) throws -> SQLError {
-    let environment = context.environment
-    return SQLError(state, message, detail: try rules.table.describe(row, environment)).naming(rules.table, environment)
+    try rules.violation(state, message, by: row, context.environment)
   }
 }

@@ -49,14 +49,28 @@ extension TableDescriptor {
   }
 }
 
+extension TableRules {
+  /// Returns the error for a row that violates a constraint. The detail describes it as a row of the table that the statement names,
+  /// whose privileges and policies are the ones that apply.
+  func violation(_ state: SQLState, _ message: String, by row: [Datum], _ environment: any ExecutionEnvironment) throws
+    -> SQLError
+  {
+    var error = SQLError(state, message).naming(table, environment)
+    guard let named = routedFrom.map({ environment.catalog.table($0) }) ?? table,
+      try environment.mayShowValues(of: named)
+    else { return error }
+    error.detail = try named.describe(table.positions(ofColumnsOf: named).map { row[$0] }, environment)
+    return error
+  }
+}
+
 extension SQLError {
-  /// Adds the fields that identify a table.
+  /// Adds the fields that identify a table. Removes the detail unless the current role may see that table's values.
   package func naming(_ table: TableDescriptor, _ environment: any ExecutionEnvironment) -> SQLError {
     var error = self
     error.table = table.name
     error.schema = environment.catalog.schema(table.schema)?.name
-    // The detail shows values of the row.
-    if (try? environment.clientCanRead(table)) != true { error.detail = nil }
+    if detail != nil, (try? environment.mayShowValues(of: table)) != true { error.detail = nil }
     return error
   }
 }

@@ -16,6 +16,8 @@ package struct TableRules {
   package var generated: [(position: Int, value: Expression)] = []
   /// Set by whoever writes new rows to a partition.
   package var partition: PartitionConstraint?
+  /// The partitioned table that the statement names, if this is one of its partitions.
+  package var routedFrom: OID?
   package var unpublishable: UnpublishableChanges?
 }
 

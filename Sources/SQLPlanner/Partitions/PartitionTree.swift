@@ -84,6 +84,7 @@ package final class PartitionTree {
     let binder = binder(context)
     var rules = try binder.rules(for: leaf, columns: arranged(columns, for: leaf))
     rules.partition = try PartitionConstraint(rules, in: catalog, binder)
+    rules.routedFrom = root.table.oid
     var table = leaf
     table.triggers.removeAll { !$0.isForEachRow }
     let updated = try leaf.columnIDs(assigned, of: root.table)

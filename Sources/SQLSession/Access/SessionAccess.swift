@@ -48,11 +48,15 @@ package final class SessionAccess {
     return try body()
   }
 
-  /// Whether the client may see all rows and columns of a table, for example in an error. An acting owner's rights do not count.
-  func clientCanRead(_ table: TableDescriptor) throws -> Bool {
+  /// Whether an error may show values of a table, because the current role can read all its rows and columns.
+  ///
+  /// The action of a foreign key acts as the table's owner, but its errors go to the role that has caused it. Both count.
+  func mayShowValues(of table: TableDescriptor) throws -> Bool {
     var requirement = Requirement(object: session.securable(.table(table)), privileges: .select)
     requirement.unfilteredTable = table
-    return try acting(as: nil) { try allows { $0.meets(requirement) } }
+    return try sequence(first: session.statement, next: { $0.cause }).map { $0.actingOwner }.allSatisfy { role in
+      try acting(as: role) { try allows { $0.meets(requirement) } }
+    }
   }
 
   /// Throws while the session acts as an owner, whose expressions could otherwise choose any role of the client.

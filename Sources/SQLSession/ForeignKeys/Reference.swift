@@ -322,7 +322,7 @@ package final class Reference {
       message:
         "update or delete on table \"\(parent.name)\" violates foreign key constraint \"\(key.name)\" on table \"\(child.name)\"",
       session)
-    if try !session.access.clientCanRead(parent) { error.detail = nil }
+    if try !session.access.mayShowValues(of: parent) { error.detail = nil }
     return error
   }
 }

@@ -278,8 +278,8 @@ extension StatementContext: ExecutionEnvironment {
     try session.transaction.triggers.fire(call, for: nil)
   }
 
-  package func clientCanRead(_ table: TableDescriptor) throws -> Bool {
-    try session.access.clientCanRead(table)
+  package func mayShowValues(of table: TableDescriptor) throws -> Bool {
+    try session.access.mayShowValues(of: table)
   }
 }
 

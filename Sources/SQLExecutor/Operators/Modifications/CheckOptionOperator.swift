@@ -25,7 +25,7 @@ final class CheckOptionOperator: UnaryOperator {
       for row in 0..<count where !condition.vectors[0][row].isTrue {
         throw SQLError(
           .checkOptionViolation, "new row violates check option for view \"\(view)\"",
-          detail: try context.environment.clientCanRead(table)
+          detail: try context.environment.mayShowValues(of: table)
             ? table.describe(rows.row(row), context.environment) : nil)
       }
     }
