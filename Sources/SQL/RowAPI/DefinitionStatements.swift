@@ -187,7 +187,7 @@ struct DefinitionStatements {
       guard value != .null else { return "NULL" }
       guard case .string(let text) = value, type != "jsonb" else { return Quoting.literal(String(utf8: value.bytes)) }
       guard !text.utf8.contains(0) else { throw invalid("A default cannot contain NUL.") }
-      return type == "bytea" ? "decode(\(Quoting.literal(text)), 'base64')" : Quoting.literal(text)
+      return type == "bytea" ? "pg_catalog.decode(\(Quoting.literal(text)), 'base64')" : Quoting.literal(text)
     }
   }
 

@@ -92,6 +92,14 @@ struct ConstraintEditor {
     let binder = Binder(session.statement, names: editor.names)
     let condition = try binder.require(
       binder.bind(syntax, in: binder.scope(for: table).scope, clause: .check), toBe: .bool, in: "CHECK")
+    return try addCheck(
+      given, condition, boundBy: binder, to: &table, isValidated: isValidated, isNoInherit: isNoInherit)
+  }
+
+  func addCheck(
+    _ given: String?, _ condition: Expression, boundBy binder: Binder, to table: inout TableDescriptor,
+    isValidated: Bool, isNoInherit: Bool
+  ) throws -> String {
     let used = condition.freeColumns.map { binder.columns[$0].name }
     let stored = try binder.stored(condition)
     let name = try name(given, in: table, used.count == 1 ? used : [], "check")

@@ -177,12 +177,13 @@ struct PartitionEditor {
     try PartitionValidator(editor).checkIsNotReferenced(table)
     let keys: [ForeignKeyDescriptor] = table.foreignKeys.filter { $0.inheritedFrom != nil }
     let triggers: [TriggerDescriptor] = table.triggers.filter { $0.inheritedFrom != nil }
+    let binder = Binder.forInternalText(editor.session.statement, catalog: editor.names.catalog)
     if addsCheck, catalog.ancestors(of: table).allSatisfy({ $0.partitionKey?.strategy != .hash }),
-      let text = try PartitionPrinter(editor.session.statement, names: editor.names).constraint(of: table)
+      let condition = try binder.condition(ofPartition: table)
     {
       try PartitionInheritance(editor, isEmpty: true).propagatingNewParts(of: oid) {
         _ = try ConstraintEditor(editor).addCheck(
-          nil, Parser.expression(text: text), to: &table, isValidated: true, isNoInherit: false)
+          nil, condition, boundBy: binder, to: &table, isValidated: true, isNoInherit: false)
         try editor.save(.table(table))
       }
     }

@@ -40,10 +40,8 @@ struct PartitionTriggers {
       copy.constraint?.comment = nil
     }
     if let condition = trigger.condition, try table.columnIDs(condition.columns, of: parent) != condition.columns {
-      // The displayed form has the names of the columns in place of their ids.
       let binder = Binder(editor.session.statement, names: editor.names)
-      let text = try binder.display(condition: condition, on: parent, isPretty: false)
-      copy.condition = try binder.storedCondition(Parser.expression(text: text), of: copy, on: table)
+      copy.condition = try binder.copy(condition: condition, of: parent, to: table)
     }
     try TriggerEditor(editor).save(table.triggers.filter { $0.name != copy.name } + [copy], of: .table(table))
     try propagate(copy, of: table, replaces: replaces)

@@ -29,7 +29,7 @@ extension Binder {
     var values: [(position: Int, value: Expression)] = []
     for (position, column) in table.columns.enumerated() {
       guard let stored = column.generation else { continue }
-      values.append((position, try assign(bind(stored, in: table, columns: ids), to: column)))
+      values.append((position, try assign(stored: bind(stored, in: table, columns: ids), to: column)))
     }
     return values
   }

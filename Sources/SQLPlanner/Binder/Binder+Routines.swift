@@ -32,7 +32,7 @@ extension Binder {
   func routines(named name: Syntax.Name) throws -> [RoutineDescriptor] {
     // The calls that define keywords such as CURRENT_DATE have no location.
     guard name.location >= 0 else { return [] }
-    guard isInDefinition else { return try resolver.routines(named: name) }
+    guard isInDefinition else { return isInternal ? [] : try resolver.routines(named: name) }
     let oid = isBindingStored ? OID(name.name) : view?.references.first { $0.location == name.location }?.oid
     return oid.flatMap { names.catalog.routine($0) }.map { [$0] } ?? []
   }

@@ -146,6 +146,13 @@ extension Binder {
       try (column.defaultValue ?? domainDefault(of: column.type)).map { try bind($0) }
       ?? Expression(.null, type: .unknown)
     if column.identity != nil { value = Expression(.call(context.nextIdentity), value.arguments, type: .int8) }
+    return try assign(stored: value, to: column)
+  }
+
+  /// Converts the value of a default or a generated column. The cast belongs to the column's definition, not to the statement.
+  func assign(stored value: Expression, to column: ColumnDescriptor) throws -> Expression {
+    let wasInternal = exchange(&isInternal, with: false)
+    defer { isInternal = wasInternal }
     return try assign(value, to: column)
   }
 
@@ -154,6 +161,7 @@ extension Binder {
   /// Resolves the name of a relation in FROM. Within a view, also returns the columns that the relation had.
   func relation(_ name: Syntax.Name, hasAlias: Bool) throws -> (Relation, ViewDescriptor.Reference?) {
     guard let view else {
+      precondition(!isInternal || name.schema != nil, "internal text qualifies the names of relations")
       let relation = try names.relation(name)
       let columns = relation.columns.map { ViewDescriptor.Reference.Column(id: $0.id, name: $0.name) }
       references.append(

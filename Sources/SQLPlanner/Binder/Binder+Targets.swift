@@ -147,7 +147,8 @@ extension Binder {
     let conditions = try bindCondition(select.condition, in: scope, clause: .condition)
     target.conditions += conditions
     if event == .insert, !conditions.isEmpty {
-      target.conflictChecks.append(PolicyCheck(subject: .existing, origin: .view(named.name), condition: .all(conditions)))
+      target.conflictChecks.append(
+        PolicyCheck(subject: .existing, origin: .view(named.name), condition: .all(conditions)))
     }
     if isChecked || named.checkOption != nil, event != .delete, !conditions.isEmpty {
       // The subqueries of a check are its own, because the scan's are planned for other rows.

@@ -30,13 +30,16 @@ extension Binder {
     return list.isEmpty ? nil : TriggerRules(list, old: rows.old, new: rows.new)
   }
 
-  /// Returns a scope with the rows `old` and `new`. A stored expression names their columns by number.
-  func triggerScope(for table: TableDescriptor, isStored: Bool) -> (scope: Scope, old: [ColumnID], new: [ColumnID]) {
+  /// Returns a scope with the rows `old` and `new`. A stored expression names their columns by `numbers`, by default their ids.
+  func triggerScope(for table: TableDescriptor, isStored: Bool, numbers: [UInt16]? = nil) -> (
+    scope: Scope, old: [ColumnID], new: [ColumnID]
+  ) {
     let scope = Scope()
+    let numbers: [UInt16] = numbers ?? table.columns.map { $0.id }
     func add(_ alias: String) -> [ColumnID] {
       let ids = newColumns(of: table, alias: alias, depth: 0)
       let named: [Output] = zip(table.columns, ids).map { Output(name: $0.name, value: reference($1)) }
-      let numbered: [Output] = zip(table.columns, ids).map { Output(name: String($0.id), value: reference($1)) }
+      let numbered: [Output] = zip(numbers, ids).map { Output(name: String($0), value: reference($1)) }
       var range = Scope.Range(alias: alias, columns: isStored ? numbered : named)
       range.rowFields = named
       range.relation = table.oid
@@ -63,6 +66,19 @@ extension Binder {
     if trigger.timing == .before {
       try forbid(table.generatedPositions.map { rows.new[$0] }, "BEFORE", "NEW generated columns")
     }
+    return try stored(condition: condition, on: table)
+  }
+
+  /// Returns the WHEN clause of a partitioned table's trigger for a partition, whose columns can have other ids.
+  package func copy(condition: StoredExpression, of parent: TableDescriptor, to partition: TableDescriptor) throws
+    -> StoredExpression
+  {
+    let numbers = try parent.columnIDs(partition.columns.map { $0.id }, of: partition)
+    let scope = triggerScope(for: partition, isStored: true, numbers: numbers).scope
+    return try stored(condition: bind(stored: condition, in: scope), on: partition)
+  }
+
+  private func stored(condition: Expression, on table: TableDescriptor) throws -> StoredExpression {
     // A whole row follows the table's columns, and so depends on none of them.
     var result = try stored(condition.replacing { $0.operation == .wholeRow ? Expression(.null, type: .bool) : nil })
     result.columns = Set(result.columns).sorted()

@@ -68,6 +68,8 @@ package final class Binder {
   var usesCollations: Bool
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
   var isBindingStored = false
+  /// Whether the server has written the text that is being bound. It then means only built-in functions, operators and casts.
+  var isInternal = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.
   var view: ViewDescriptor?
   /// What the names of tables and types in the statement's own text refer to.

@@ -15,7 +15,7 @@ struct UserOperators {
   private var available: [AddOnDescriptor] {
     guard !binder.operatorsAndCasts.isEmpty, !binder.isBindingStored else { return [] }
     binder.context.charge(work: binder.operatorsAndCasts.count)
-    guard let view = binder.view else { return binder.operatorsAndCasts }
+    guard let view = binder.view else { return binder.isInternal ? [] : binder.operatorsAndCasts }
     return binder.operatorsAndCasts.filter { addOn in view.references.contains { $0.oid == addOn.oid } }
   }
 

@@ -20,7 +20,8 @@ struct ConflictCheck {
       isDeferrable: index.isDeferrable, isInitiallyDeferred: index.conflicts?.isInitiallyDeferred == true)
     return ForeignKeyEvent(
       key: index.oid, child: table.oid, kind: .indexed, isImmediate: false, options: timing,
-      values: rowKeys.map { [Datum.bytes($0)] }, context: index.expressions.isEmpty ? nil : try SecurityContext(session))
+      values: rowKeys.map { [Datum.bytes($0)] }, context: index.expressions.isEmpty ? nil : try SecurityContext(session)
+    )
   }
 
   /// Does nothing if the constraint has been dropped. Throws 23505 or 23P01.

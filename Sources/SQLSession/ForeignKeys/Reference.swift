@@ -302,8 +302,7 @@ package final class Reference {
   private func statement(_ text: String, _ types: [SQLType]) throws -> PreparedStatement {
     if let known = session.internalStatements[text], known.parameterTypes == types { return known }
     if session.internalStatements.count == Self.statementsMax { session.internalStatements = [:] }
-    let statement = try PreparedStatement.parse(Array(text.utf8), session)[0]
-    statement.parameterTypes = types
+    let statement = try PreparedStatement.parseInternal(Array(text.utf8), parameterTypes: types, session)
     session.internalStatements[text] = statement
     return statement
   }

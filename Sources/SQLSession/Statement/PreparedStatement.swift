@@ -21,6 +21,15 @@ package final class PreparedStatement {
     case empty
   }
 
+  /// The writer of the text, which decides what its names can mean.
+  private enum Origin {
+    case client
+    /// The statement can also use the routine's variables.
+    case routine
+    /// See `Binder.forInternalText`.
+    case server
+  }
+
   /// A plan, and the scope in which it is valid.
   private struct Planned {
     var scope: PlanningScope
@@ -63,8 +72,7 @@ package final class PreparedStatement {
   /// The result's columns as they were described to the client. They must not change.
   package var description: [ResultColumn]??
 
-  /// Whether the statement belongs to a routine, whose variables it can use.
-  private var isNested = false
+  private var origin = Origin.client
   /// See `Binder.returnsRowKeys`.
   package var returnsRowKeys = false
 
@@ -204,14 +212,27 @@ package final class PreparedStatement {
   ) -> NestedStatement {
     let statement = PreparedStatement(
       Kind(syntax), syntax: syntax, text: text, range: range, shape: nil, memory, session.engine)
-    statement.isNested = true
+    statement.origin = .routine
     return NestedStatement(statement, syntax)
+  }
+
+  /// Returns a query or a modification that the server has written. It bypasses the `PlanCache`, in which a client could leave a
+  /// plan for the same text.
+  static func parseInternal(_ text: [UInt8], parameterTypes: [SQLType], _ session: SessionState) throws
+    -> PreparedStatement
+  {
+    let parsed = try parseNested(text, session)
+    precondition(parsed.count == 1 && parsed[0].kind != .utility, "the text is one query or modification")
+    let statement = parsed[0].prepared
+    statement.origin = .server
+    statement.parameterTypes = parameterTypes
+    return statement
   }
 
   /// Like `inner`, for the query of a routine's cursor.
   func nestedCursor(_ query: Syntax.Query) -> PreparedStatement {
     let statement = inner(.query(query))
-    statement.isNested = true
+    statement.origin = .routine
     statement.returnsRowKeys = true
     return statement
   }
@@ -407,9 +428,12 @@ package final class PreparedStatement {
   ) throws -> Result {
     let parsed = try parsed(session)
     let names = session.cachedNames
-    let binder = Binder(session.statement, names: names, parameterTypes: parameterTypes, literals: literals)
+    let binder =
+      origin == .server
+      ? Binder.forInternalText(session.statement, catalog: names.catalog, parameterTypes: parameterTypes)
+      : Binder(session.statement, names: names, parameterTypes: parameterTypes, literals: literals)
     binder.returnsRowKeys = returnsRowKeys
-    if isNested { session.nested.addNames(to: binder) }
+    if origin == .routine { session.nested.addNames(to: binder) }
     do { return try body(binder, parsed) } catch let error as SQLError
       where binder.usesCatalog && error.mayStemFromOldCatalog
     {
