@@ -15,16 +15,18 @@ struct Message {
   static func parse(_ text: String, name: String = "") -> Message {
     Message("P", .string(name), .string(text), .int16(0))
   }
-  static func execute(rows: Int = 0) -> Message { Message("E", [0], .int32(rows)) }
+  static func execute(portal: String = "", rows: Int = 0) -> Message { Message("E", .string(portal), .int32(rows)) }
   static func copyData(_ text: String) -> Message { Message("d", Array(text.utf8)) }
   static let sync = Message("S")
   static let copyDone = Message("c")
 
-  /// Binds the unnamed portal. With `isBinary`, the parameters and the result are binary.
-  static func bind(_ values: [[UInt8]?] = [], statement: String = "", isBinary: Bool = false) -> Message {
+  /// Binds a portal. With `isBinary`, the parameters and the result are binary.
+  static func bind(_ values: [[UInt8]?] = [], statement: String = "", portal: String = "", isBinary: Bool = false)
+    -> Message
+  {
     let format: [UInt8] = .int16(1) + .int16(isBinary ? 1 : 0)
     let parameters = values.flatMap { [UInt8].int32($0?.count ?? -1) + ($0 ?? []) }
-    return Message("B", [0], .string(statement), format, .int16(values.count), parameters, format)
+    return Message("B", .string(portal), .string(statement), format, .int16(values.count), parameters, format)
   }
 
   var bytes: [UInt8] { Array(type.utf8) + .int32(body.count + 4) + body }
