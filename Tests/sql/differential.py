@@ -2,7 +2,7 @@
 
 FileStore runs each query on plain, indexed and partitioned tables. With --kernels, the tables are large enough for typed vectors, and
 each query runs both with `enable_kernels` on and with it off. Exits with 1 if a result differs, if fewer than 70 % of the statements
-succeed, or if a form of statement or a type never occurs in a successful result.
+succeed, if a form of statement or a type never occurs in a successful result, or if no join looks up partitions by an index.
 """
 
 import argparse
@@ -17,7 +17,7 @@ from connection import Connection, Result
 from generator import TABLES, BatchGenerator, Generator
 from grammar import TYPES
 
-MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete", *script_forms.SCRIPTS)
+MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete", "partition_join_write", *script_forms.SCRIPTS)
 # The forms for which the layout of the tables does not matter.
 ONE_VARIANT = ("expression", "nested", "special_type", *script_forms.ON_OWN_TABLES)
 
@@ -121,6 +121,9 @@ def compare(server, reference, seed, count, extra_variants=(), kernels=False):
         if not theirs[0].state:
             forms.add(form)
             types.update(theirs[0].types)
+        if form == "partition_join":
+            counts["partition joins"] += 1
+            counts["of those, index joins"] += any("Index" in line and "Join" in line for (line,) in variants["partitioned"].run(f"explain {statement}").rows)
         for name in variants if form not in ONE_VARIANT else ["plain"]:
             ours = outcome(variants[name], form, statement, binary)
             if kind := difference(statement, form, ours, theirs):
@@ -135,6 +138,8 @@ def compare(server, reference, seed, count, extra_variants=(), kernels=False):
     missing = set(generator.forms) - forms | set(postgres.require(f"select {', '.join(f'c_{name}' for name in TYPES)} from t1").types) - types
     if missing:
         problems.append(f"no statement succeeded for {missing}")
+    if counts["partition joins"] >= 20 and not counts["of those, index joins"]:
+        problems.append("no join with a partitioned table used an index")
     if counts["succeeded"] < 0.7 * count or counts["order of evaluation"] > 0.002 * count:
         problems.append("too few results were compared")
     for problem in sorted(problems, key=len):

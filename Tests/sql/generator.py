@@ -7,6 +7,7 @@ import grammar
 import scalar_forms
 from collation_forms import CollationForms
 from grammar import NUMBERS, ORDERED, TYPES
+from partition_forms import PartitionForms
 from query_forms import QueryForms
 from range_forms import RangeForms
 from script_forms import ScriptForms
@@ -18,7 +19,7 @@ ROWS = 12
 EXACT = ["bool", "int2", "int4", "int8", "text", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "ints", "texts"]
 
 
-class Generator(RangeForms, CollationForms, SecurityForms, QueryForms, ScriptForms):
+class Generator(RangeForms, CollationForms, PartitionForms, SecurityForms, QueryForms, ScriptForms):
     rows = ROWS
 
     def __init__(self, seed):
@@ -61,6 +62,11 @@ class Generator(RangeForms, CollationForms, SecurityForms, QueryForms, ScriptFor
         return f"{self.pick(self.aliases)}.c_{kind}"
 
     def expression(self, kind, depth):
+        value = self.uncollated_expression(kind, depth)
+        is_collated = self.collation and kind in ("text", "varchar", "char", "texts") and self.random.random() < 0.4
+        return f"({value} collate {self.collation})" if is_collated else value
+
+    def uncollated_expression(self, kind, depth):
         if depth <= 0 or self.random.random() < 0.15:
             if self.aliases and self.random.random() < 0.75:
                 return self.column(kind)
@@ -115,6 +121,12 @@ class Generator(RangeForms, CollationForms, SecurityForms, QueryForms, ScriptFor
     def form_nested(self):
         return f"select {self.expression(self.pick(list(TYPES)), self.random.randint(2, 3))}"
 
+    def form_mixed_types(self):
+        """An operand is converted for a comparison, and the result must not show that."""
+        source, group = self.source("a"), self.pick([NUMBERS, ["date", "timestamp", "timestamptz"], ["text", "varchar", "char"]])
+        left, right = (self.expression(self.pick(group), 0) for _ in range(2))
+        return f"select id, nullif({left}, {right}), {left} is distinct from {right}, case {left} when {right} then 1 end from {source}"
+
     def form_filter(self):
         source = self.source("a")
         return f"select id, {self.fill('<any>', 1)} from {source} where {self.condition()}"
@@ -144,6 +156,7 @@ class Generator(RangeForms, CollationForms, SecurityForms, QueryForms, ScriptFor
         test = self.pick([
             f"exists (select 1 {rest})", f"not exists (select 1 {rest})", f"a.c_{kind} in (select b.c_{kind} {rest})",
             f"a.c_{kind} not in (select b.c_{kind} {rest})", f"a.c_{kind} {self.fill('<comparison>')} all (select b.c_{kind} {rest})",
+            f"(a.c_{kind}, a.id) {self.fill('<comparison>')} (select b.c_{kind}, b.id {rest} order by b.id limit 1)",
             f"(select count(*) {rest}) > 1", f"(select b.c_{kind} {rest} order by b.id limit 1) = a.c_{kind}"])
         return self.pick([f"select id, {test} from {outer}", f"select id from {outer} where {test}"])
 
@@ -176,6 +189,7 @@ class Generator(RangeForms, CollationForms, SecurityForms, QueryForms, ScriptFor
             f"{outer}.c_{kind} {negation} in (select {inner}.c_{kind} {rest})",
             f"{outer}.c_{kind} {comparison} {self.pick(['any', 'all'])} (select {inner}.c_{kind} {rest})",
             f"{pair} {negation} in (select {columns} {self.pick([rest, f'from {self.pick(TABLES)} {inner}'])})",
+            f"{pair} {comparison} (select {columns} {rest} order by {inner}.id limit 1)",
             f"(select count({self.pick(['*', f'{inner}.c_{kind}'])}) {rest}) {comparison} {self.random.randint(0, 2)}"])
 
     def subquery_value(self, outer, inner):

@@ -19,6 +19,16 @@ def layouts(rows):
             "create table t3_rest partition of t3 default partition by range (c_bool, c_text)",
             "create table t3_middle partition of t3_rest for values from (false, 'a') to (true, 'b')",
             "create table t3_ends partition of t3_rest default"]),
+        "o1": ("list (shop)", [
+            "create table o1_first partition of o1 for values in (null, 0, 1)",
+            "create table o1_rest partition of o1 default partition by range (day)",
+            "create table o1_early partition of o1_rest for values from (minvalue) to ('2024-01-03')",
+            "create table o1_late partition of o1_rest default",
+            "create index on o1_late (serial)"]),
+        "o2": ("hash (shop)", [f"create table o2_{remainder} partition of o2 for values with (modulus 2, remainder {remainder})" for remainder in (0, 1)]),
+        "o3": ("range (shop, tag)", [
+            "create table o3_middle partition of o3 for values from (1, 'b') to (4, 'b')",
+            "create table o3_ends partition of o3 default"]),
     }
 
 
@@ -26,7 +36,7 @@ def schema(tables, indexes, rows):
     """Returns the generator's statements for partitioned tables. Some indexes cover a whole table, and some only one partition."""
     statements = []
     for statement in tables:
-        created = re.match(r"create table (t[123]) ", statement)
+        created = re.match(r"create table ([to][123]) ", statement)
         if created:
             key, partitions = layouts(rows)[created[1]]
             statements += [f"{statement} partition by {key}", *partitions]
