@@ -32,6 +32,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case exclusion
   /// Replication slots that are read beside writers.
   case slots
+  /// Serializable transactions beside TRUNCATE, index changes, refreshes and new partitions.
+  case storage
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -54,6 +56,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .triggers: TriggerWorkload.tables
     case .exclusion: ExclusionWorkload.tables + ExclusionWorkload.indexes
     case .slots: SlotWorkload.tables
+    case .storage: StorageWorkload.tables
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access: []
     }
