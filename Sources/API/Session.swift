@@ -39,7 +39,8 @@ package enum SessionCall: Sendable {
   indirect case importSnapshot(Timestamp, exporter: Timestamp)
   /// Lists the commands that may still read, oldest first. Each sees the writes before the first call that has listed it.
   case setCommands([CommandNumber])
-  /// Fails with `mismatch` unless the key has this row. Without a lock, the key must be that of a catalog's version.
+  /// Fails with `mismatch` unless the key has this row. Without a lock, the key must be that of a catalog's version. With a lock,
+  /// a change since the snapshot is no conflict in itself.
   case expect([UInt8], row: [UInt8]?, SessionRead)
   /// Reads rows at the snapshot. The result is `rows`.
   case get([[UInt8]])
@@ -145,9 +146,11 @@ extension SessionCall {
 }
 
 /// Which version of a row is read. The transaction's own writes always take precedence.
-package enum SessionRead: Sendable {
+package enum SessionRead: Equatable, Sendable {
   case snapshot
   case latest
+  /// The latest version. A serializable transaction that writes commits only if the row is still the same then.
+  case validatedLatest
   /// The latest version, once the row is locked.
   case locked(LockMode)
 }

@@ -73,7 +73,7 @@ extension SessionCall {
     switch self {
     case .expect(let key, _, .latest): ([key], nil)
     case .inspect(let keys, .latest): (keys, nil)
-    case .expect(let key, _, .locked(let mode)): ([key], SessionLock(mode))
+    case .expect(let key, _, .locked(let mode)): ([key], SessionLock(mode, ignoresSnapshot: true))
     case .inspect(let keys, .locked(let mode)): (keys, SessionLock(mode))
     case .lock(let keys, let lock) where lock.waits && lock.timeoutMilliseconds == nil: (keys, lock)
     default: nil

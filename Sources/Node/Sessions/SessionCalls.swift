@@ -195,11 +195,11 @@ final class SessionCalls {
     case .setCommands(let commands):
       transaction.buffer.setCommands(commands)
       finish(nil)
+    case .expect(let key, let row, .locked(let mode)):
+      lock([key], SessionLock(mode, ignoresSnapshot: true), in: transaction, limits) { done(Self.expect(row, in: $0)) }
     case .expect(let key, let row, let mode):
       if isLeased(key, row: row, mode, slot) { return finish(nil) }
-      read([key], mode, isTracked: false, slot, transaction, limits) { result in
-        done(result.flatMap { $0.map(\.row) == [row] ? .success(.done) : .failure(.mismatch) })
-      }
+      read([key], mode, isTracked: false, slot, transaction, limits) { done(Self.expect(row, in: $0)) }
     case .get(let keys):
       read(keys, .snapshot, isTracked: transaction.tracksReads, slot, transaction, limits) {
         deliver($0.map(Self.rows))
@@ -307,7 +307,13 @@ final class SessionCalls {
 
   private static func rows(_ states: [RowState]) -> SessionResult { .rows(states.map(\.row)) }
 
-  /// Only reads at the snapshot are ever tracked.
+  private static func expect(_ row: [UInt8]?, in result: Result<[RowState], SessionFailure>) -> Result<
+    SessionResult, SessionFailure
+  > {
+    result.flatMap { $0.map(\.row) == [row] ? .success(.done) : .failure(.mismatch) }
+  }
+
+  /// Only the modes `snapshot` and `validatedLatest` are ever tracked.
   private func read(
     _ keys: [[UInt8]], _ mode: SessionRead, isTracked: Bool, _ slot: TransactionSlot, _ transaction: Transaction,
     _ limits: Limits,
@@ -324,10 +330,10 @@ final class SessionCalls {
         ) { done($0.mapError(SessionFailure.problem)) }
       }
       timestamp = slot.snapshot
-    case .latest: timestamp = nil
+    case .latest, .validatedLatest: timestamp = nil
     }
     statements.get(
-      keys, at: timestamp, isTracked: isTracked && timestamp != nil, in: transaction,
+      keys, at: timestamp, isTracked: isTracked && mode != .latest, in: transaction,
       until: min(deadline, limits.statement)
     ) { done($0.mapError(SessionFailure.problem)) }
   }
@@ -427,7 +433,7 @@ final class SessionCalls {
 
   private func isLeased(_ key: [UInt8], row: [UInt8]?, _ mode: SessionRead, _ slot: TransactionSlot) -> Bool {
     switch mode {
-    case .locked: false
+    case .locked, .validatedLatest: false
     case .latest: leases.confirm(key, hasRow: row, at: nil)
     case .snapshot: leases.confirm(key, hasRow: row, at: slot.snapshot)
     }

@@ -117,6 +117,7 @@ final class RowCall {
         .tableNotFound, "There is no table \(name) in schema \(schemaName). GET /v1/tables lists the tables.",
         table: name)
     }
+    if request.transaction != nil { try session.transaction.definitionReads?.validateAtCommit(entry.descriptor) }
     return try entry.table(for: session)
   }
 

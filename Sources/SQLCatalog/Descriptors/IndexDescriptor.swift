@@ -56,6 +56,7 @@ package struct IndexDescriptor: Codable, Sendable {
     var conflicts: ConflictRule?
     var inheritedFrom: OID?
     var expressionCollators: [CollatorIdentity]?
+    var isNewerThanSnapshot: Bool?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -114,6 +115,12 @@ package struct IndexDescriptor: Codable, Sendable {
   package var isValid: Bool {
     get { fields.value.isValid }
     set { fields.value.isValid = newValue }
+  }
+  /// True if the entries are incomplete at the transaction's snapshot, so that no scan may use them (`DefinitionAdoption`). It is
+  /// never stored.
+  package var isNewerThanSnapshot: Bool {
+    get { fields.value.isNewerThanSnapshot == true }
+    set { fields.value.isNewerThanSnapshot = newValue ? true : nil }
   }
   /// For an index of a partition: the parent's index to which it is attached.
   package var inheritedFrom: OID? {

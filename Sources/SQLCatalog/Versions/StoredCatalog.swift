@@ -14,7 +14,7 @@ package final class StoredCatalog: Sendable {
   package let version: [UInt8]?
   /// Whether it was read during a restore, which writes rows in any order. Its objects may then not be those of `version`.
   package let isProvisional: Bool
-  /// Set if the catalog also has a session's temporary objects: the same version without them.
+  /// Set if the catalog also has a session's temporary objects or adopted definitions: the same version without them.
   package let shared: StoredCatalog?
   let index: CatalogIndex
   private let statisticsByTable: SortedMap<OID, CatalogObject>
@@ -72,7 +72,17 @@ package final class StoredCatalog: Sendable {
     return StoredCatalog(version: version, isProvisional: isProvisional, index, statistics)
   }
 
-  /// Marks a catalog that was derived from `shared` by adding temporary objects.
+  /// The same version without any layer of a session's own.
+  package var withoutLayers: StoredCatalog { shared?.withoutLayers ?? self }
+
+  /// Returns the catalog with other entries for some of its objects, whose rows stay the same.
+  func replacing(_ entries: [CatalogEntry]) -> StoredCatalog {
+    var index = self.index
+    for entry in entries { index.set(CatalogObject(row: row(of: entry.oid), entry, among: index), for: entry.oid) }
+    return StoredCatalog(version: version, isProvisional: isProvisional, index, statisticsByTable)
+  }
+
+  /// Marks a catalog that was derived from `shared` by adding temporary objects or adopted definitions.
   func layered(on shared: StoredCatalog) -> StoredCatalog {
     StoredCatalog(version: version, isProvisional: isProvisional, index, statisticsByTable, shared: shared)
   }

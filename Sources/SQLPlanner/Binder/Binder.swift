@@ -163,6 +163,7 @@ package final class Binder {
       runsRowByRow: volatileCalls.dependOnOrder)
     statement.routineCalls = routineCalls
     if routineCalls.areAny { statement.routineCalls.tablesInUse = tablesInUse }
+    statement.referencedTables = referencedTables
     statement.variables = variables
     statement.policySelections = security.selections
     statement.hidesRows = security.hidesRows

@@ -46,6 +46,8 @@ package final class StatementPlan {
   package let hasTransientValues: Bool
   /// The OIDs of the relations and types that the statement names.
   package let namedObjects: [OID]
+  /// The tables that the statement reads, also through views and policies. Some may be repeated.
+  package internal(set) var referencedTables: [OID] = []
   package let requirements: [Requirement]
   /// Charges the session that has made the plan for it and its constants. It must be taken before the plan is shared.
   package var memory: MemoryReservation?
@@ -100,6 +102,7 @@ package final class StatementPlan {
       lockedTables: lockedTables, holdsWrites: holdsWrites, usesCatalog: usesCatalog,
       readsSystemTables: readsSystemTables, hasTransientValues: hasTransientValues,
       namedObjects: namedObjects, requirements: requirements, memory: memory, runsRowByRow: runsRowByRow)
+    copy.referencedTables = referencedTables
     copy.isCacheable = isCacheable
     copy.scannedTables = scannedTables
     copy.routineCalls = routineCalls

@@ -29,7 +29,7 @@ package final class CachedQuery: ResultCollector {
   ) -> CachedQuery? {
     guard plan.isCacheable, session.settings.current.usesResultCache, case let transaction = session.transaction,
       !transaction.storage.hasWritten, transaction.droppedNative.isEmpty, session.temporary == nil,
-      transaction.storage.isolation != .serializable,
+      transaction.storage.isolation != .serializable, transaction.adopted == nil,
       case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= keyBytesMax
     else { return nil }
     let values = OuterValues(values: parameters)

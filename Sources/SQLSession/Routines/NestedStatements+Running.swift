@@ -100,6 +100,7 @@ extension NestedStatements {
     if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot { try session.perform(.refreshDirectory) }
     if frame.reading == .shared {
       session.statement.tablesInUse = plan.routineCalls.tablesInUse
+      transaction.definitionReads?.note(plan)
     } else {
       try transaction.prepare(for: plan)
     }

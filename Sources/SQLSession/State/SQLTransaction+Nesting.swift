@@ -36,7 +36,7 @@ extension SQLTransaction {
     session.statement.readMode = statement.readMode
     isCatalogChecked = statement.isCatalogChecked
     // The transaction's own changes are loaded only once, so a catalog that has some is kept.
-    if !changesCatalog, session.temporary?.changesCatalog != true { stored = statement.catalog }
+    if !changesCatalog, adopted == nil, session.temporary?.changesCatalog != true { stored = statement.catalog }
   }
 
   /// See `ExportedSnapshot`. Throws 25001 or 0A000 if the transaction cannot import a snapshot.

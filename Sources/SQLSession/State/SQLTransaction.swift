@@ -54,6 +54,10 @@ package final class SQLTransaction {
   private var hasCheckedVersion = false
   private let descriptorLocks = DescriptorLocks()
   private let catalogLocks = CatalogLocks()
+  /// Empty unless the transaction is serializable.
+  var usedDefinitions = DefinitionReads.State()
+  /// Set once the transaction uses definitions that are newer than its snapshot.
+  private(set) var adopted: AdoptedDefinitions?
   package let foreignKeys: ForeignKeyChecks
   package let triggers: TriggerDispatcher
   var changedRows = WrittenRows()
@@ -97,7 +101,7 @@ package final class SQLTransaction {
     startTime = session.timer.startTime
     isReadOnly = session.settings.current.isReadOnly
     stored = session.catalog(of: database)
-    addTemporaryObjects()
+    addLayers()
     // The mode that the statement had in an earlier transaction does not apply to this one.
     session.statement.readMode = .snapshot
   }
@@ -125,7 +129,7 @@ package final class SQLTransaction {
     statementCount = 0
     hasDirectoryOfSnapshot = false
     stored = session.catalog(of: database)
-    addTemporaryObjects()
+    addLayers()
     isCatalogChecked = false
     hasCheckedVersion = false
     needsReload = false
@@ -186,7 +190,13 @@ package final class SQLTransaction {
       context: session)
   }
 
-  @inline(__always) private func addTemporaryObjects() {
+  /// Adds the adopted definitions and the temporary objects to `stored`.
+  @inline(__always) private func addLayers() {
+    if adopted != nil {
+      // Preparing a statement may have adopted them for a snapshot that has been given up.
+      if adopted?.transaction != storage.beginTimestamp { adopted = nil }
+      stored = adopted?.catalog ?? stored
+    }
     if let temporary = session.temporary { stored = temporary.adding(to: stored, of: database) }
   }
 
@@ -248,7 +258,7 @@ package final class SQLTransaction {
       try loadCatalog()
     } else if !isCatalogChecked, !changesCatalog {
       stored = session.catalog(of: database)
-      addTemporaryObjects()
+      addLayers()
     }
   }
 
@@ -261,6 +271,7 @@ package final class SQLTransaction {
     let callsRoutines = plan.routineCalls.areAny
     if callsRoutines { try prepareForRoutines(of: plan) }
     let storage = storage
+    if storage.isolation == .serializable { definitionReads?.note(plan) }
     let readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
     let readsAlone =
       readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !isCatalogChecked && !callsRoutines
@@ -385,21 +396,30 @@ package final class SQLTransaction {
 
   /// Loads the catalog after `StaleCatalog`. At read committed, the statement starts again with a new snapshot.
   package func reloadCatalog() throws {
+    let unconfirmed = storage.isolation != .readCommitted && storage.hasPreconditions ? descriptorLocks.pendingTables : []
     needsReload = true
     try renewSnapshot()
+    guard !unconfirmed.isEmpty, let newer = try AdoptedDefinitions(of: unconfirmed, in: self) else { return }
+    adopted = newer
+    addLayers()
+  }
+
+  /// Nil unless the transaction is serializable.
+  package var definitionReads: DefinitionReads? {
+    storage.isolation == .serializable ? DefinitionReads(self, descriptorLocks) : nil
   }
 
   private func loadCatalog() throws {
     let loader = try existingCatalogTable().map { CatalogReader($0, in: storage, session) }
     let loaded =
-      try storage.seeingAllWrites { try loader?.load(from: stored.shared ?? stored, ownKeys: catalogWrites.unloaded) }
+      try storage.seeingAllWrites { try loader?.load(from: stored.withoutLayers, ownKeys: catalogWrites.unloaded) }
       ?? .empty
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
     guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
     let isPublished = try !changesCatalog && !isSealed && mayBeLatest(loaded)
     stored = isPublished ? session.engine.publish(loaded, of: database) : loaded
-    addTemporaryObjects()
+    addLayers()
     catalogWrites.noteLoaded()
     isCatalogChecked = true
     needsReload = false
@@ -448,7 +468,10 @@ package final class SQLTransaction {
     guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
       throw SQLError(.programLimitExceeded, "the definition is too large")
     }
-    if case .object(let oid) = key { try session.nested.checkIsUnused(oid) }
+    if case .object(let oid) = key {
+      try session.nested.checkIsUnused(oid)
+      guard adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }
+    }
     try session.temporary?.noteWrite(of: key, value, in: catalog)
     needsReload = true
     if !key.isTemporary {
@@ -643,6 +666,7 @@ package final class SQLTransaction {
       try catalogWrites.copies.write(in: self)
     }
     try session.notifications?.prepareCommit(of: self)
+    if storage.isolation == .serializable { try definitionReads?.validateAtCommit() }
     try session.advisoryLocks.verify()
     try end(storage)
     if changesCatalog {
@@ -675,6 +699,8 @@ package final class SQLTransaction {
     let session = session
     descriptorLocks.forgetLocks()
     catalogLocks.transactionEnded()
+    if storage.isolation == .serializable { usedDefinitions = DefinitionReads.State() }
+    if adopted != nil { adopted = nil }
     triggers.transactionEnded()
     if let usage = session.databaseUsage {
       if hasCommitted {

@@ -42,6 +42,7 @@ final class DescriptorLocks {
   }
 
   private final class Descriptor {
+    let oid: OID
     let key: [UInt8]
     /// The stored row, and the value of `catalogNumber` for which it was looked up.
     var row: [UInt8]?
@@ -54,7 +55,10 @@ final class DescriptorLocks {
     /// The value of `period` in which the schema key was locked without an expected epoch.
     var schemaKeyLockedIn: UInt64?
 
-    init(key: [UInt8]) { self.key = key }
+    init(_ oid: OID, key: [UInt8]) {
+      self.oid = oid
+      self.key = key
+    }
   }
 
   /// Never iterated.
@@ -72,11 +76,15 @@ final class DescriptorLocks {
   private static let rememberedMax = 64
 
   /// Whether the descriptor in `catalog` remains valid for reading and locking rows.
-  func isLocked(_ oid: OID, in catalog: StoredCatalog) -> Bool {
+  /// With `share`, it cannot change at all.
+  func isLocked(_ oid: OID, _ mode: LockMode = .keyShare, in catalog: StoredCatalog) -> Bool {
     guard let descriptor = descriptors[oid] else { return false }
     refresh(descriptor, oid, from: catalog)
-    return descriptor.rowLock.isHeld(.keyShare, in: period) || descriptor.epochLock.isHeld(.keyShare, in: period)
+    return descriptor.rowLock.isHeld(mode, in: period) || descriptor.epochLock.isHeld(mode, in: period)
   }
+
+  /// The tables with a lock that the next request takes, or that the last one has failed to confirm.
+  var pendingTables: [OID] { pending.map(\.oid) }
 
   /// Returns the state key of a descriptor, or nil if the transaction has locked that key or the next request will.
   func keyToLock(_ oid: OID, in table: CatalogTable, as catalog: StoredCatalog) -> [UInt8]? {
@@ -141,7 +149,7 @@ final class DescriptorLocks {
       descriptors = [:]
     }
     let known = descriptors[oid]
-    let descriptor = known ?? Descriptor(key: table.key(.object(oid)))
+    let descriptor = known ?? Descriptor(oid, key: table.key(.object(oid)))
     if known == nil { descriptors[oid] = descriptor }
     refresh(descriptor, oid, from: catalog)
     return descriptor

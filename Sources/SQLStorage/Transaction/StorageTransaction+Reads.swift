@@ -82,7 +82,7 @@ extension StorageTransaction {
       }
     #endif
     return switch read {
-    case .locked: false
+    case .locked, .validatedLatest: false
     case .latest: directReads?.hasRow(key, equalTo: row, at: nil) ?? false
     case .snapshot: statementSnapshot.flatMap { directReads?.hasRow(key, equalTo: row, at: $0) } ?? false
     }
@@ -174,6 +174,12 @@ extension StorageTransaction {
     return found
   }
 
+  /// Reads rows at the snapshot. Unlike `get`, it adds nothing to what a serializable transaction validates.
+  package func getWithoutValidation(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
+    guard isolation == .serializable, !keys.isEmpty else { return try get(keys) }
+    return try execute(keys.map { .scan(KeyRange(only: $0), limit: 1, .never) }).map { $0.page.rows.first?.row }
+  }
+
   // MARK: - Ranges
 
   /// Returns the timestamp at which blocks of a table can be read directly, or nil if a request is needed. The caller must know that
@@ -237,6 +243,21 @@ extension StorageTransaction {
   }
 
   // MARK: - Accounting
+
+  /// Adds to `validatedTables`. A serializable transaction reads only by requests, so this sees all its reads.
+  @inline(never) func noteValidatedReads(_ calls: [SessionCall]) {
+    for call in calls {
+      switch call {
+      case .get(let keys), .inspect(let keys, .snapshot):
+        for key in keys { validatedTables.insert(StateKey.table(of: key)) }
+      case .scan(let range, _, let validation) where validation != .never:
+        validatedTables.insert(StateKey.table(of: range.lower))
+      case .evaluate(let ranges, _, _):
+        for range in ranges { validatedTables.insert(StateKey.table(of: range.lower)) }
+      default: break
+      }
+    }
+  }
 
   @inline(__always) func noteRead(_ range: @autoclosure () -> KeyRange, at timestamp: Timestamp) {
     guard let footprint else { return }

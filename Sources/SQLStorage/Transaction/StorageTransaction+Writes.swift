@@ -17,9 +17,12 @@ package struct Prefetch {
 
   package init() {}
 
+  fileprivate var isEmpty: Bool { descriptors.isEmpty && parents.isEmpty }
+
   fileprivate var calls: [SessionCall] {
-    var calls: [SessionCall] = descriptors.isEmpty ? [] : [.inspect(descriptors, .locked(.keyShare))]
-    if !parents.isEmpty { calls.append(.lock(parents, SessionLock(.keyShare, ignoresSnapshot: true))) }
+    let lock = SessionLock(.keyShare, ignoresSnapshot: true)
+    var calls: [SessionCall] = descriptors.isEmpty ? [] : [.lock(descriptors, lock)]
+    if !parents.isEmpty { calls.append(.lock(parents, lock)) }
     return calls
   }
 }
@@ -87,7 +90,7 @@ extension StorageTransaction {
     // The node handles a request in one turn of its event loop, so a request must not have many keys.
     let requestKeysMax = 256
     if count == 0, order == nil, keys.count > requestKeysMax { order = Self.order(of: keys) }
-    let extra = keys.count - count <= Self.prefetchingKeysMax ? prefetching().calls : []
+    let extra = keys.count - count <= Self.prefetchingKeysMax ? prefetching() : Prefetch()
     locksByRequest = true
     for start in stride(from: count, to: keys.count, by: requestKeysMax) {
       let indexes = (start..<min(start + requestKeysMax, keys.count)).map { order?[$0] ?? $0 }
@@ -126,10 +129,9 @@ extension StorageTransaction {
   // MARK: - Prefetching
 
   package func prefetch(_ wanted: Prefetch) throws {
-    let calls = wanted.calls
-    guard !calls.isEmpty else { return }
+    guard !wanted.isEmpty else { return }
     mustCommit = true
-    _ = try execute([], prefetching: calls)
+    _ = try execute([], prefetching: wanted)
   }
 
   /// Whether the current statement has locked and found this parent of its `Prefetch`, and has not written it since.
@@ -140,18 +142,14 @@ extension StorageTransaction {
   package var hasPrefetchedRows: Bool { !prefetched.isEmpty }
 
   /// Returns the results of `calls`, and keeps those of `extra` in place of any earlier ones.
-  private func execute(_ calls: [SessionCall], prefetching extra: [SessionCall]) throws -> [SessionResult] {
-    let results = try execute(calls + extra)
-    prefetched = []
-    for (call, result) in zip(extra, results.dropFirst(calls.count)) {
-      if case .inspect(let keys, _) = call {
-        prefetched += zip(keys, result.rows).map { PrefetchedRow(key: $0, row: $1, isDescriptor: true) }
-      } else if case .lock(let keys, _) = call {
-        // The contents of parents are not needed.
-        prefetched += zip(keys, result.rows).map {
-          PrefetchedRow(key: $0, row: $1 == nil ? nil : [], isDescriptor: false)
-        }
-      }
+  private func execute(_ calls: [SessionCall], prefetching extra: Prefetch) throws -> [SessionResult] {
+    let results = try execute(calls + extra.calls)
+    prefetched = zip(extra.descriptors, results[calls.count].rows).map {
+      PrefetchedRow(key: $0, row: $1, isDescriptor: true)
+    }
+    // The contents of parents are not needed.
+    prefetched += zip(extra.parents, results[results.count - 1].rows).map {
+      PrefetchedRow(key: $0, row: $1 == nil ? nil : [], isDescriptor: false)
     }
     return results
   }

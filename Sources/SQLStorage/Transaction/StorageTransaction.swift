@@ -70,13 +70,13 @@ package final class StorageTransaction {
   /// Whether the node protects a local snapshot for this slot, which it does until the slot is rolled back.
   var holdsSnapshot = false
   /// Whether the transaction may have locks or writes.
-  var mustCommit = false
+  package internal(set) var mustCommit = false
   /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
   package let outer: TransactionID?
   /// The timestamp of all reads, if the client has chosen one.
   package var fixedSnapshot: Timestamp?
   /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
-  var readsNewSnapshots = false
+  package internal(set) var readsNewSnapshots = false
   var hasExportedSnapshot = false
   var boundaries = WriteBoundaries()
   package private(set) var commitTimestamp: Timestamp?
@@ -85,6 +85,8 @@ package final class StorageTransaction {
   package internal(set) var snapshot: Timestamp?
   /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
   var writtenTables: [TableID] = []
+  /// The stored tables that a serializable transaction has read. Iterated only if followed by a sort.
+  package internal(set) var validatedTables: Set<TableID> = []
   /// Increases with each call that can make the node store the transaction's buffer.
   var writeCount = 0
   /// Numbers the entries of the `KeyChangeLog`. Only their order matters, so it is never reset.
@@ -115,6 +117,7 @@ package final class StorageTransaction {
   /// Makes the handle as new, for another transaction. The previous one must have been committed or rolled back.
   package func reset(isolation: Isolation) {
     precondition(isResettable, "only a transaction of its own that has ended is reset")
+    if self.isolation == .serializable { validatedTables = [] }
     self.isolation = isolation
     if !deferred.isEmpty { deferred = [] }
     deferredBytes = 0
@@ -318,6 +321,7 @@ package final class StorageTransaction {
     if reply.results.count >= prefix.count {
       if refreshes { needsSnapshot = false }
       preconditions = []
+      if isolation == .serializable { noteValidatedReads(calls) }
     }
     guard let cause = reply.failure else { return Array(reply.results.dropFirst(prefix.count)) }
     let error = session.error(for: cause)

@@ -191,10 +191,7 @@ package struct ConflictFinder {
 
   /// A serializable transaction must not count these rows as read, because they may be newer than its snapshot.
   private func read(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
-    let storage = environment.storage
-    guard storage.isolation == .serializable, !keys.isEmpty else { return try storage.get(keys) }
-    let calls: [SessionCall] = keys.map { .scan(KeyRange(only: $0), limit: 1, .never) }
-    return try storage.execute(calls).map { $0.page.rows.first?.row }
+    try environment.storage.getWithoutValidation(keys)
   }
 
   private func subject(
