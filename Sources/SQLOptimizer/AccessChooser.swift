@@ -69,7 +69,8 @@ struct AccessChooser {
     let matching = max(1, estimator.rows(of: scan) * estimator.selectivity(of: conditions))
     let disabled = estimator.disabled
     let triesWholeTable = scan.table.primaryKey?.isValid != true || disabled.contains(.indexScan)
-    let rules: [IndexRule?] = (triesWholeTable ? [nil] : []) + scan.indexes.filter { !$0.index.isNewerThanSnapshot }.map { $0 }
+    let rules: [IndexRule?] =
+      (triesWholeTable ? [nil] : []) + scan.indexes.filter { !$0.index.isNewerThanSnapshot }.map { $0 }
     var candidates = 0
     var contenders = 0
     for rule in rules {

@@ -98,6 +98,7 @@ package final class Reference {
       let locking = PlantedBug.referenceNotLocked.isPlanted ? .table : locking
     #endif
     let storage = session.transaction.storage
+    if storage.isolation != .readCommitted { try checkParentsAtSnapshot(of: list) }
     let list = storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     guard !list.isEmpty else { return }
     if list.count == 1, locking == .rows, indexedRows == nil, partitions == nil, let key = parentKey(list[0]),
@@ -110,10 +111,27 @@ package final class Reference {
       if locking == .values { try lockValues(keys, .share) }
       return try storage.getLatest(keys)
     }
-    // Like PostgreSQL, this reports the first value, unless its row has been changed again.
-    for values in [missing.prefix(1), missing.dropFirst()] {
-      if let orphan = try firstReferenced(among: Array(values)) { throw try orphaned(orphan) }
+    guard let orphan = try firstOrphan(among: missing) else { return }
+    guard storage.isolation != .readCommitted else { throw try orphaned(orphan) }
+    throw SQLError(
+      .serializationFailure, "could not serialize access due to concurrent update",
+      detail: "A referenced key of table \"\(parent.name)\" has been removed since the transaction's snapshot.",
+      hint: "Run the transaction again.")
+  }
+
+  /// Throws 23503 if a row has one of the values, and the transaction cannot see it in the referenced table.
+  private func checkParentsAtSnapshot(of list: [[Datum]]) throws {
+    let storage = session.transaction.storage
+    let missing = try missingInLeaves(among: list) { leaf, keys in
+      if leaf.layout.index?.isNewerThanSnapshot == true { return try storage.getLatest(keys) }
+      return try storage.seeingAllWrites { try storage.getWithoutValidation(keys) }
     }
+    if let orphan = try firstOrphan(among: missing) { throw try orphaned(orphan) }
+  }
+
+  /// Like PostgreSQL, this returns the first of the missing values, unless its row has been changed again.
+  private func firstOrphan(among missing: [[Datum]]) throws -> [Datum]? {
+    try firstReferenced(among: Array(missing.prefix(1))) ?? firstReferenced(among: Array(missing.dropFirst()))
   }
 
   /// Adds the rows that `checkParents` is going to lock, if their keys are known. Returns whether there are any.

@@ -29,7 +29,9 @@ final class AdoptedDefinitions {
     let known = transaction.adopted?.catalog ?? transaction.stored.withoutLayers
     // Within the action of a foreign key, the catalog may have been loaded at a newer snapshot.
     if !storage.readsNewSnapshots {
-      let changed = zip(oids, try storage.getLatest(keys)).compactMap { oid, row in row == known.row(of: oid) ? nil : oid }
+      let changed = zip(oids, try storage.getLatest(keys)).compactMap { oid, row in
+        row == known.row(of: oid) ? nil : oid
+      }
       guard !changed.isEmpty else { return nil }
       if let catalog = try Self.adopting(changed, into: known, transaction) {
         self.catalog = catalog

@@ -396,7 +396,8 @@ package final class SQLTransaction {
 
   /// Loads the catalog after `StaleCatalog`. At read committed, the statement starts again with a new snapshot.
   package func reloadCatalog() throws {
-    let unconfirmed = storage.isolation != .readCommitted && storage.hasPreconditions ? descriptorLocks.pendingTables : []
+    let unconfirmed =
+      storage.isolation != .readCommitted && storage.hasPreconditions ? descriptorLocks.pendingTables : []
     needsReload = true
     try renewSnapshot()
     guard !unconfirmed.isEmpty, let newer = try AdoptedDefinitions(of: unconfirmed, in: self) else { return }

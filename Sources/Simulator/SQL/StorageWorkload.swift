@@ -77,7 +77,8 @@ final class StorageWorkload {
   private func changeRelation(of counter: Counter, _ connection: SQLConnection) throws(SQLError) {
     switch counter {
     case .rewritten:
-      try connection.query("alter table tally_rewritten alter n type \(clients.pick(["integer", "numeric"])) using n + 0")
+      try connection.query(
+        "alter table tally_rewritten alter n type \(clients.pick(["integer", "numeric"])) using n + 0")
     case .indexed:
       let reindex = "reindex table \(clients.pick(["", "concurrently"])) tally_indexed"
       try connection.query(clients.pick([reindex, reindex, "drop index concurrently if exists tally_by_tag"]))
@@ -125,7 +126,9 @@ final class StorageWorkload {
       begin isolation level serializable; set local enable_seqscan = off;
       select greatest(n, (\(counter.query))) from tallies where counter = \(counter.rawValue)
       """)
-    if value < acknowledged { fail("a snapshot has all acknowledged writes", "\(counter): \(value) after \(acknowledged)") }
+    if value < acknowledged {
+      fail("a snapshot has all acknowledged writes", "\(counter): \(value) after \(acknowledged)")
+    }
     return value
   }
 
@@ -139,5 +142,7 @@ final class StorageWorkload {
   }
 
   /// With a second cluster, a promotion may lose commits.
-  private func fail(_ rule: String, _ detail: String) { if clients.world.site == nil { clients.world.fail(rule, detail) } }
+  private func fail(_ rule: String, _ detail: String) {
+    if clients.world.site == nil { clients.world.fail(rule, detail) }
+  }
 }
