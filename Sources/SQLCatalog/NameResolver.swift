@@ -12,7 +12,8 @@ package struct NameResolver {
   package let catalog: CatalogSnapshot
   package let database: String
   /// The schemas of the search path that exist.
-  package let existingSchemas: [SchemaDescriptor]
+  package private(set) var existingSchemas: [SchemaDescriptor]
+  private var searchesTemporarySchema = true
   /// A table that only a qualified name finds, because it is being created from a query that may use its namesake.
   package var unlisted: OID?
   /// Nil if any schema may be named.
@@ -27,11 +28,21 @@ package struct NameResolver {
     existingSchemas = searchPath.compactMap(catalog.schema(named:))
   }
 
+  /// Returns a resolver that searches `pg_catalog` and these schemas, whatever the session's path, privileges and temporary objects are.
+  package func searching(only schemas: [SchemaDescriptor]) -> NameResolver {
+    var fixed = self
+    fixed.existingSchemas = schemas
+    fixed.searchesTemporarySchema = false
+    fixed.authorizer = nil
+    return fixed
+  }
+
   /// The temporary schema and `pg_catalog` come first, unless the search path names them.
   package var searchedSchemas: [SchemaDescriptor] {
     func isNamed(_ oid: OID) -> Bool { existingSchemas.contains { $0.oid == oid } }
     let schemas = isNamed(SchemaDescriptor.system.oid) ? existingSchemas : [.system] + existingSchemas
-    guard catalog.stored.shared != nil, !isNamed(.temporarySchema), let temporary = catalog.schema(.temporarySchema)
+    guard catalog.stored.shared != nil, searchesTemporarySchema, !isNamed(.temporarySchema),
+      let temporary = catalog.schema(.temporarySchema)
     else { return schemas }
     return [temporary] + schemas
   }

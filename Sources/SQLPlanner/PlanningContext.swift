@@ -28,10 +28,11 @@ package protocol PlanningContext: FunctionContext {
   /// Returns the OIDs of a table's policies that apply to a role, or nil if it is exempt. A nil role is the current one. Throws
   /// 42501 if the role is not exempt and `row_security` is off.
   func policies(of table: TableDescriptor, for role: String?) throws -> [OID]?
+  /// Like those of `TypeContext`, but with this catalog and search path instead of the session's.
+  func oid(named name: String, as type: SQLType, using names: NameResolver) throws -> OID
+  func name(of oid: OID, as type: SQLType, using names: NameResolver) throws -> String?
   /// Whether the current role is a superuser. It may have to read the access policy.
   func isSuperuser() throws -> Bool
-  /// Reads a literal of a stored definition. The schemas that it names need no privilege.
-  func readingStoredLiteral(_ read: () throws -> Datum) rethrows -> Datum
   /// Returns the executor's evaluator, so that a folded constant has the value that execution would give it.
   func makeConstantEvaluator() -> ConstantEvaluator
 }

@@ -20,6 +20,7 @@
 //
 // - Plans/: `Plan`, `Expression`, and their form as SQL text.
 // - Binder/ and Literals/: the steps above.
+// - Definitions/: how the text of a view, a policy or a standard body keeps its meaning.
 // - Pushdown/: the parts of a plan that shards compute.
 // - Collations/: how expressions and plans obey collators.
 // - Merge/ and Partitions/: MERGE, and the plans of partitions, which the executor requests as it reaches them.

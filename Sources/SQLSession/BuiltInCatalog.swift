@@ -15,7 +15,7 @@ package protocol BuiltInCatalog: Sendable {
   ) throws -> (
     vectors: [[Datum]], count: Int
   )
-  /// Converts between the name and the OID of an object, as `TypeContext` describes.
-  func oid(named name: String, as type: SQLType, _ session: SessionState) throws -> OID
-  func name(of oid: OID, as type: SQLType, _ session: SessionState) throws -> String?
+  /// Converts between the name and the OID of an object, as `TypeContext` describes. Without `names`, the session's search path applies.
+  func oid(named name: String, as type: SQLType, using names: NameResolver?, _ session: SessionState) throws -> OID
+  func name(of oid: OID, as type: SQLType, using names: NameResolver?, _ session: SessionState) throws -> String?
 }

@@ -18,12 +18,16 @@ package struct SystemCatalog: BuiltInCatalog {
     try SystemTable.described(by: table).read(positions, keys: keys, session)
   }
 
-  package func oid(named name: String, as type: SQLType, _ session: SessionState) throws -> OID {
-    try ObjectAliases(session).oid(named: name, as: type)
+  package func oid(named name: String, as type: SQLType, using names: NameResolver?, _ session: SessionState) throws
+    -> OID
+  {
+    try ObjectAliases(session, names: names).oid(named: name, as: type)
   }
 
-  package func name(of oid: OID, as type: SQLType, _ session: SessionState) throws -> String? {
-    try ObjectAliases(session).name(of: oid, as: type)
+  package func name(of oid: OID, as type: SQLType, using names: NameResolver?, _ session: SessionState) throws
+    -> String?
+  {
+    try ObjectAliases(session, names: names).name(of: oid, as: type)
   }
 }
 

@@ -6,15 +6,6 @@ import Testing
 
 /// What the scripts `dates.sql` and `templates.sql` cannot compare with PostgreSQL.
 @Suite struct DateTimeTests {
-  @Test func aViewRefusesALiteralThatOtherSessionsWouldReadDifferently() {
-    let results = MemoryNode().run([
-      "set datestyle = dmy; set intervalstyle = sql_standard",
-      "create view v as select date '01/02/2024'", "create view v as select interval '-1 2:00'",
-      "create view v as select date '2024-02-01', interval '-1 -2:00'",
-    ])
-    #expect(results.dropFirst() == [["ERROR 0A000"], ["ERROR 0A000"], ["CREATE VIEW"]])
-  }
-
   @Test func theStylesAreNotDescribedAsFixed() {
     let fixed = "select name from pg_settings where short_desc like '%only this value%'"
     #expect(MemoryNode().run("\(fixed) and name in ('array_nulls', 'DateStyle', 'IntervalStyle')") == ["array_nulls"])

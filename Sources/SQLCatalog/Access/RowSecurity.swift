@@ -8,12 +8,14 @@ package struct RowPolicy: Codable, Sendable {
   package struct Condition: Codable, Sendable {
     package var text: String
     package var references: [ViewDescriptor.Reference]
-    /// See `ViewDescriptor.primaryKeys`.
+    /// These two are like those of `ViewDescriptor`.
+    package var resolution: Resolution?
     package var primaryKeys: [OID]
 
-    package init(text: String, references: [ViewDescriptor.Reference], primaryKeys: [OID]) {
+    package init(text: String, references: [ViewDescriptor.Reference], resolution: Resolution?, primaryKeys: [OID]) {
       self.text = text
       self.references = references
+      self.resolution = resolution
       self.primaryKeys = primaryKeys
     }
 
@@ -25,13 +27,14 @@ package struct RowPolicy: Codable, Sendable {
       var view = ViewDescriptor(
         oid: references.first?.oid ?? 0, schema: 0, name: "policy", owner: role ?? AccessList.Item.everyone,
         columns: [],
-        text: text, references: references, primaryKeys: primaryKeys)
+        text: text, references: references, resolution: resolution, primaryKeys: primaryKeys)
       if role == nil { StorageHints.set("security_invoker", to: "true", in: &view.options) }
       return view
     }
 
     fileprivate mutating func mapOIDs(_ map: (OID) -> OID) {
       for position in references.indices { references[position].oid = map(references[position].oid) }
+      resolution?.mapOIDs(map)
       primaryKeys = primaryKeys.map(map)
     }
   }

@@ -171,7 +171,7 @@ package struct ViewDescriptor: Codable, Sendable {
     /// The offset of the name in the text, in bytes.
     package var location: Int
     package var oid: OID
-    /// A relation's columns as they were. Nil for a type, and for a literal of type `regclass`.
+    /// A relation's columns as they were. Nil for a type, and for a literal that names an object.
     package var columns: [Column]?
     package var hasAlias = false
     /// Set for the name of a type, unless that is an enum type: whether it names the array type.
@@ -198,6 +198,8 @@ package struct ViewDescriptor: Codable, Sendable {
   package var columns: [ColumnDescriptor]
   package var text: String
   package var references: [Reference]
+  /// Nil if the view was created before cluster version 3.
+  package var resolution: Resolution?
   /// The OIDs of the primary key constraints on which a GROUP BY clause relies.
   package var primaryKeys: [OID] = []
   /// The options of WITH, as they were written. These three, and defaults of columns, need cluster version 2.
@@ -209,7 +211,7 @@ package struct ViewDescriptor: Codable, Sendable {
 
   package init(
     oid: OID, schema: OID, name: String, owner: String, columns: [ColumnDescriptor], text: String,
-    references: [Reference], primaryKeys: [OID] = [], comment: String? = nil
+    references: [Reference], resolution: Resolution? = nil, primaryKeys: [OID] = [], comment: String? = nil
   ) {
     self.oid = oid
     self.schema = schema
@@ -218,6 +220,7 @@ package struct ViewDescriptor: Codable, Sendable {
     self.columns = columns
     self.text = text
     self.references = references
+    self.resolution = resolution
     self.primaryKeys = primaryKeys
     self.comment = comment
   }

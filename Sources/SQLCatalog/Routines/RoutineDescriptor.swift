@@ -47,6 +47,8 @@ package struct RoutineDescriptor: Codable, Sendable {
   package var bodyForm = RoutineBodyForm.string
   /// Unless the body is a string: what the names in `source` referred to when the routine was created.
   package var references: [ViewDescriptor.Reference] = []
+  /// For such a body from cluster version 3 on.
+  package var resolution: Resolution?
   package var parameters: [Parameter] = []
   /// It is `record` for a function with several output parameters, and for a procedure with any.
   package var result = SQLType.void
@@ -149,7 +151,9 @@ extension RoutineDescriptor {
 
   /// A standard body keeps the meaning of its names in the same way as a view. It has no owner whose rights would apply.
   package var body: ViewDescriptor {
-    ViewDescriptor(oid: oid, schema: schema, name: name, owner: "", columns: [], text: source, references: references)
+    ViewDescriptor(
+      oid: oid, schema: schema, name: name, owner: "", columns: [], text: source, references: references,
+      resolution: resolution)
   }
 }
 

@@ -2,9 +2,10 @@ import FSSQLTypes
 
 /// What makes a table a materialized view (Docs/Decisions/0142). Needs cluster version 2.
 package struct MaterializedQuery: Codable, Sendable {
-  /// These three are like those of `ViewDescriptor`.
+  /// These four are like those of `ViewDescriptor`.
   fileprivate let text: String
   fileprivate let references: [ViewDescriptor.Reference]
+  fileprivate let resolution: Resolution?
   fileprivate let primaryKeys: [OID]
   /// False after WITH NO DATA. The table cannot be read then.
   package var isPopulated: Bool
@@ -16,13 +17,13 @@ extension TableDescriptor {
     guard let query = materialized else { return nil }
     return ViewDescriptor(
       oid: oid, schema: schema, name: name, owner: owner, columns: columns, text: query.text,
-      references: query.references, primaryKeys: query.primaryKeys)
+      references: query.references, resolution: query.resolution, primaryKeys: query.primaryKeys)
   }
 
   /// Makes the table a materialized view with this view's query.
   package mutating func setQuery(from view: ViewDescriptor) {
     materialized = MaterializedQuery(
-      text: view.text, references: view.references, primaryKeys: view.primaryKeys,
+      text: view.text, references: view.references, resolution: view.resolution, primaryKeys: view.primaryKeys,
       isPopulated: materialized?.isPopulated ?? false)
   }
 

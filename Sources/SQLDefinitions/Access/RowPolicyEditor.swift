@@ -148,6 +148,7 @@ struct RowPolicyEditor {
           "a policy that reads a table of the row API", hint: "Read it through a view, or convert it with ALTER TABLE.")
       }
     }
-    return RowPolicy.Condition(text: query, references: references, primaryKeys: view.primaryKeys)
+    return RowPolicy.Condition(
+      text: view.text, references: references, resolution: view.resolution, primaryKeys: view.primaryKeys)
   }
 }

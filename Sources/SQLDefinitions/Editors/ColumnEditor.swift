@@ -443,7 +443,7 @@ struct ColumnEditor {
     let isConverted =
       column.type.isDomain || value.type != column.type || column.modifier >= 0 && value.modifier != column.modifier
     guard value.constant?.isNull != true || isConverted else { return }
-    column.defaultValue = try binder.stored(value)
+    column.defaultValue = try binder.stored(value, assignedTo: column.type)
     try editor.depend(on: column.defaultValue?.objects ?? [])
   }
 

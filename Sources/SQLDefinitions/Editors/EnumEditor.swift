@@ -36,17 +36,11 @@ struct EnumEditor {
     case .rename(let old, let new):
       let position = try position(of: old)
       try check(new, in: type)
-      if let view = views(near: type.oid).first(where: { $0.text.contains(old) }) {
+      for (query, user) in editor.names.catalog.queries(nearType: type.oid)
+      where query.resolution == nil && query.text.contains(old) {
         throw SQLError.unsupported(
-          "renaming an enum label that view \"\(view.name)\" may use",
-          hint: "Drop the view and create it again afterwards.")
-      }
-      let catalog = editor.names.catalog
-      for (policy, _) in ([type.oid] + catalog.containers(ofType: type.oid)).flatMap(catalog.policies(using:))
-      where policy.conditions.contains(where: { $0.text.contains(old) }) {
-        throw SQLError.unsupported(
-          "renaming an enum label that policy \"\(policy.name)\" may use",
-          hint: "Drop the policy and create it again afterwards.")
+          "renaming an enum label that \(user) may use",
+          hint: "It was created before cluster version 3. Drop it, and create it again afterwards.")
       }
       type.labels[position].name = new
     }
@@ -63,12 +57,6 @@ struct EnumEditor {
       throw SQLError(.invalidName, "invalid enum label \"\(label)\"", detail: "Labels must be 63 bytes or less.")
     }
     guard !type.labels.contains(where: { $0.name.utf8.elementsEqual(label.utf8) }) else { throw Self.exists(label) }
-  }
-
-  /// Returns the views that use a type, or an object that contains it.
-  private func views(near type: OID) -> [ViewDescriptor] {
-    let catalog = editor.names.catalog
-    return ([type] + catalog.containers(ofType: type)).flatMap(catalog.views(using:))
   }
 
   private func insert(_ label: String, at position: Int, into type: inout EnumDescriptor) throws {

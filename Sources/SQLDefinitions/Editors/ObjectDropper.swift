@@ -58,13 +58,14 @@ struct ObjectDropper {
   }
 
   private func describe(_ oid: OID) -> String {
+    if let schema = catalog.schema(oid) { return "schema \(schema.name)" }
     if let addOn = catalog.addOn(oid) { return "\(addOn.kind.rawValue) \(editor.names.displayName(addOn))" }
     return catalog.relation(oid).map { "\($0.kind.rawValue) \(editor.names.displayName($0))" }
       ?? catalog.routine(oid).map { "function " + editor.names.signature($0) }
       ?? "type \(catalog.type(oid)?.displayName ?? "")"
   }
 
-  /// Removes tables, views, sequences and types.
+  /// Removes tables, views, sequences and types. For a schema, it removes only the definitions that name it in a constant.
   func remove(_ roots: [OID]) throws {
     var oids = roots
     var dropped = Set(roots)
@@ -132,7 +133,7 @@ struct ObjectDropper {
     }
     // A table may have been analyzed since an old snapshot.
     let hasOldSnapshot = editor.transaction.storage.isolation != .readCommitted
-    for oid in oids {
+    for oid in oids where catalog.schema(oid) == nil {
       if hasOldSnapshot || catalog.stored.statistics(of: oid) != nil { try editor.write(.statistics(oid), nil) }
       if oid < TableDescriptor.firstNativeOID { try editor.write(.object(oid), nil) }
     }
@@ -222,7 +223,7 @@ struct ObjectDropper {
         to: contents.count == 1 ? describe(contents[0]) : "\(contents.count) other objects",
         from: "schema \(dropped.name)")
     }
-    try remove(contents)
+    try remove(contents + [dropped.oid])
     try PublicationEditor(editor).remove(schema: dropped.oid)
     try ObjectAccess(editor.session).dropped(editor.session.securable(dropped), schema: dropped.oid)
     var schema = dropped

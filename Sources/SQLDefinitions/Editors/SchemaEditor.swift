@@ -215,7 +215,7 @@ package struct SchemaEditor {
   func depend(on objects: [OID]) throws {
     guard !objects.isEmpty else { return }
     try lock(objects.map { .object($0) }, SessionLock(.accessShare))
-    let others = objects.filter { names.catalog.addOn($0) == nil }
+    let others = objects.filter { names.catalog.addOn($0) == nil && names.catalog.schema($0) == nil }
     guard
       others.allSatisfy({
         names.catalog.relation($0) != nil || names.catalog.routine($0) != nil || names.catalog.type($0) != nil

@@ -25,8 +25,7 @@ struct ViewEditor {
   }
 
   private func create(_ syntax: Syntax.View, replaces: Bool) throws {
-    let text = syntax.text
-    let draft = try define(columns: syntax.columns, text: text)
+    let draft = try define(columns: syntax.columns, text: syntax.text)
     let name = try TemporaryEditor(editor).name(ofView: syntax.name, using: draft.references.map(\.oid))
     let target = Syntax.Name(schema: try editor.creationSchema(for: name).name, name: name.name)
     if replaces, let existing = try editor.names.find(target) { try editor.require(.ownership, to: existing) }
@@ -36,9 +35,10 @@ struct ViewEditor {
     if replaces, let existing = try editor.lockRelation(target) {
       guard case .view(var old) = existing else { throw SQLError.wrongKind(name, .view) }
       try checkReplacement(of: old.columns, by: view.columns)
-      (old.columns, old.text, old.references) = (
-        old.columns + view.columns.dropFirst(old.columns.count), text, view.references
-      )
+      old.columns += view.columns.dropFirst(old.columns.count)
+      old.text = view.text
+      old.references = view.references
+      old.resolution = view.resolution
       old.primaryKeys = view.primaryKeys
       old.options = view.options
       try editor.transaction.triggers.checkHasNoEvents(existing, command: "CREATE OR REPLACE VIEW")
@@ -68,6 +68,8 @@ struct ViewEditor {
   /// Returns a view without its identity.
   func define(columns: [String], text: String) throws -> ViewDescriptor {
     let binder = Binder(editor.session.statement, names: editor.names)
+    let recorder = try makeRecorder()
+    binder.recorder = recorder
     binder.security.appliesPolicies = false
     let statement: StatementPlan
     do { statement = try binder.bind(.query(Parser.query(text: text))) } catch var error as SQLError {
@@ -77,11 +79,16 @@ struct ViewEditor {
     guard statement.sideEffects.isEmpty else {
       throw SQLError.unsupported("a view with a data-modifying statement in WITH")
     }
-    let references = try references(of: statement, binder)
+    let stored = try recorder.definition(of: text, references: references(of: statement, binder))
     return ViewDescriptor(
       oid: 0, schema: 0, name: "", owner: editor.session.user,
-      columns: try (statement.result ?? []).descriptors(named: columns), text: text,
-      references: references, primaryKeys: binder.primaryKeys.sorted())
+      columns: try (statement.result ?? []).descriptors(named: columns), text: stored.text,
+      references: stored.references, resolution: stored.resolution, primaryKeys: binder.primaryKeys.sorted())
+  }
+
+  func makeRecorder() throws -> DefinitionRecorder {
+    let storesResolution = try editor.session.isFinalized(at: .third)
+    return DefinitionRecorder(editor.session.statement, names: editor.names, storesResolution: storesResolution)
   }
 
   /// Applies the actions of ALTER TABLE that a view or a materialized view has. Throws 42809 for any other.
@@ -129,11 +136,6 @@ struct ViewEditor {
   /// Checks that a statement can be stored as its text, and returns what its names refer to.
   func references(of statement: StatementPlan, _ binder: Binder) throws -> [ViewDescriptor.Reference] {
     try editor.session.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
-    if let literal = binder.styleDependentLiteral {
-      throw SQLError.unsupported(
-        "a view with the literal \"\(literal)\", whose meaning depends on DateStyle or IntervalStyle,",
-        hint: "Write dates as YYYY-MM-DD, and give each field of an interval its own sign.")
-    }
     try binder.checkVersionOfFunctions()
     var used: Set<ColumnID> = []
     statement.plan.forEachNested { node in

@@ -139,6 +139,7 @@ extension ViewDescriptor: RestorableObject {
     oid = map(oid)
     columns = columns.map { $0.mappingOIDs(map) }
     for position in references.indices { references[position].oid = map(references[position].oid) }
+    resolution?.mapOIDs(map)
     primaryKeys = primaryKeys.map(map)
     extensionOID = extensionOID.map(map)
     triggers = triggers.map { $0.mappingOIDs(map) }
@@ -281,7 +282,7 @@ extension IndexDescriptor {
 }
 
 extension StoredExpression {
-  /// The text names a type or a function as `"OID"`, and a relation as `'OID'::regclass`. Any other quoted text is copied as it is. A doubled
+  /// The text names a type or a function as `"OID"`, and a constant as `'OID'::regclass` or `'{OID,…}'::regclass[]`. Any other quoted text is copied as it is. A doubled
   /// quote is read as two adjacent strings, of which neither can be followed by that cast.
   mutating func mapOIDs(_ map: (OID) -> OID) {
     guard !objects.isEmpty else { return }
@@ -292,10 +293,12 @@ extension StoredExpression {
       guard byte.is("\"") || byte.is("'") else { continue }
       let quoted = rest.prefix { $0 != byte }
       rest = rest.dropFirst(quoted.count + 1)
-      let isReference =
-        byte.is("\"") || ["::regclass", "::regconfig", "::regdictionary"].contains { rest.starts(with: $0.utf8) }
-      if isReference, let oid = OID(String(utf8: quoted)), objects.contains(oid) {
-        mapped += String(map(oid)).utf8
+      if rest.starts(with: "::regtype".utf8) {
+        mapped += Self.mappingNumbers(in: quoted) { typeOID($0, after: map) }
+      } else if byte.is("\"")
+        ? quoted.allSatisfy({ $0.isDigit }) : rest.starts(with: "::reg".utf8) && !rest.starts(with: "::regrole".utf8)
+      {
+        mapped += Self.mappingNumbers(in: quoted) { objects.contains($0) ? map($0) : $0 }
       } else {
         mapped += quoted
       }
@@ -303,5 +306,27 @@ extension StoredExpression {
     }
     text = String(utf8: mapped)
     objects = objects.map(map).sorted()
+  }
+
+  /// Returns the new OID in `pg_type`, where an array type follows its element type.
+  private func typeOID(_ old: OID, after map: (OID) -> OID) -> OID {
+    if let relation = RowTypeOID.relation(of: old), objects.contains(relation) {
+      return RowTypeOID.of(map(relation)).map { $0 + old % 2 } ?? old
+    }
+    if objects.contains(old) { return map(old) }
+    return objects.contains(old &- 1) ? map(old &- 1) + 1 : old
+  }
+
+  /// Replaces a number, or each number in the text of an array. Any other text is returned as it is.
+  private static func mappingNumbers(in text: ArraySlice<UInt8>, _ map: (OID) -> OID) -> [UInt8] {
+    guard text.allSatisfy({ $0.isDigit || "{},[:]=NUL".utf8.contains($0) }) else { return Array(text) }
+    var rest = text
+    var mapped: [UInt8] = []
+    while let first = rest.first {
+      let run = rest.prefix { $0.isDigit == first.isDigit }
+      rest = rest.dropFirst(run.count)
+      mapped += OID(String(utf8: run)).map { Array(String(map($0)).utf8) } ?? Array(run)
+    }
+    return mapped
   }
 }

@@ -148,6 +148,12 @@ final class RestoredDefinitions {
 
   /// Returns the OID that an object of the backup has in the destination, after looking for its counterpart if necessary.
   private func bind(_ oid: OID) -> OID? {
+    if newOID(oid) == nil, let old = backup.schemas.first(where: { $0.oid == oid }),
+      let schema = live.schema(named: old.name)
+    {
+      bound[oid] = schema.oid
+      sharedLocks.append(.object(schema.oid))
+    }
     guard newOID(oid) == nil, let object = backup.objects[oid] else { return newOID(oid) }
     for (old, new) in object.counterpart(in: liveSchema(of: object), of: live, isSame: isSame) { bound[old] = new }
     guard let found = bound[oid] else { return nil }
@@ -174,7 +180,7 @@ final class RestoredDefinitions {
       let cause =
         missing >= TableDescriptor.firstNativeOID
         ? "a table of the row API"
-        : (backup.objects[missing].map(backup.describe) ?? "an index") + ", which is missing or has changed"
+        : (backup.objects[missing].map(backup.describe) ?? "an index or a schema") + ", which is missing or has changed"
       guard !(object is TableDescriptor) else {
         throw SQLError(
           .undefinedObject, "the definition of \(backup.describe(object)) refers to \(cause)",

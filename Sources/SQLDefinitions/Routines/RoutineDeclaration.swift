@@ -38,7 +38,7 @@ struct RoutineDeclaration {
     }
     for type in routine.types { try checkIsDetermined(type, by: routine) }
     if routine.kind != .aggregate { try checkPseudoTypes(of: routine) }
-    if routine.bodyForm != .string { routine.references = try references(inBodyOf: routine) }
+    if routine.bodyForm != .string { try resolveBody(of: &routine) }
     return routine
   }
 
@@ -170,8 +170,19 @@ struct RoutineDeclaration {
 
   // MARK: - Standard bodies
 
+  /// Gives a standard body its stored form.
+  private func resolveBody(of routine: inout RoutineDescriptor) throws {
+    let recorder = try ViewEditor(SchemaEditor(session)).makeRecorder()
+    let stored = try recorder.definition(of: routine.source, references: references(inBodyOf: routine, recorder))
+    routine.source = stored.text
+    routine.references = stored.references
+    routine.resolution = stored.resolution
+  }
+
   /// Binds each statement, and returns what its names refer to.
-  private func references(inBodyOf routine: RoutineDescriptor) throws -> [ViewDescriptor.Reference] {
+  private func references(inBodyOf routine: RoutineDescriptor, _ recorder: DefinitionRecorder) throws -> [ViewDescriptor
+    .Reference]
+  {
     guard !routine.isPolymorphic else {
       throw SQLError.invalidRoutine("SQL function with unquoted function body cannot have polymorphic arguments")
     }
@@ -179,6 +190,7 @@ struct RoutineDeclaration {
       return try Parser.parse(Array(routine.source.utf8)).flatMap { statement -> [ViewDescriptor.Reference] in
         if case .call = statement { throw SQLError.unsupported("CALL in an unquoted function body") }
         let binder = session.routines.binder(forBodyOf: routine)
+        binder.recorder = recorder
         binder.security.appliesPolicies = false
         let named = try ViewEditor(SchemaEditor(session)).references(of: binder.bind(statement), binder)
         let targets = try targets(of: statement, in: routine.source)

@@ -256,6 +256,7 @@ extension RoutineDescriptor: RestorableObject {
     extensionOID = extensionOID.map(map)
     for position in parameters.indices { parameters[position].defaultValue?.mapOIDs(map) }
     for position in references.indices { references[position].oid = map(references[position].oid) }
+    resolution?.mapOIDs(map)
     aggregate?.mapOIDs(map)
     movingAggregate?.mapOIDs(map)
   }

@@ -56,6 +56,7 @@ struct TypeUsers {
   func save(_ entry: CatalogEntry, columns: [ColumnDescriptor], cascades: Bool = false) throws {
     try checkNesting(of: columns.map { $0.type })
     let fields = columns.map { $0.field }
+    try checkConstants(becoming: columns)
     guard let old = catalog.stored.userType(object), !Self.areSame(old.kind.parts, fields), !users.isEmpty else {
       return try editor.write(entry.key, entry.json)
     }
@@ -119,6 +120,17 @@ struct TypeUsers {
     }
   }
 
+  /// Throws 0A000 if a field gets another type while a view, a policy or a standard body has a constant that contains it.
+  private func checkConstants(becoming columns: [ColumnDescriptor]) throws {
+    func changesType(_ field: Field) -> Bool { columns.contains { $0.id == field.id && $0.type.oid != field.type.oid } }
+    guard let old = catalog.stored.userType(object), old.kind.parts.contains(where: changesType) else { return }
+    let types = Set([object] + catalog.containers(ofType: object))
+    for (query, user) in catalog.queries(nearType: object) {
+      let constantTypes: [OID] = query.resolution?.constants.compactMap { $0.type.object } ?? []
+      guard types.isDisjoint(with: constantTypes) else { throw Self.inUse(old.name, by: "a constant in \(user)") }
+    }
+  }
+
   /// Drops the checks and indexes of a table or a domain that name a field which no longer exists.
   private func dropExpressionsWithoutField(of oid: OID) throws {
     guard var table = catalog.table(oid) ?? catalog.typeDescriptor(oid)?.asTable else { return }
@@ -179,6 +191,23 @@ struct TypeUsers {
         throw SQLError.unsupported("dropping a field from the keys of index \"\(index.name)\"")
       }
     }
+  }
+}
+
+extension CatalogSnapshot {
+  /// Returns the views, policies and standard bodies that use a type or an object that contains it, each with its description.
+  func queries(nearType object: OID) -> [(query: ViewDescriptor, user: String)] {
+    var found: [(query: ViewDescriptor, user: String)] = []
+    for oid in [object] + containers(ofType: object) {
+      for view in views(using: oid) { found.append((view, "view \"\(view.name)\"")) }
+      for (policy, _) in policies(using: oid) {
+        for condition in policy.conditions { found.append((condition.asView(), "policy \"\(policy.name)\"")) }
+      }
+      for routine in routines(using: oid) where routine.bodyForm != .string {
+        found.append((routine.body, "\(routine.kind.rawValue) \(routine.signature)"))
+      }
+    }
+    return found
   }
 }
 

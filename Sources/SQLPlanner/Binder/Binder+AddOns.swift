@@ -13,6 +13,8 @@ extension Binder {
       var overloads = Overloads(name: symbol, arguments: operands.map(\.type), in: members)
       let candidates = overloads.resolve()
       guard candidates.count == 1, names.catalog.addOn(provider.oid) != nil else { continue }
+      // An extension that was installed later must not take over an operator of a view.
+      guard view?.references.contains(where: { $0.oid == provider.oid }) != false else { continue }
       let function = candidates[0].function
       if !isInDefinition { references.append(.init(location: -1, oid: provider.oid)) }
       let (parameters, result) = try candidates[0].concreteTypes(operands.map(\.type))
@@ -23,32 +25,25 @@ extension Binder {
   }
 
   /// Types a literal of `regconfig` or `regdictionary`. A view keeps the object that the name had when it was created.
-  func addOnConstant(_ text: [UInt8], as type: SQLType, at location: Int, _ naming: any TypeContext) throws
-    -> Expression
-  {
-    if !isBindingStored, let known = view?.references.first(where: { $0.location == location }) {
-      return Expression(.integer(known.oid), type: type)
-    }
+  func addOnConstant(_ text: [UInt8], as type: SQLType, at location: Int) throws -> Datum {
     if isInDefinition, let kind = type.addOnKind, let builtIn = BuiltInAddOns.find(kind, named: String(utf8: text)) {
-      return Expression(.integer(builtIn.oid), type: type)
+      return .integer(builtIn.oid)
     }
-    let oid = OID(try TextFormat.parse(text, as: type, naming).int)
+    let oid = OID(try TextFormat.parse(text, as: type, literalContext(for: type)).int)
     if oid != .simpleConfiguration || text.first?.isDigit == true { newFunction = type.name + "in" }
     if !isInDefinition, oid >= 16_384, names.catalog.addOn(oid) != nil {
       references.append(.init(location: location, oid: oid))
     }
-    return Expression(.integer(oid), type: type)
+    return .integer(oid)
   }
 
-  /// Returns a user's operator, the extension of another one, or the stored object that a constant names.
+  /// Returns a user's operator, or the extension of another one.
   func addOn(usedBy node: Expression) -> OID? {
     switch node.operation {
     case .call(let function), .arrayComparison(let function, _):
       if let operation = (function.definition as? BoundRoutine)?.operation { return operation.oid }
       return context.functions.provider(ofOperator: function)?.oid
-    default:
-      guard node.type.addOnKind != nil, case .int(let oid)? = node.constant, oid >= 16_384 else { return nil }
-      return OID(oid)
+    default: return nil
     }
   }
 

@@ -133,7 +133,7 @@ extension Binder {
       case .field(nil): throw SQLError.unsupported("row expansion via \"*\" in this place")
       case .field(let field?):
         let fields = steps.isEmpty ? container.recordFields : target.type.fields ?? []
-        guard let position = fields.firstIndex(where: { $0.name == field }) else {
+        guard let position = position(ofField: field, in: fields, of: target.type) else {
           throw SQLError(
             target.type.isRow ? .undefinedColumn : .datatypeMismatch,
             "cannot assign to field \"\(field)\" of \"\(target.name)\" because type \(target.type.displayName) has no such field"

@@ -9,10 +9,13 @@ extension Binder {
   /// Chooses a signature, and converts the arguments to it. Unless `isCollated`, the caller applies their collation.
   func call(_ name: String, _ arguments: [Expression], isCollated: Bool = true) throws -> Expression {
     let types = arguments.map(\.type)
+    let resolved = view?.resolution?.signature(of: name, for: types)
     var overloads = Overloads(name: name, arguments: types, in: context.functions)
+    if let resolved { overloads.restrict(to: resolved) }
     var candidates = overloads.resolve()
     if candidates.isEmpty, !operatorsAndCasts.isEmpty {
       overloads = Overloads(name: name, arguments: types, in: context.functions)
+      if let resolved { overloads.restrict(to: resolved) }
       overloads.userCasts = UserOperators(self).implicitCasts
       candidates = overloads.resolve()
     }
@@ -22,6 +25,7 @@ extension Binder {
     if types.contains(.unknown), !isLenient, function.isShadowedInPostgres(for: types) {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
+    activeRecorder?.note(function, named: name, for: types)
     // A conversion to `name` would truncate the other string, and keep its index from serving `tenant = current_user`.
     if function.comparison != nil, function.parameters[0] == .name,
       let position = types.firstIndex(where: { $0 == .varchar || $0 == .bpchar })
@@ -69,11 +73,12 @@ extension Binder {
     }
     let isFound =
       FunctionTable.informationSchemaNames.contains(name)
-      ? names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
+      ? isInDefinition || names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
       : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
     guard isFound else { return try callInOtherSchema(syntax, arguments) }
     if arguments.count == 1, !syntax.isWithinGroup,
-      !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
+      storedReference(at: syntax.name.location) != nil
+        || !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),
       let value = try castOrField(named: syntax.name, of: arguments[0])
     {
       return value

@@ -112,18 +112,21 @@ extension Binder {
     guard record.type.isComposite || record.operation == .row || !record.fields.isEmpty else {
       throw SQLError(.wrongObjectType, "record type has not been registered")
     }
-    return record.recordFields.enumerated().map { Output(name: $1.name, value: field(at: $0, of: record)) }
+    guard let stored = view?.resolution?.fields(of: record.type) else {
+      activeRecorder?.note(fieldsOf: record.type)
+      return record.recordFields.enumerated().map { Output(name: $1.name, value: field(at: $0, of: record)) }
+    }
+    return try stored.map { Output(name: $0.name, value: try field(named: $0.name, of: record)) }
   }
 
-  /// Binds `(record).name`. A stored expression has the field's id in place of its name. Throws 42703 or 42809.
+  /// Binds `(record).name`. Throws 42703 or 42809.
   package func field(named name: String, of record: Expression) throws -> Expression {
     let type = record.type
     guard type.isRow else {
       throw SQLError(
         .wrongObjectType, "column notation .\(name) applied to type \(type.displayName), which is not a composite type")
     }
-    let usesIDs = isBindingStored && type.isComposite
-    guard let position = record.recordFields.firstIndex(where: { (usesIDs ? String($0.id) : $0.name) == name }) else {
+    guard let position = position(ofField: name, in: record.recordFields, of: type) else {
       throw SQLError(
         .undefinedColumn,
         type.isComposite

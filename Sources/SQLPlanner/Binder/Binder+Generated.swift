@@ -20,7 +20,8 @@ extension Binder {
     }
     _ = try assign(value, to: column)
     guard value.isImmutable else { throw SQLError(.invalidObjectDefinition, "generation expression is not immutable") }
-    return try stored(value.type == .unknown ? coerce(value, to: column.type, modifier: -1) ?? value : value)
+    return try stored(
+      value.type == .unknown ? coerce(value, to: column.type, modifier: -1) ?? value : value, assignedTo: column.type)
   }
 
   func generatedValues(of table: TableDescriptor, columns ids: [ColumnID]) throws -> [(

@@ -16,7 +16,8 @@ extension Binder {
     let scope = Scope(parent: outer)
     let relation = try changedRelation(syntax.table)
     references.append(.init(location: syntax.table.location, oid: relation.identity.oid))
-    let target = try target(relation, for: syntax.event, alias: syntax.alias, in: scope)
+    let target = pinningColumns(
+      of: try target(relation, for: syntax.event, alias: syntax.alias, in: scope), at: syntax.table.location)
     let scan = target.scan
     let table = scan.table
     let assignments: [Syntax.Assignment]
@@ -186,7 +187,7 @@ extension Binder {
     func checkWidth(_ count: Int) throws {
       security.columns.note(\.inserted, at: Set(positions.prefix(count)), of: target.scan)
       if isImplied, count <= target.source.visible.count {
-        for column in target.source.visible.prefix(count) {
+        for column in target.relations.last?.columns.prefix(count) ?? [] {
           _ = try target.baseName(of: Syntax.Name(name: column.name))
         }
       }

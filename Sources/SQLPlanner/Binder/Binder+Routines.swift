@@ -23,8 +23,24 @@ extension Binder {
     let table = try relation(syntax.table, hasAlias: true).0.identity
     var pinned = syntax
     pinned.table = Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: table.name)
+    pinned.table.location = syntax.table.location
     pinned.table.isOnly = syntax.table.isOnly
     pinned.alias = syntax.alias ?? syntax.table.name
+    return pinned
+  }
+
+  /// In a standard body, gives a target only the columns that it had, so that a new one cannot hide a parameter.
+  func pinningColumns(of target: ModificationTarget, at location: Int) -> ModificationTarget {
+    guard let stored = storedReference(at: location)?.columns, let relation = target.relations.last else {
+      return target
+    }
+    let current = Dictionary(zip(relation.columns.map { $0.id }, target.source.visible)) { first, _ in first }
+    var pinned = target
+    pinned.source.visible = stored.compactMap { column in
+      current[column.id].map { Output(name: column.name, value: $0.value) }
+    }
+    pinned.source.ranges[0].rowFields = target.source.visible
+    pinned.source.ranges[0].columns = pinned.source.visible
     return pinned
   }
 
@@ -53,7 +69,7 @@ extension Binder {
     let value = try bind(syntax, in: Scope(), clause: .defaultValue)
     guard type.isPolymorphic else {
       let converted = try require(value, toBe: type, in: "DEFAULT")
-      return try stored(value.type == .unknown || value.type == .record ? converted : value)
+      return try stored(value.type == .unknown || value.type == .record ? converted : value, assignedTo: type)
     }
     _ = try Polymorphism(parameters: [type], arguments: [value.type])
     return try stored(value)

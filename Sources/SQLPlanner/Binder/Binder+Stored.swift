@@ -85,7 +85,7 @@ extension Binder {
     expression.forEach { node in
       if node.type.requiresSecondVersion { newType = node.type }
       if let routine = node.routine, routine.operation == nil { objects.insert(routine.declared.oid) }
-      if node.type == .regclass, case .int(let oid)? = node.constant, oid >= 16_384 { objects.insert(OID(oid)) }
+      objects.formUnion(self.objects(namedBy: node))
       if let object = node.type.dependency { objects.insert(object) }
       if let collation = node.collation?.dependency { objects.insert(collation) }
       if let addOn = addOn(usedBy: node) { objects.insert(addOn) }
@@ -197,17 +197,17 @@ extension Binder {
 
   /// Returns nil unless the name is that of a type.
   func baseType(_ name: Syntax.Name) throws -> SQLType? {
+    // A later release may have a built-in type with the name of the user's.
+    if let reference = storedReference(at: name.location) {
+      let type = names.catalog.type(definedBy: reference.oid)
+      return reference.isArrayType == true ? type?.array : type
+    }
     if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) {
       if builtIn.requiresSecondVersion { newFunction = name.name }
       return builtIn
     }
     if isBindingStored { return OID(name.name).flatMap(names.catalog.type(definedBy:)) }
-    if let view {
-      guard let reference = view.references.first(where: { $0.location == name.location }) else { return nil }
-      let type = names.catalog.type(definedBy: reference.oid)
-      return reference.isArrayType == true ? type?.array : type
-    }
-    guard let type = try names.findType(name), let object = type.dependency else { return nil }
+    guard view == nil, let type = try names.findType(name), let object = type.dependency else { return nil }
     var reference = ViewDescriptor.Reference(location: name.location, oid: object)
     if !type.isEnum || type.isDomain {
       reference.isArrayType = type.isArrayOfDefinition

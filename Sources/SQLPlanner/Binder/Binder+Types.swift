@@ -78,88 +78,75 @@ extension Binder {
       untypedParameters[value.location] = nil
       typed = Expression(.parameter(number), type: type)
     } else if let literal = value.constant {
-      let base = type.element ?? type
-      if (base.rangeSubtype ?? base).category == .dateTime || type.hasStoredLiterals, !literal.isNull {
-        // In an array, a backslash can precede any letter.
-        let text = String(utf8: literal.bytes.filter { !$0.is("\\") }).asciiLowercased
-        hasTransientValues =
-          hasTransientValues || ["now", "today", "tomorrow", "yesterday"].contains { text.contains($0) }
-        // A time without an offset gets that of the current day.
-        if base == .timetz, context.timeZone !== SQLTimeZone.utc { hasTransientValues = true }
-      }
-      // The session resolves these names, and a plan has no means to notice that the object is gone.
-      if base == .regrole || base == .regtype || base == .regproc || base == .regprocedure, !literal.isNull {
-        hasTransientValues = true
-      }
-      if isBindingStored, type.hasStoredLiterals, !literal.isNull {
-        return Expression(try StoredFormat.parse(TextFormat.hexadecimal(literal.bytes[...]), as: type), type: type)
-      }
-      if isBindingStored, base.isEnum, !literal.isNull { return try enumConstant(literal.bytes, as: type) }
-      if type == .regclass, let known = view?.references.first(where: { $0.location == value.location }) {
-        return Expression(.integer(known.oid), type: type)
-      }
-      if type == .regtype, !literal.isNull { return try typeConstant(literal.bytes, at: value.location) }
-      if type.addOnKind != nil, !literal.isNull {
-        return try addOnConstant(
-          literal.bytes, as: type, at: value.location, NamingContext(context: context, names: names))
-      }
-      if base.isTextSearch || base == .regproc, !literal.isNull { newFunction = base.name + "in" }
-      // A name must be resolved in the catalog for which the plan is made.
-      let literalContext: any TypeContext =
-        base == .regclass || base == .regnamespace || base.addOnKind != nil
-        ? NamingContext(context: context, names: names) : styleContext(for: literal, as: type, modifier: modifier)
-      do {
-        typed = Expression(
-          literal.isNull ? .null : try parse(literal.bytes, as: type, modifier: modifier, literalContext),
-          type: type)
-      } catch {
-        throw SQLError(error).located(at: value.location)
-      }
-      if type.category != .string, let constant = typed.constant { try count(constant: constant, replacing: literal) }
-      if type == .regclass, view == nil, !isBindingStored, case .int(let oid)? = typed.constant,
-        literal.bytes.first?.isDigit == false
-      {
-        references.append(.init(location: value.location, oid: OID(oid)))
-      }
+      let constant = try literal.isNull ? literal : read(literal, at: value.location, as: type, modifier: modifier)
+      typed = Expression(constant, type: type)
     }
     typed.location = value.location
     return typed
   }
 
-  private func parse(_ text: [UInt8], as type: SQLType, modifier: Int32, _ style: any TypeContext) throws -> Datum {
-    guard isInDefinition else { return try TextFormat.parse(text, as: type, modifier: modifier, style) }
-    return try context.readingStoredLiteral { try TextFormat.parse(text, as: type, modifier: modifier, style) }
+  /// Returns the value of a literal that is not null.
+  private func read(_ literal: Datum, at location: Int, as type: SQLType, modifier: Int32) throws -> Datum {
+    let base = type.element ?? type
+    let value: Datum
+    do {
+      if isInDefinition, let known = try resolvedValue(of: literal.bytes, at: location, as: type) { return known }
+      noteTransience(of: literal.bytes, as: type)
+      if type == .regtype { return try typeConstant(literal.bytes, at: location) }
+      if type.addOnKind != nil { return try addOnConstant(literal.bytes, as: type, at: location) }
+      if base.isTextSearch || base == .regproc { newFunction = base.name + "in" }
+      value = try TextFormat.parse(literal.bytes, as: type, modifier: modifier, literalContext(for: type))
+    } catch {
+      throw SQLError(error).located(at: location)
+    }
+    if type.category != .string { try count(constant: value, replacing: literal) }
+    guard !isInDefinition else { return value }
+    recorder?.note(literal: literal.bytes, at: location, readAs: type, modifier: modifier, value: value)
+    if type.namesObject, literal.bytes.first?.isDigit == false {
+      if type == .regclass {
+        references.append(.init(location: location, oid: OID(value.int)))
+      } else if let recorder, let object = object(OID(value.int), of: type, allowingSchemas: recorder.storesResolution)
+      {
+        references.append(.init(location: location, oid: object))
+      }
+    }
+    return value
   }
 
-  /// Returns the context in which a literal is read, and notes whether the session's style changes its meaning.
-  ///
-  /// A view is stored as it was written, so every session reads its literals in the standard style.
-  private func styleContext(for literal: Datum, as type: SQLType, modifier: Int32) -> any TypeContext {
-    let category = (type.element ?? type).category
-    guard category == .dateTime || category == .range || category == .timespan || type.hasStoredLiterals,
-      context.dateTimeStyle != .standard,
-      !literal.isNull
-    else {
-      return context
+  /// Keeps the plan out of the cache if the literal can have another value later.
+  private func noteTransience(of literal: [UInt8], as type: SQLType) {
+    let base = type.element ?? type
+    if (base.rangeSubtype ?? base).category == .dateTime || type.hasStoredLiterals {
+      // In an array, a backslash can precede any letter.
+      let text = String(utf8: literal.filter { !$0.is("\\") }).asciiLowercased
+      if ["now", "today", "tomorrow", "yesterday"].contains(where: { text.contains($0) }) { hasTransientValues = true }
+      // A time without an offset gets that of the current day.
+      if base == .timetz, context.timeZone !== SQLTimeZone.utc, !isInDefinition { hasTransientValues = true }
     }
-    let standard = StandardStyleContext(context)
-    guard view == nil else { return standard }
-    let texts = [context, standard].map { (style: any TypeContext) in
-      try? TextFormat.format(TextFormat.parse(literal.bytes, as: type, modifier: modifier, style), as: type, standard)
+    // The session resolves these names, and a plan has no means to notice that the object is gone.
+    if base == .regrole || base == .regtype || base == .regproc || base == .regprocedure { hasTransientValues = true }
+  }
+
+  /// Returns the settings with which a literal is read. Those of a stored definition never depend on the session.
+  func literalContext(for type: SQLType) -> any TypeContext {
+    let base = type.element ?? type
+    if isInDefinition {
+      // A policy has the OID of its table.
+      let schema: OID? = view.map { resolver.catalog.relation($0.oid)?.identity.schema ?? $0.schema }
+      return DefinitionContext(context, names: base.namesObject ? names : resolver, ownSchema: schema)
     }
-    if texts[0] != texts[1] { styleDependentLiteral = String(utf8: literal.bytes) }
-    return context
+    // A name must be resolved in the catalog for which the plan is made.
+    guard base == .regclass || base == .regnamespace || base.addOnKind != nil else { return context }
+    return NamingContext(context: context, names: names)
   }
 
   /// Types a literal of `regtype`. A view depends on the type, and keeps it when it is renamed.
-  private func typeConstant(_ text: [UInt8], at location: Int) throws -> Expression {
-    if location >= 0, let known = view?.references.first(where: { $0.location == location }),
-      let type = names.catalog.type(definedBy: known.oid)
-    {
-      return Expression(.integer(try known.isArrayType == true ? type.arrayType().oid : type.oid), type: .regtype)
+  private func typeConstant(_ text: [UInt8], at location: Int) throws -> Datum {
+    if let known = storedReference(at: location), let type = names.catalog.type(definedBy: known.oid) {
+      return .integer(try known.isArrayType == true ? type.arrayType().oid : type.oid)
     }
-    let value = try parse(text, as: .regtype, modifier: -1, context)
-    guard !isInDefinition else { return Expression(value, type: .regtype) }
+    let value = try TextFormat.parse(text, as: .regtype, literalContext(for: .regtype))
+    guard !isInDefinition else { return value }
     if let type = resolver.catalog.type(OID(value.int)), !type.isPolymorphic, type != .trigger {
       let isNew = type.dependency == nil ? type.requiresSecondVersion : !(type.element ?? type).isEnum
       if isNew { newFunction = "regtypein for the type \(type.displayName)" }
@@ -171,17 +158,7 @@ extension Binder {
     } else if text.first?.isDigit == false {
       newFunction = "regtypein for the type \(String(utf8: text))"
     }
-    return Expression(value, type: .regtype)
-  }
-
-  /// A stored expression has ranks in place of labels.
-  private func enumConstant(_ text: [UInt8], as type: SQLType) throws -> Expression {
-    guard let element = type.element else {
-      return Expression(try TextFormat.parse(text, as: .int8, context), type: type)
-    }
-    var array = try TextFormat.parse(text, as: .int8.arrayType(), context).array
-    array.elementType = element
-    return Expression(.array(array), type: type)
+    return value
   }
 
   package func resolvingUnknown(_ value: Expression) throws -> Expression {

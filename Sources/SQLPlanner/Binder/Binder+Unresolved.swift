@@ -79,7 +79,9 @@ extension Binder {
   /// record. Returns nil if it is neither.
   func castOrField(named name: Syntax.Name, of argument: Expression) throws -> Expression? {
     let isInSystemSchema = name.schema ?? "pg_catalog" == "pg_catalog"
-    if name.schema == nil, argument.type.isRow, argument.recordFields.contains(where: { $0.name == name.name }) {
+    if name.schema == nil, argument.type.isRow,
+      position(ofField: name.name, in: argument.recordFields, of: argument.type) != nil
+    {
       newFunction = name.name
       return try field(named: name.name, of: argument)
     }

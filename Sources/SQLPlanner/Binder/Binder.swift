@@ -50,8 +50,8 @@ package final class Binder {
   package internal(set) var usesCatalog = false
   var readsSystemTables = false
   var hasTransientValues = false
-  /// A literal that would mean something else with the default `DateStyle` and `IntervalStyle`.
-  package var styleDependentLiteral: String?
+  /// Set while the text of a new view, policy or standard body is bound.
+  package var recorder: DefinitionRecorder?
   /// The name of a called function that release 1.0 lacks.
   var newFunction: String?
   /// A construct that release 1.1 cannot bind, or binds with another meaning.

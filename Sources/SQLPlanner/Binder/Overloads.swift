@@ -84,6 +84,12 @@ extension Overloads where Target == Function {
     }
     self.init(candidates: candidates, arguments: arguments, isOperator: candidates.first?.function.isOperator ?? false)
   }
+
+  /// Hides all signatures but the one that a definition has stored, unless the function table no longer has that one.
+  mutating func restrict(to parameters: [Resolution.TypeKey]) {
+    let stored = candidates.filter { $0.function.parameters.map(Resolution.TypeKey.init) == parameters }
+    if !stored.isEmpty { candidates = stored }
+  }
 }
 
 extension Overloads.Candidate {

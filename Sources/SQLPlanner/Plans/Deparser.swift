@@ -249,18 +249,19 @@ package struct Deparser {
 
   /// The text does not depend on settings or on names.
   private func storedText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
-    if type.isFloat { return FloatText.format(value.float, as: type, extraDigits: 1) }
     // Release 1.0 knows this configuration only by its name.
     if type == .regconfig, value.int == OID.simpleConfiguration { return Array("simple".utf8) }
-    if type.isEnum || type.isOID && type != .regtype && type != .regnamespace { return Array(String(value.int).utf8) }
     if type.hasStoredLiterals {
       var bytes: [UInt8] = []
       try StoredFormat.append(value, as: type, to: &bytes)
       return Array(Hex.encode(bytes[...]).utf8)
     }
-    guard type.element?.isEnum == true, case .array(var array) = value else {
-      return try TextFormat.format(value, as: type, StandardStyleContext(context))
-    }
+    let base = type.element ?? type
+    // Release 1.1 does not know that an expression can depend on a schema, so it gets the name.
+    let isNumbered =
+      base.isEnum || base.isOID && base != .oid && (base != .regnamespace || context.clusterVersion >= .third)
+    guard isNumbered else { return try TextFormat.format(value, as: type, StandardStyleContext(context)) }
+    guard case .array(var array) = value else { return Array(String(value.int).utf8) }
     array.elementType = .int8
     return try TextFormat.format(.array(array), as: .int8.arrayType(), context)
   }

@@ -63,9 +63,20 @@ struct ModificationPrinter {
       try value.map { try expressions.text($0, as: nil) } ?? ""
     }
     var text = Quoting.identifier(name)
+    let columnType: SQLType? = target.visible.first { $0.name == name }?.column.value.type
+    var type = columnType
     for step in path {
-      if case .field(let field?) = step { text += "." + Quoting.identifier(field) }
+      if case .field(let written?) = step {
+        // The field may have been renamed.
+        let fields: [Field] = type?.fields ?? []
+        let field: Field? = type.flatMap { expressions.binder.position(ofField: written, in: fields, of: $0) }.map {
+          fields[$0]
+        }
+        text += "." + Quoting.identifier(field?.name ?? written)
+        type = field?.type
+      }
       guard case .subscripts(let subscripts) = step else { continue }
+      type = type?.element
       for item in subscripts {
         switch item {
         case .index(let index): text += "[\(try bound(index))]"
@@ -73,7 +84,7 @@ struct ModificationPrinter {
         }
       }
     }
-    return (text, path.isEmpty ? target.visible.first { $0.name == name }?.column.value.type : nil)
+    return (text, path.isEmpty ? columnType : nil)
   }
 
   /// A nil value stands for DEFAULT.

@@ -35,6 +35,7 @@ struct UserOperators {
     let types: [SQLType] = operands.map { $0.type }
     if let chosen = try resolve(name, types), let function = chosen.operation?.function {
       noteUse(of: chosen)
+      binder.activeRecorder?.note(userOperator: chosen.oid, named: name.description, for: types)
       if !binder.isInDefinition, let schema = binder.names.catalog.schema(chosen.schema) {
         binder.requirements.append(
           Requirement(object: Securable(schema, in: binder.context.database), privileges: .usage))
@@ -51,6 +52,9 @@ struct UserOperators {
   /// Returns nil unless a user's operator fits best. Of those with the same operands, the one in the earliest schema counts.
   private func resolve(_ name: Syntax.Name, _ types: [SQLType]) throws -> AddOnDescriptor? {
     if binder.isBindingStored { return name.schema.flatMap { OID($0) }.flatMap { binder.names.catalog.addOn($0) } }
+    if let oid = binder.view?.resolution?.userOperator(name.description, for: types) {
+      return binder.names.catalog.addOn(oid)
+    }
     let own = available.filter { $0.name == name.name && $0.operation?.types.count == types.count }
     guard !own.isEmpty, name.schema != SchemaDescriptor.system.name else { return nil }
     let names = binder.names

@@ -20,7 +20,6 @@ package final class SessionAccess {
   package var checksSearchPath = false
   /// Whether its last call has left out a schema.
   private(set) var hidesSchemas = false
-  private var allowsAllSchemas = false
 
   init(_ session: SessionState) { self.session = session }
 
@@ -404,16 +403,8 @@ package final class SessionAccess {
 
 extension SessionAccess: SchemaAuthorizer {
   package func authorizeUsage(of schema: SchemaDescriptor) throws {
-    guard !allowsAllSchemas else { return }
     let usage = Requirement(object: session.securable(schema), privileges: .usage)
     if try unmet([usage]) != nil { throw try denial(usage) }
-  }
-
-  /// `body` must only look up names, and never call a user's function.
-  func allowingAllSchemas<Result>(_ body: () throws -> Result) rethrows -> Result {
-    let outer = exchange(&allowsAllSchemas, with: true)
-    defer { allowsAllSchemas = outer }
-    return try body()
   }
 }
 

@@ -191,7 +191,7 @@ package final class SessionState: CatalogContext, StorageSession {
   }
 
   /// Whether the cluster has been finalized at `version` or later, so that its formats may be written.
-  func isFinalized(at version: ClusterVersion) throws -> Bool {
+  package func isFinalized(at version: ClusterVersion) throws -> Bool {
     // The cluster may have been finalized since the last request.
     if directory.clusterVersion < version { try perform(.refreshDirectory) }
     return directory.clusterVersion >= version
@@ -429,10 +429,10 @@ package final class SessionState: CatalogContext, StorageSession {
   package var extraFloatDigits: Int { settings.current.extraFloatDigits }
 
   package func oid(named name: String, as type: SQLType) throws -> OID {
-    try engine.builtIns.oid(named: name, as: type, self)
+    try engine.builtIns.oid(named: name, as: type, using: nil, self)
   }
   package func name(of oid: OID, as type: SQLType) throws -> String? {
-    try engine.builtIns.name(of: oid, as: type, self)
+    try engine.builtIns.name(of: oid, as: type, using: nil, self)
   }
 
   /// Runs `body` in a span of its own, whose parent is the setting `traceparent`.

@@ -123,10 +123,13 @@ extension StatementContext: PlanningContext {
   package func policies(of table: TableDescriptor, for role: String?) throws -> [OID]? {
     try PolicySelector(session).policies(of: table, for: role)
   }
-  package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
-  package func readingStoredLiteral(_ read: () throws -> Datum) rethrows -> Datum {
-    try session.access.allowingAllSchemas(read)
+  package func oid(named name: String, as type: SQLType, using names: NameResolver) throws -> OID {
+    try session.engine.builtIns.oid(named: name, as: type, using: names, session)
   }
+  package func name(of oid: OID, as type: SQLType, using names: NameResolver) throws -> String? {
+    try session.engine.builtIns.name(of: oid, as: type, using: names, session)
+  }
+  package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
 }
 

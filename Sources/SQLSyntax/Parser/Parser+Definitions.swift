@@ -249,6 +249,21 @@ package struct Tokens {
     return end
   }
 
+  /// Returns the bytes of the string constant that starts at this offset, including a clause UESCAPE.
+  package func rangeOfString(at location: Int) -> Range<Int>? {
+    var first = 0
+    var end = list.count
+    while first < end {
+      let middle = (first + end) / 2
+      if list[middle].range.lowerBound < location { first = middle + 1 } else { end = middle }
+    }
+    guard first < list.count, list[first].range.lowerBound == location,
+      list[first].kind == PG_QUERY__TOKEN__SCONST || list[first].kind == PG_QUERY__TOKEN__USCONST
+    else { return nil }
+    let hasEscapeClause = first + 2 < list.count && list[first + 1].kind == PG_QUERY__TOKEN__UESCAPE
+    return location..<list[hasEscapeClause ? first + 2 : first].range.upperBound
+  }
+
   /// Returns the bytes of the name that starts at this offset.
   package func rangeOfName(at location: Int) -> Range<Int>? {
     list.firstIndex { $0.range.lowerBound == location }.map { location..<list[end(ofNameAt: $0) - 1].range.upperBound }

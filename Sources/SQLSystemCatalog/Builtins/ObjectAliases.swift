@@ -15,8 +15,15 @@ struct ObjectAliases {
   }
 
   private let session: SessionState
+  /// Replaces the session's catalog and search path.
+  private let givenNames: NameResolver?
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ session: SessionState, names: NameResolver?) {
+    self.session = session
+    givenNames = names
+  }
+
+  private func resolver() throws -> NameResolver { try givenNames ?? session.names() }
 
   /// Throws 0A000 for an object that only PostgreSQL has, and otherwise PostgreSQL's errors.
   func oid(named text: String, as type: SQLType) throws -> OID {
@@ -35,7 +42,7 @@ struct ObjectAliases {
           : SQLError(SQLState("54023"), "too many arguments", hint: "Provide two argument types for operator.")
       }
       return try routineOID(named: name, inputs: inputs, as: type, text: text)
-    default: return try session.names().oid(named: text, as: type)
+    default: return try resolver().oid(named: text, as: type)
     }
   }
 
@@ -45,7 +52,7 @@ struct ObjectAliases {
     switch type {
     case .regtype:
       return try SQLType(oid: oid)?.displayName ?? PostgresBuiltins.type(oid)?.displayName
-        ?? session.names().name(of: oid, as: type)
+        ?? resolver().name(of: oid, as: type)
     case .regrole:
       return try session.access.currentPolicy().roles.first { Role.oid($0.name) == oid }.map {
         Quoting.identifier($0.name)
@@ -60,7 +67,7 @@ struct ObjectAliases {
       }
       let inputs = routine.inputs.map { PostgresBuiltins.type($0)?.displayName ?? "NONE" }
       return "\(name)(\(inputs.joined(separator: ",")))"
-    default: return try session.names().name(of: oid, as: type)
+    default: return try resolver().name(of: oid, as: type)
     }
   }
 
@@ -73,7 +80,7 @@ struct ObjectAliases {
       let oid = name.isArray ? type.array : type.oid
       if ImplementedBuiltins.hasType(oid) { return oid }
     }
-    return try Binder(session.statement, names: session.names()).resolve(name).type.oid
+    return try Binder(session.statement, names: resolver()).resolve(name).type.oid
   }
 
   private func roleOID(named text: String) throws -> OID {
@@ -130,14 +137,14 @@ struct ObjectAliases {
 
   /// Leaves out the routines that others hide.
   private func userRoutines(named name: Syntax.Name) throws -> [Routine] {
-    let names = try session.names()
+    let names = try resolver()
     return try names.routines(named: name).filter { name.schema != nil || names.isVisible($0) }.map {
       Routine(oid: $0.oid, name: $0.name, inputs: $0.inputOIDs)
     }
   }
 
   private func userOperators(named name: Syntax.Name) throws -> [Routine] {
-    let names = try session.names()
+    let names = try resolver()
     try names.checkQualifiers(of: name)
     let schemas = names.routineSchemas(for: name)
     return names.catalog.operatorsAndCasts.compactMap { addOn -> Routine? in
@@ -149,7 +156,7 @@ struct ObjectAliases {
   }
 
   private func nameOfUserRoutine(_ oid: OID, as type: SQLType) throws -> String? {
-    let names = try session.names()
+    let names = try resolver()
     if type.namesOperator, let addOn = names.catalog.addOn(oid), addOn.kind == .operator {
       let namesakes =
         try userOperators(named: Syntax.Name(name: addOn.name)) + Self.routines(named: addOn.name, as: type)

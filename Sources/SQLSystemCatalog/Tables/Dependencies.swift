@@ -95,6 +95,10 @@ struct Dependencies {
   /// Each object is an add-on, a routine, a type or a relation.
   private mutating func add(_ dependent: Address, onObjects objects: [OID]) {
     for oid in objects {
+      guard catalog.schema(oid) == nil else {
+        add(dependent, on: .schema(oid))
+        continue
+      }
       let other: Address =
         catalog.routine(oid) != nil ? .routine(oid) : catalog.type(oid) != nil ? .type(oid) : .relation(oid)
       add(dependent, on: catalog.addOn(oid).map(Address.addOn) ?? other)

@@ -76,15 +76,15 @@ package struct DateStyle: Equatable, Sendable {
   }
 }
 
-/// A session's context with the standard style, for text that other sessions will read or have written.
+/// A session's context with UTC, the standard style and exact floating-point numbers, for text that other sessions will read or have written.
 package final class StandardStyleContext: TypeContext {
   private let base: any TypeContext
 
   package init(_ base: any TypeContext) { self.base = base }
 
   package var dateTimeStyle: DateTimeStyle { .standard }
-  package var timeZone: SQLTimeZone { base.timeZone }
-  package var extraFloatDigits: Int { base.extraFloatDigits }
+  package var timeZone: SQLTimeZone { .utc }
+  package var extraFloatDigits: Int { 1 }
   package var transactionTime: Int64 { base.transactionTime }
   package func charge(work: Int) { base.charge(work: work) }
   package func noteValue(bytes: Int) { base.noteValue(bytes: bytes) }
