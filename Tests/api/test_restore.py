@@ -347,6 +347,29 @@ class RestoredPolicies(RestoreCase):
 
 
 @marks.full
+class RestoredConstants(RestoreCase):
+    def test_they_name_the_restored_objects(self):
+        session = self.new_database("constants", """
+            create schema app; create schema outside; set search_path = app;
+            create type mood as enum ('sad', 'ok'); create type pair as (a int, b mood); create table t (k int, p pair);
+            insert into t values (1, '(1,sad)'); create function f() returns mood return 'sad'::mood;
+            create operator ### (leftarg = int, rightarg = int, function = int4pl);
+            create view v as select k ### 1, (p).b = 'sad' as sad, f(), 'f'::regproc, '{t}'::regclass[], 'outside'::regnamespace from t;
+            create table d (a regtype default 'mood[]', b regtype default 't', c regclass[] default '{t,v}', e regproc default 'f',
+                n regnamespace default 'app', o regnamespace default 'outside');
+            alter type mood rename value 'sad' to 'blue'; alter type pair rename attribute b to renamed""")
+
+        def contents():
+            return session.execute("select v::text from v").fetchall() + session.execute("insert into d default values returning d::text").fetchall()
+
+        before = contents()
+        self.create()
+        session.execute("drop schema app, outside cascade; create schema outside")
+        self.restore("--database constants --schema app")
+        self.assertEqual(contents(), before)
+
+
+@marks.full
 class ViewsOfNativeTables(RestoreCase):
     def test_they_read_the_same_tables_although_the_ids_change(self):
         session = self.connect()

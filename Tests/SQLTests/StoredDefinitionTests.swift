@@ -1,0 +1,60 @@
+import Foundation
+import Testing
+
+@testable import FSSQLCatalog
+@testable import FSSQLPlanner
+@testable import FSSQLSession
+@testable import FSSQLTypes
+@testable import TestSQL
+
+/// What the script `stored-definitions.sql` cannot compare with PostgreSQL.
+@Suite struct StoredDefinitionTests {
+  private let node = MemoryNode()
+
+  /// Binds the view `v` after a replacement in its stored form, and returns the type of its first column.
+  private func typeOfView(replacing old: String, with new: String) throws -> String {
+    try onSessionThread { [node] in
+      Result {
+        let host = MemoryHost(node)
+        defer { withExtendedLifetime(host) {} }
+        let session = SessionState(engine: node.engine, host: host, user: node.user, processID: 0)
+        let names = try session.names()
+        let json = String(utf8: names.catalog.relation(named: "v", in: .publicSchema)?.definingView?.json ?? [])
+        let view = try ViewDescriptor(json: Array(json.replacingOccurrences(of: old, with: new).utf8))
+        return try Binder(session.statement, names: names).query(of: view, depth: 0).outputs[0].value.type.name
+      }
+    }.get()
+  }
+
+  /// The replacement stands for a release that had only the signature for `numeric`.
+  @Test func aViewKeepsItsSignatureWhenABetterOneExists() throws {
+    node.run("create view v as select round(1)")
+    #expect(try typeOfView(replacing: "round", with: "round") == "float8")
+    #expect(try typeOfView(replacing: #""parameters":["float8"]"#, with: #""parameters":["numeric"]"#) == "numeric")
+  }
+
+  /// The replacement stands for a release that had no type `date`.
+  @Test func aViewKeepsItsTypeWhenABuiltInOneHasThatName() throws {
+    node.run("create type mood as enum ('ok'); create view v as select 'ok'::mood")
+    #expect(try typeOfView(replacing: "::mood", with: "::date") == "mood")
+  }
+
+  @Test func aLiteralWithoutOneFixedTextIsRejected() {
+    node.run("create table t (day date, label text)")
+    #expect(node.run("create view v as select 'today' in (day, label) from t") == ["ERROR 0A000"])
+  }
+
+  @Test func aFieldOfAConstantKeepsItsType() {
+    node.run("create type pair as (a int, b int); create function f() returns text return '(1,2)'::pair::text")
+    #expect(node.run("alter type pair alter attribute a type real") == ["ERROR 0A000"])
+  }
+
+  @Test func noResolutionIsStoredBeforeTheFinalization() throws {
+    let old = MemoryNode(isFinalized: false)
+    old.run("create type mood as enum ('ok'); create view v as select 'ok'::mood, round(1)")
+    let rows = old.rows(of: try #require(old.directory.table(named: StorageName.catalog)))
+    let text = String(decoding: rows.flatMap { $0.row }, as: UTF8.self)
+    #expect(text.contains("round(1)") && !text.contains("resolution"))
+    #expect(old.run("alter type mood rename value 'ok' to 'fine'") == ["ERROR 0A000"])
+  }
+}
