@@ -42,6 +42,8 @@ package final class Backend {
   private static let lengthMax = 1 << 30
   /// A larger row is charged to the session while it is sent.
   private static let unchargedRowBytesMax = 1 << 20
+  /// Likewise for an error or a notice.
+  private static let unchargedReportBytesMax = 32 << 10
   private static let flushBytes = 32 << 10
   /// An idle session keeps an output buffer of at most this size.
   private static let idleOutputBytesMax = 16 << 10
@@ -88,7 +90,8 @@ package final class Backend {
       try reportReady(session)
       try session.payingForTransients { while try serveMessage(session) {} }
     } catch {
-      output.report(host.interruption == .terminated ? .terminated : SQLError(error).with(severity: .fatal))
+      let fatal = host.interruption == .terminated ? .terminated : SQLError(error).with(severity: .fatal)
+      output.report(fatal, abbreviates: fatal.textBytes > Self.unchargedReportBytesMax)
       _ = stream.write(output.bytes)
     }
     (messageMemory, session) = (nil, nil)
@@ -103,6 +106,18 @@ package final class Backend {
   }
 
   private func flushIfFull() throws { if output.bytes.count >= Self.flushBytes { try flush() } }
+
+  /// Appends an error or a notice, which can quote a large value. A long one is paid for until the client has read it, and is
+  /// abbreviated only if it exceeds the limit of a message or the node's memory.
+  private func report(_ error: SQLError) throws {
+    let bytes = error.textBytes
+    guard bytes > Self.unchargedReportBytesMax else { return output.report(error) }
+    host.leaveLane()
+    // The error and its message are in memory together.
+    let memory = bytes <= SQLLimits.messageBytesMax ? try? session?.reserveMemory(2 * bytes) : nil
+    output.report(error, abbreviates: memory == nil)
+    try withExtendedLifetime(memory) { try flush() }
+  }
 
   /// When a stopping node closes the session unless input arrives. Nil if the session has work to finish.
   private var closingTime: Instant? {
@@ -233,7 +248,7 @@ package final class Backend {
     } catch {
       let error = session.abort(because: error)
       guard error.severity != .fatal else { throw error }
-      output.report(error)
+      try report(error)
       expectsTransaction = false
       skipsToSync = !endsCycle
       if !endsCycle { try flush() }
@@ -372,7 +387,7 @@ extension Backend: SessionClient {
 
   /// The statement may run for much longer, and send any number of notices.
   package func notify(_ notice: SQLError) throws {
-    output.report(notice)
+    try report(notice)
     try flush()
   }
 
@@ -478,5 +493,14 @@ extension Backend: ReplicationClient {
       }
     }
     throw Self.stopped.with(severity: .fatal)
+  }
+}
+
+extension SQLError {
+  /// The size of the fields whose text a statement can choose.
+  fileprivate var textBytes: Int {
+    [message, detail, hint, context, schema, table, column, constraint, dataType].reduce(0) {
+      $0 + ($1?.utf8.count ?? 0)
+    }
   }
 }

@@ -32,8 +32,8 @@ package struct MessageWriter {
     bytes.patch(Int32(bytes.count - start - 1).byteSwapped, at: start + 1)
   }
 
-  /// Appends an error or a notice.
-  package mutating func report(_ error: SQLError) {
+  /// Appends an error or a notice. If it `abbreviates`, only the start of a long field is included.
+  package mutating func report(_ error: SQLError, abbreviates: Bool = false) {
     let fields: [(Unicode.Scalar, String?)] = [
       ("S", error.severity.rawValue), ("V", error.severity.rawValue), ("C", error.state.code), ("M", error.message),
       ("D", error.detail),
@@ -44,9 +44,8 @@ package struct MessageWriter {
     message(error.severity == .error || error.severity == .fatal ? "E" : "N") { [transcoder] out in
       for case (let code, let text?) in fields {
         out.append(UInt8(ascii: code))
-        // A message can quote a long value.
-        out.append(
-          terminated: text.utf8.count > 8_192 ? String(text.unicodeScalars.prefix(2_048)) + "..." : text, transcoder)
+        let isCut = abbreviates && text.utf8.count > 8_192
+        out.append(terminated: isCut ? String(text.unicodeScalars.prefix(2_048)) + "..." : text, transcoder)
       }
       out.append(0)
     }

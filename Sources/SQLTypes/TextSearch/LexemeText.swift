@@ -21,7 +21,7 @@ extension TextScanner {
   }
 
   func syntaxError(in type: SQLType) -> SQLError {
-    SQLError(.syntaxError, "syntax error in \(type.name): \"\(String(utf8: text.truncated(toBytes: 1_000)))\"")
+    SQLError(.syntaxError, "syntax error in \(type.name): \"\(String(utf8: text))\"")
   }
 }
 
