@@ -119,7 +119,9 @@ let package = Package(
     // System libraries and primitives
     .target(name: "FSCLinux", path: folder("FSCLinux")),
     .target(name: "FSCProfiler", path: folder("FSCProfiler")),
-    .target(name: "FSCFiber", path: folder("FSCFiber"), linkerSettings: [.linkedLibrary(":libboost_context.a")]),
+    .target(
+      name: "FSCFiber", path: folder("FSCFiber"),
+      linkerSettings: [.linkedLibrary(":libboost_context.a"), .unsafeFlags(["-Xlinker", "--wrap=swift_once"])]),
     .target(
       name: "FSCICU", path: folder("FSCICU"), linkerSettings: [.linkedLibrary("icui18n"), .linkedLibrary("icuuc")]),
     systemLibrary("FSCURing", pkgConfig: "liburing", debian: "liburing-dev"),

@@ -27,6 +27,9 @@ package protocol ScanHelper: AnyObject {
   func read(from node: (any BlockReads)?) -> Bool
   /// Runs on a worker thread, and uses nothing of the session or the lane.
   func process()
+  /// Runs on the lane after `process` has trapped, and ends the scan without a result. Returns about how many bytes the helper
+  /// holds, which are never freed.
+  func abandon() -> Int
 }
 
 /// The lane of a session that is running on a worker thread.

@@ -27,6 +27,7 @@ static struct segment {
 static size_t segment_count;
 
 static int log_descriptor, writes_json;
+static bool (*contain_trap)(void *, const uintptr_t *, size_t);
 // The thread that writes the report, and so owns `line`.
 static atomic_int reporter;
 static char line[16 << 10];
@@ -94,14 +95,21 @@ static void begin_field(const char *name) {
   append(writes_json ? "\":\"" : "=");
 }
 
+const char *fs_crash_locate(uintptr_t *address) {
+  for (size_t i = 0; i < segment_count; i++) {
+    if (*address < segments[i].start || *address >= segments[i].end) continue;
+    *address -= segments[i].load_offset;
+    return segments[i].file;
+  }
+  return NULL;
+}
+
 // Writes a code address as FILE+0xOFFSET, which addr2line understands wherever the file was loaded.
 static void append_frame(uintptr_t address) {
-  for (size_t i = 0; i < segment_count; i++) {
-    if (address < segments[i].start || address >= segments[i].end) continue;
-    append(segments[i].file);
+  const char *file = fs_crash_locate(&address);
+  if (file) {
+    append(file);
     append("+");
-    address -= segments[i].load_offset;
-    break;
   }
   append("0x");
   append_number(address, 16, 1);
@@ -178,7 +186,34 @@ static void write_report(const char *name, const siginfo_t *information, const u
   (void)!write(log_descriptor, line, line_length);
 }
 
+// Whether an address is in the program, or in Swift's standard library, which a debug build loads as a shared library.
+static int is_swift_code(uintptr_t address) {
+  if (is_in_program(address)) return 1;
+  const char *file = fs_crash_locate(&address);
+  return file && strncmp(file, "libswift", strlen("libswift")) == 0;
+}
+
+// Whether the signal comes from the instruction that Swift emits for a failed check. `precondition`, `fatalError`, overflows and
+// bounds checks all end in it. Any other illegal instruction means that the program has lost its way.
+static int is_swift_trap(int number, const siginfo_t *information, const ucontext_t *context) {
+#if defined(__x86_64__)
+  static const unsigned char trap[] = {0x0f, 0x0b};  // ud2
+  const int trap_signal = SIGILL;
+  uintptr_t code = context->uc_mcontext.gregs[REG_RIP];
+#elif defined(__aarch64__)
+  static const unsigned char trap[] = {0x20, 0x00, 0x20, 0xd4};  // brk #1
+  const int trap_signal = SIGTRAP;
+  uintptr_t code = context->uc_mcontext.pc;
+#endif
+  return number == trap_signal && !was_sent(information) && is_swift_code(code) && memcmp((void *)code, trap, sizeof(trap)) == 0;
+}
+
 static void handle(int number, siginfo_t *information, void *context) {
+  if (contain_trap && is_swift_trap(number, information, context)) {
+    uintptr_t frames[FS_PROFILE_DEPTH_MAX];
+    size_t depth = fs_walk_stack(context, frames);
+    if (contain_trap(context, frames, depth)) return;
+  }
   size_t index = 0;
   while (signals[index].number != number) index++;
   int nobody = 0;
@@ -198,6 +233,8 @@ static void handle(int number, siginfo_t *information, void *context) {
   if (getpid() == 1) _exit(128 + number);
   raise(number);
 }
+
+void fs_crash_offer_traps(bool (*contain)(void *, const uintptr_t *, size_t)) { contain_trap = contain; }
 
 void fs_crash_report_install(int descriptor, int is_json) {
   log_descriptor = descriptor;

@@ -13,6 +13,7 @@
 // 2. A body that suspends holds no lock, and nothing that belongs to a thread: `errno`, OpenSSL's queue of errors, or a call of
 //    libpg_query.
 // 3. A body must return before its memory is freed. A fiber that is abandoned while it is suspended leaks.
+// 4. The stack of a body that has trapped is never reused or freed, because other objects may point into it.
 
 import FSCFiber
 import FSPrimitives
@@ -20,6 +21,16 @@ import FSRing
 
 /// A stackful coroutine.
 package final class Fiber: @unchecked Sendable {
+  /// Where a body has trapped.
+  package struct Trap {
+    /// Code addresses, innermost first.
+    package let frames: [UInt]
+    /// The part of the stack that stays in memory, in bytes.
+    package let stackBytes: Int
+    /// The stack's `memory_account`.
+    package let memoryAccount: UnsafeMutableRawPointer?
+  }
+
   /// Nil if the fiber is backed by a thread, or has given its stack back.
   private var context: OpaquePointer?
   private let thread: BackingThread?
@@ -43,7 +54,25 @@ package final class Fiber: @unchecked Sendable {
 
   deinit { if let context { fs_context_destroy(context) } }
 
-  /// Runs the body until it suspends or returns.
+  /// Called by a body. If `work` traps outside a critical section, and the process has a handler that calls `fs_context_abandon`,
+  /// then `resume` returns and the body never continues (Docs/Decisions/0162). That does not apply to a fiber with a thread.
+  package static func containingTraps(in work: () -> Void) {
+    fs_critical_leave()
+    work()
+    fs_critical_enter()
+  }
+
+  /// Ends a fiber whose body has trapped, and leaks its stack.
+  package func abandon() -> Trap {
+    guard let context = context.take(), let trap = fs_context_trap(context)?.pointee else {
+      preconditionFailure("only a fiber that has trapped is abandoned")
+    }
+    isFinished = true
+    let frames = UnsafeBufferPointer(start: trap.frames, count: trap.depth)
+    return Trap(frames: Array(frames), stackBytes: trap.stack_bytes, memoryAccount: trap.memory_account)
+  }
+
+  /// Runs the body until it suspends, returns or traps.
   package func resume() {
     precondition(!isFinished, "a finished fiber is not resumed")
     if let context { fs_context_resume(context) } else { thread?.resume() }

@@ -13,6 +13,7 @@ package struct Finding: Encodable, Equatable {
     case oldSnapshot = "old-snapshot"
     case laggingConsumer = "lagging-consumer"
     case subscription
+    case containedTrap = "contained-trap"
     case nearLimit = "near-limit"
     case hotKey = "hot-key"
     case tableLimit = "table-limit"

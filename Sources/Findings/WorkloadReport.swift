@@ -92,6 +92,7 @@ package struct WorkloadReport: Decodable {
   var backlogs: [Backlog]?
   var usage: [Usage]?
   var failingSubscriptions: [FailingSubscription]?
+  var containedTraps: [ContainedTraps]?
   var mostSessions: UserSessions?
   var keys: Keys?
 

@@ -8,6 +8,7 @@ package struct WorkloadRules {
   private let retention: RetentionRules
   private let limits: LimitRules
   private let subscriptions: [FailingSubscription]
+  private let traps: [Finding]
 
   /// The reports may lack some nodes, and need not be from the same instant.
   package init(_ reports: [WorkloadReport], snapshotAgeSeconds: UInt64) {
@@ -16,12 +17,14 @@ package struct WorkloadRules {
     limits = LimitRules(reports: reports)
     // Each node lists those of the whole cluster.
     subscriptions = reports.compactMap { $0.failingSubscriptions }.first ?? []
+    let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
+    self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
   }
 
   package var findings: [Finding] {
     let byRule = [
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
-      limits.nearlyFullDisks, subscriptions.map { $0.finding },
+      limits.nearlyFullDisks, subscriptions.map { $0.finding }, traps,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

@@ -224,6 +224,7 @@ package final class Backend {
     output.message("Z") { $0.append(UInt8(ascii: status == .idle ? "I" : status == .inBlock ? "T" : "E")) }
     isBetweenTransactions = status == .idle
     try flush()
+    stream.reportedOutcome()
     if output.bytes.capacity > Self.idleOutputBytesMax { output.bytes = [] }
     if input.count == 0 { input.shrink(isIdle: true) }
     idleDeadline = session.idleDeadline

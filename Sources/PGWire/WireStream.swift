@@ -12,6 +12,8 @@ package protocol WireStream: AnyObject {
   func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int?
   /// Called between statements. The session returns to its lane, and lets other sessions run if it has had its share.
   func endStatement()
+  /// Called once ReadyForQuery has been written, so that the client can learn the outcome of every commit so far.
+  func reportedOutcome()
   /// Called once, with the name of the stored table that has the catalog of the session's database.
   func sessionBegan(catalogName: String)
   /// Accepts `WireInput.moveProposed`. Blocks until the session runs in another lane, and returns that lane's engine. Returns nil
@@ -20,6 +22,9 @@ package protocol WireStream: AnyObject {
 }
 
 extension WireStream {
+  /// The defaults are for a session whose traps are not contained, and that nobody cancels.
+  package func reportedOutcome() {}
+
   /// The default is for a stream without backpressure.
   package func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int? {
     write(Array(bytes)) ? bytes.count : nil

@@ -33,6 +33,7 @@ package final class Optimizer {
     if statement.lockedTables.isEmpty {
       result.plan = try Decorrelator.rewrite(result.plan, newColumn: optimizer.columns.add(like:))
     }
+    TrapSite.planner.reach()
     result.plan = try optimizer.prune(result.plan)
     for table in statement.sideEffects { try optimizer.note(table) }
     result.plan = try optimizer.finish(result.plan)

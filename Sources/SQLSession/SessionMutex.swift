@@ -1,3 +1,4 @@
+import FSCFiber
 import Synchronization
 
 /// A mutex that sessions can use, although their fibers move between threads (Docs/Decisions/0087).
@@ -10,11 +11,13 @@ import Synchronization
 
   @inlinable package init(_ value: sending Value) { mutex = Mutex(value) }
 
-  /// Runs `body` under the lock. It must not wait, count work or leave the lane.
+  /// Runs `body` under the lock. It must not wait, count work or leave the lane. It is a `CriticalSection`.
   @inlinable @inline(never)
   package borrowing func withLock<Result, Failure: Error>(
     _ body: (inout sending Value) throws(Failure) -> sending Result
   ) throws(Failure) -> sending Result {
-    try mutex.withLock(body)
+    fs_critical_enter()
+    defer { fs_critical_leave() }
+    return try mutex.withLock(body)
   }
 }

@@ -30,6 +30,7 @@ extension Server {
     if lanes.isFirst {
       nodeMetrics.addAudit(&page)
       SubscriptionMonitor(service: sql.subscriptions).addMetrics(to: &page)
+      sql.shared.traps.addMetrics(to: &page)
       VersionMetrics(node: node).addVersions(&page)
       process.addProcess(&page)
       certificates.addMetrics(to: &page)

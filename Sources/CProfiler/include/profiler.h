@@ -1,6 +1,7 @@
 // The parts of the CPU profiler and of the crash report that cannot be written in Swift: signal handlers, which must not allocate
 // or lock, and calls that Glibc's module leaves out. Docs/Decisions/0064 and 0074 explain the design.
 #pragma once
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -57,3 +58,11 @@ char *fs_demangle(const char *name);
 ///
 /// A thread can report the overflow of its stack only if it has an alternate signal stack.
 void fs_crash_report_install(int descriptor, int is_json);
+
+/// Offers each trap of Swift code to `contain`, which runs in the signal handler and gets its `ucontext_t` and the backtrace. If it
+/// returns true, nothing is logged and the thread continues with that context. Call it before `fs_crash_report_install`.
+void fs_crash_offer_traps(bool (*contain)(void *signal_context, const uintptr_t *frames, size_t depth));
+
+/// Returns the name of the file that contains a code address, and replaces the address with the one in that file. Returns NULL if
+/// there is no such file. It knows the files that were loaded at `fs_crash_report_install`.
+const char *fs_crash_locate(uintptr_t *address);

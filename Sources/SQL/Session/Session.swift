@@ -134,7 +134,7 @@ package final class Session {
   /// block. Call this before each message.
   package func leaveLaneIfLarge() {
     let memory = state.memory
-    if memory.used > Self.laneMemoryBytesMax || memory.temporaryFileCount > 0 { state.leaveLane() }
+    if memory.used > Self.laneMemoryBytesMax || !memory.temporaryFiles.isEmpty { state.leaveLane() }
   }
 
   private static var laneMemoryBytesMax: Int { 16 << 20 }
@@ -207,7 +207,7 @@ package final class Session {
     dispatcher.statements[""] = nil
     portals[""] = nil
     finishedPortal = nil
-    let statements = try statements(in: text)
+    let statements = try tracker.parsing { try self.statements(in: text) }
     for statement in statements {
       let isLast = statement === statements.last
       blocks.isInMultipleStatements = statements.count > 1
@@ -230,11 +230,12 @@ package final class Session {
   /// A parameter type of 0 is inferred.
   package func parse(name: String, text: [UInt8], parameterTypes: [OID]) throws {
     if name.isEmpty { close(statement: name) }
-    let statements = try statements(in: text)
+    let statements = try tracker.parsing { try self.statements(in: text) }
     guard statements.count == 1 else {
       throw SQLError(.syntaxError, "cannot insert multiple commands into a prepared statement")
     }
     try blocks.checkUsable(for: statements[0])
+    tracker.notePreparation(of: statements[0])
     let types = try parameterTypes.map { oid in
       guard let type = try oid == 0 ? .unknown : SQLType(oid: oid) ?? dispatcher.userType(oid), !type.isPolymorphic
       else {
@@ -272,6 +273,7 @@ package final class Session {
     guard name.isEmpty || !state.cursors.isTaken(name) else {
       throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists")
     }
+    tracker.notePreparation(of: statement)
     state.startStatementTimer()
     defer { state.timer.stop() }
     let portal = (name.isEmpty ? finishedPortal.take() : nil) ?? Portal(statement, state)

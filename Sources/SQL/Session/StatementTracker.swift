@@ -15,6 +15,8 @@ final class StatementTracker {
   private var publishedSettings: Int?
   private var publishedStatus: BlockStatus?
   private var databaseName: String
+  /// Identifies the statement that `activity` shows, and keeps alive.
+  private var shownStatement: ObjectIdentifier?
 
   init(_ session: SessionState, blocks: TransactionBlocks) {
     self.session = session
@@ -36,6 +38,7 @@ final class StatementTracker {
   /// been started. `body` gets the time of the start.
   func track(_ statement: PreparedStatement, isResumed: Bool, _ body: (Instant) throws -> Bool) throws -> Bool {
     let summary = statement.summary(session)
+    shownStatement = ObjectIdentifier(summary)
     let role = session.settings.current.role
     let settingsVersion = session.settingsVersion
     let start = session.host.now
@@ -74,6 +77,7 @@ final class StatementTracker {
   func show<Result>(command text: [UInt8], _ body: () throws -> Result) rethrows -> Result {
     let startedAt = session.host.wallTime
     let summary = StatementSummary(normalized: text)
+    shownStatement = ObjectIdentifier(summary)
     activity.state.withLock { state in
       state.status = nil
       state.statement = summary
@@ -82,6 +86,22 @@ final class StatementTracker {
     }
     defer { publish(at: session.host.wallTime) }
     return try body()
+  }
+
+  /// Runs `body`, which parses a text. A trap in it is not attributed to the previous statement.
+  @inline(__always) func parsing<Result>(_ body: () throws -> Result) rethrows -> Result {
+    activity.isParsing.store(true, ordering: .relaxed)
+    defer { activity.isParsing.store(false, ordering: .relaxed) }
+    return try body()
+  }
+
+  /// Shows the text of a statement that is being prepared or bound, so that a trap is attributed to it.
+  func notePreparation(of statement: PreparedStatement) {
+    guard statement.kind != .empty else { return }
+    let summary = statement.summary(session)
+    guard shownStatement != ObjectIdentifier(summary) else { return }
+    shownStatement = ObjectIdentifier(summary)
+    activity.state.withLock { $0.statement = summary }
   }
 
   /// Shows the database to which the session has connected.

@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQLCatalog
+import FSSQLTypes
 import FSSchema
 import Synchronization
 
@@ -61,7 +62,8 @@ package final class ScannedTables: Sendable {
   /// Returns nil if the directory lacks one of the tables.
   package func scope(in directory: TableDirectory) -> ReadScope? {
     let generation = directory.generation
-    if let known = resolved.withLock({ $0 }), known.directoryGeneration == generation { return known }
+    let known = CriticalSection.run { resolved.withLock { $0 } }
+    if let known, known.directoryGeneration == generation { return known }
     let ids = names.compactMap { directory.table(named: $0)?.id }
     guard ids.count == names.count else { return nil }
     var indexedTables: [(index: TableID, table: TableID)] = []
@@ -72,7 +74,7 @@ package final class ScannedTables: Sendable {
       indexedTables.append((index.id, table.id))
     }
     let scope = ReadScope(tables: nativeIDs + ids, indexedTables: indexedTables, directoryGeneration: generation)
-    resolved.withLock { $0 = scope }
+    CriticalSection.run { resolved.withLock { $0 = scope } }
     return scope
   }
 }

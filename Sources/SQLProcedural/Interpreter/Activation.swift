@@ -105,6 +105,7 @@ final class Activation {
   }
 
   @inline(never) private func runOther(_ statement: Statement) throws -> Outcome {
+    TrapSite.plpgsql.reach()
     switch statement.kind {
     case .loop(let loop): return try run(loop)
     case .block(let block): return try run(block)

@@ -1,4 +1,5 @@
 import FSEncoding
+import Synchronization
 
 /// What a client's session is doing, for other threads to read.
 package final class SessionActivity: Sendable {
@@ -23,6 +24,8 @@ package final class SessionActivity: Sendable {
   private let startedAt: Int64
   private let client: SessionEndpoints.Endpoint?
   package let state: SessionMutex<State>
+  /// Set while the session parses a text, which is therefore not yet `State.statement`.
+  package let isParsing = Atomic(false)
 
   package init(processID: Int32, startedAt: Int64, client: SessionEndpoints.Endpoint? = nil) {
     self.client = client

@@ -147,5 +147,17 @@ package final class StatementMonitor: Sendable {
     sessions.contains { $0.processID == processID && $0.isActive }
   }
 
+  /// Returns the statement on which a session is working, or has last worked. Nil if there is none, or it has not been parsed.
+  package func statement(ofProcessID processID: Int32) -> StatementSummary? {
+    guard let session = sessions.last(where: { $0.processID == processID }),
+      !session.isParsing.load(ordering: .relaxed)
+    else { return nil }
+    return session.state.withLock { $0.statement }
+  }
+
+  func unregister(processID: Int32) {
+    registry.withLock { $0.sessions = $0.sessions.filter { $0.value.processID != processID } }
+  }
+
   private var sessions: [SessionActivity] { registry.withLock { $0.sessions }.sorted { $0.key < $1.key }.map(\.value) }
 }

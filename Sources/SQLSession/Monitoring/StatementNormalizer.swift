@@ -6,9 +6,9 @@ import FSSQLTypes
 /// The normalized text of a statement, as monitoring shows it.
 package final class StatementSummary: Sendable {
   /// At most `textBytesMax` bytes.
-  let text: String
+  package let text: String
   /// A hash of the whole normalized text. It is the same on all nodes.
-  let fingerprint: Int64
+  package let fingerprint: Int64
 
   static let textBytesMax = 1_024
 

@@ -72,6 +72,11 @@ final class ListenerTable: Sendable {
     }
   }
 
+  // MARK: - Called by the lane
+
+  /// Removes a session that has trapped, and may or may not be listening.
+  func forget(_ processID: Int32) { listeners.withLock { $0.removeAll { $0.processID == processID } } }
+
   // MARK: - Called by a reader of the queue
 
   /// The distinct positions at which listeners wait for a page, by database and in ascending order.

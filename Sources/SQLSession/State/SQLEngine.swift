@@ -109,6 +109,12 @@ package final class SQLEngine: Sendable {
     plans = PlanCache(capacity: planCacheBytes)
   }
 
+  /// Removes what the engine knows of a session that has trapped, and so will never be closed (Docs/Decisions/0162).
+  package func forgetSession(processID: Int32) {
+    monitor.unregister(processID: processID)
+    listeners.forget(processID)
+  }
+
   /// The memory that statements hold now, in bytes.
   package var reservedBytes: Int { memory.reservedBytes }
 

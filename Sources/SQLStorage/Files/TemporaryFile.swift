@@ -7,16 +7,16 @@ import Glibc
 /// The file has no name, so a crash leaves nothing behind. It is encrypted with AES-CTR under a key that exists only in memory. The
 /// counter is the position in the file, and no position is written twice.
 ///
-/// Every operation can block, so each one first leaves the lane. Releasing the object cannot do that. The session's account counts
+/// Every operation can block, so each one first leaves the lane. Releasing the object cannot do that. The session's account lists
 /// the open files instead, and a session that has one handles all its messages on a worker thread (`Session.leaveLaneIfLarge`).
 package final class TemporaryFile {
   private let environment: any StorageEnvironment
   private let account: MemoryAccount
-  private let space: MemoryPool
-  private let descriptor: Int32
+  private let space: TemporaryFileSpace
+  private var descriptor: Int32 { space.descriptor }
   private let cipher: OpaquePointer
   /// In bytes.
-  package private(set) var size = 0
+  package var size: Int { space.size }
   private var uncheckedBytes = checkIntervalBytes
 
   private static let checkIntervalBytes = 4 << 20
@@ -37,18 +37,16 @@ package final class TemporaryFile {
     let key = (0..<4).map { _ in UInt64.random(in: .min ... .max) }.withUnsafeBytes { Array($0) }
     precondition(EVP_EncryptInit_ex(cipher, EVP_aes_256_ctr(), nil, key, nil) == 1, "AES is available")
     self.environment = environment
-    self.descriptor = descriptor
     self.cipher = cipher
-    space = environment.spillSpace
+    space = TemporaryFileSpace(descriptor: descriptor, pool: environment.spillSpace)
     account = environment.memory
-    account.temporaryFileCount += 1
+    account.temporaryFiles[descriptor] = space
   }
 
   deinit {
-    close(descriptor)
+    account.temporaryFiles[descriptor] = nil
+    space.free()
     EVP_CIPHER_CTX_free(cipher)
-    space.give(size)
-    account.temporaryFileCount -= 1
   }
 
   /// Appends a block, which it encrypts in place. Throws 53100 if there is no space. Nothing can be appended after an error.
@@ -82,12 +80,12 @@ package final class TemporaryFile {
   }
 
   private func reserve(_ bytes: Int) throws {
-    guard space.take(bytes) else {
+    guard space.pool.take(bytes) else {
       throw SQLError(
-        .diskFull, "temporary files exceed their limit of \(space.limit >> 20) MiB",
+        .diskFull, "temporary files exceed their limit of \(space.pool.limit >> 20) MiB",
         hint: "Process fewer rows at a time, add an index, or increase the node's memory setting.")
     }
-    size += bytes
+    space.size += bytes
     uncheckedBytes += bytes
     guard uncheckedBytes >= Self.checkIntervalBytes else { return }
     var status = statvfs()

@@ -160,6 +160,12 @@ private final class OutputQueue {
     runningHelpers == 0 || finished.count >= Self.entriesMax / 2 || finished.reduce(0) { $0 + $1.bytes } >= bytesMax / 8
   }
 
+  /// Frees the outputs, and lets no helper read another block.
+  func abandon() {
+    isAbandoned.store(true, ordering: .relaxed)
+    entries = []
+  }
+
   func addEntry() -> Entry {
     let entry = Entry()
     entries.append(entry)
@@ -230,11 +236,18 @@ private final class BlockHelper: ScanHelper {
   }
 
   func process() {
+    TrapSite.scanHelper.reach()
     do {
       while decoder.hasRows { try job.program?.grouping == nil ? decodeRows() : aggregateRows() }
     } catch {
       outputs.append(.failure(error))
     }
+  }
+
+  /// The helper still counts as running, so the session cannot mistake the missing blocks for the end of the range.
+  func abandon() -> Int {
+    queue.abandon()
+    return limits.bytes + outputBytes
   }
 
   private func decodeRows() throws {

@@ -11,11 +11,17 @@ import Synchronization
 /// A claim only avoids wasted work: `SubscriptionPosition` keeps two workers from both committing.
 package final class SubscriptionLauncher {
   /// Runs a body in a new session with this pid. Returns a function that terminates the session, or nil if none can be started.
-  package typealias Spawn = (@escaping @Sendable (any SessionHost, Int32) -> Void) -> (() -> Void)?
+  /// If the body traps, `onTrap` is called instead of its return, and the trap is charged to the task with this name.
+  package typealias Spawn = (
+    _ name: String, _ body: @escaping @Sendable (any SessionHost, Int32) -> Void,
+    _ onTrap: @escaping @Sendable (SQLError) -> Void
+  ) -> (() -> Void)?
 
   private struct Running {
     let job: SubscriptionJob
     let terminate: () -> Void
+    /// When the job is started again. Set once the launcher has noticed a trap.
+    var retryAt: Instant?
   }
 
   private let service: SubscriptionService
@@ -30,6 +36,8 @@ package final class SubscriptionLauncher {
   private static let idlePollInterval = Nanoseconds.milliseconds(500)
   private static let heartbeatInterval = Nanoseconds.milliseconds(700)
   private static let claimTimeout = Nanoseconds.seconds(5)
+  /// A trap usually repeats, and each one leaks memory.
+  private static let pauseAfterTrap = Nanoseconds.seconds(10)
 
   package init(_ service: SubscriptionService, engine: SQLEngine, host: any SessionHost, spawn: @escaping Spawn) {
     self.service = service
@@ -58,7 +66,10 @@ package final class SubscriptionLauncher {
     service.latest.withLock { $0 = summaries }
     let wanted = summaries.filter { $0.shouldRun }
     heartbeats = heartbeats.filter { entry in wanted.contains { $0.definition.oid == entry.key } }
-    running.removeAll { $0.job.hasEnded.load(ordering: .acquiring) }
+    for index in running.indices where running[index].job.hasTrapped.load(ordering: .acquiring) {
+      running[index].retryAt = running[index].retryAt ?? start + Self.pauseAfterTrap
+    }
+    running.removeAll { worker in worker.retryAt.map { start >= $0 } ?? worker.job.hasEnded.load(ordering: .acquiring) }
     for worker in running {
       let current = wanted.first { $0.definition.oid == worker.job.oid }
       if current?.definition.revision != worker.job.revision || current?.status.launcher != id { worker.terminate() }
@@ -83,9 +94,15 @@ package final class SubscriptionLauncher {
     }
     guard try claim(summary, reporting: job, store), job == nil else { return }
     let next = SubscriptionJob(summary.definition)
-    let terminate = spawn { [service, engine = session.engine] host, processID in
+    let terminate = spawn("subscription \(oid)") { [service, engine = session.engine] host, processID in
       SubscriptionWorker(next, service, engine: engine, host: host, processID: processID).run()
       next.hasEnded.store(true, ordering: .releasing)
+    } _: { [service] error in
+      var progress = SubscriptionProgress()
+      progress.failure = SubscriptionFailure(error, remedy: "The subscription retries by itself.")
+      next.progress = progress
+      service.totals.withLock { $0.errors += 1 }
+      next.hasTrapped.store(true, ordering: .releasing)
     }
     if let terminate { running.append(Running(job: next, terminate: terminate)) }
   }
@@ -117,6 +134,7 @@ final class SubscriptionJob: Sendable {
   let database: OID
   let revision: Int
   let hasEnded = Atomic(false)
+  let hasTrapped = Atomic(false)
   private let shared = SessionMutex(SubscriptionProgress())
 
   init(_ definition: SubscriptionDescriptor) {
@@ -125,7 +143,7 @@ final class SubscriptionJob: Sendable {
     revision = definition.revision
   }
 
-  /// Only the worker changes it.
+  /// Only the worker changes it, or the lane after the worker has trapped.
   var progress: SubscriptionProgress {
     get { shared.withLock { $0 } }
     set { shared.withLock { $0 = newValue } }

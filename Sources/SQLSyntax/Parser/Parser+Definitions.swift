@@ -217,12 +217,14 @@ package struct Tokens {
 
   package init(_ text: [UInt8]) {
     ParserThread.initializeIfNeeded()
-    let result = LongStrings(in: text).withMarkedText { pg_query_scan($0) }
-    defer { pg_query_free_scan_result(result) }
+    let result = LongStrings(in: text).withMarkedText { text in CriticalSection.run { pg_query_scan(text) } }
+    defer { CriticalSection.run { pg_query_free_scan_result(result) } }
     if let error = result.error { failure = String(cString: error.pointee.message) }
     let bytes = UnsafeRawPointer(result.pbuf.data)?.assumingMemoryBound(to: UInt8.self)
-    guard result.error == nil, let scan = pg_query__scan_result__unpack(nil, result.pbuf.len, bytes) else { return }
-    defer { pg_query__scan_result__free_unpacked(scan, nil) }
+    guard result.error == nil,
+      let scan = CriticalSection.run({ pg_query__scan_result__unpack(nil, result.pbuf.len, bytes) })
+    else { return }
+    defer { CriticalSection.run { pg_query__scan_result__free_unpacked(scan, nil) } }
     let all = (0..<scan.pointee.n_tokens).compactMap { scan.pointee.tokens[$0]?.pointee }
     for (position, token) in all.enumerated()
     where token.token != PG_QUERY__TOKEN__C_COMMENT && token.token != PG_QUERY__TOKEN__SQL_COMMENT {

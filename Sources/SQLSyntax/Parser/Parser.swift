@@ -35,8 +35,8 @@ package enum Parser {
     guard estimate?.depth ?? 0 <= SQLLimits.depthMax else { throw SQLError.tooComplex }
     try StackGuard.check()
     ParserThread.initializeIfNeeded()
-    let result = longStrings.withMarkedText { pg_query_parse_protobuf($0) }
-    defer { pg_query_free_protobuf_parse_result(result) }
+    let result = longStrings.withMarkedText { text in CriticalSection.run { pg_query_parse_protobuf(text) } }
+    defer { CriticalSection.run { pg_query_free_protobuf_parse_result(result) } }
     if let failure = result.error?.pointee {
       let message = String(cString: failure.message)
       var error = SQLError(state(ofGrammarError: message), message)
@@ -44,10 +44,10 @@ package enum Parser {
       throw error
     }
     let bytes = UnsafeRawPointer(result.parse_tree.data)?.assumingMemoryBound(to: UInt8.self)
-    guard let tree = pg_query__parse_result__unpack(nil, result.parse_tree.len, bytes) else {
+    guard let tree = CriticalSection.run({ pg_query__parse_result__unpack(nil, result.parse_tree.len, bytes) }) else {
       throw SQLError(.internalError, "could not read the parse tree")
     }
-    defer { pg_query__parse_result__free_unpacked(tree, nil) }
+    defer { CriticalSection.run { pg_query__parse_result__free_unpacked(tree, nil) } }
     guard tree.pointee.version / 10_000 == grammarVersion else {
       throw SQLError(
         .internalError,

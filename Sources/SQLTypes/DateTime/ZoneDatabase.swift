@@ -29,9 +29,9 @@ package final class ZoneDatabase: Sendable {
   /// Ignores the case of the name. Throws 58030 if the database cannot be read.
   func zone(named name: String) throws -> SQLTimeZone? {
     guard let path = try paths()[name.asciiLowercased] else { return nil }
-    if let known = cache.withLock({ $0.zones[path] }) { return known }
+    if let known = CriticalSection.run({ cache.withLock { $0.zones[path] } }) { return known }
     let zone = ZoneRules(tzif: try contents(of: "\(directory)/\(path)")).map { SQLTimeZone(name: path, rules: $0) }
-    cache.withLock { $0.zones[path] = .some(zone) }
+    CriticalSection.run { cache.withLock { $0.zones[path] = .some(zone) } }
     return zone
   }
 
@@ -39,11 +39,11 @@ package final class ZoneDatabase: Sendable {
   package func allZones() throws -> [SQLTimeZone] { try paths().values.sorted().compactMap(zone(named:)) }
 
   private func paths() throws -> [String: String] {
-    if let paths = cache.withLock({ $0.paths }) { return paths }
+    if let paths = CriticalSection.run({ cache.withLock { $0.paths } }) { return paths }
     // `localtime` is the machine's own zone, which could differ between the nodes.
     let files = try files(under: "", depth: 1).filter { $0 != "localtime" }
     let paths = Dictionary(files.map { ($0.asciiLowercased, $0) }, uniquingKeysWith: min)
-    if !paths.isEmpty { cache.withLock { $0.paths = paths } }
+    if !paths.isEmpty { CriticalSection.run { cache.withLock { $0.paths = paths } } }
     return paths
   }
 

@@ -51,8 +51,9 @@ package final class MemoryAccount {
   /// The bytes that the session has reserved.
   package private(set) var used = 0
   private var taken = 0
-  /// The temporary files that the session has open. Closing one can block.
-  package var temporaryFileCount = 0
+  /// The temporary files that the session has open, by descriptor. Closing one can block. Iterated only where the order does not
+  /// matter.
+  package var temporaryFiles: [Int32: TemporaryFileSpace] = [:]
   /// The part of `used` that pays for a value under construction.
   private var transientBytes = 0
 

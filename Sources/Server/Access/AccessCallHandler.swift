@@ -58,15 +58,17 @@ final class AccessCallHandler {
     let request = PendingRequest(
       connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
       startedAt: view.startedAt)
-    let deliver = { [lanes] (message: SessionFiber.Message) in
-      if case .replied(let reply) = message { lanes.respond(reply, to: request) }
-    }
     if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
+    let owner = TrapOwner.role(user)
+    guard !sql.shared.traps.refuses(owner) else {
+      return replies.respond(TrapLedger.problem(refusing: owner), to: handle, session)
+    }
+    let work: @Sendable (SessionFiber, SQLEngine) -> Reply = { fiber, engine in
+      fiber.leaveLane()
+      return serve(engine, fiber, user, .milliseconds(timeout))
+    }
     guard statements.canStart(view, connection),
-      (try? sql.start(.statement, deliver: deliver) { fiber, engine, _ in
-        fiber.leaveLane()
-        fiber.reply(serve(engine, fiber, user, .milliseconds(timeout)))
-      }) != nil
+      sql.call(.statement, for: owner, work, then: { [lanes] in lanes.respond($0, to: request) })
     else { return replies.respond(.overloaded("too many SQL statements are running"), to: handle, session) }
     session.dropBody(handle)
   }

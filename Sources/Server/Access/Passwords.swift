@@ -46,7 +46,7 @@ final class Passwords {
       return conclude(result.matches, user, from: address, at: now)
     }
     guard running.count < Self.threadsMax, !running.contains(key) else { return .pending }
-    let hasStarted = sessions.runInBackground { fiber, _ in
+    let hasStarted = sessions.runInBackground("passwords") { fiber, _ in
       fiber.leaveLane()
       return verifier.matches(password)
     } then: { [unowned self] matches in

@@ -71,7 +71,7 @@ final class PolicyLease {
 
   private func read(at now: Instant) {
     guard !isReading, failedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return }
-    isReading = sessions.runInBackground { fiber, engine in
+    isReading = sessions.runInBackground("access policy") { fiber, engine in
       (try? AccessService(engine: engine, host: fiber, timeout: Self.readTime).refreshPolicy()) != nil
     } then: { [unowned self] hasSucceeded in
       (isReading, failedAt) = (false, hasSucceeded ? nil : clock.now)

@@ -54,7 +54,7 @@ final class Auditor {
   private func flush() {
     guard !isFlushing, queue.needsFlush || isRepairDue else { return }
     let repairs = exchange(&isRepairDue, with: false)
-    isFlushing = sessions.runInBackground { [queue] fiber, _ in
+    isFlushing = sessions.runInBackground("audit queue") { [queue] fiber, _ in
       fiber.leaveLane()
       if repairs { queue.repair() }
       queue.flush()
@@ -73,7 +73,7 @@ final class Auditor {
     isRepairDue = isFirstLane && queue.needsRepair
     flush()
     guard isFirstLane, isWritable, !isDraining, now >= nextDrain, !queue.isEmpty else { return }
-    isDraining = sessions.runInBackground { [queue] fiber, engine in
+    isDraining = sessions.runInBackground("audit log") { [queue] fiber, engine in
       fiber.leaveLane()
       let drained: Void? = try? queue.drain {
         try AccessService(engine: engine, host: fiber, timeout: .seconds(10)).appendToAuditLog($0)

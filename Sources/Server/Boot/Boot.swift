@@ -175,7 +175,7 @@ package enum Boot {
     (hello.address, hello.laneCount) = (configuration.advertise, laneCount)
     let sessions = SharedSessionState(
       sqlBytes: edge.sqlBytesMax, directory: configuration.data, autoAnalyze: configuration.autoAnalyze,
-      subscriptionFiles: configuration.subscriptionFiles)
+      subscriptionFiles: configuration.subscriptionFiles, allowsFaults: configuration.faults)
     let systemIdentifier: UInt64 = first.identity.cluster.withUnsafeBytes { stableHash($0) } >> 1
     sessions.monitor.node = (Int64(FSRing.wallTime() / 1_000), edge.connectionsMax, systemIdentifier)
     sessions.monitor.setSlowThreshold(configuration.slowStatement)
@@ -355,7 +355,7 @@ package enum Boot {
     let faults = configuration.faults ? InjectedFaults() : nil
     let sql = SQLSessions(
       ring: ring, inbox: inbox, node: node, shared: plan.group.sessions, limits: limits,
-      tracing: tracing)
+      tracing: tracing, log: log.recording(nil))
     let clients = Clients(
       ClientParts(
         ring: ring, node: node, inbox: inbox, lanes: lanes, log: log.recording(nil), limits: limits,

@@ -59,6 +59,7 @@ private func run(_ configuration: ServerConfiguration) throws(StartupError) -> N
   do throws(SystemError) { output = try LogOutput(file: configuration.log.file) } catch {
     throw StartupError("log: \(error)")
   }
+  ContainedTrap.enable()
   fs_crash_report_install(output.descriptor, configuration.logFormat == .json ? 1 : 0)
   let (level, recentLog) = (configuration.log.level.level, RecentLog())
   let log = Logger(label: "filestored") { _ in

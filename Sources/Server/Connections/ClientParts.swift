@@ -40,7 +40,8 @@ extension Clients {
     let me = node.settings.me.node
     let group = try LaneGroup(count: 1, activeCount: 1, eventLog: EventLog(), sessions: SharedSessionState())
     let lanes = Lanes(me.lane, in: group, ring: ring, inbox: inbox, queuedBytesMax: 0)
-    let sql = SQLSessions(ring: ring, inbox: inbox, node: node, shared: group.sessions, limits: limits, tracing: nil)
+    let sql = SQLSessions(
+      ring: ring, inbox: inbox, node: node, shared: group.sessions, limits: limits, tracing: nil, log: log)
     self.init(
       ClientParts(
         ring: ring, node: node, inbox: inbox, lanes: lanes, log: log, limits: limits, context: context,

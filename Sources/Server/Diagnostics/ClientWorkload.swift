@@ -45,6 +45,9 @@ struct ClientWorkload: WorkloadContext {
     SubscriptionMonitor(service: sql.subscriptions).failures(databases: sql.engine.catalog(of: .standard))
   }
 
+  /// The ledger is the whole node's, so only the first lane reports it.
+  var containedTraps: [[UInt8]] { clients.lanes.isFirst ? sql.shared.traps.rows : [] }
+
   var usage: [LimitUsage] {
     let limits = clients.limits
     let connections = clients.connections

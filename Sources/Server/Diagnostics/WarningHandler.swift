@@ -31,19 +31,19 @@ final class WarningHandler {
     let request = PendingRequest(handle, of: connection, at: clock.now)
     let rejection = Reply(.overloaded("too many requests for warnings are in progress"))
     guard requests < Self.requestsMax else { return lanes.respond(rejection, to: request) }
-    func deliver(_ message: SessionFiber.Message) {
-      guard case .replied(let reply) = message else { return }
+    func finish(_ reply: Reply) {
       requests -= 1
       lanes.respond(reply, to: request)
     }
     requests += 1
-    let fiber = try? sql.start(.service, deliver: deliver) { [hasQuorum = node.knowsSystemLeader] fiber, engine, _ in
+    let hasStarted = sql.call(for: .task("warnings")) { [hasQuorum = node.knowsSystemLeader] fiber, engine in
       let session = SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0)
       let names = hasQuorum ? StorageNames(refreshingIn: session) : StorageNames(cachedIn: engine)
-      fiber.reply(
-        WarningHandler.gather(on: fiber, ReportTranslator(names: names), snapshotAgeSeconds: snapshotAgeSeconds))
+      return WarningHandler.gather(on: fiber, ReportTranslator(names: names), snapshotAgeSeconds: snapshotAgeSeconds)
+    } then: {
+      finish($0)
     }
-    if fiber == nil { deliver(.replied(rejection)) }
+    if !hasStarted { finish(rejection) }
   }
 
   private static func gather(on fiber: SessionFiber, _ translator: ReportTranslator, snapshotAgeSeconds: UInt64)

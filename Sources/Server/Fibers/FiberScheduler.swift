@@ -48,6 +48,7 @@ final class FiberScheduler {
       guard workers?.run(fiber) == true else { return fiber.park(until: now + Self.retryInterval) }
       moveCount += 1
     case .finished: fiber.recycleStack(into: stacks)
+    case .trapped: fiber.abandon()
     }
   }
 

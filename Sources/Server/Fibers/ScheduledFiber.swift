@@ -1,6 +1,7 @@
 import FSFiber
 import FSPrimitives
 import FSRing
+import FSSQLTypes
 
 /// A fiber that runs on its lane's thread, and on a worker thread for long work (Docs/Decisions/0087).
 ///
@@ -25,6 +26,8 @@ final class ScheduledFiber: @unchecked Sendable {
   /// Why the body has given the lane's thread back.
   enum Suspension {
     case waits, yields, needsWorker, finished
+    /// It is assumed before each slice, because a body that traps cannot report it.
+    case trapped
   }
 
   /// The units of work in a slice, which take about 200 µs. `WorkCounter` defines the unit.
@@ -38,11 +41,15 @@ final class ScheduledFiber: @unchecked Sendable {
   private(set) var place = Place.lane
   private var suspension = Suspension.finished
   private var work = 0
+  /// Whether a test has caused the trap, if there is one.
+  var isTrapInjected = false
 
   // Only the lane uses these.
   private var isWaiting = false
   /// The position of the fiber's deadline in `RunQueue`.
   var timerIndex: Int?
+  /// Called on the lane if the body traps within `containingTraps`.
+  var onTrap: ((ContainedTrap) -> Void)?
 
   init(queue: RunQueue) { self.queue = queue }
 
@@ -76,7 +83,10 @@ final class ScheduledFiber: @unchecked Sendable {
   /// Runs one slice.
   func resumeOnLane() -> Suspension {
     place = .lane
+    // The body may have trapped on a worker.
+    guard suspension != .trapped else { return .trapped }
     work = 0
+    suspension = .trapped
     fiber?.resume()
     return suspension
   }
@@ -87,22 +97,40 @@ final class ScheduledFiber: @unchecked Sendable {
     if deadline != .never { queue.addTimer(for: self, at: deadline) }
   }
 
-  func recycleStack(into stacks: StackPool) { fiber.take()?.recycleStack(into: stacks) }
+  func recycleStack(into stacks: StackPool) {
+    onTrap = nil
+    fiber.take()?.recycleStack(into: stacks)
+  }
+
+  /// Ends a fiber whose body has trapped.
+  @inline(never) func abandon() {
+    guard let trap = fiber.take()?.abandon(), let onTrap = onTrap.take() else {
+      preconditionFailure("a fiber that contains traps has a handler")
+    }
+    onTrap(ContainedTrap(trap, isInjected: isTrapInjected))
+  }
 
   // MARK: - Called by a worker
 
   /// Runs the body until it needs the lane.
   func resumeOnWorker() {
     place = .worker
+    suspension = .trapped
     fiber?.resume()
   }
 
   // MARK: - Called by the body
 
+  /// Runs SQL's code. If that traps outside a `CriticalSection`, the lane calls `onTrap`, and this function never returns.
+  func containingTraps(hook: TrapHook?, in body: () -> Void) {
+    guard let hook else { return Fiber.containingTraps(in: body) }
+    hook.install { Fiber.containingTraps(in: body) }
+  }
+
   /// Suspends until `wake`, or until the deadline on the lane's clock. The caller must check its condition again.
   func wait(until deadline: Instant = .never) {
     precondition(place == .lane, "a fiber waits on its lane")
-    park(until: deadline)
+    CriticalSection.run { park(until: deadline) }
     suspend(.waits)
   }
 
@@ -111,8 +139,12 @@ final class ScheduledFiber: @unchecked Sendable {
     while place != destination { suspend(destination == .worker ? .needsWorker : .yields) }
   }
 
-  /// Runs `body` on the lane, and then continues in the previous place.
-  @inline(__always) func onLane<Result>(_ body: () -> Result) -> Result {
+  /// Runs `body` on the lane, and then continues in the previous place. It may change the lane's state, so it is a
+  /// `CriticalSection`.
+  @inline(__always) func onLane<Result>(_ body: () -> Result) -> Result { visitLane { CriticalSection.run(body) } }
+
+  /// Like `onLane`, for SQL's own code.
+  @inline(__always) func visitLane<Result>(_ body: () -> Result) -> Result {
     let origin = place
     if origin == .worker { move(to: .lane) }
     let result = body()

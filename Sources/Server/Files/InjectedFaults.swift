@@ -17,6 +17,8 @@ package struct FaultChange: Equatable, Sendable {
   /// These two stall the event loop once: by using this much CPU time, or by blocking for this long.
   var loopSpin: Nanoseconds?
   var loopSleep: Nanoseconds?
+  /// `.some(nil)` withdraws a trap that has not happened yet.
+  var trap: InjectedTrap??
 
   /// The request as log fields.
   var fields: Logger.Metadata {
@@ -31,6 +33,7 @@ package struct FaultChange: Equatable, Sendable {
     if let isDatacenterCut { fields["datacenter_cut"] = isDatacenterCut ? "on" : "off" }
     if let loopSpin { fields["loop_spin"] = "\(loopSpin.wholeMilliseconds)ms" }
     if let loopSleep { fields["loop_sleep"] = "\(loopSleep.wholeMilliseconds)ms" }
+    if let trap { fields["trap"] = "\(trap?.site.rawValue ?? "off")" }
     return fields
   }
 }

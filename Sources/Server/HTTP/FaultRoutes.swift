@@ -1,13 +1,14 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSQLTypes
 
 /// `PUT /v1/faults`: fault injection for tests, on a node that was started with `faults: on`.
 enum FaultRoutes {
   private static let aheadMax: UInt64 = 10 * 365 * 86_400
   private static let names = [
     "disk_delay", "disk_error", "disk_full", "network_delay", "drop_from", "clock_ahead", "datacenter_delay",
-    "datacenter_cut", "loop_spin", "loop_sleep",
+    "datacenter_cut", "loop_spin", "loop_sleep", "trap", "trap_kind", "trap_user", "trap_task", "trap_after",
   ]
 
   /// Parses bodies such as `{"disk_delay":"100ms"}`, `{"disk_full":"on"}` and `{"clock_ahead":"-3600s"}`. The values
@@ -22,12 +23,34 @@ enum FaultRoutes {
         isDiskFull: try isOn("disk_full", object), networkDelay: try delay("network_delay", object),
         dropFrom: try object["drop_from"].map(nodes), clockAhead: try object["clock_ahead"].map(ahead),
         datacenterDelay: try delay("datacenter_delay", object), isDatacenterCut: try isOn("datacenter_cut", object),
-        loopSpin: try delay("loop_spin", object), loopSleep: try delay("loop_sleep", object))
+        loopSpin: try delay("loop_spin", object), loopSleep: try delay("loop_sleep", object), trap: try trap(object))
       guard change != FaultChange() else {
         throw Problem(.invalidArgument, "Specify at least one fault: \(names.joined(separator: ", ")).")
       }
       return .faults(change)
     } catch { return .rejected(error) }
+  }
+
+  /// Parses fields such as `{"trap":"planner","trap_user":"alice","trap_kind":"overflow","trap_after":"2"}`.
+  private static func trap(_ object: FlatObject) throws(Problem) -> InjectedTrap?? {
+    guard let name = object["trap"] else { return nil }
+    guard name != "off" else { return .some(nil) }
+    guard let site = TrapSite(rawValue: name) else {
+      let sites = TrapSite.allCases.map(\.rawValue).joined(separator: ", ")
+      throw Problem(.invalidArgument, "`trap` must be off or one of \(sites), not `\(name)`.")
+    }
+    guard let kind = InjectedTrap.Kind(rawValue: object["trap_kind"] ?? InjectedTrap.Kind.precondition.rawValue) else {
+      let kinds = InjectedTrap.Kind.allCases.map(\.rawValue).joined(separator: ", ")
+      throw Problem(.invalidArgument, "`trap_kind` must be one of \(kinds).")
+    }
+    guard let passes = UInt16(object["trap_after"] ?? "0") else {
+      throw Problem(.invalidArgument, "`trap_after` must be a number from 0 to \(UInt16.max).")
+    }
+    let owners = [object["trap_user"].map(TrapOwner.role), object["trap_task"].map(TrapOwner.task)].compactMap { $0 }
+    guard owners.count == 1 else {
+      throw Problem(.invalidArgument, "`trap` needs either `trap_user` or `trap_task`.")
+    }
+    return InjectedTrap(site: site, kind: kind, owner: owners[0], passes: Int(passes))
   }
 
   private static func isOn(_ name: String, _ object: FlatObject) throws(Problem) -> Bool? {

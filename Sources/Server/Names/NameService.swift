@@ -40,16 +40,14 @@ final class NameService {
   /// Runs `work` in a session of its own, and then `done` on the lane. Returns false, and does neither, at the limit.
   private func run(_ work: @escaping @Sendable (SessionState) -> Reply, then done: @escaping (Reply) -> Void) -> Bool {
     guard fiberCount < Self.fibersMax else { return false }
-    func deliver(_ message: SessionFiber.Message) {
-      guard case .replied(let reply) = message else { return }
+    let hasStarted = sql.call(for: .task("table names")) { fiber, engine in
+      work(SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0))
+    } then: { [self] reply in
       fiberCount -= 1
       done(reply)
     }
-    let fiber = try? sql.start(.service, deliver: deliver) { fiber, engine, _ in
-      fiber.reply(work(SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0)))
-    }
-    if fiber != nil { fiberCount += 1 }
-    return fiber != nil
+    if hasStarted { fiberCount += 1 }
+    return hasStarted
   }
 
   // MARK: - Replies
@@ -76,7 +74,8 @@ final class NameService {
       let names = hasQuorum ? StorageNames(refreshingIn: session) : StorageNames(cachedIn: session.engine)
       return Reply(outcome: .result, body: ReportTranslator(names: names).translate(report))
     } then: {
-      done($0.body)
+      // After a trap, the stored names are better than no report.
+      done($0.problem == nil ? $0.body : report)
     }
     if !hasStarted { done(ReportTranslator(names: StorageNames(cachedIn: sql.engine)).translate(report)) }
   }

@@ -215,9 +215,11 @@ final class RouteDispatcher {
     case .faults(let change):
       guard allowsFaults else { return replies.respond(.faultsAreOff, to: handle, session) }
       log.write(.warning, "fault injection changed", change.fields)
-      laneRequests.respond(to: handle, connection, gathering: { $0.faults?.apply(change) }) { _ in
-        Reply(outcome: .done)
+      let apply: @Sendable (Server) -> Void = { server in
+        server.faults?.apply(change)
+        if server.lanes.isFirst, let trap = change.trap { server.sql.shared.trapInjector?.arm(trap) }
       }
+      laneRequests.respond(to: handle, connection, gathering: apply) { _ in Reply(outcome: .done) }
     case .rejected(let problem, let allow): replies.respond(problem, allow: allow, to: handle, session)
     }
   }

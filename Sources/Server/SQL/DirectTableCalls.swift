@@ -3,6 +3,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLTypes
 
 /// Offers the gets and puts of tables of SQL to a `DirectTableService` before the node sees them (Docs/Decisions/0096).
 ///
@@ -19,6 +20,8 @@ final class DirectTableCalls: @unchecked Sendable {
 
   private var fiber: SessionFiber?
   private var waiting: Deque<Request> = []
+  /// The request that the fiber is serving.
+  private var current: RequestID?
   /// The puts whose batches the node is executing, by the slot of their ids.
   private var rewritten: [Request?] = []
 
@@ -52,7 +55,7 @@ final class DirectTableCalls: @unchecked Sendable {
   }
 
   private func start() -> SessionFiber? {
-    fiber = try? sessions.start(.service, deliver: { [unowned self] _ in finish() }) {
+    fiber = try? sessions.start(.service, for: .task("row API"), deliver: { [unowned self] in finish(after: $0) }) {
       [unowned self] fiber, engine, _ in
       let service = DirectTableService(engine: engine, host: fiber)
       while fiber.waitForSignal() {
@@ -62,20 +65,31 @@ final class DirectTableCalls: @unchecked Sendable {
     return fiber
   }
 
-  /// The fiber's only message is that it ends.
-  private func finish() {
+  /// The fiber's only messages are that it has trapped, and that it ends.
+  private func finish(after message: SessionFiber.Message) {
+    if case .trapped(let error) = message, let id = current.take() { deliver(id, Reply(Problem(error))) }
     fiber = nil
     while let request = waiting.popFirst() { inbox.put(.requested(request)) }
   }
 
   private func serve(_ request: Request, _ service: DirectTableService, on fiber: SessionFiber) {
-    let outcome =
-      if case .scoped(let scope, let operation) = request.operation {
+    current = request.id
+    fiber.owner = TrapOwner(user: request.operation.scope?.user)
+    let outcome: DirectTableService.Outcome =
+      if sessions.shared.traps.refuses(fiber.owner) {
+        .replied(Reply(TrapLedger.problem(refusing: fiber.owner)))
+      } else if case .scoped(let scope, let operation) = request.operation {
         service.serve(operation, in: scope, responseBytesMax: request.responseBytesMax)
       } else {
         service.serve(request.operation, in: TableScope(), responseBytesMax: request.responseBytesMax)
       }
     fiber.returnToLane()
+    current = nil
+    CriticalSection.run { pass(outcome, of: request) }
+    fiber.endStatement()
+  }
+
+  private func pass(_ outcome: DirectTableService.Outcome, of request: Request) {
     switch outcome {
     case .declined: inbox.put(.requested(request))
     case .replied(let reply): deliver(request.id, reply)
@@ -85,7 +99,6 @@ final class DirectTableCalls: @unchecked Sendable {
       inbox.put(
         .requested(Request(id: request.id, deadline: request.deadline, operation: .scoped(.storage, .write(batch)))))
     }
-    fiber.endStatement()
   }
 
   /// Takes the node's reply if it is for the batch of a put. Returns false if the caller must deliver it.

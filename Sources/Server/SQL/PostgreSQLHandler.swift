@@ -291,13 +291,17 @@ final class PostgreSQLHandler {
     let fiber: SessionFiber
     let credential = state.credentials.kind
     let endpoints = Self.endpoints(of: connection)
-    do {
-      fiber = try sql.start(.connection, deliver: { [unowned self] in deliver($0, state, connection) }) {
+    do throws(SQLSessions.StartError) {
+      fiber = try sql.start(
+        .connection, for: .role(request.user), deliver: { [unowned self] in deliver($0, state, connection) }
+      ) {
         fiber, engine, key in
         fiber.endpoints = endpoints
         Backend(fiber, host: fiber).run(
           engine: engine, user: request.user, credential: credential, request: request, key: key)
       }
+    } catch .refused(let owner) {
+      throw TrapLedger.refusal(of: owner)
     } catch { throw SQLError(.tooManyConnections, "could not start a session: \(error)") }
     sendHandshakeOutput(state, connection)
     state.handshake = nil
@@ -360,6 +364,11 @@ final class PostgreSQLHandler {
       }
       state.unacknowledgedBytes += bytes.count
     case .resumedInput: state.isInputFull = false
+    case .trapped(let error):
+      guard state.fiber?.isInsideMessage == false else { break }
+      var message = MessageWriter()
+      message.report(error)
+      connection.transport.send(message.bytes)
     case .finished: if state.fiber != nil { close(state, connection) }
     case .completed, .replied: preconditionFailure("these messages are not for the client")
     }

@@ -10,6 +10,7 @@ import FSSQLSession
 import FSSQLSubscriber
 import FSSQLSystemCatalog
 import FSSQLTypes
+import Logging
 
 /// This lane's SQL sessions, each of which is a fiber. It starts them, routes replies and signals to them, and runs the sweeper.
 ///
@@ -22,6 +23,21 @@ final class SQLSessions {
     case statement
     /// The node's own work.
     case service
+  }
+
+  /// Why a session could not be started.
+  enum StartError: Error, CustomStringConvertible {
+    /// The process cannot have another fiber.
+    case system(SystemError)
+    /// The owner has had too many traps.
+    case refused(TrapOwner)
+
+    var description: String {
+      switch self {
+      case .system(let error): "\(error)"
+      case .refused(let owner): TrapLedger.refusal(of: owner).message
+      }
+    }
   }
 
   private struct Entry {
@@ -37,6 +53,7 @@ final class SQLSessions {
   private let tracing: Tracing?
   let scheduler: FiberScheduler
   private let helpers: ScanHelpers
+  private let trapReporter: TrapReporter
   private let node: Node
   private let inbox: Inbox
   /// Iterated only where the order does not matter.
@@ -55,15 +72,19 @@ final class SQLSessions {
 
   /// Storage whose session died before it could ask for a sweep is found within this time.
   private static let sweepInterval = Nanoseconds.seconds(300)
+  private static let relayRestartPause = Nanoseconds.seconds(1)
 
   /// A pid starts with the node's number, so it is unique in the cluster: 2000017 is on n2. Each lane has a part of the
   /// range.
   private static let processIDsPerNode: Int32 = 1_000_000
 
-  init(ring: Ring, inbox: Inbox, node: Node, shared: SharedSessionState, limits: EdgeLimits, tracing: Tracing?) {
+  init(
+    ring: Ring, inbox: Inbox, node: Node, shared: SharedSessionState, limits: EdgeLimits, tracing: Tracing?, log: Logger
+  ) {
     let me = node.settings.me.node
     scheduler = FiberScheduler(ring: ring, stacks: StackPool(stackBytes: SQLLimits.stackBytes))
-    helpers = ScanHelpers(scheduler)
+    helpers = ScanHelpers(scheduler, injector: shared.trapInjector)
+    trapReporter = TrapReporter(ledger: shared.traps, monitor: shared.monitor, log: log)
     self.node = node
     self.inbox = inbox
     self.shared = shared
@@ -93,24 +114,28 @@ final class SQLSessions {
   func count(of kind: Kind) -> Int { counts[kind.rawValue] }
 
   /// Starts a session that runs `body`, beginning on the lane. `deliver` is always called on the lane, between steps of the node.
-  /// Throws if the process cannot have another fiber.
+  /// If `body` traps, `owner` is charged.
   func start(
-    _ kind: Kind, deliver: @escaping (SessionFiber.Message) -> Void,
+    _ kind: Kind, for owner: TrapOwner, deliver: @escaping (SessionFiber.Message) -> Void,
     _ body: @escaping @Sendable (SessionFiber, SQLEngine, CancelKey) -> Void
-  ) throws(SystemError) -> SessionFiber {
+  ) throws(StartError) -> SessionFiber {
+    guard !shared.traps.refuses(owner) else { throw .refused(owner) }
     let scheduled = ScheduledFiber(queue: scheduler.queue)
     let key = CancelKey(processID: nextProcessID(), secret: .random(in: .min ... .max))
     let fiber = SessionFiber(
-      key: key, fiber: scheduled, home: makeHome(), spans: tracing.map(SessionTracer.init), notifyClient: deliver)
+      key: key, owner: owner, fiber: scheduled, home: makeHome(), spans: tracing.map(SessionTracer.init),
+      notifyClient: deliver)
+    let hook = shared.trapInjector?.hook(for: scheduled) { fiber.owner }
     do throws(SystemError) {
       try scheduler.start(scheduled) { [engine] in
-        body(fiber, engine, key)
+        scheduled.containingTraps(hook: hook) { body(fiber, engine, key) }
         fiber.finish()
       }
     } catch {
       remove(fiber.id)
-      throw error
+      throw .system(error)
     }
+    scheduled.onTrap = fiber.abandon
     add(fiber, kind)
     return fiber
   }
@@ -119,7 +144,7 @@ final class SQLSessions {
   private func makeHome() -> SessionFiber.Home {
     lastID += 1
     let id = SessionID(lastID)
-    return SessionFiber.Home(id: id, node: node.localSession(id), helpers: helpers, sessions: self)
+    return SessionFiber.Home(id: id, node: GuardedSession(node.localSession(id)), helpers: helpers, sessions: self)
   }
 
   private func add(_ fiber: SessionFiber, _ kind: Kind) {
@@ -156,18 +181,29 @@ final class SQLSessions {
     sessionsByProcessID[entry.key.processID] = nil
   }
 
-  /// Runs `work` in a session of its own, and then calls `done` with its result on the lane. The work must leave the lane before it
-  /// blocks or computes for long. Returns false, and does neither, if the process cannot have another fiber.
-  func runInBackground(
-    _ work: @escaping @Sendable (SessionFiber, SQLEngine) -> Bool, then done: @escaping (Bool) -> Void
+  /// Runs `work` in a session of its own, and then calls `done` once on the lane, with its reply or with the problem of a trap. The
+  /// work must leave the lane before it blocks or computes for long. Returns false, and does neither, if no session can be started.
+  func call(
+    _ kind: Kind = .service, for owner: TrapOwner, _ work: @escaping @Sendable (SessionFiber, SQLEngine) -> Reply,
+    then done: @escaping (Reply) -> Void
   ) -> Bool {
+    var pending: ((Reply) -> Void)? = done
     func deliver(_ message: SessionFiber.Message) {
-      if case .replied(let reply) = message { done(reply.outcome == .done) }
+      switch message {
+      case .replied(let reply): pending.take()?(reply)
+      case .trapped(let error): pending.take()?(Reply(Problem(error)))
+      default: break
+      }
     }
-    let fiber = try? start(.service, deliver: deliver) { fiber, engine, _ in
-      fiber.reply(Reply(outcome: work(fiber, engine) ? .done : .failed))
-    }
+    let fiber = try? start(kind, for: owner, deliver: deliver) { fiber, engine, _ in fiber.reply(work(fiber, engine)) }
     return fiber != nil
+  }
+
+  /// Like `call`, for a task of the node that succeeds or fails.
+  func runInBackground(
+    _ task: String, _ work: @escaping @Sendable (SessionFiber, SQLEngine) -> Bool, then done: @escaping (Bool) -> Void
+  ) -> Bool {
+    call(for: .task(task), { Reply(outcome: work($0, $1) ? .done : .failed) }, then: { done($0.outcome == .done) })
   }
 
   private func nextProcessID() -> Int32 {
@@ -187,8 +223,7 @@ final class SQLSessions {
 
   func processID(of id: SessionID) -> Int32? { entries[id].flatMap { $0.kind == .service ? nil : $0.key.processID } }
 
-  /// Terminates a client's session, or cancels its statement. An idle session is not cancelled, because its next statement
-  /// would fail.
+  /// Terminates a client's session, or cancels its statement.
   func signal(processID: Int32, terminates: Bool) {
     if terminates { shared.moved.terminate(processID) }
     guard let entry = sessionsByProcessID[processID].flatMap({ entries[$0] }), entry.kind != .service else { return }
@@ -208,16 +243,40 @@ final class SQLSessions {
 
   func terminateAll() { for entry in entries.values { entry.fiber.terminate(isDisconnected: false) } }
 
+  // MARK: - Traps
+
+  /// Called after a session or one of its helpers has trapped.
+  func report(_ trap: ContainedTrap, in fiber: SessionFiber, of owner: TrapOwner) {
+    trapReporter.report(trap, of: owner, processID: fiber.key.processID)
+  }
+
+  /// Does what a session whose fiber has trapped would have done as it ends. The node rolls back once it is `finished`.
+  func cleanUp(after fiber: SessionFiber) {
+    engine.forgetSession(processID: fiber.key.processID)
+    for entry in entries.values where entry.fiber.parent == fiber.id { entry.fiber.terminate(isDisconnected: false) }
+    if fiber === relay {
+      // Its listeners are still waiting.
+      relay = startRelay(after: Self.relayRestartPause)
+    } else if fiber !== sweeper {
+      // The session may have created storage or temporary slots.
+      engine.sweeps.requestSurvey()
+      sweep()
+    }
+  }
+
   // MARK: - Notifications
 
   /// Makes the relay poll, and starts it if necessary.
   func pollNotifications() {
-    if relay == nil {
-      relay = try? start(.service, deliver: { _ in }) { fiber, engine, _ in
-        fiber.run(NotificationRelay(engine: engine, host: fiber))
-      }
-    }
+    if relay == nil { relay = startRelay(after: .zero) }
     relay?.signal()
+  }
+
+  private func startRelay(after pause: Nanoseconds) -> SessionFiber? {
+    try? start(.service, for: .task("notifications"), deliver: { _ in }) { fiber, engine, _ in
+      fiber.sleep(pause)
+      fiber.run(NotificationRelay(engine: engine, host: fiber))
+    }
   }
 
   func wakeListener(processID: Int32) { sessionsByProcessID[processID].flatMap { entries[$0] }?.fiber.signal() }
@@ -227,7 +286,8 @@ final class SQLSessions {
   /// Called periodically on the first lane. A cluster that has never had a subscription needs no launcher.
   func launchSubscriptions() {
     guard launcher == nil, node.catalog.table(named: SubscriptionStore.tableName) != nil else { return }
-    launcher = try? start(.service, deliver: { _ in }) { [subscriptions] fiber, engine, _ in
+    launcher = try? start(.service, for: .task("subscriptions"), deliver: { _ in }) {
+      [subscriptions] fiber, engine, _ in
       SubscriptionLauncher(subscriptions, engine: engine, host: fiber, spawn: fiber.startService).run()
     }
   }
@@ -250,7 +310,7 @@ final class SQLSessions {
   /// Makes the sweeper run until nothing is left to remove.
   func sweep() {
     if sweeper == nil {
-      sweeper = try? start(.service, deliver: { _ in }) { fiber, engine, _ in
+      sweeper = try? start(.service, for: .task("maintenance"), deliver: { _ in }) { fiber, engine, _ in
         fiber.leaveLane()
         let sweeper = Maintenance(engine: engine, host: fiber)
         while fiber.waitForSignal() {

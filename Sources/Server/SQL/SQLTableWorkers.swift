@@ -4,6 +4,7 @@ import FSNode
 import FSPrimitives
 import FSRing
 import FSSQL
+import FSSQLTypes
 
 /// The sessions that serve the row API's calls about tables of SQL. Each runs one call at a time.
 ///
@@ -12,6 +13,8 @@ final class SQLTableWorkers {
   private final class Worker {
     var fiber: SessionFiber?
     var request: RequestID?
+    /// Whether that call is part of a client's transaction.
+    var isInTransaction = false
     var idleSince = Instant.zero
   }
 
@@ -32,6 +35,9 @@ final class SQLTableWorkers {
   }
 
   func run(_ request: SQLTableRequest, id: RequestID) {
+    guard !sessions.shared.traps.refuses(TrapOwner(user: request.scope.user)) else {
+      return inbox.put(.sqlTableReplied(id, Reply(TrapLedger.problem(refusing: TrapOwner(user: request.scope.user)))))
+    }
     if waiting.isEmpty, let worker = idle.popLast() { return assign(request, id: id, to: worker) }
     waiting.append((id, request, Condition.now))
     assignWaiting()
@@ -59,12 +65,16 @@ final class SQLTableWorkers {
 
   private func assign(_ request: SQLTableRequest, id: RequestID, to worker: Worker) {
     worker.request = id
+    worker.isInTransaction = request.transaction != nil
+    worker.fiber?.owner = TrapOwner(user: request.scope.user)
     worker.fiber?.deliver(request)
   }
 
   private func startWorker() -> Worker? {
     let worker = Worker()
-    worker.fiber = try? sessions.start(.service, deliver: { [unowned self] in handle($0, of: worker) }) {
+    worker.fiber = try? sessions.start(
+      .service, for: .task("row API"), deliver: { [unowned self] in handle($0, of: worker) }
+    ) {
       fiber, engine, _ in
       let service = TableService(engine: engine, host: fiber)
       while let request = fiber.nextTableRequest() {
@@ -85,6 +95,12 @@ final class SQLTableWorkers {
       if let id = worker.request.take() { inbox.put(.sqlTableReplied(id, reply)) }
       worker.idleSince = Condition.now
       idle.append(worker)
+    case .trapped(let error):
+      // After an internal error, the node aborts the client's transaction, so the outcome is known.
+      let problem = Problem(worker.isInTransaction ? SQLError.trapped(afterRequestingCommit: false) : error)
+      if let id = worker.request.take() { inbox.put(.sqlTableReplied(id, Reply(problem))) }
+      // The worker must not get another call before it has finished.
+      return
     case .finished:
       if let id = worker.request.take() { inbox.put(.sqlTableReplied(id, Reply(.draining(leader: nil)))) }
       idle.removeAll { $0 === worker }

@@ -7,30 +7,39 @@ import FSRing
 /// lane handles its input in between. It is not a session, and may outlive the one that has started it by one block.
 final class ScanHelpers {
   private let scheduler: FiberScheduler
+  private let injector: TrapInjector?
   private var count = 0
 
-  init(_ scheduler: FiberScheduler) { self.scheduler = scheduler }
+  init(_ scheduler: FiberScheduler, injector: TrapInjector?) {
+    self.scheduler = scheduler
+    self.injector = injector
+  }
 
   var isIdle: Bool { count == 0 }
 
-  /// Returns false if `countMax` helpers are running, or the process cannot have another fiber. `afterRead` is called on the lane.
-  func start(_ helper: any ScanHelper, reading node: any BlockReads, countMax: Int, afterRead: @escaping () -> Void)
-    -> Bool
-  {
+  /// Returns false if `countMax` helpers are running, or the process cannot have another fiber.
+  func start(_ helper: any ScanHelper, of session: SessionFiber, reading node: any BlockReads, countMax: Int) -> Bool {
     guard count < countMax else { return false }
     let fiber = ScheduledFiber(queue: scheduler.queue)
+    let owner = session.owner
+    let hook = injector?.hook(for: fiber) { owner }
     do throws(SystemError) {
       try scheduler.start(fiber) { [self] in
-        while helper.read(from: node) {
-          afterRead()
+        // A read changes the queue that the helpers share, so only `process` is contained.
+        while !session.hasTrapped, helper.read(from: node) {
+          session.helperHasRead()
           fiber.move(to: .worker)
-          helper.process()
+          fiber.containingTraps(hook: hook, in: helper.process)
           fiber.move(to: .lane)
         }
         count -= 1
-        afterRead()
+        session.helperHasRead()
       }
     } catch { return false }
+    fiber.onTrap = { [self] trap in
+      count -= 1
+      session.helperHasTrapped(trap.holding(bytes: helper.abandon()), of: owner)
+    }
     count += 1
     return true
   }

@@ -21,6 +21,8 @@ final class SessionFiber: @unchecked Sendable {
     indirect case completed(Result<[UInt8], SQLError>)
     /// The reply to an `SQLTableRequest`.
     indirect case replied(Reply)
+    /// The session or one of its helpers has trapped. It takes the place of any outstanding result, and `finished` follows.
+    indirect case trapped(SQLError)
     /// The fiber is about to end.
     case finished
   }
@@ -28,7 +30,7 @@ final class SessionFiber: @unchecked Sendable {
   /// What the session has of the lane in which it runs.
   struct Home {
     let id: SessionID
-    let node: any LocalSession
+    let node: GuardedSession
     let helpers: ScanHelpers
     unowned let sessions: SQLSessions
   }
@@ -40,9 +42,17 @@ final class SessionFiber: @unchecked Sendable {
   /// Nil if tracing is off. Only the session's fiber uses it.
   let spans: SessionTracer?
   var endpoints: SessionEndpoints?
+  /// Who is charged for a trap. A session that serves several roles changes it on the lane.
+  var owner: TrapOwner
+  /// The session that has started this one, and is responsible for ending it.
+  private(set) var parent: SessionID?
+  /// Whether the session or one of its helpers has trapped. Only the lane uses it.
+  private(set) var hasTrapped = false
+  /// Whether the node may have committed something of which the client has not been told.
+  private var hasRequestedCommit = false
   private let fiber: ScheduledFiber
   private var home: Home
-  @inline(__always) private var node: any LocalSession { home.node }
+  @inline(__always) private var node: GuardedSession { home.node }
   private var notifyClient: (Message) -> Void
   /// 0, or 1 after a cancel request, or 2 after termination.
   private let interruptionLevel = Atomic(0)
@@ -83,8 +93,10 @@ final class SessionFiber: @unchecked Sendable {
   private static let workOfSystemCall = 16
 
   init(
-    key: CancelKey, fiber: ScheduledFiber, home: Home, spans: SessionTracer?, notifyClient: @escaping (Message) -> Void
+    key: CancelKey, owner: TrapOwner, fiber: ScheduledFiber, home: Home, spans: SessionTracer?,
+    notifyClient: @escaping (Message) -> Void
   ) {
+    self.owner = owner
     self.key = key
     self.fiber = fiber
     self.home = home
@@ -94,20 +106,24 @@ final class SessionFiber: @unchecked Sendable {
 
   // MARK: - Called by the session
 
-  func complete(_ result: Result<[UInt8], SQLError>) { fiber.onLane { notifyClient(.completed(result)) } }
+  func complete(_ result: Result<[UInt8], SQLError>) {
+    fiber.onLane { if !hasTrapped { notifyClient(.completed(result)) } }
+  }
 
   func returnToLane() { fiber.move(to: .lane) }
 
   /// Ends a call, and so returns to the lane.
   func reply(_ reply: Reply) {
     fiber.move(to: .lane)
-    notifyClient(.replied(reply))
+    CriticalSection.run { if !hasTrapped { notifyClient(.replied(reply)) } }
     fiber.yieldIfDue(afterWork: 0)
   }
 
   /// Blocks until there is a request. Returns nil if the session has to end.
   func nextTableRequest() -> SQLTableRequest? {
     fiber.onLane {
+      guard !hasTrapped else { return nil }
+      hasRequestedCommit = false
       while tableRequest == nil, !isTerminated { fiber.wait() }
       return tableRequest.take()
     }
@@ -128,7 +144,7 @@ final class SessionFiber: @unchecked Sendable {
       isSignalled = false
       let listeners = relay.poll()
       endStatement()
-      for processID in listeners { home.sessions.wakeListener(processID: processID) }
+      fiber.onLane { for processID in listeners { home.sessions.wakeListener(processID: processID) } }
       if let pause = relay.pause {
         let end = now + pause
         while !isSignalled, !isTerminated, wait(until: end) {}
@@ -138,10 +154,19 @@ final class SessionFiber: @unchecked Sendable {
     }
   }
 
-  /// Runs `body` in another session of this lane. Returns a function with which this session can terminate that one.
-  func startService(_ body: @escaping @Sendable (any SessionHost, Int32) -> Void) -> (() -> Void)? {
+  /// Runs `body` in another session of this lane, as the task with this name. Returns a function with which this session can
+  /// terminate that one.
+  func startService(
+    _ name: String, _ body: @escaping @Sendable (any SessionHost, Int32) -> Void,
+    onTrap: @escaping @Sendable (SQLError) -> Void
+  ) -> (() -> Void)? {
+    func deliver(_ message: Message) { if case .trapped(let error) = message { onTrap(error) } }
     let started: SessionFiber? = fiber.onLane {
-      try? home.sessions.start(.service, deliver: { _ in }) { host, _, key in body(host, key.processID) }
+      let started = try? home.sessions.start(.service, for: .task(name), deliver: deliver) { host, _, key in
+        body(host, key.processID)
+      }
+      started?.parent = id
+      return started
     }
     guard let started else { return nil }
     return { [fiber] in fiber.onLane { started.terminate(isDisconnected: false) } }
@@ -150,8 +175,13 @@ final class SessionFiber: @unchecked Sendable {
   /// Returns to the lane for good, and releases the client's handler, which holds this object.
   func finish() {
     fiber.move(to: .lane)
+    end()
+  }
+
+  private func end() {
     withdrawMove()
     home.sessions.finished(self)
+    if hasTrapped { notifyClient(.trapped(.trapped(afterRequestingCommit: hasRequestedCommit))) }
     notifyClient(.finished)
     notifyClient = { _ in }
   }
@@ -231,6 +261,27 @@ final class SessionFiber: @unchecked Sendable {
     if isDisconnected { self.isDisconnected = true }
     fiber.wake()
   }
+
+  /// Ends the session in place of its fiber, which has trapped. The session had no request in progress, because it waits for each
+  /// reply in a critical section.
+  func abandon(after trap: ContainedTrap) {
+    // This also stops the helpers.
+    hasTrapped = true
+    input = []
+    inputOffset = 0
+    home.sessions.report(trap, in: self, of: owner)
+    home.sessions.cleanUp(after: self)
+    end()
+  }
+
+  func helperHasRead() { if areHelpersReady?() == true { fiber.wake() } }
+
+  /// Makes the session end. Its own fiber is intact, so it releases its objects, and reports the trap once it has rolled back.
+  func helperHasTrapped(_ trap: ContainedTrap, of owner: TrapOwner) {
+    hasTrapped = true
+    home.sessions.report(trap, in: self, of: owner)
+    terminate(isDisconnected: true)
+  }
 }
 
 extension SessionFiber: SessionHost {
@@ -240,11 +291,16 @@ extension SessionFiber: SessionHost {
   func execute(_ request: SessionRequest) -> SessionReply {
     var request = request
     request.trace = spans?.current
-    return fiber.onLane {
+    let commits = request.commits
+    if commits { hasRequestedCommit = true }
+    let reply = fiber.onLane {
       guard let reply = node.start(request) else { return waitForReply() }
       fiber.yieldIfDue(afterWork: Self.workOfRequest)
       return reply
     }
+    if commits { TrapSite.commit.reach() }
+    TrapSite.reply.reach()
+    return reply
   }
 
   private func waitForReply() -> SessionReply {
@@ -312,12 +368,10 @@ extension SessionFiber: SessionLane {
   /// Copying them takes the lane about half a slice.
   var blockRows: Int { 4_000 }
 
-  func visit(_ body: (any BlockReads) -> Void) { fiber.onLane { body(node) } }
+  func visit(_ body: (any BlockReads) -> Void) { fiber.visitLane { body(node) } }
 
   func start(_ helper: any ScanHelper, helpersMax: Int) -> Bool {
-    home.helpers.start(helper, reading: node, countMax: helpersMax) { [self] in
-      if areHelpersReady?() == true { fiber.wake() }
-    }
+    fiber.onLane { home.helpers.start(helper, of: self, reading: node, countMax: helpersMax) }
   }
 
   func wait(until isReady: @escaping () -> Bool) {
@@ -404,11 +458,13 @@ extension SessionFiber: WireStream {
     return true
   }
 
+  func reportedOutcome() { hasRequestedCommit = false }
+
   func sessionBegan(catalogName: String) { fiber.onLane { self.catalogName = catalogName } }
 
   func changeLane() -> SQLEngine? {
     fiber.move(to: .lane)
-    guard leaveHome() else { return nil }
+    guard CriticalSection.run(leaveHome) else { return nil }
     // No lane lists the session now, so only `arrive` can wake it.
     fiber.wait()
     return home.sessions.engine
@@ -425,5 +481,16 @@ extension SessionFiber: WireStream {
   func endStatement() {
     fiber.move(to: .lane)
     fiber.yieldIfDue(afterWork: 0)
+  }
+}
+
+extension SessionRequest {
+  /// Whether the request may make a client's changes durable. Those of the slot `autonomous`, such as a sequence's, do not count.
+  @inline(__always) fileprivate var commits: Bool {
+    switch calls.last {
+    case .commit, .commitOnce: slot == .main
+    case .perform(let operation): operation.isWrite
+    default: false
+    }
   }
 }

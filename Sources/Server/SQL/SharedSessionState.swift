@@ -9,6 +9,9 @@ package final class SharedSessionState: Sendable {
   let logins = SharedLogins()
   let moved = MovedSessions()
   let statementBudget: StatementBudget
+  let traps: TrapLedger
+  /// Nil unless the setting `faults` is on.
+  let trapInjector: TrapInjector?
   /// The size of the result caches of all lanes together, in bytes.
   let resultCacheBytes: Int
   /// Likewise for the plan caches.
@@ -21,7 +24,7 @@ package final class SharedSessionState: Sendable {
   /// `sqlBytes` is the memory for statements, plans and results. Without a directory, the audit queue is only in memory.
   package init(
     sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil, autoAnalyze: Bool = true,
-    subscriptionFiles: String? = nil
+    subscriptionFiles: String? = nil, allowsFaults: Bool = false
   ) {
     self.subscriptionFiles = subscriptionFiles
     self.autoAnalyze = autoAnalyze
@@ -30,6 +33,8 @@ package final class SharedSessionState: Sendable {
     let superuserBytes = sqlBytes / 32
     statementBudget = StatementBudget(
       bytes: sqlBytes - resultCacheBytes - planCacheBytes - superuserBytes, superuserBytes: superuserBytes)
+    traps = TrapLedger(statementBudget.memory)
+    trapInjector = allowsFaults ? TrapInjector() : nil
     auditQueue = AuditQueue(directory: directory)
     monitor = StatementMonitor { [latencies] in latencies.record($0, hasFailed: $1) }
   }

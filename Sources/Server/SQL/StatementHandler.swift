@@ -8,6 +8,7 @@ final class SQLResponse {
   fileprivate let format: SQLRequest.Format
   fileprivate(set) var fiber: SessionFiber?
   fileprivate var hasBegun = false
+  fileprivate var isComplete = false
   /// The session's output that the client has not read.
   fileprivate var unacknowledgedBytes = 0
 
@@ -70,9 +71,9 @@ final class StatementHandler {
     let credential = connection.cachedToken.credential(view)
     let response = SQLResponse(request.format)
     let parent = view.traceParent
-    do {
+    do throws(SQLSessions.StartError) {
       response.fiber = try sql.start(
-        .statement, deliver: { [unowned self] in deliver($0, response, handle, connection) }
+        .statement, for: .role(user), deliver: { [unowned self] in deliver($0, response, handle, connection) }
       ) {
         fiber, engine, key in
         fiber.spans?.beginSpan("sql", under: parent)
@@ -81,6 +82,8 @@ final class StatementHandler {
           request, user: user, credential: credential, timeoutMilliseconds: timeout, engine: engine, fiber: fiber,
           processID: key.processID)
       }
+    } catch .refused(let owner) {
+      return replies.respond(TrapLedger.problem(refusing: owner), to: handle, session)
     } catch { return replies.respond(tooMany, to: handle, session) }
     connection.statements[handle.rawValue] = response
     session.dropBody(handle)
@@ -99,6 +102,7 @@ final class StatementHandler {
     guard connection.statements[handle.rawValue] === response, let session = connection.transport.session else {
       return
     }
+    if case .completed = message { response.isComplete = true }
     switch message {
     case .output(let bytes):
       response.unacknowledgedBytes += bytes.count
@@ -112,7 +116,8 @@ final class StatementHandler {
       } else {
         replies.http.endLines(cursor: nil, of: handle, in: session)
       }
-    case .completed(.failure(let error)):
+    case .trapped where response.isComplete: break
+    case .completed(.failure(let error)), .trapped(let error):
       if response.hasBegun, response.format != .messages {
         _ = replies.http.abortLines(
           problem(for: error), cursor: nil, sqlState: error.state.code, of: handle, in: session)

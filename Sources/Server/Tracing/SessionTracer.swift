@@ -38,6 +38,6 @@ final class SessionTracer: StatementTracer {
   func endSpan() {
     guard var span = open.removeLast() else { return }
     span.end = bootTime()
-    tracing.exporter.add([span])
+    CriticalSection.run { tracing.exporter.add([span]) }
   }
 }

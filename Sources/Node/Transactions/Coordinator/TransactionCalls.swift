@@ -129,7 +129,13 @@ final class TransactionCalls {
     }
     func runInSQL() {
       let joined = SQLTableRequest.Transaction(id: transaction.id, isolation: transaction.isolation, lock: lock)
-      sqlTables.run(operation, of: handle, request, in: joined, then: finish)
+      sqlTables.run(operation, of: handle, request, in: joined) { [self] reply in
+        // A session that has trapped may have written a row without its index entries.
+        if let problem = reply.problem, problem.code == .internalError {
+          coordinator.abort(transaction, because: problem)
+        }
+        finish(reply)
+      }
     }
     let scope = request.operation.scope
     guard !sqlTables.concernsSQL(operation.scoped(scope)) else { return runInSQL() }

@@ -11,6 +11,7 @@ final class ProjectOperator: UnaryOperator {
 
   override func produce(wanted: Int) throws -> Int? {
     guard let count = try input.next(wanted) else { return nil }
+    TrapSite.operator.reach()
     try values.evaluate(count: count)
     return count
   }
