@@ -234,6 +234,7 @@ package final class Backend {
 
   /// Returns false after Terminate.
   private func serveMessage(_ session: Session) throws -> Bool {
+    if input.count == 0 { stream.beginIdle() }
     let (type, body) = try nextMessage()
     guard type != "X" else { return false }
     let failure = messageError.take()

@@ -14,6 +14,8 @@ package protocol WireStream: AnyObject {
   func endStatement()
   /// Called once ReadyForQuery has been written, so that the client can learn the outcome of every commit so far.
   func reportedOutcome()
+  /// Called when all messages so far have been served. Requests to cancel are then ignored until more input arrives.
+  func beginIdle()
   /// Called once, with the name of the stored table that has the catalog of the session's database.
   func sessionBegan(catalogName: String)
   /// Accepts `WireInput.moveProposed`. Blocks until the session runs in another lane, and returns that lane's engine. Returns nil
@@ -24,6 +26,7 @@ package protocol WireStream: AnyObject {
 extension WireStream {
   /// The defaults are for a session whose traps are not contained, and that nobody cancels.
   package func reportedOutcome() {}
+  package func beginIdle() {}
 
   /// The default is for a stream without backpressure.
   package func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int? {

@@ -34,8 +34,6 @@ package final class SessionActivity: Sendable {
     state = SessionMutex(State(changedAt: startedAt))
   }
 
-  var isActive: Bool { state.withLock { $0.status == nil } }
-
   /// The row of `pg_stat_activity` as a JSON object. During a COPY, it also has that of `pg_stat_progress_copy`.
   var row: [UInt8] {
     let state = self.state.withLock { $0 }

@@ -143,10 +143,6 @@ package final class StatementMonitor: Sendable {
     sessions.map { session in (session.processID, session.state.withLock { $0 }) }
   }
 
-  package func isRunningStatement(processID: Int32) -> Bool {
-    sessions.contains { $0.processID == processID && $0.isActive }
-  }
-
   /// Returns the statement on which a session is working, or has last worked. Nil if there is none, or it has not been parsed.
   package func statement(ofProcessID processID: Int32) -> StatementSummary? {
     guard let session = sessions.last(where: { $0.processID == processID }),

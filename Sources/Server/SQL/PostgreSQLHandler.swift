@@ -152,8 +152,7 @@ final class PostgreSQLHandler {
     switch event {
     case .cancel(let key):
       // Clients send this without TLS. The key is secret, and can only cancel a statement.
-      lanes.runInAll { $0.sql.cancel(key) }
-      close(state, connection)
+      cancel(key, state, connection)
       return true
     case .started(let request): return try chooseMethod(request, since: start, state, connection)
     case .password(let password, let request):
@@ -181,6 +180,21 @@ final class PostgreSQLHandler {
       }
       state.handshake?.finishScram(signature)
       return try logIn(request, state, connection)
+    }
+  }
+
+  /// Closes the connection only after all lanes have acted. A client waits for that before it sends its next statement, which a late
+  /// request would cancel.
+  private func cancel(_ key: CancelKey, _ state: PostgreSQLConnection, _ connection: Connection) {
+    state.handshake = nil
+    do throws(Problem) {
+      try lanes.gather({ $0.sql.cancel(key) }) { [unowned self] _ in
+        if !connection.isEnding { close(state, connection) }
+      }
+    } catch {
+      // A lane hangs, but the session may be in another one.
+      lanes.runInAll { $0.sql.cancel(key) }
+      close(state, connection)
     }
   }
 

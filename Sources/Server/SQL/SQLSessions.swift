@@ -227,11 +227,7 @@ final class SQLSessions {
   func signal(processID: Int32, terminates: Bool) {
     if terminates { shared.moved.terminate(processID) }
     guard let entry = sessionsByProcessID[processID].flatMap({ entries[$0] }), entry.kind != .service else { return }
-    if terminates {
-      entry.fiber.terminate(isDisconnected: false)
-    } else if engine.monitor.isRunningStatement(processID: processID) {
-      entry.fiber.cancel()
-    }
+    if terminates { entry.fiber.terminate(isDisconnected: false) } else { entry.fiber.cancel() }
   }
 
   /// Makes the session of each connection end once it is between two transactions.

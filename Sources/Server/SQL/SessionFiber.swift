@@ -50,6 +50,8 @@ final class SessionFiber: @unchecked Sendable {
   private(set) var hasTrapped = false
   /// Whether the node may have committed something of which the client has not been told.
   private var hasRequestedCommit = false
+  /// Whether the session has served all its input, and so has nothing to cancel.
+  private var isIdle = false
   private let fiber: ScheduledFiber
   private var home: Home
   @inline(__always) private var node: GuardedSession { home.node }
@@ -217,6 +219,7 @@ final class SessionFiber: @unchecked Sendable {
   @inline(__always) func deliverInput(_ append: (inout [UInt8]) -> Void) -> Bool {
     if inputOffset > 0 { input.removeFirst(exchange(&inputOffset, with: 0)) }
     append(&input)
+    if !input.isEmpty { isIdle = false }
     isInputFull = input.count >= Self.bufferBytesMax
     fiber.wake()
     return !isInputFull
@@ -228,7 +231,9 @@ final class SessionFiber: @unchecked Sendable {
     unsentBytes -= bytes
   }
 
+  /// Cancels what the session is doing. An idle session is not cancelled, because its next statement would fail.
   func cancel() {
+    guard !isIdle else { return }
     _ = interruptionLevel.max(1, ordering: .relaxed)
     fiber.wake()
   }
@@ -459,6 +464,14 @@ extension SessionFiber: WireStream {
   }
 
   func reportedOutcome() { hasRequestedCommit = false }
+
+  func beginIdle() {
+    fiber.visitLane {
+      isIdle = input.isEmpty
+      // The request came too late for the statement at which it was aimed.
+      clearCancellation()
+    }
+  }
 
   func sessionBegan(catalogName: String) { fiber.onLane { self.catalogName = catalogName } }
 
