@@ -142,7 +142,10 @@ import Testing
     world.run([begin, world.stage([5]), awaitRuns], by: 1)
     world.run([begin, world.stage([205]), awaitRuns], by: 2)
     world.run([world.stage([205])], by: 1)
-    #expect(problem(world.run([world.stage([5]), awaitRuns], by: 2))?.code == .deadlock)
+    #expect(problem(world.run([.savepoint("s"), world.stage([5]), awaitRuns], by: 2))?.code == .deadlock)
+    // The victim has lost only its wait.
+    #expect(try #require(world.run([.rollBackTo(savepoint: "s"), awaitRuns], by: 2)).failure == nil)
+    _ = world.rollBack(2)
     #expect(try #require(world.run([awaitRuns, .commit], by: 1)).failure == nil)
     #expect(world.settledRows() == 5)
   }

@@ -102,7 +102,7 @@ final class SessionCalls {
         return finish(problem)
       }
       execute(call, slot, transaction, limits) { [self] result in
-        if case .failure(.problem(let problem)) = result, problem.endsTransaction {
+        if case .failure(.problem(let problem)) = result, Self.aborts(problem, in: slot) {
           coordinator.abort(transaction, because: problem)
         }
         coordinator.recount(transaction)
@@ -145,6 +145,12 @@ final class SessionCalls {
     return Transaction(
       id: .placeholder(on: lane.settings.me.node), user: "", isolation: .readCommitted, isReadOnly: true,
       firstNewTable: lane.catalog.nextTable, now: lane.now, seed: lane.settings.seed)
+  }
+
+  /// Whether a failed call ends its transaction. The victim of a deadlock loses only its wait, and its session then rolls back to the
+  /// last savepoint. A transaction of the row API is always rolled back whole.
+  private static func aborts(_ problem: Problem, in slot: TransactionSlot) -> Bool {
+    problem.endsTransaction && (problem.code != .deadlock || slot.isJoined)
   }
 
   /// Returns nil for a transaction that is active or has committed.
@@ -388,7 +394,7 @@ final class SessionCalls {
       let group = LockGroup(calls, in: transaction, client)
     else { return false }
     waitForLocks(in: transaction, limits) { [coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in
-      if case .failure(.problem(let problem)) = result, problem.endsTransaction {
+      if case .failure(.problem(let problem)) = result, Self.aborts(problem, in: slot) {
         coordinator.abort(transaction, because: problem)
       }
       coordinator.recount(transaction)

@@ -28,7 +28,7 @@ extension Problem {
           + "coordinator was unreachable. \(Self.runAgain)")
     case .deadlock:
       self.init(
-        .deadlock, "The transaction waited for \(other), which holds \(row), in a cycle of waits. \(Self.runAgain)")
+        .deadlock, "The transaction waited for \(other), which holds \(row), in a cycle of waits. Run it again.")
     case .aborted:
       self = .expired("was aborted by another node, which could not reach its coordinator")
       return

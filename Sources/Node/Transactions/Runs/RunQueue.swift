@@ -25,8 +25,8 @@ final class RunQueue {
     fileprivate var duplicates: [Int] = []
     /// Whether the run was rolled back, or its transaction has ended. Responses to its parts are then ignored.
     fileprivate(set) var isAbandoned = false
-    /// Whether an entry has exceeded `lockTimeout`. The run then never finishes.
-    var hasTimedOut = false
+    /// Set once an entry has exceeded `lockTimeout`, or has been the victim of a deadlock. The run then never finishes.
+    var failedWait: SessionFailure?
 
     init(_ entries: SortedRun, number: Int, generation: UInt32, lockTimeout: Nanoseconds?) {
       self.entries = entries
@@ -77,7 +77,7 @@ final class RunQueue {
   var isEmpty: Bool { runs.isEmpty }
   /// Whether all runs are finished, and the session knows their duplicates.
   var isSettled: Bool { runs.isEmpty && unreported.isEmpty }
-  var hasTimedOut: Bool { runs.prefix(Self.lookahead).contains { $0.hasTimedOut } }
+  var failedWait: SessionFailure? { runs.prefix(Self.lookahead).first { $0.failedWait != nil }?.failedWait }
   var unfinishedTables: [TableID] {
     var tables: [TableID] = []
     for run in runs where !tables.contains(run.entries.table) { tables.append(run.entries.table) }

@@ -72,7 +72,7 @@ final class RunSender {
   ) {
     guard limits.isWanted() else { return done(.cancelled) }
     guard let queue = transaction.runs, !queue.isEmpty else { return done(nil) }
-    guard !queue.hasTimedOut else { return done(.locked) }
+    if let failure = queue.failedWait { return done(failure) }
     let settings = lane.settings.transactions
     let hasSpace = queue.byteCount <= 2 * settings.bufferBytes && coordinator.memoryBytes <= settings.memoryBytes
     guard forAll || !hasSpace else { return done(nil) }
@@ -167,9 +167,12 @@ final class RunSender {
       }
       guard !part.run.isAbandoned else { return }
       let problem = client.problem(result, for: request)
-      guard problem.code == .deadlineExceeded else { return coordinator.abort(transaction, because: problem) }
-      guard lane.now >= limit else { return lockFirstRow(of: part, in: transaction, until: limit) }
-      part.run.hasTimedOut = true
+      switch problem.code {
+      case .deadlineExceeded where lane.now < limit: return lockFirstRow(of: part, in: transaction, until: limit)
+      case .deadlineExceeded: part.run.failedWait = .locked
+      case .deadlock: part.run.failedWait = .problem(problem)
+      default: return coordinator.abort(transaction, because: problem)
+      }
       transaction.runs?.wakeWaiter()
     }
   }
