@@ -216,11 +216,13 @@ struct RoleEditor {
 
   // MARK: - Removal
 
-  func drop(_ name: String, ifExists: Bool) throws {
+  /// Throws unless the current role may drop the role. Returns false if it does not exist and `ifExists` is set.
+  private func checkDrop(of name: String, ifExists: Bool) throws -> Bool {
     try require("permission denied to drop role") { $0.isSuperuser || $0.role?.createsRoles == true }
     editor.restrict()
     guard let role = editor.policy.role(named: name) else {
-      return try SchemaEditor(session).skip(.noRole(name), if: ifExists)
+      try SchemaEditor(session).skip(.noRole(name), if: ifExists)
+      return false
     }
     guard name != session.user, name != session.loginUser, name != session.sessionUser else {
       throw SQLError(.objectInUse, "\(name == session.user ? "current" : "session") user cannot be dropped")
@@ -230,6 +232,16 @@ struct RoleEditor {
       throw SQLError(
         .dependentObjectsStillExist, "cannot drop role \(name) because it is required by the database system")
     }
+    return true
+  }
+
+  func drop(_ name: String, ifExists: Bool) throws {
+    guard try checkDrop(of: name, ifExists: ifExists) else { return }
+    try RoleLocks(session).lock(toDrop: name)
+    // The transactions for which that has waited may have changed the catalog and the policy.
+    try SchemaEditor(session).refresh()
+    try editor.refresh()
+    guard try checkDrop(of: name, ifExists: ifExists) else { return }
     if let database = try databaseThatDepends(on: name) {
       throw SQLError(
         .dependentObjectsStillExist, "role \"\(name)\" cannot be dropped because some objects depend on it",

@@ -243,6 +243,7 @@ package struct SchemaEditor {
   }
 
   func save(_ entry: CatalogEntry) throws {
+    try RoleLocks(session).lock(newOwnerOf: entry, in: transaction.stored)
     switch entry {
     case .table(let table): try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)

@@ -188,6 +188,7 @@ package struct ObjectRestore {
         }
       }
     }
+    for owner in Set(restored.entries.compactMap { $0.owner }).sorted() { try RoleLocks(session).lock(owner: owner) }
     try roles.restoreLists(of: backup, created: restored.created, in: record.database ?? home)
     let warnings = roles.warnings + restored.warnings
     let omitted = warnings.count - Self.warningsMax

@@ -87,8 +87,12 @@ struct DatabaseTemplate {
       let next = try Allocator(json: Array(KeyValueTable.value(in: row))).next
       rows.append((.allocator, Allocator(token: target.token ?? "", next: next).json))
     }
+    // Never iterated.
+    var owners: Set<String> = []
     for (key, value) in objects {
-      switch try CatalogEntry(json: value) {
+      let entry = try CatalogEntry(json: value)
+      if let owner = entry.owner, owners.insert(owner).inserted { try RoleLocks(session).lock(owner: owner) }
+      switch entry {
       case .database: break
       case .table(let table): rows += try copy(table, to: target)
       case .sequence(let sequence): rows += try [(key, value)] + counter(sequence.counter, in: catalog)

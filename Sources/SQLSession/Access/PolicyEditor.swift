@@ -77,6 +77,11 @@ package struct PolicyEditor {
 
   package init(_ session: SessionState) throws {
     self.session = session
+    try refresh()
+  }
+
+  /// Makes `policy` the latest one, unless the transaction has already changed it.
+  package func refresh() throws {
     guard session.transaction.policyChange.keys.isEmpty else { return }
     let latest = try session.access.read()
     session.transaction.policyChange.base = latest
@@ -150,6 +155,7 @@ package struct ObjectAccess {
   /// Applies the owner's default privileges, and records the owner if the object has no descriptor for that.
   package func created(_ object: Securable, schema: OID? = nil, owner: String) throws {
     guard !object.isTemporary else { return }
+    if object.owner == nil { try RoleLocks(session).lock(owner: owner) }
     let policy = try session.access.currentPolicy()
     let database = session.transaction.database
     let sources = ([nil] + (schema.map { [$0] } ?? [])).map {
@@ -174,6 +180,7 @@ package struct ObjectAccess {
 
   /// `object` still has its previous owner.
   package func transfer(_ object: Securable, to owner: String) throws {
+    if !object.isTemporary { try RoleLocks(session).lock(owner: owner) }
     guard try object.owner == nil || session.access.currentPolicy()[object.key] != nil else { return }
     try PolicyEditor(session).update(object, isRestrictive: true) { $0.transfer(to: owner) }
   }

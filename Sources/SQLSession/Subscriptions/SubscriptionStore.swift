@@ -111,6 +111,7 @@ package struct SubscriptionStore {
   /// Throws 42704 or 42501.
   package func checkCanOwn(_ role: String) throws {
     try session.access.requireMembership(in: role)
+    try RoleLocks(session).lock(owner: role)
     guard try !PolicyEditor(session).role(named: role).isSuperuser else { return }
     throw SQLError(.insufficientPrivilege, "the owner of a subscription must be a superuser")
   }

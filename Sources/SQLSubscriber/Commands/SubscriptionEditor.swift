@@ -122,6 +122,7 @@ final class SubscriptionEditor {
     try setPublications(publications, of: &definition)
     try session.require(.second, for: "a subscription")
 
+    try RoleLocks(session).lock(owner: definition.owner)
     let store = try SubscriptionStore(creatingIn: session)
     definition.oid = try allocateOID(store)
     try claimName(of: definition, store)
