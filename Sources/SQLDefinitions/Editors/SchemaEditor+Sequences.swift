@@ -3,6 +3,7 @@ import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
 // CREATE SEQUENCE and ALTER SEQUENCE.
 
@@ -30,13 +31,30 @@ extension SchemaEditor {
     }
     try apply(options, to: &sequence, isNew: false)
     if options.contains(where: { $0.name == "restart" }) {
-      try write(.claim(sequence.counter), nil)
-      sequence.counter = try allocateStorageID(in: sequence.schema)
-    } else {
-      try checkBounds(of: Sequences.read(sequence, releasesReserve: true, session).value, "current", in: sequence)
+      try replaceCounter(of: &sequence)
+    } else if options.contains(where: { $0.name != "owned_by" }) {
+      try continueCounter(of: &sequence)
     }
     session.sequences.forgetCached(of: sequence)
     try save(.sequence(sequence))
+  }
+
+  private func replaceCounter(of sequence: inout SequenceDescriptor) throws {
+    try write(.claim(sequence.counter), nil)
+    sequence.counter = try allocateStorageID(in: sequence.schema)
+  }
+
+  /// Gives a new definition a copy of the counter, so that a rollback also undoes the values that were taken by it.
+  ///
+  /// Release 1.1 takes values without a lock, and the copy would repeat them. Until no such node can exist, the counter is kept.
+  private func continueCounter(of sequence: inout SequenceDescriptor) throws {
+    let copies = session.directory.clusterVersion >= .third
+    let counter = try Sequences.read(sequence, releasesReserve: !copies, session)
+    try checkBounds(of: counter.value, "current", in: sequence)
+    guard copies else { return }
+    try replaceCounter(of: &sequence)
+    sequence.first = counter.value
+    if counter.isUsed { try Sequences.store(counter, in: sequence, session) }
   }
 
   private func apply(_ options: [Syntax.Option], to sequence: inout SequenceDescriptor, isNew: Bool) throws {

@@ -9,21 +9,32 @@ import FSTables
 /// A commit that covers a value precedes its use, so no failure can repeat one. From cluster version 2 on, the leader of the
 /// counter's shard covers many values with one commit (Docs/Decisions/0095). Before that, the session commits an autonomous
 /// transaction each time.
+///
+/// A transaction that takes or sets a value holds ROW EXCLUSIVE on the sequence's descriptor, and uses the definition that the lock
+/// has returned. A new definition gets a counter of its own, which no other transaction knows before the commit
+/// (Docs/Decisions/0164).
 package final class Sequences {
-  /// A sequence of the current catalog, with all that `nextval` derives from it.
+  /// One definition of a sequence, with all that `nextval` derives from it.
   private final class Resolved {
     let descriptor: SequenceDescriptor
+    /// The descriptor as it is stored.
+    let row: [UInt8]?
     let rule: SequenceRule
-    /// The state key of the counter.
+    /// The state keys of the counter and of the descriptor.
     let key: [UInt8]
+    let descriptorKey: [UInt8]
     /// The last principal that was found to have the privilege for `nextval`.
     var permitted: Principal?
+    /// The value of `period` in which the descriptor was locked and found to be current.
+    var lockedIn: UInt64?
 
-    init(_ descriptor: SequenceDescriptor, in catalog: CatalogTable) throws {
+    init(_ descriptor: SequenceDescriptor, row: [UInt8]?, in catalog: CatalogTable) throws {
       guard let rule = descriptor.rule else { throw SQLError.invalidCatalog }
       self.descriptor = descriptor
+      self.row = row
       self.rule = rule
       key = catalog.key(.counter(descriptor.counter))
+      descriptorKey = catalog.key(.object(descriptor.oid))
     }
   }
 
@@ -35,9 +46,19 @@ package final class Sequences {
   /// The sequence from which `nextval` has last taken a value.
   private var lastUsed: OID?
 
+  /// Increases whenever the transaction's locks may have been released.
+  private var period: UInt64 = 0
+
   private static let cachedMax: Int64 = 10_000
+  /// As in PostgreSQL, the latest definition applies at every isolation level.
+  private static var descriptorLock: SessionLock { SessionLock(.share, ignoresSnapshot: true) }
 
   package init() {}
+
+  // MARK: - Definitions and locks
+
+  /// Called at the end of a transaction, and after a rollback to a savepoint.
+  func forgetLocks() { period += 1 }
 
   /// Looks up a sequence in the statement's catalog. This makes the check of the catalog that the statement has arranged, so
   /// that no value is taken by an old definition.
@@ -48,10 +69,44 @@ package final class Sequences {
     if let known = resolved[oid] { return known }
     let relation = transaction.catalog.relation(oid)
     guard case .sequence(let descriptor)? = relation else {
-      guard let relation else { throw SQLError(.undefinedTable, "relation with OID \(oid) does not exist") }
+      guard let relation else { throw Self.missing(oid) }
       throw SQLError(.wrongObjectType, "\"\(relation.identity.name)\" is not a sequence")
     }
-    let sequence = try Resolved(descriptor, in: transaction.catalogTable())
+    let sequence = try Resolved(descriptor, row: transaction.stored.row(of: oid), in: transaction.catalogTable())
+    resolved[oid] = sequence
+    return sequence
+  }
+
+  private static func missing(_ oid: OID) -> SQLError {
+    SQLError(.undefinedTable, "relation with OID \(oid) does not exist")
+  }
+
+  /// Locks a sequence, and returns its latest definition. The lock comes first, so that its request also makes the checks that
+  /// the statement has arranged.
+  private func lock(_ oid: OID, _ session: SessionState) throws -> Resolved {
+    guard !oid.isTemporary else { return try resolve(oid, session) }
+    let transaction = session.transaction
+    resolved.validate(for: session)
+    let known = resolved[oid]
+    if let known, known.lockedIn == period { return known }
+    guard let key = try known?.descriptorKey ?? transaction.existingCatalogTable()?.key(.object(oid)) else {
+      return try resolve(oid, session)
+    }
+    let row = try transaction.storage.lock(key: key, Self.descriptorLock)
+    let sequence = try update(resolve(oid, session), to: row, session)
+    sequence.lockedIn = period
+    return sequence
+  }
+
+  /// Returns the definition in `row`, which is the latest descriptor of a sequence. Throws 42P01 if that is nil.
+  private func update(_ known: Resolved, to row: [UInt8]?, _ session: SessionState) throws -> Resolved {
+    guard row != known.row else { return known }
+    let oid = known.descriptor.oid
+    let transaction = session.transaction
+    guard let row, case .sequence(let descriptor) = try transaction.stored.decode(row, of: oid) else {
+      throw Self.missing(oid)
+    }
+    let sequence = try Resolved(descriptor, row: row, in: transaction.catalogTable())
     resolved[oid] = sequence
     return sequence
   }
@@ -63,15 +118,49 @@ package final class Sequences {
     "nextval", [.regclass], .int8, .volatile,
     .scalar { call in
       let session = call.session
-      let sequence = try session.sequences.resolve(OID(call[0].int), session)
-      return .int(try session.sequences.take(from: sequence, expecting: call.remaining, session))
+      return .int(try session.sequences.next(OID(call[0].int), expecting: call.remaining, checksPrivilege: false, session))
     })
 
   /// `expected` further calls are certain to follow, and their values are taken at the same time.
   package func next(_ oid: OID, expecting expected: Int, _ session: SessionState) throws -> Int64 {
-    let sequence = try resolve(oid, session)
-    if !session.access.isAdministrator { try authorizeNext(sequence, session) }
-    return try take(from: sequence, expecting: expected, session)
+    try next(oid, expecting: expected, checksPrivilege: !session.access.isAdministrator, session)
+  }
+
+  private func next(_ oid: OID, expecting expected: Int, checksPrivilege: Bool, _ session: SessionState) throws -> Int64 {
+    if !oid.isTemporary { try session.checkWritable("nextval()") }
+    // A lock in the catalog's shard would cost the writer of a detached table its commit in one phase.
+    let keepsLock = oid.isTemporary || !session.transaction.locksDetachedTable
+    var sequence = try keepsLock ? lock(oid, session) : resolve(oid, session)
+    if checksPrivilege { try authorizeNext(sequence, session) }
+    var stock = cached.removeValue(forKey: sequence.descriptor.counter) ?? (SequenceValues(after: nil, count: 0), sequence.rule)
+    if stock.values.count == 0 {
+      let wanted = max(Int(min(sequence.descriptor.cache, Self.cachedMax)), expected + 1)
+      let count = min(wanted, SequenceOperation.countMax)
+      stock.values =
+        try keepsLock ? Self.take(count, from: sequence, session) : takeWithoutLock(count, from: &sequence, session)
+      stock.rule = sequence.rule
+    }
+    guard let value = stock.values.removeFirst(following: stock.rule) else { throw sequence.descriptor.exhausted }
+    if stock.values.count > 0 { cached[sequence.descriptor.counter] = stock }
+    latest[oid] = value
+    lastUsed = oid
+    return value
+  }
+
+  /// Takes values, and then waits for any transaction that is changing the sequence.
+  ///
+  /// If the counter is still the sequence's afterwards, every later change will continue after these values. Otherwise they are
+  /// discarded, and `sequence` becomes the new definition.
+  private func takeWithoutLock(_ count: Int, from sequence: inout Resolved, _ session: SessionState) throws -> SequenceValues {
+    var wait = Self.descriptorLock
+    wait.skipsExisting = true
+    while true {
+      let used = sequence
+      let values = try Self.take(count, from: used, session)
+      if used.lockedIn == period { return values }
+      sequence = try update(used, to: session.transaction.storage.lock(key: used.descriptorKey, wait), session)
+      if sequence.descriptor.counter == used.descriptor.counter, sequence.rule == used.rule { return values }
+    }
   }
 
   /// A principal is immutable, so its privileges are looked up only once.
@@ -84,21 +173,6 @@ package final class Sequences {
       sequence.permitted = principal
       return true
     }
-  }
-
-  private func take(from sequence: Resolved, expecting expected: Int, _ session: SessionState) throws -> Int64 {
-    if !sequence.descriptor.oid.isTemporary { try session.checkWritable("nextval()") }
-    let counter = sequence.descriptor.counter
-    var stock = cached.removeValue(forKey: counter) ?? (SequenceValues(after: nil, count: 0), sequence.rule)
-    if stock.values.count == 0 {
-      let count = max(Int(min(sequence.descriptor.cache, Self.cachedMax)), expected + 1)
-      stock.values = try Self.take(min(count, SequenceOperation.countMax), from: sequence, session)
-    }
-    guard let value = stock.values.removeFirst(following: stock.rule) else { throw sequence.descriptor.exhausted }
-    if stock.values.count > 0 { cached[counter] = stock }
-    latest[sequence.descriptor.oid] = value
-    lastUsed = sequence.descriptor.oid
-    return value
   }
 
   /// Takes `count` values, or all that are left.
@@ -186,7 +260,7 @@ package final class Sequences {
   /// Implements `setval`. Writing the row also ends the leader's reserve.
   package func set(_ oid: OID, to value: Int64, isUsed: Bool, _ session: SessionState) throws {
     if !oid.isTemporary { try session.checkWritable("setval()") }
-    let resolved = try resolve(oid, session)
+    let resolved = try lock(oid, session)
     let sequence = resolved.descriptor
     try session.access.require(anyOf: .update, on: session.securable(.sequence(sequence)))
     guard value >= sequence.minimum, value <= sequence.maximum else {
@@ -195,26 +269,41 @@ package final class Sequences {
         "setval: value \(value) is out of bounds for sequence \"\(sequence.name)\" (\(sequence.minimum)..\(sequence.maximum))"
       )
     }
-    try session.autonomously { storage in
-      _ = try storage.lock([resolved.key], SessionLock(.update))
-      try storage.write([(resolved.key, SequenceCounter(value: value, isUsed: isUsed).row)])
-    }
+    try Self.store(SequenceCounter(value: value, isUsed: isUsed), in: sequence, session)
     cached[sequence.counter] = nil
     if isUsed { latest[oid] = value }
   }
 
+  /// Sets a sequence's counter, whether or not the session's transaction commits.
+  package static func store(_ counter: SequenceCounter, in sequence: SequenceDescriptor, _ session: SessionState) throws {
+    let key = try session.transaction.catalogTable().key(.counter(sequence.counter))
+    try session.autonomously { storage in
+      _ = try storage.lock([key], SessionLock(.update))
+      try storage.write([(key, counter.row)])
+    }
+  }
+
   /// Returns the sequence's latest state, which excludes the values that its leader has only reserved.
   ///
-  /// - Parameter releasesReserve: Whether that state is stored too, as a change of the definition requires. Otherwise, a
+  /// - Parameter releasesReserve: Whether that state is stored too, as a new definition for the same counter requires. Otherwise, a
   ///   failover could continue beyond the new limits.
   package static func read(_ sequence: SequenceDescriptor, releasesReserve: Bool = false, _ session: SessionState)
     throws -> SequenceCounter
   {
-    let key = try session.transaction.catalogTable().key(.counter(sequence.counter))
+    let transaction = session.transaction
+    let catalog = try transaction.catalogTable()
+    let key = catalog.key(.counter(sequence.counter))
     let counter =
       session.directory.clusterVersion >= .second
       ? try send(releasesReserve ? .release : .read, to: key, session).counter
       : try decode(session.perform(.getLatest([key])).rows[0])
+    // A change since the snapshot may have replaced the counter, and the sweeper may even have removed it.
+    if counter == nil || transaction.storage.isolation != .readCommitted, !sequence.oid.isTemporary,
+      let row = try transaction.storage.getLatest([catalog.key(.object(sequence.oid))])[0],
+      case .sequence(let current) = try transaction.stored.decode(row, of: sequence.oid), current.counter != sequence.counter
+    {
+      return try read(current, releasesReserve: releasesReserve, session)
+    }
     return counter ?? SequenceCounter(value: sequence.first, isUsed: false)
   }
 }

@@ -328,6 +328,9 @@ package final class SQLTransaction {
     storage.takeLocalSnapshot(for: scope, mayAskLeader: directory.clusterVersion >= .second)
   }
 
+  /// Whether the transaction has locked a table outside the catalog's shard by its schema key.
+  var locksDetachedTable: Bool { descriptorLocks.usesSchemaKeys }
+
   func notePendingLocks() { descriptorLocks.settlePending(areTaken: !storage.hasPreconditions) }
 
   /// Arranges for the next request to check the catalog again, for a statement that has turned out to need a snapshot.
@@ -626,6 +629,7 @@ package final class SQLTransaction {
     convertedNative = savepoints[position].convertedNative
     session.settingsVersion += 1
     descriptorLocks.forgetLocks()
+    session.sequences.forgetLocks()
     catalogLocks.forgetLocks()
     needsReload = changesCatalog || session.temporary?.changesCatalog == true
     if changesCatalog { catalogWrites.rollBack(toCount: savepoints[position].catalogWriteCount) }
@@ -699,6 +703,7 @@ package final class SQLTransaction {
   private func finish(with settings: Settings, hasCommitted: Bool) {
     let session = session
     descriptorLocks.forgetLocks()
+    session.sequences.forgetLocks()
     catalogLocks.transactionEnded()
     if storage.isolation == .serializable { usedDefinitions = DefinitionReads.State() }
     if adopted != nil { adopted = nil }

@@ -71,6 +71,8 @@ final class DescriptorLocks {
   private var catalogNumber: UInt64 = 0
   /// Increases whenever locks may have been released.
   private var period: UInt64 = 0
+  /// Whether a detached table has been locked in this period.
+  private(set) var usesSchemaKeys = false
 
   /// The descriptors that are remembered after their transaction.
   private static let rememberedMax = 64
@@ -114,6 +116,7 @@ final class DescriptorLocks {
     _ oid: OID, _ mode: LockMode, bySchemaKeyOf stored: TableID, in table: CatalogTable, as catalog: StoredCatalog,
     _ storage: StorageTransaction
   ) throws {
+    usesSchemaKeys = true
     let descriptor = descriptor(oid, in: table, as: catalog)
     guard !descriptor.epochLock.isRequested(mode, in: period), !descriptor.rowLock.isRequested(mode, in: period) else {
       return
@@ -186,6 +189,7 @@ final class DescriptorLocks {
   func forgetLocks() {
     settlePending(areTaken: true)
     period += 1
+    usesSchemaKeys = false
     if descriptors.count > Self.rememberedMax { descriptors = [:] }
   }
 }
