@@ -52,7 +52,7 @@ final class DirectWrites {
       guard let replica = reads.leader(of: bytes, at: nil), let found = read(bytes, since: since, held, at: replica)
       else { return .declined }
       let row = found.bytes.map { Array($0) }
-      if request.skipsExisting, row != nil {
+      if request.skipsExisting, row != nil || request.mode == .accessShare {
         return replica.locks?.isFree(bytes, for: transaction.id) == false ? .declined : .locked(row: row)
       }
       return acquire(key, request.mode, found, held, at: replica, in: transaction) ? .locked(row: row) : .declined

@@ -3,12 +3,14 @@ import FSSQLSyntax
 import FSTables
 
 extension LockMode {
-  package init(_ strength: RowLock.Strength) {
+  /// The mode of a locking clause. From cluster version 3 on, `update` is left to the transactions that remove a key
+  /// (`RemovalWaiter`), and FOR UPDATE takes `exclusive`, which conflicts with the same four row locks.
+  package init(_ strength: RowLock.Strength, at version: ClusterVersion) {
     switch strength {
     case .keyShare: self = .keyShare
     case .share: self = .share
     case .noKeyUpdate: self = .noKeyUpdate
-    case .update: self = .update
+    case .update: self = version >= .third ? .exclusive : .update
     }
   }
 }

@@ -186,9 +186,10 @@ package struct LockRequest: Equatable, Sendable {
       options.contains(.onlyReads) ? nil : mode ?? requested
     }
 
-    /// Returns whether `Options.skipsExisting` leaves the row unlocked.
+    /// Returns whether `Options.skipsExisting` leaves the row unlocked. From cluster version 3 on, a row whose own mode is
+    /// `accessShare` only waits, and is left unlocked even if it does not exist.
     package func isSkipped(_ state: RowState) -> Bool {
-      options.contains(.skipsExisting) && !isHeld && state.row != nil
+      options.contains(.skipsExisting) && !isHeld && (state.row != nil || mode == .accessShare)
     }
   }
 

@@ -255,8 +255,10 @@ final class StatementRunner {
     then done: @escaping ShardClient.Completion
   ) {
     let options: LockRequest.Row.Options = wanted.skipsExisting ? .skipsExisting : []
+    // `LockRequest.Row.isSkipped` sees only the row's own mode.
+    let mode = wanted.skipsExisting && wanted.mode == .accessShare ? wanted.mode : nil
     let rows = keys.map {
-      Self.completed(LockRequest.Row(key: $0, isHeld: false, options: options), wanted.mode, in: transaction)
+      Self.completed(LockRequest.Row(key: $0, isHeld: false, options: options, mode: mode), wanted.mode, in: transaction)
     }
     lock(rows: rows, wanted, in: transaction, into: found, until: deadline, then: done)
   }

@@ -136,7 +136,12 @@ final class TransactionParticipant {
       if mayPassQueue(row.key, mode), locks.acquirePastQueue(row, mode, for: id, generation: lock.generation) {
         continue
       }
-      guard lock.waits else { return router.finish(handle, Reply(.conflict(Conflict(.locked, key: row.key)))) }
+      guard lock.waits else {
+        // These rows were to be released again once they had been read.
+        locks.undo(rows.filter { $0.options.contains(.skipsExisting) }, of: id)
+        grantSoon(replica)
+        return router.finish(handle, Reply(.conflict(Conflict(.locked, key: row.key))))
+      }
       wait(replica, handle, id, row.key, .lock(mode, generation: lock.generation))
       return limitWait(replica, handle, lock, on: row.key)
     }
@@ -146,9 +151,10 @@ final class TransactionParticipant {
     router.setStage(.waitingForLock, of: handle)
   }
 
-  /// As in PostgreSQL, a delete that waits for a row's KEY SHARE locks delays neither new references nor updates of the row.
+  /// As in PostgreSQL, a delete that waits for a row's KEY SHARE locks delays neither new references, nor updates of the row, nor
+  /// ON CONFLICT DO NOTHING.
   private func mayPassQueue(_ key: [UInt8], _ mode: LockMode) -> Bool {
-    guard mode == .keyShare || mode == .noKeyUpdate, !SchemaEpoch.isSchemaKey(key) else { return false }
+    guard mode == .keyShare || mode == .noKeyUpdate || mode == .accessShare, !SchemaEpoch.isSchemaKey(key) else { return false }
     return lane.catalog.table(StateKey.table(of: key)).map { !KeyValueTable.isMetadata($0.name) } ?? false
   }
 

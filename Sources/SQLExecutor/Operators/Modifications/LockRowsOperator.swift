@@ -47,7 +47,7 @@ final class LockRowsOperator: UnaryOperator {
         try leaves.map { try context.environment.layout(of: $0[row], index: nil) } ?? whole
       }
       let keys = (0..<count).map { target.refresher.keys[$0].bytes }
-      var latest = try lock(keys, LockMode(target.lock.strength), of: target)
+      var latest = try lock(keys, mode(of: target), of: target)
       if target.lock.strength == .keyShare {
         for row in 0..<count where latest[row] != target.refresher.storedRows[row].bytes {
           latest[row] = try keySharedVersion(of: row, latest: latest[row], target, layout(row))
@@ -66,11 +66,15 @@ final class LockRowsOperator: UnaryOperator {
     return count
   }
 
+  private func mode(of target: Target) -> LockMode {
+    LockMode(target.lock.strength, at: context.environment.clusterVersion)
+  }
+
   /// Locks the rows whose primary keys have changed under their new keys. See `RowRefresher.follow`.
   private func follow(_ latest: inout [[UInt8]?], of target: Target, _ layout: (Int) throws -> TableLayout) throws
     -> Set<Int>
   {
-    let mode = LockMode(target.lock.strength)
+    let mode = mode(of: target)
     // Never iterated.
     var locked: [[UInt8]: [UInt8]] = [:]
     return try target.refresher.follow(&latest) { keys in

@@ -96,16 +96,7 @@ final class UpsertOperator: ModifyOperator {
     try policies?.check(rows, .inserted)
     try constraints.check(rows)
     var candidates = try rows.map(candidate)
-    if update == nil {
-      // DO NOTHING must not lock the rows that already exist.
-      let keys = candidates.flatMap { $0.keys.map { $0.key } }
-      let storage = context.environment.storage
-      let existing = Set(
-        zip(keys, try storage.seeingAllWrites { try storage.get(keys) }).compactMap { $1 == nil ? nil : $0 })
-      // That read misses the changes that a query of WITH has made.
-      let writes = context.writes
-      candidates.removeAll { $0.keys.contains { existing.contains($0.key) && !writes.hasRemoved($0.key) } }
-    }
+    if update == nil { try dropConflicting(&candidates) }
     try lockArbiters(of: candidates)
     // A query of WITH or a volatile function can run between two rows, and must find the earlier one changed.
     defersChanges = candidates.count > 1 && !context.holdsWrites && !context.runsRowByRow
@@ -123,6 +114,33 @@ final class UpsertOperator: ModifyOperator {
     }
     try writePending()
     return affected
+  }
+
+  /// For DO NOTHING: drops the candidates whose keys exist and are not being removed. Their rows must not be locked.
+  private func dropConflicting(_ candidates: inout [Candidate]) throws {
+    let storage = context.environment.storage
+    let writes = context.writes
+    let keys = candidates.flatMap { $0.keys }
+    let versions = try storage.seeingAllWrites { try storage.get(keys.map { $0.key }) }
+    // Never iterated.
+    var existing: [[UInt8]: [UInt8]] = [:]
+    // That read misses the changes that a query of WITH has made.
+    for case (let key, let version?) in zip(keys, versions) where !writes.hasRemoved(key.key) { existing[key.key] = version }
+    guard !existing.isEmpty else { return }
+    // Never iterated.
+    var removed: Set<[UInt8]> = []
+    for arePrimary in [true, false] where context.environment.clusterVersion >= .third {
+      let seen = keys.filter { $0.isPrimary == arePrimary && existing[$0.key] != nil }.map { $0.key }
+      for (key, latest) in zip(seen, try RemovalWaiter(storage).latestVersions(of: seen, arePrimary: arePrimary)) {
+        if latest == nil { removed.insert(key) }
+        // Above read committed, `lockArbiters` then reports the change as a serialization failure.
+        if latest == nil || storage.isolation != .readCommitted && latest != existing[key] { existing[key] = nil }
+      }
+    }
+    candidates.removeAll { $0.keys.contains { existing[$0.key] != nil } }
+    guard storage.isolation == .repeatableRead, !removed.isEmpty else { return }
+    // As for a plain insert, a key that was removed after the snapshot is free.
+    try writes.lock(candidates.flatMap { $0.keys.map { $0.key } }.filter(removed.contains), areNew: true)
   }
 
   /// Locks the candidates' keys that do not exist and, for DO UPDATE, the rows that have the others.
