@@ -285,10 +285,10 @@ package final class Optimizer {
       let input = try optimize(plan.inputs[0], conditions, order: keys, isLimited: isLimited)
       return Self.provides(input, keys) ? input : Plan(plan.operation, input)
     case .aggregate(let keys, _) where !keys.isEmpty: push { $0.isDisjoint(with: plan.newColumns) }
-    case .lock(let tables, let recheck) where !conditions.isEmpty:
+    case .lock(let tables, let steps, let recheck) where !conditions.isEmpty:
       // Only the rows that the enclosing query wants are locked.
       push { _ in !conditions.contains { $0.hasSubquery } }
-      plan.operation = .lock(tables, recheck: recheck + pushed)
+      plan.operation = .lock(tables, steps: steps, recheck: recheck + pushed)
     case .modify(var modification):
       plan.inputs[0] = try optimize(plan.inputs[0])
       modification.buffersInput = modification.buffersInput || Self.movesRowsAhead(modification, plan.inputs[0])

@@ -122,8 +122,8 @@ final class PlanCompiler {
         first: try compile(plan.inputs[0], returning: columns.left),
         recursive: try compile(plan.inputs[1], returning: columns.right), columns: columns.output, workTable: workTable,
         isAll: isAll)
-    case .lock(let tables, let recheck):
-      return try LockRowsOperator(compile(belowLocks: plan.inputs[0]), tables, recheck: recheck, self)
+    case .lock(let tables, let steps, let recheck):
+      return try LockRowsOperator(compile(belowLocks: plan.inputs[0]), tables, steps: steps, recheck: recheck, self)
     case .modify(let modification):
       let input = modification.source == nil ? try compile(plan.inputs[0]) : try compile(belowLocks: plan.inputs[0])
       return try modify(modification, input)

@@ -52,6 +52,7 @@ struct SelectBinder {
       joinConditions = joinConditions.map(inner.inlined)
       for position in items.indices { items[position].value = inner.inlined(items[position].value) }
     }
+    let joins = try query.locking.isEmpty ? JoinRecheck() : JoinRecheck(of: &plan, binder)
     plan = plan.filtered(by: conditions)
     let isGrouped = !select.groups.isEmpty || select.having != nil || !scope.level.aggregates.isEmpty
     guard
@@ -69,7 +70,7 @@ struct SelectBinder {
     if order.isEmpty, distinct != nil { computeVolatileOutputs() }
     let ties = try addOrder(order, distinct: distinct, isDistinctOn: select.distinct?.isEmpty == false)
     addSetReturningFunctions()
-    if !query.locking.isEmpty { try addLocks(inner, recheck: joinConditions + conditions) }
+    if !query.locking.isEmpty { try addLocks(inner, joins, recheck: joinConditions + conditions) }
     // The rows that OFFSET skips and the row that ends the ties are computed too.
     if limit.offset != nil || query.includesTies { computeVolatileOutputs() }
     return finish(limit, ties: ties)
@@ -272,16 +273,10 @@ struct SelectBinder {
     return keys.map(\.column)
   }
 
-  private mutating func addLocks(_ inner: SubqueryLocks, recheck: [Expression]) throws {
+  private mutating func addLocks(_ inner: SubqueryLocks, _ joins: JoinRecheck, recheck: [Expression]) throws {
     for name in query.locking.flatMap(\.tables) where !scope.ranges.contains(where: { $0.alias == name.name }) {
       throw SQLError(
         .undefinedTable, "relation \"\(name.name)\" in FOR UPDATE clause not found in FROM clause", at: name.location)
-    }
-    var joinColumns: Set<ColumnID> = []
-    plan.forEach { node in
-      guard case .join(let join) = node.operation else { return }
-      let conditions = join.kind == .inner ? [] : join.conditions
-      for columns in conditions.map(\.freeColumns) + [node.inputs[1].freeColumns] { joinColumns.formUnion(columns) }
     }
     let locks = try scope.ranges.compactMap { range -> (scan: Scan, lock: RowLock)? in
       guard let lock = scope.level.lock(for: range.alias), range.isSubquery || range.scan != nil else { return nil }
@@ -297,13 +292,11 @@ struct SelectBinder {
       return (scan, lock)
     }
     guard !locks.isEmpty || !inner.locks.isEmpty else { return }
-    plan = try PolicyBinder.locking(locks, recheck: inner.recheck + recheck, plan, binder)
-    guard case .lock(var all, let conditions) = plan.operation else {
+    plan = try PolicyBinder.locking(locks, recheck: inner.recheck + joins.conditions + recheck, plan, binder)
+    guard case .lock(let own, _, let conditions) = plan.operation else {
       preconditionFailure("the plan ends with its locks")
     }
-    all += inner.locks
-    for position in all.indices { all[position].lock.joinColumns.formUnion(joinColumns) }
-    plan.operation = .lock(all, recheck: conditions)
+    plan.operation = .lock(own + inner.locks, steps: inner.steps + joins.steps, recheck: conditions)
   }
 }
 

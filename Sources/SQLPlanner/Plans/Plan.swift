@@ -39,8 +39,8 @@ package struct Plan {
     /// The rows of the previous round. The work table's id is also a column whose value changes with each round.
     case workTable(ColumnID, [ColumnID])
     case commonTable(CommonTable, [ColumnID])
-    /// Locks rows. If one has changed since the snapshot, its new version must satisfy the conditions.
-    case lock([(scan: Scan, lock: RowLock)], recheck: [Expression])
+    /// Locks rows. If one has changed since the snapshot, its new version passes through the steps, and must then satisfy the conditions.
+    case lock([(scan: Scan, lock: RowLock)], steps: [JoinRecheck.Step], recheck: [Expression])
     indirect case modify(Modification)
   }
 
@@ -99,7 +99,7 @@ package struct Plan {
     case .setOperation(_, _, let columns), .recursion(_, _, let columns): columns.left + columns.right
     case .workTable(let id, _): [id]
     case .commonTable(let table, _): table.outerColumns
-    case .lock(let tables, _): tables.flatMap { [$0.scan.keyColumn, $0.scan.rowColumn] }
+    case .lock(let tables, _, _): tables.flatMap { [$0.scan.keyColumn, $0.scan.rowColumn] }
     case .modify(let modification): modification.usedColumns
     default: []
     }
@@ -134,7 +134,8 @@ package struct Plan {
       operation = .window(window, try calls.map { try $0.updating(update) })
     case .limit(let count, let offset, let ties):
       operation = .limit(count: try count.map(update), offset: try offset.map(update), ties: ties)
-    case .lock(let tables, let recheck): operation = .lock(tables, recheck: try recheck.map(update))
+    case .lock(let tables, let steps, let recheck):
+      operation = .lock(tables, steps: try steps.map { try $0.updating(update) }, recheck: try recheck.map(update))
     case .modify(let modification): operation = .modify(try modification.updating(update))
     case .scan, .catalogScan, .barrier, .sort, .distinct, .setOperation, .recursion, .workTable, .commonTable: break
     }
@@ -197,7 +198,7 @@ package struct Plan {
   /// The scans of which each row of the result stems from exactly one row: those that a query locks, or its only one.
   var identifiedScans: [Scan] {
     switch operation {
-    case .lock(let tables, _): tables.map { $0.scan }
+    case .lock(let tables, _, _): tables.map { $0.scan }
     case .scan(let scan): [scan]
     case .project, .filter, .barrier, .limit: inputs[0].identifiedScans
     default: []

@@ -11,6 +11,7 @@ import FSSQLTypes
 /// The projections are written into the outer expressions, which are therefore computed from the locked version of a row.
 struct SubqueryLocks {
   private(set) var locks: [(scan: Scan, lock: RowLock)] = []
+  private(set) var steps: [JoinRecheck.Step] = []
   private(set) var recheck: [Expression] = []
   private var projections: [Projection] = []
   /// The columns of the items that the query locks, except for those that subqueries and lateral items use. Never iterated.
@@ -48,8 +49,10 @@ struct SubqueryLocks {
       for position in plan.inputs.indices { try take(from: &plan.inputs[position]) }
       try plan.updateExpressions(inlined)
     case .project(let own):
-      guard case .lock(let tables, let conditions) = plan.inputs[0].operation, own.allSatisfy(canInline) else { return }
+      guard case .lock(let tables, let ownSteps, let conditions) = plan.inputs[0].operation, own.allSatisfy(canInline)
+      else { return }
       locks += tables
+      steps += ownSteps
       recheck += conditions
       projections += own
       // The projections remain for the dependencies of a view. The optimizer removes them.

@@ -139,7 +139,7 @@ package struct PolicyBinder {
       conditions += try policies.restrict(&input, to: [.update])
       conditions += try policies.checks(.existing, for: [.select]).map { $0.condition }
     }
-    return Plan(.lock(locks, recheck: conditions + recheck), input)
+    return Plan(.lock(locks, steps: [], recheck: conditions + recheck), input)
   }
 
   /// Returns a query whose parameters are a row's columns at `positions`, and whose result is the number of the first check that

@@ -118,7 +118,8 @@ package final class Sequences {
     "nextval", [.regclass], .int8, .volatile,
     .scalar { call in
       let session = call.session
-      return .int(try session.sequences.next(OID(call[0].int), expecting: call.remaining, checksPrivilege: false, session))
+      return .int(
+        try session.sequences.next(OID(call[0].int), expecting: call.remaining, checksPrivilege: false, session))
     })
 
   /// `expected` further calls are certain to follow, and their values are taken at the same time.
@@ -126,13 +127,15 @@ package final class Sequences {
     try next(oid, expecting: expected, checksPrivilege: !session.access.isAdministrator, session)
   }
 
-  private func next(_ oid: OID, expecting expected: Int, checksPrivilege: Bool, _ session: SessionState) throws -> Int64 {
+  private func next(_ oid: OID, expecting expected: Int, checksPrivilege: Bool, _ session: SessionState) throws -> Int64
+  {
     if !oid.isTemporary { try session.checkWritable("nextval()") }
     // A lock in the catalog's shard would cost the writer of a detached table its commit in one phase.
     let keepsLock = oid.isTemporary || !session.transaction.locksDetachedTable
     var sequence = try keepsLock ? lock(oid, session) : resolve(oid, session)
     if checksPrivilege { try authorizeNext(sequence, session) }
-    var stock = cached.removeValue(forKey: sequence.descriptor.counter) ?? (SequenceValues(after: nil, count: 0), sequence.rule)
+    var stock =
+      cached.removeValue(forKey: sequence.descriptor.counter) ?? (SequenceValues(after: nil, count: 0), sequence.rule)
     if stock.values.count == 0 {
       let wanted = max(Int(min(sequence.descriptor.cache, Self.cachedMax)), expected + 1)
       let count = min(wanted, SequenceOperation.countMax)
@@ -151,7 +154,9 @@ package final class Sequences {
   ///
   /// If the counter is still the sequence's afterwards, every later change will continue after these values. Otherwise they are
   /// discarded, and `sequence` becomes the new definition.
-  private func takeWithoutLock(_ count: Int, from sequence: inout Resolved, _ session: SessionState) throws -> SequenceValues {
+  private func takeWithoutLock(_ count: Int, from sequence: inout Resolved, _ session: SessionState) throws
+    -> SequenceValues
+  {
     var wait = Self.descriptorLock
     wait.skipsExisting = true
     while true {
@@ -275,7 +280,8 @@ package final class Sequences {
   }
 
   /// Sets a sequence's counter, whether or not the session's transaction commits.
-  package static func store(_ counter: SequenceCounter, in sequence: SequenceDescriptor, _ session: SessionState) throws {
+  package static func store(_ counter: SequenceCounter, in sequence: SequenceDescriptor, _ session: SessionState) throws
+  {
     let key = try session.transaction.catalogTable().key(.counter(sequence.counter))
     try session.autonomously { storage in
       _ = try storage.lock([key], SessionLock(.update))
@@ -300,7 +306,8 @@ package final class Sequences {
     // A change since the snapshot may have replaced the counter, and the sweeper may even have removed it.
     if counter == nil || transaction.storage.isolation != .readCommitted, !sequence.oid.isTemporary,
       let row = try transaction.storage.getLatest([catalog.key(.object(sequence.oid))])[0],
-      case .sequence(let current) = try transaction.stored.decode(row, of: sequence.oid), current.counter != sequence.counter
+      case .sequence(let current) = try transaction.stored.decode(row, of: sequence.oid),
+      current.counter != sequence.counter
     {
       return try read(current, releasesReserve: releasesReserve, session)
     }

@@ -18,7 +18,9 @@ package struct RemovalWaiter {
     request.skipsExisting = true
     let order = keys.indices.sorted { keys[$0].compare(keys[$1]) < 0 }
     var versions = [[UInt8]?](repeating: nil, count: keys.count)
-    for (position, version) in zip(order, try read(order.map { keys[$0] }[...], request)) { versions[position] = version }
+    for (position, version) in zip(order, try read(order.map { keys[$0] }[...], request)) {
+      versions[position] = version
+    }
     return versions
   }
 

@@ -464,13 +464,10 @@ package struct RowLock: Sendable {
 
   package var strength: Strength
   package var waiting = Waiting.waits
-  /// Set by the binder: the columns on which outer joins and lateral items depend. Those are not evaluated again for a changed row.
-  package var joinColumns: Set<ColumnID> = []
 
-  package init(strength: Strength, waiting: Waiting = .waits, joinColumns: Set<ColumnID> = []) {
+  package init(strength: Strength, waiting: Waiting = .waits) {
     self.strength = strength
     self.waiting = waiting
-    self.joinColumns = joinColumns
   }
 }
 

@@ -258,7 +258,8 @@ final class StatementRunner {
     // `LockRequest.Row.isSkipped` sees only the row's own mode.
     let mode = wanted.skipsExisting && wanted.mode == .accessShare ? wanted.mode : nil
     let rows = keys.map {
-      Self.completed(LockRequest.Row(key: $0, isHeld: false, options: options, mode: mode), wanted.mode, in: transaction)
+      Self.completed(
+        LockRequest.Row(key: $0, isHeld: false, options: options, mode: mode), wanted.mode, in: transaction)
     }
     lock(rows: rows, wanted, in: transaction, into: found, until: deadline, then: done)
   }

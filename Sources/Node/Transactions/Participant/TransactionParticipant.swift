@@ -154,7 +154,9 @@ final class TransactionParticipant {
   /// As in PostgreSQL, a delete that waits for a row's KEY SHARE locks delays neither new references, nor updates of the row, nor
   /// ON CONFLICT DO NOTHING.
   private func mayPassQueue(_ key: [UInt8], _ mode: LockMode) -> Bool {
-    guard mode == .keyShare || mode == .noKeyUpdate || mode == .accessShare, !SchemaEpoch.isSchemaKey(key) else { return false }
+    guard mode == .keyShare || mode == .noKeyUpdate || mode == .accessShare, !SchemaEpoch.isSchemaKey(key) else {
+      return false
+    }
     return lane.catalog.table(StateKey.table(of: key)).map { !KeyValueTable.isMetadata($0.name) } ?? false
   }
 

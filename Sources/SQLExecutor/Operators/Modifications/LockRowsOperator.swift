@@ -7,7 +7,8 @@ import FSSQLTypes
 import FSTables
 
 /// The locking clause of one table. It locks the table's rows in each batch, and replaces them with their latest versions
-/// (`RowRefresher`). A query that locks several tables has one step for each, in the same operator.
+/// (`RowRefresher`). A query that locks several tables has one step for each, in the same operator. The joins and
+/// conditions are then evaluated again for the rows that have changed (`JoinRechecker`).
 ///
 /// With SKIP LOCKED, a batch that cannot be locked at once is locked row by row, and the rows that others hold are dropped.
 final class LockRowsOperator: UnaryOperator {
@@ -16,29 +17,30 @@ final class LockRowsOperator: UnaryOperator {
     let lock: RowLock
     var layout: ResolvedLayout
     let refresher: RowRefresher
-    /// Decodes the columns on which an outer join or a lateral item depends. The recheck cannot repeat those.
-    let joinColumns: TupleDecoder
     /// For a partitioned table: its tree, and the leaf of each row.
     let partitions: (tree: PartitionTree, leaves: Vector)?
   }
 
   private var targets: [Target]
+  private let rechecker: JoinRechecker
 
-  init(_ input: Operator, _ tables: [(scan: Scan, lock: RowLock)], recheck: [Expression], _ plans: PlanCompiler) throws
-  {
+  init(
+    _ input: Operator, _ tables: [(scan: Scan, lock: RowLock)], steps: [JoinRecheck.Step], recheck: [Expression],
+    _ plans: PlanCompiler
+  ) throws {
     targets = try tables.map { scan, lock in
-      let joined = scan.columns.indices.filter { lock.joinColumns.contains(scan.columns[$0]) }
-      return Target(
+      Target(
         table: scan.table, lock: lock, layout: ResolvedLayout(scan.table, index: nil),
-        refresher: try RowRefresher(scan, in: input.output, recheck: recheck, plans),
-        joinColumns: TupleDecoder(scan.table, positions: joined),
+        refresher: try RowRefresher(scan, in: input.output, recheck: [], plans),
         partitions: scan.partitions.map { ($0, input.output.vector(of: $0.tableOID)) })
     }
+    rechecker = try JoinRechecker(steps, recheck: recheck, in: input.output, plans)
     super.init(input, passingOn: input.output)
   }
 
   override func produce(wanted: Int) throws -> Int? {
     guard var count = try input.next(wanted) else { return nil }
+    rechecker.begin()
     for position in targets.indices {
       let whole = try targets[position].layout.resolve(context.environment)
       let target = targets[position]
@@ -60,10 +62,10 @@ final class LockRowsOperator: UnaryOperator {
         let gone = latest.indices.filter { latest[$0] == nil }
         try context.environment.requireNotMoved(rowKeys: gone.map { target.refresher.keys[$0].bytes })
       }
-      if !target.joinColumns.isEmpty { try requireSameJoinColumns(keys, latest, of: target, layout) }
       count = try target.refresher.refresh(with: latest, moved: moved, layout: layout)
+      rechecker.note(changed: target.refresher.changed.rows, kept: target.refresher.kept.rows, of: latest.count)
     }
-    return count
+    return try rechecker.finish(count: count)
   }
 
   private func mode(of target: Target) -> LockMode {
@@ -133,33 +135,9 @@ final class LockRowsOperator: UnaryOperator {
     return pointers[0] == pointers[1] && positions.allSatisfy { values[0][$0].isIdentical(to: values[1][$0]) }
   }
 
-  private func requireSameJoinColumns(
-    _ keys: [[UInt8]], _ latest: [[UInt8]?], of target: Target, _ layout: (Int) throws -> TableLayout
-  )
-    throws
-  {
-    for case (let row, let stored?) in latest.enumerated() {
-      let seen = target.refresher.storedRows[row].bytes
-      let newKey = target.refresher.keys[row].bytes
-      guard stored != seen || newKey != keys[row] else { continue }
-      let reader = LargeValueReader()
-      defer { reader.release() }
-      func decode(_ version: [UInt8], at key: [UInt8], from source: LargeValueReader.Source) throws -> [Datum] {
-        try reader.decode(
-          key: key, row: version, positions: target.joinColumns.positions, of: target.table, in: layout(row),
-          from: source, context.environment)
-      }
-      let old = try decode(seen, at: keys[row], from: .snapshot)
-      let new = try decode(stored, at: newKey, from: .lockedRow)
-      guard !old.elementsEqual(new, by: { $0.isIdentical(to: $1) }) else { continue }
-      throw SQLError(
-        .serializationFailure, "could not serialize access due to concurrent update",
-        detail: "A locked row has changed in a column on which an outer join or a lateral item depends.")
-    }
-  }
-
   override func release() {
     super.release()
+    rechecker.reset()
     for target in targets { target.refresher.reset() }
   }
 }

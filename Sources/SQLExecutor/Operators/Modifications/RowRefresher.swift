@@ -22,8 +22,9 @@ final class RowRefresher {
   private let positions: [Int]
   private let columnVectors: [Vector]
   private let recheck: Conjunction
-  private let changed = Selection()
-  private let kept = Selection()
+  /// The rows that the last refresh has replaced, and those that it has kept, by their positions before it.
+  let changed = Selection()
+  let kept = Selection()
   private let largeValues = LargeValueReader()
   private var follower = RowFollower()
   /// False if no row can match with another primary key. That spares a contended row the follower's read.

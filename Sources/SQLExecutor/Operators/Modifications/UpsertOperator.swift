@@ -125,7 +125,9 @@ final class UpsertOperator: ModifyOperator {
     // Never iterated.
     var existing: [[UInt8]: [UInt8]] = [:]
     // That read misses the changes that a query of WITH has made.
-    for case (let key, let version?) in zip(keys, versions) where !writes.hasRemoved(key.key) { existing[key.key] = version }
+    for case (let key, let version?) in zip(keys, versions) where !writes.hasRemoved(key.key) {
+      existing[key.key] = version
+    }
     guard !existing.isEmpty else { return }
     // Never iterated.
     var removed: Set<[UInt8]> = []

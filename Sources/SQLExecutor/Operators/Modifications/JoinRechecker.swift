@@ -1,0 +1,95 @@
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSVectors
+
+/// Runs a `JoinRecheck` and the query's conditions on those rows of a batch in which a locked row has changed.
+///
+/// It runs once all tables of the batch have their latest versions, because a transaction may have changed both sides of a join.
+final class JoinRechecker {
+  private enum Step {
+    case compute(ExpressionList, into: [Vector])
+    case outerJoin(Conjunction, nullable: [Vector])
+  }
+
+  private let batch: VectorSet
+  private let steps: [Step]
+  private let recheck: Conjunction
+  /// Whether each row of the batch has changed. Empty while none has.
+  private var isChanged: [Bool] = []
+  private let selection = Selection()
+
+  /// The columns that the steps assign must not share their vectors with others.
+  init(_ steps: [JoinRecheck.Step], recheck: [Expression], in batch: VectorSet, _ plans: PlanCompiler) throws {
+    let compiler = plans.expressions(for: batch)
+    self.batch = batch
+    self.recheck = try Conjunction(recheck, compiler)
+    self.steps = try steps.map { step in
+      switch step {
+      case .compute(let projections):
+        let used = projections.filter { batch[$0.column] != nil }
+        let values = try ExpressionList(used.map { $0.value }, copiesColumns: true, compiler)
+        return .compute(values, into: used.map { batch.vector(of: $0.column) })
+      case .outerJoin(let conditions, let nullable):
+        return .outerJoin(try Conjunction(conditions, compiler), nullable: nullable.compactMap { batch[$0] })
+      }
+    }
+  }
+
+  /// Forgets the previous batch.
+  func begin() { if !isChanged.isEmpty { isChanged = [] } }
+
+  /// Notes that one table's rows have been refreshed in a batch of `count` rows, of which only `kept` remain.
+  func note(changed: Rows, kept: Rows, of count: Int) {
+    var marks = isChanged.isEmpty ? [Bool](repeating: false, count: count) : isChanged
+    for index in 0..<changed.count { marks[changed[index]] = true }
+    isChanged = (0..<kept.count).map { marks[kept[$0]] }
+  }
+
+  /// Updates the changed rows, and drops those that fail. Returns how many of the batch's `count` rows remain.
+  func finish(count: Int) throws -> Int {
+    guard isChanged.contains(true) else { return count }
+    let changed = isChanged.indices.filter { isChanged[$0] }
+    for step in steps {
+      switch step {
+      case .compute(let values, let targets):
+        try values.evaluate(select(changed))
+        for (target, source) in zip(targets, values.vectors) {
+          for (index, row) in changed.enumerated() { target[row] = source[index] }
+        }
+      case .outerJoin(let conditions, let nullable):
+        for row in try failures(of: conditions, among: changed) {
+          for vector in nullable { vector[row] = .null }
+        }
+      }
+    }
+    let dropped = Set(try failures(of: recheck, among: changed))
+    if !dropped.isEmpty { batch.keep(select((0..<count).filter { !dropped.contains($0) })) }
+    return count - dropped.count
+  }
+
+  /// The result is valid until the next call.
+  private func select(_ rows: [Int]) -> Rows {
+    selection.removeAll()
+    for row in rows { selection.append(row) }
+    return selection.rows
+  }
+
+  private func failures(of conditions: Conjunction, among rows: [Int]) throws -> [Int] {
+    let matches = try conditions.select(select(rows))
+    let matched = Set((0..<matches.count).map { matches[$0] })
+    return rows.filter { !matched.contains($0) }
+  }
+
+  func reset() {
+    begin()
+    selection.reset()
+    recheck.reset()
+    for step in steps {
+      switch step {
+      case .compute(let values, _): values.reset()
+      case .outerJoin(let conditions, _): conditions.reset()
+      }
+    }
+  }
+}
