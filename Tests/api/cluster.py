@@ -145,16 +145,26 @@ class Cluster:
                 process.wait(timeout=40)
 
     def destroy(self, keep):
+        """Removes the cluster. Fails if a node has contained a trap that no test has injected, because that is a bug."""
         if "LLVM_PROFILE_FILE" in os.environ:
             self._save_coverage()
         for process in self.processes.values():
             process.send_signal(signal.SIGCONT)
             process.kill()
             process.wait()
+        traps = [line for node in range(1, len(self.ports) + 1) for line in self.contained_traps(node)]
+        bugs = [line for line in traps if "injected=true" not in line and '"injected":"true"' not in line]
         if keep:
             print(f"logs: {self.path}/n*/out")
         else:
             shutil.rmtree(self.directory)
+        assert not bugs, "".join(bugs[:5])
+
+    def contained_traps(self, node):
+        """Returns the lines of a node's log that report a contained trap."""
+        with contextlib.suppress(FileNotFoundError), open(f"{self.path}/n{node}/out", errors="replace") as log:
+            return [line for line in log if "contained a trap" in line and "backtrace" in line]
+        return []
 
     def wait_ready(self, *nodes, seconds=60):
         for node in nodes or (1, 2, 3):

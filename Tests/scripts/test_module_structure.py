@@ -85,6 +85,11 @@ class ModuleStructure(unittest.TestCase):
         allowed = ["SQLPlanner/Plans/ScannedTables.swift", "SQLSession/SessionMutex.swift", "SQLTypes/DateTime/ZoneDatabase.swift"]
         self.assertEqual(standard_mutexes(self.files), allowed)
 
+    def test_no_trap_under_a_standard_mutex_is_contained(self):
+        for path in set(standard_mutexes(self.files)) - {"SQLSession/SessionMutex.swift"}:
+            text = self.files[path]
+            self.assertEqual(text.count(".withLock"), len(re.findall(r"CriticalSection\.run[ (]\{\s*\w+\.withLock", text)), path)
+
 
 class RulesCanFail(unittest.TestCase):
     CURSOR = {"Store/Tree/Cursor.swift": "@usableFromInline package final class Cursor<Key>: Sendable {\n}\n"}
