@@ -1460,7 +1460,7 @@ paths:
                              snapshots: *diagnosticList, retained_bytes: *count, standby: {type: object}, history: *diagnosticList,
                              table_limit: {type: string},
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
-                             most_sessions: {type: object}, failing_subscriptions: *diagnosticList,
+                             most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              stalls: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
@@ -1554,7 +1554,8 @@ paths:
               minProperties: 1
               properties: {disk_delay: *text, disk_error: &switch {type: string, enum: ["on", "off"]}, disk_full: *switch,
                            network_delay: *text, drop_from: *nodes, clock_ahead: *text, datacenter_delay: *text, datacenter_cut: *switch,
-                           loop_spin: *text, loop_sleep: *text}
+                           loop_spin: *text, loop_sleep: *text,
+                           trap: *text, trap_kind: *text, trap_user: *text, trap_task: *text, trap_after: *text}
             example: {disk_delay: 100ms}
       responses: {<<: *errors, "204": *done, "403": *problem, "415": *problem}
 

@@ -233,6 +233,20 @@ groups:
           summary: 'The P99 of {{ $labels.kind }}s in cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }}.'
           runbook_url: Docs/Operating/Runbooks.md#filestorelatencyhigh
 
+      - alert: FileStoreTrapContained
+        expr: increase(filestore_sql_contained_traps_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A bug has ended an SQL session on {{ $labels.instance }}.'
+          runbook_url: Docs/Operating/Runbooks.md#filestoretrapcontained
+
+      - alert: FileStoreTrapLimitReached
+        expr: filestore_sql_trap_refused_owners > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} refuses a role or a background task until it is restarted.'
+          runbook_url: Docs/Operating/Runbooks.md#filestoretraplimitreached
+
   - name: filestore-certificates
     rules:
       # Automatic renewal usually happens with 30 days left. Lower both thresholds for lifetimes below 90 days.

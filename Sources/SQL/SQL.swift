@@ -46,7 +46,7 @@
 // its requests to the node, and suspends the fiber until the reply. A statement begins on the node's thread and moves to a worker
 // thread before it could delay the node's heartbeats, so **new code must count its work or leave the lane** (`WorkCounter`).
 // Sessions share only `SQLEngine` and `ZoneDatabase`, whose contents are immutable or locked. No lock may be held across a call that
-// can suspend.
+// can suspend. A trap ends only its session, unless it is in a `CriticalSection`, as under such a lock (Docs/Decisions/0162).
 //
 // # Storage
 //
