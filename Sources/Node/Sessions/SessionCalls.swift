@@ -286,8 +286,11 @@ final class SessionCalls {
     }
   }
 
-  /// Buffers as many writes in each turn as its budget allows. Nothing is stored before the last one, because storing a row's
-  /// earlier write releases the lock that a later one needs.
+  /// Buffers as many writes in each turn as its budget allows. Storing a row's earlier write releases the lock that a later one needs,
+  /// so usually nothing is stored before the last one.
+  ///
+  /// A transaction with stored locks takes each missing lock again in any case. It stores its buffer between the parts, because
+  /// its locks need not fit in the leader's memory together.
   private func write(
     _ changes: ArraySlice<(key: [UInt8], row: [UInt8]?)>, in transaction: Transaction,
     then done: @escaping ShardClient.Completion
@@ -304,9 +307,13 @@ final class SessionCalls {
     lane.budget.spend(rows: part.count)
     if let problem = statements.buffer(part, in: transaction) { return done(problem) }
     guard part.count < changes.count else { return coordinator.relieveMemory(transaction, until: deadline, then: done) }
-    lane.resumeSoon { [self] in
-      if transaction.end == nil { write(changes[part.endIndex...], in: transaction, then: done) } else { done(nil) }
+    func writeRest() {
+      lane.resumeSoon { [self] in
+        if transaction.end == nil { write(changes[part.endIndex...], in: transaction, then: done) } else { done(nil) }
+      }
     }
+    guard transaction.hasStoredLocks else { return writeRest() }
+    coordinator.relieveMemory(transaction, until: deadline) { if let problem = $0 { done(problem) } else { writeRest() } }
   }
 
   private typealias RowsCompletion = (Result<[RowState], SessionFailure>) -> Void
