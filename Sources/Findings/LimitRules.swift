@@ -65,6 +65,8 @@ struct LimitRules {
         "of memory for SQL",
         "Run fewer large statements at once, close cursors and prepared statements, or raise `memory`."
       )
+    case "catalog-memory":
+      ("of memory for the definitions of one database", "Drop unused objects, or raise `memory` or `catalog-memory`.")
     case "locks":
       ("row locks in one lane", "Lock fewer rows per transaction. `fscluster transactions` lists the holders.")
     case "transactions":

@@ -45,6 +45,14 @@ package enum CatalogKey: Hashable, Sendable {
   /// The counter of `txid_current`, which has no claim. Needs cluster version 2.
   package static var transactionCounter: CatalogKey { .counter(0) }
 
+  /// Whether the row is a `CatalogEntry`.
+  package var isEntry: Bool {
+    switch self {
+    case .object, .statistics: true
+    default: false
+    }
+  }
+
   fileprivate var text: String {
     switch self {
     case .version: "version"

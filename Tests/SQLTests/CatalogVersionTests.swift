@@ -41,7 +41,7 @@ import Testing
     let host = MemoryHost(node)
     defer { withExtendedLifetime(host) {} }
     let session = SessionState(engine: node.engine, host: host, user: node.user, processID: 0)
-    let stored = try session.autonomously { try CatalogReader(table, in: $0, session).load(from: known) }
+    let stored = try session.autonomously { try CatalogReader(table, in: $0, session).load(.standard, from: known) }
     return CatalogSnapshot(stored: stored, directory: nil, hidden: [], context: session)
   }
 

@@ -313,7 +313,9 @@ final class SessionCalls {
       }
     }
     guard transaction.hasStoredLocks else { return writeRest() }
-    coordinator.relieveMemory(transaction, until: deadline) { if let problem = $0 { done(problem) } else { writeRest() } }
+    coordinator.relieveMemory(transaction, until: deadline) {
+      if let problem = $0 { done(problem) } else { writeRest() }
+    }
   }
 
   private typealias RowsCompletion = (Result<[RowState], SessionFailure>) -> Void

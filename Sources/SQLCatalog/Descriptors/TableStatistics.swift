@@ -11,6 +11,17 @@ package struct TableStatistics: Codable, Sendable {
     self.rows = rows
     self.columns = columns
   }
+
+  /// The same without common values and histograms, so that its size follows that of the table's definition.
+  package var summary: TableStatistics {
+    var summary = self
+    for position in columns.indices {
+      summary.columns[position].commonValues = []
+      summary.columns[position].commonShares = []
+      summary.columns[position].histogram = []
+    }
+    return summary
+  }
 }
 
 /// The distribution of a column's values. Each value is the start of its key encoding, so all types are compared as bytes.

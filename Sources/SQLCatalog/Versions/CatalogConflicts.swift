@@ -76,7 +76,7 @@ package struct CatalogConflicts {
     var seen = Set(changed)
     while let oid = waiting.popLast() {
       for dependent in latest.stored.index.members(of: .dependents(of: oid)) where seen.insert(dependent.oid).inserted {
-        guard dependent.row == own.row(of: dependent.oid) else {
+        guard dependent.row?.bytes() == own.row(of: dependent.oid) else {
           throw Self.conflict(
             "Another transaction has created or changed \(Self.describe(dependent)), which depends on a changed object."
           )

@@ -5,7 +5,7 @@ import FSSQLTypes
 /// One decoded row of a catalog. The versions of the catalog in which it is the same share this object.
 final class CatalogObject: Sendable {
   /// Nil for a built-in object.
-  let row: [UInt8]?
+  let row: CatalogRow?
   /// The entry as it is stored, in which a type of the catalog is only an OID.
   let entry: CatalogEntry
   let oid: OID
@@ -23,7 +23,7 @@ final class CatalogObject: Sendable {
   ]
 
   /// `others` has the schema of a type, and the `usedTypes`.
-  init(row: [UInt8]?, _ entry: CatalogEntry, among others: CatalogIndex) {
+  init(row: CatalogRow?, _ entry: CatalogEntry, among others: CatalogIndex) {
     self.row = row
     self.entry = entry
     oid = entry.oid

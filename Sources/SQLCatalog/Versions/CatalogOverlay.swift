@@ -84,7 +84,7 @@ extension CatalogSnapshot {
   /// Checks an object's new row. Throws 0A000 if the shared catalog would refer to a temporary object, or if the object would
   /// enter or leave the temporary schema.
   package func checkPersistence(of oid: OID, row: [UInt8]) throws {
-    let object = CatalogObject(row: row, try stored.decode(row, of: oid), among: stored.index)
+    let object = CatalogObject(row: nil, try stored.decode(row, of: oid), among: stored.index)
     // A routine of any schema is stored with the temporary objects that it uses.
     if oid.isTemporary, object.routine != nil, object.dependencies.contains(where: isTemporary) { return }
     let schemas = object.routine.map { [$0.schema] } ?? object.names.map(\.namespace)

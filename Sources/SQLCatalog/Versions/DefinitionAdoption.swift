@@ -27,7 +27,7 @@ package struct DefinitionAdoption {
     while let oid = waiting.popLast() {
       guard seen.insert(oid).inserted else { continue }
       guard let object = latest.index[oid] else { return nil }
-      guard object.row != known.row(of: oid) else { continue }
+      guard object.row?.bytes() != known.row(of: oid) else { continue }
       guard fits(object) else { return nil }
       objects.append(object)
       waiting += companions(of: object)
@@ -60,7 +60,7 @@ package struct DefinitionAdoption {
 
   /// Returns the snapshot's catalog with the newer definitions. Throws XX001.
   package func catalog() throws -> StoredCatalog {
-    let merged = try known.applying(objects.map { (.object($0.oid), $0.row) }, version: known.version)
+    let merged = try known.applying(objects.map { (.object($0.oid), $0.row?.bytes()) }, version: known.version)
     var newer: Set<OID> = []
     var affected: Set<OID> = []
     for table in objects.compactMap(\.table) {

@@ -8,7 +8,7 @@ extension StoredCatalog {
   /// - Parameter storageNames: The stored tables that have been read. Other indexes may come and go.
   /// - Throws: XX001.
   package func keepsReads(of oid: OID, from storageNames: Set<String>, afterChangeTo row: [UInt8]?) throws -> Bool {
-    guard let known = index[oid], known.row != row else { return true }
+    guard let known = index[oid], known.row?.bytes() != row else { return true }
     guard let row else { return false }
     switch (known.entry, try decode(row, of: oid)) {
     case (.table(let old), .table(let new)): return new.keepsReads(of: old, from: storageNames)

@@ -16,19 +16,21 @@ package final class StoredCatalog: Sendable {
   package let isProvisional: Bool
   /// Set if the catalog also has a session's temporary objects or adopted definitions: the same version without them.
   package let shared: StoredCatalog?
+  package let size: CatalogSize
   let index: CatalogIndex
   private let statisticsByTable: SortedMap<OID, CatalogObject>
 
   package static let empty: StoredCatalog = {
     var index = CatalogIndex()
     for entry in CatalogObject.builtIn { index.set(CatalogObject(row: nil, entry, among: index), for: entry.oid) }
-    return StoredCatalog(version: nil, isProvisional: false, index, SortedMap())
+    return StoredCatalog(version: nil, isProvisional: false, index, SortedMap(), size: CatalogSize())
   }()
 
   private init(
     version: [UInt8]?, isProvisional: Bool, _ index: CatalogIndex, _ statistics: SortedMap<OID, CatalogObject>,
-    shared: StoredCatalog? = nil
+    size: CatalogSize, shared: StoredCatalog? = nil
   ) {
+    self.size = size
     self.shared = shared
     self.version = version
     self.isProvisional = isProvisional
@@ -38,38 +40,63 @@ package final class StoredCatalog: Sendable {
 
   // MARK: - Deriving a version
 
-  /// Returns the catalog that has these rows, and is otherwise the same. Their order does not matter. Throws XX001.
-  package func applying(_ updates: [RowUpdate], version: [UInt8]?, isProvisional: Bool = false) throws -> StoredCatalog
-  {
-    var index = self.index
-    var statistics = statisticsByTable
-    var renamedSchemas: [OID] = []
-    var changed: [OID] = []
-    for (key, row) in updates {
-      switch key {
-      case .statistics(let oid) where statistics[oid]?.row != row:
-        statistics[oid] = try row.map { CatalogObject(row: $0, try Self.decode($0, at: key), among: index) }
-      case .object(let oid) where index[oid]?.row != row:
-        let old = index[oid]
-        let new =
-          try row.map { CatalogObject(row: $0, try Self.decode($0, at: key), among: index) } ?? Self.empty.index[oid]
-        index.set(new, for: oid)
-        if old?.schema?.name != new?.schema?.name { renamedSchemas.append(oid) }
-        changed.append(oid)
-      default: break
-      }
+  /// Collects the rows in which a new version differs. They are decoded one by one, so that they need not all be in memory.
+  package struct Revision {
+    private var index: CatalogIndex
+    private var statistics: SortedMap<OID, CatalogObject>
+    package private(set) var size: CatalogSize
+    private var renamedSchemas: [OID] = []
+    private var changed: [OID] = []
+
+    package init(of base: StoredCatalog) {
+      index = base.index
+      statistics = base.statisticsByTable
+      size = base.size
     }
-    // A type includes the name of its schema, and a column includes its type. These copies are renewed in that order.
-    func renew(_ objects: [CatalogObject]) {
+
+    /// Calls `decode` only if the row is new or has changed. The order of the rows does not matter.
+    package mutating func apply(_ update: RowUpdate, decode: ([UInt8]) throws -> CatalogRow) rethrows {
+      let old: CatalogObject?
+      switch update.key {
+      case .statistics(let oid): old = statistics[oid]
+      case .object(let oid): old = index[oid]
+      default: return
+      }
+      let isUnchanged = update.row.map { old?.row?.matches($0) == true } ?? (old?.row == nil)
+      guard !isUnchanged else { return }
+      let row = try update.row.map(decode)
+      size.add((row?.byteCount ?? 0) - (old?.row?.byteCount ?? 0), for: update.key)
+      let decoded = row.map { CatalogObject(row: $0, $0.entry, among: index) }
+      if case .statistics(let oid) = update.key { statistics[oid] = decoded }
+      guard case .object(let oid) = update.key else { return }
+      let new = decoded ?? StoredCatalog.empty.index[oid]
+      index.set(new, for: oid)
+      if old?.schema?.name != new?.schema?.name { renamedSchemas.append(oid) }
+      changed.append(oid)
+    }
+
+    package mutating func finish(version: [UInt8]?, isProvisional: Bool) -> StoredCatalog {
+      // A type includes the name of its schema, and a column includes its type. These copies are renewed in that order.
+      for schema in renamedSchemas {
+        let types = index.members(of: .types(in: schema))
+        renew(types)
+        changed += (types + index.members(of: .relations(in: schema))).map(\.oid)
+      }
+      renew(index.containers(of: changed).compactMap { index[$0] })
+      return StoredCatalog(version: version, isProvisional: isProvisional, index, statistics, size: size)
+    }
+
+    private mutating func renew(_ objects: [CatalogObject]) {
       for old in objects { index.set(CatalogObject(row: old.row, old.entry, among: index), for: old.oid) }
     }
-    for schema in renamedSchemas {
-      let types = index.members(of: .types(in: schema))
-      renew(types)
-      changed += (types + index.members(of: .relations(in: schema))).map(\.oid)
-    }
-    renew(index.containers(of: changed).compactMap { index[$0] })
-    return StoredCatalog(version: version, isProvisional: isProvisional, index, statistics)
+  }
+
+  /// Returns the catalog that has these rows, and is otherwise the same. No meter counts them. Throws XX001.
+  package func applying(_ updates: [RowUpdate], version: [UInt8]?, isProvisional: Bool = false) throws -> StoredCatalog
+  {
+    var revision = Revision(of: self)
+    for update in updates { try revision.apply(update) { try CatalogRow($0, at: update.key) } }
+    return revision.finish(version: version, isProvisional: isProvisional)
   }
 
   /// The same version without any layer of a session's own.
@@ -78,25 +105,19 @@ package final class StoredCatalog: Sendable {
   /// Returns the catalog with other entries for some of its objects, whose rows stay the same.
   func replacing(_ entries: [CatalogEntry]) -> StoredCatalog {
     var index = self.index
-    for entry in entries { index.set(CatalogObject(row: row(of: entry.oid), entry, among: index), for: entry.oid) }
-    return StoredCatalog(version: version, isProvisional: isProvisional, index, statisticsByTable)
+    for entry in entries { index.set(CatalogObject(row: index[entry.oid]?.row, entry, among: index), for: entry.oid) }
+    return StoredCatalog(version: version, isProvisional: isProvisional, index, statisticsByTable, size: size)
   }
 
   /// Marks a catalog that was derived from `shared` by adding temporary objects or adopted definitions.
   func layered(on shared: StoredCatalog) -> StoredCatalog {
-    StoredCatalog(version: version, isProvisional: isProvisional, index, statisticsByTable, shared: shared)
-  }
-
-  private static func decode(_ row: [UInt8], at key: CatalogKey) throws -> CatalogEntry {
-    let entry = try CatalogEntry(json: Array(KeyValueTable.value(in: row)))
-    guard entry.key == key else { throw SQLError.invalidCatalog }
-    return entry
+    StoredCatalog(version: version, isProvisional: isProvisional, index, statisticsByTable, size: size, shared: shared)
   }
 
   /// Decodes an object's row of any version, unless this catalog has the same row. Throws XX001.
   package func decode(_ row: [UInt8], of oid: OID) throws -> CatalogEntry {
-    if let known = index[oid], known.row == row { return known.entry }
-    return try Self.decode(row, at: .object(oid))
+    if let known = index[oid], known.row?.matches(row) == true { return known.entry }
+    return try CatalogRow(row, at: .object(oid)).entry
   }
 
   // MARK: - Lists, which are sorted by OID and built for each call
@@ -139,7 +160,18 @@ package final class StoredCatalog: Sendable {
   // MARK: - Lookups
 
   /// The stored row of an object.
-  package func row(of oid: OID) -> [UInt8]? { index[oid]?.row }
+  package func row(of oid: OID) -> [UInt8]? { index[oid]?.row?.bytes() }
+
+  package func hasObject(_ oid: OID) -> Bool { index[oid] != nil }
+
+  /// What an object or the statistics of a table contribute to `size`. It is zero without a stored row.
+  package func byteCount(of key: CatalogKey) -> Int {
+    switch key {
+    case .object(let oid): index[oid]?.row?.byteCount ?? 0
+    case .statistics(let oid): statisticsByTable[oid]?.row?.byteCount ?? 0
+    default: 0
+    }
+  }
 
   package func statistics(of table: OID) -> TableStatistics? {
     if case .statistics(let statistics)? = statisticsByTable[table]?.entry { statistics } else { nil }

@@ -70,7 +70,14 @@ package struct TableAnalyzer {
     let excludesMaintenance = waits && session.directory.clusterVersion >= .second
     try editor.lock([.object(oid)], SessionLock(excludesMaintenance ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
-    try editor.write(.statistics(oid), CatalogEntry.statistics(statistics).json, waits: waits)
+    var json = CatalogEntry.statistics(statistics).json
+    if !editor.transaction.hasSpace(forStatistics: json, of: oid) {
+      json = CatalogEntry.statistics(statistics.summary).json
+      session.notify(
+        "the statistics of \"\(table.name)\" have no histograms, because the setting catalog-memory is too low",
+        .warning, severity: .warning)
+    }
+    try editor.write(.statistics(oid), json, waits: waits)
     session.statement.usage(of: oid).noteAnalysis(at: session.statement.clockTime, isAutomatic: !waits)
     try editor.refresh()
   }

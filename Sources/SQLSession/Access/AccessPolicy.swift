@@ -53,6 +53,7 @@ package struct AccessPolicy: Sendable {
   private(set) var entries: [Name: (json: [UInt8], entry: Entry)] = [:]
   /// The keys of the roles, so that listing them does not visit the access list of every table. Iterated only after a sort.
   private var roleKeys: Set<Name> = []
+  private(set) var usage = PolicyUsage()
 
   package init() {}
 
@@ -70,7 +71,8 @@ package struct AccessPolicy: Sendable {
 
   /// Nil removes the entry.
   mutating func set(_ key: Name, to stored: (json: [UInt8], entry: Entry)?) {
-    entries[key] = stored
+    if let old = exchange(&entries[key], with: stored) { usage.count(old, at: key.text, sign: -1) }
+    if let stored { usage.count(stored, at: key.text, sign: 1) }
     if stored?.entry.role != nil { roleKeys.insert(key) } else { roleKeys.remove(key) }
   }
 

@@ -14,5 +14,8 @@ package struct DatabaseProperties: Codable, Equatable, Sendable {
     self = policy[Self.key(of: database.oid)]?.database ?? DatabaseProperties()
   }
 
-  package static func key(of database: OID) -> String { "database/\(database)" }
+  package static func key(of database: OID) -> String { keyPrefix + String(database) }
+  static func database(ofKey key: String) -> OID? { OID(key.dropFirst(keyPrefix.count)) }
+
+  private static let keyPrefix = "database/"
 }

@@ -15,6 +15,8 @@ struct PolicyChange {
   fileprivate var keys: Set<Name> = []
   /// Whether a node with the earlier policy would allow, or fail to audit, something that this one does not.
   var isRestrictive = false
+  /// The accounts whose limits the commit checks again if the policy has changed meanwhile.
+  fileprivate var grownAccounts: [PolicyUsage.Account] = []
 
   /// Returns a committed policy with the changes.
   func applied(to committed: AccessPolicy) -> AccessPolicy {
@@ -32,11 +34,16 @@ struct PolicyChange {
     let table = try ServiceTable(creating: AccessPolicy.tableName, session)
     let storage = session.transaction.storage
     storage.beginStatement()
-    if try table.lock([AccessPolicy.versionKey], in: storage)[0] != base.version,
-      try conflicts(with: session.access.read())
-    {
-      throw SQLError(
-        .serializationFailure, "could not serialize access due to a concurrent change of roles or privileges")
+    if try table.lock([AccessPolicy.versionKey], in: storage)[0] != base.version {
+      let latest = try session.access.read()
+      guard !conflicts(with: latest) else {
+        throw SQLError(
+          .serializationFailure, "could not serialize access due to a concurrent change of roles or privileges")
+      }
+      let usage = applied(to: latest).usage
+      for account in grownAccounts {
+        try usage.checkGrowth(of: account, since: latest.usage, limit: session.engine.catalogBudget.policyBytesMax)
+      }
     }
     let rows = keys.sorted().map { ($0.text, edited.entries[$0]?.json) }
     let version = Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8)
@@ -72,6 +79,8 @@ struct PolicyChange {
 package struct PolicyEditor {
   package let session: SessionState
 
+  private static let restrictionBytesMax = 1_024
+
   package var policy: AccessPolicy { session.transaction.policyChange.edited ?? AccessPolicy() }
   package var principal: Principal { session.access.principal(in: policy) }
 
@@ -92,7 +101,7 @@ package struct PolicyEditor {
   /// whose wait was interrupted.
   package func restrict() { session.transaction.policyChange.isRestrictive = true }
 
-  /// A nil entry is a deletion.
+  /// A nil entry is a deletion. Throws 54000 or 53200.
   package func write(_ key: String, _ entry: AccessPolicy.Entry?, isRestrictive: Bool) throws {
     let transaction = session.transaction
     let json = entry?.json
@@ -101,9 +110,30 @@ package struct PolicyEditor {
     guard json?.count ?? 0 <= KeyValueTable.valueBytesMax else {
       throw SQLError(.programLimitExceeded, "the role or the access list is too large")
     }
+    if let entry, let json { try checkSpace(for: (json, entry), at: key, isRestrictive: isRestrictive) }
     transaction.policyChange.keys.insert(Name(key))
     transaction.policyChange.edited?.set(Name(key), to: entry.map { (json ?? [], $0) })
     transaction.policyChange.edited?.version = Array("\(session.host.random())".utf8)
+  }
+
+  private func checkSpace(for new: (json: [UInt8], entry: AccessPolicy.Entry), at key: String, isRestrictive: Bool)
+    throws
+  {
+    let old = policy.entries[Name(key)]
+    let growth = new.json.count - (old?.json.count ?? 0)
+    // Taking a right away can enlarge an entry, or create an access list. A superuser must always be able to do that.
+    let isSmallRestriction =
+      isRestrictive && growth <= Self.restrictionBytesMax && (old != nil || new.entry.list != nil)
+    guard growth > 0, !isSmallRestriction || !principal.isSuperuser else { return }
+    let before = policy.usage
+    var usage = before
+    if let old { usage.count(old, at: key, sign: -1) }
+    usage.count(new, at: key, sign: 1)
+    let account = PolicyUsage.account(of: new.entry, at: key)
+    try usage.checkGrowth(of: account, since: before, limit: session.engine.catalogBudget.policyBytesMax)
+    if !session.transaction.policyChange.grownAccounts.contains(account) {
+      session.transaction.policyChange.grownAccounts.append(account)
+    }
   }
 
   package func save(_ role: Role, isRestrictive: Bool) throws {

@@ -23,8 +23,8 @@ struct CatalogCommit {
     self.session = session
   }
 
-  /// `keys` are those that the transaction has written. Throws 40001, or 3D000 if the database has been dropped.
-  func writeVersion(changing keys: [CatalogKey]) throws {
+  /// `keys` are those that the transaction has written. Throws 40001 or 53200, or 3D000 if the database has been dropped.
+  func writeVersion(changing keys: [CatalogKey], growth: CatalogGrowth?) throws {
     let entries = keys.distinctEntries
     // At read committed, each change has taken a new snapshot after its locks, and so has missed nothing.
     let needsValidation = storage.isolation != .readCommitted
@@ -33,6 +33,7 @@ struct CatalogCommit {
     let row = try lockVersion()
     guard row != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(transaction.database) }
     if needsValidation, row != transaction.stored.version { try checkForConflicts(entries) }
+    try growth?.checkCommit(onto: row, load: latestCatalog)
 
     let previous = CatalogVersion(row: row)
     let number = session.directory.clusterVersion >= .second ? (previous.number ?? 0) + 1 : nil
@@ -72,10 +73,12 @@ struct CatalogCommit {
   }
 
   /// The version is locked, so the latest catalog remains the latest until the commit.
+  private func latestCatalog() throws -> StoredCatalog {
+    try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(transaction.database) }
+  }
+
   private func checkForConflicts(_ keys: [CatalogKey]) throws {
-    let committed = try session.autonomously {
-      try CatalogReader(table, in: $0, session).loadCommitted(transaction.database)
-    }
+    let committed = try latestCatalog()
     let latest = CatalogSnapshot(
       stored: committed, directory: transaction.catalog.directory, hidden: [], context: session)
     try CatalogConflicts(own: transaction.stored, keys: keys, latest: latest).check()

@@ -1,4 +1,5 @@
 import FSAPI
+import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
@@ -18,6 +19,11 @@ package struct CatalogReader {
 
   /// The node handles a request in one turn of its event loop.
   private static let keysPerRequest = 256
+  /// A load reads this many objects at a time, each of which can be large.
+  private static let objectsPerStep = 32
+  private static let loadPollInterval = Nanoseconds.milliseconds(2)
+  /// How long a session waits for the load of another, which may be stuck.
+  private static let loadWaitMax = Nanoseconds.seconds(30)
 
   package init(_ table: CatalogTable, in storage: StorageTransaction, _ session: SessionState) {
     self.table = table
@@ -28,26 +34,84 @@ package struct CatalogReader {
   /// Reads the committed catalog of a database, starting from the lane's cached one. The transaction must have a new snapshot,
   /// and no writes to this catalog. Throws XX001.
   package func loadCommitted(_ database: DatabaseDescriptor) throws -> StoredCatalog {
-    let loaded = try load(from: session.engine.catalog(of: database))
+    let loaded = try loadShared(database, from: session.engine.catalog(of: database))
     // Each new connection needs the list of databases, also if no session uses the default one.
     return database == .standard && !loaded.isProvisional ? session.engine.publish(loaded, of: database) : loaded
   }
 
-  /// `ownKeys` are the rows that the transaction has written or rolled back since it has loaded `known`. Throws XX001.
-  func load(from known: StoredCatalog, ownKeys: [CatalogKey] = []) throws -> StoredCatalog {
+  /// Like `load`, for a transaction that has not written to this catalog.
+  ///
+  /// Sessions that need many rows take turns, and each continues from what the previous one has cached. Otherwise all sessions that
+  /// connect after a restart would decode a copy at the same time.
+  func loadShared(_ database: DatabaseDescriptor, from known: StoredCatalog) throws -> StoredCatalog {
+    let catalogs = session.engine.catalogs
+    var difference = try difference(from: known)
+    guard difference.isLarge else { return try apply(difference, of: database) }
+    let deadline = session.host.now + Self.loadWaitMax
+    var hasTurn = catalogs.beginLoad(of: database.oid)
+    defer { if hasTurn { catalogs.endLoad(of: database.oid) } }
+    var examined = known
+    while true {
+      if case let cached = catalogs[database], cached !== examined, cached !== StoredCatalog.empty {
+        examined = cached
+        // The log does not lead back from a version that is newer than the snapshot.
+        let other = try self.difference(from: cached)
+        if other.keys != nil || difference.keys == nil { difference = other }
+      }
+      if hasTurn || !difference.isLarge || session.host.now >= deadline { return try apply(difference, of: database) }
+      try session.timer.sleep(Self.loadPollInterval)
+      hasTurn = catalogs.beginLoad(of: database.oid)
+    }
+  }
+
+  /// `ownKeys` are the rows that the transaction has written or rolled back since it has loaded `known`. Throws XX001 or 53200.
+  func load(_ database: DatabaseDescriptor, from known: StoredCatalog, ownKeys: [CatalogKey] = []) throws
+    -> StoredCatalog
+  {
+    try apply(difference(from: known, ownKeys: ownKeys), of: database)
+  }
+
+  /// What has to be read to get from a known version to that of the snapshot.
+  private struct Difference {
+    let base: StoredCatalog
+    let version: [UInt8]?
+    let isRestoring: Bool
+    /// Nil for all rows.
+    var keys: [CatalogKey]?
+
+    var isLarge: Bool { keys.map { $0.count > objectsPerStep } ?? true }
+  }
+
+  private func difference(from known: StoredCatalog, ownKeys: [CatalogKey] = []) throws -> Difference {
     session.leaveLane()
     let isRestoring = session.directory.table(named: StorageName.restoreMarker) != nil
-    let version = try rows([.version])[0]
-    let updates: [StoredCatalog.RowUpdate]
+    var difference = Difference(base: known, version: try rows([.version])[0], isRestoring: isRestoring)
     if !isRestoring, !known.isProvisional,
-      let logged = try changedKeys(from: CatalogVersion(row: known.version), to: CatalogVersion(row: version))
+      let logged = try changedKeys(
+        from: CatalogVersion(row: known.version), to: CatalogVersion(row: difference.version))
     {
-      let keys = (logged + ownKeys).distinctEntries
-      updates = zip(keys, try rows(keys)).map { (key: $0, row: $1) }
-    } else {
-      updates = try allRows(replacing: known)
+      difference.keys = (logged + ownKeys).distinctEntries
     }
-    return try known.applying(updates, version: version, isProvisional: isRestoring)
+    return difference
+  }
+
+  private func apply(_ difference: Difference, of database: DatabaseDescriptor) throws -> StoredCatalog {
+    let budget = session.engine.catalogBudget
+    let memory = budget.memory(of: database)
+    var revision = StoredCatalog.Revision(of: difference.base)
+    try readRows(of: difference) { updates in
+      var hasDecoded = false
+      for update in updates {
+        try revision.apply(update) { row in
+          hasDecoded = true
+          return try memory.decode(row, at: update.key)
+        }
+      }
+      if hasDecoded { try budget.admit(.load(bytes: revision.size.total), of: memory, in: session) }
+    }
+    let loaded = revision.finish(version: difference.version, isProvisional: difference.isRestoring)
+    memory.noteLoaded(loaded)
+    return loaded
   }
 
   /// Returns nil unless the log leads from the one version to the other.
@@ -67,19 +131,28 @@ package struct CatalogReader {
     return reached == new.text ? keys : nil
   }
 
-  private func allRows(replacing known: StoredCatalog) throws -> [StoredCatalog.RowUpdate] {
-    var found: [StoredCatalog.RowUpdate] = []
+  /// Passes the rows to `take` in parts, so that only one part is in memory.
+  private func readRows(of difference: Difference, take: ([StoredCatalog.RowUpdate]) throws -> Void) throws {
+    if let keys = difference.keys {
+      for start in stride(from: 0, to: keys.count, by: Self.objectsPerStep) {
+        let part = Array(keys[start...].prefix(Self.objectsPerStep))
+        try take(zip(part, try rows(part)).map { (key: $0, row: $1) })
+      }
+      return
+    }
+    var existing: Set<CatalogKey> = []
     try storage.scan(table.objects, .never) { page in
+      var updates: [StoredCatalog.RowUpdate] = []
       for row in page {
         guard let key = CatalogKey(encoded: row.key.dropFirst(StateKey.rowPrefixBytes)) else {
           throw SQLError.invalidCatalog
         }
-        found.append((key, row.row))
+        existing.insert(key)
+        updates.append((key, row.row))
       }
+      try take(updates)
     }
-    let existing = Set(found.map(\.key))
-    for key in known.keys where !existing.contains(key) { found.append((key, nil)) }
-    return found
+    try take(difference.base.keys.compactMap { existing.contains($0) ? nil : (key: $0, row: nil) })
   }
 
   /// Returns one element for each key; nil if there is no row.

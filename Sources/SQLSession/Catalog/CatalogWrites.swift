@@ -9,6 +9,8 @@ struct CatalogWrites {
   /// The keys that may stand for unused storage even if the transaction commits.
   private var released: [CatalogKey] = []
   var copies = StorageCopies()
+  /// Nil until the first write of an object or of statistics.
+  var growth: CatalogGrowth?
 
   mutating func add(_ key: CatalogKey, isDeletion: Bool) {
     keys.append(key)
@@ -19,13 +21,17 @@ struct CatalogWrites {
     }
   }
 
-  mutating func noteLoaded() { unloaded = [] }
+  mutating func noteLoaded() {
+    unloaded = []
+    growth?.noteLoaded()
+  }
 
   /// `count` is the number of `keys` at the savepoint.
   mutating func rollBack(toCount count: Int) {
     unloaded += keys[count...]
     released += keys[count...].filter { if case .claim = $0 { true } else { false } }
     keys.removeSubrange(count...)
+    growth?.rollBack(toPosition: count)
   }
 
   /// Forgets all writes, and returns the keys that the sweeper has to examine.

@@ -8,8 +8,6 @@ import Synchronization
 package final class SQLEngine: Sendable {
   private struct State {
     var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
-    /// The most recently loaded catalog of each database. Never iterated.
-    var catalogs: [DatabaseDescriptor: StoredCatalog] = [:]
     var lastRowID: Int64 = 0
   }
 
@@ -20,6 +18,7 @@ package final class SQLEngine: Sendable {
     /// Nil unless `catalog` is the current one of this database.
     private var database: DatabaseDescriptor?
     private var catalog = StoredCatalog.empty
+    private var pin: LaneCatalogs.Pin?
 
     @inline(__always) private mutating func refresh(from engine: SQLEngine) {
       let current = engine.generation.load(ordering: .acquiring)
@@ -50,7 +49,7 @@ package final class SQLEngine: Sendable {
     mutating func catalog(of wanted: DatabaseDescriptor, in engine: SQLEngine) -> StoredCatalog {
       refresh(from: engine)
       if database != wanted {
-        catalog = engine.catalog(of: wanted)
+        (catalog, pin) = engine.catalogs.pin(wanted)
         database = wanted
       }
       return catalog
@@ -68,6 +67,8 @@ package final class SQLEngine: Sendable {
   let loads: LoadSettings
   let resultCache: ResultCache
   let plans: PlanCache
+  package let catalogBudget: CatalogBudget
+  let catalogs: LaneCatalogs
   package let staleStatistics: StaleStatistics
   package let sweeps = SweepQueue()
   let policies = PolicyCache()
@@ -79,7 +80,7 @@ package final class SQLEngine: Sendable {
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = SessionMutex(State())
-  /// Increases, under the lock, with each new directory or catalog.
+  /// Increases, under the respective lock, with each new directory or catalog.
   private let generation = Atomic<UInt64>(0)
 
   static let postgresVersion = (text: "15.0", number: 150_000)
@@ -87,7 +88,7 @@ package final class SQLEngine: Sendable {
   /// The nonce must be random. Without `autoAnalyze`, only ANALYZE refreshes statistics.
   package init(
     version: String, builtIns: any BuiltInCatalog, budget: StatementBudget, resultCacheBytes: Int,
-    planCacheBytes: Int = 4 << 20, nonce: UInt32,
+    planCacheBytes: Int = 4 << 20, catalogBudget: CatalogBudget = CatalogBudget(), nonce: UInt32,
     spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
@@ -107,6 +108,8 @@ package final class SQLEngine: Sendable {
     memory = budget.memory
     resultCache = ResultCache(capacity: resultCacheBytes)
     plans = PlanCache(capacity: planCacheBytes)
+    self.catalogBudget = catalogBudget
+    catalogs = LaneCatalogs(catalogBudget, plans: plans)
   }
 
   /// Removes what the engine knows of a session that has trapped, and so will never be closed (Docs/Decisions/0162).
@@ -117,6 +120,10 @@ package final class SQLEngine: Sendable {
 
   /// The memory that statements hold now, in bytes.
   package var reservedBytes: Int { memory.reservedBytes }
+
+  /// The estimated memory of the definitions of the largest catalog that the lane has, and of the access policy, in bytes.
+  package var largestCatalogBytes: Int { catalogs.largestDefinitionBytes }
+  package var policyBytes: Int { policy.usage.total }
 
   package var resultCacheStatistics: ResultCacheStatistics { resultCache.statistics }
   package var planCacheStatistics: PlanCacheStatistics { plans.statistics }
@@ -134,24 +141,11 @@ package final class SQLEngine: Sendable {
     }
   }
 
-  package func catalog(of database: DatabaseDescriptor) -> StoredCatalog {
-    state.withLock { $0.catalogs[database] } ?? .empty
-  }
+  package func catalog(of database: DatabaseDescriptor) -> StoredCatalog { catalogs[database] }
 
   /// Returns the cached catalog instead if it has the same version, so that sessions keep their plans.
   func publish(_ catalog: StoredCatalog, of database: DatabaseDescriptor) -> StoredCatalog {
-    let published = state.withLock { state in
-      if let cached = state.catalogs[database], cached.version == catalog.version,
-        !cached.isProvisional || catalog.isProvisional
-      {
-        return cached
-      }
-      state.catalogs[database] = catalog
-      generation.add(1, ordering: .releasing)
-      return catalog
-    }
-    if published === catalog { plans.removePlans(of: database.oid, notMadeWith: catalog) }
-    return published
+    catalogs.publish(catalog, of: database) { generation.add(1, ordering: .releasing) }
   }
 
   /// Returns a key for a table without a primary key. It starts with the time, so rows are scanned in about the order of their

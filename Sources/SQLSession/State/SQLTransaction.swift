@@ -415,9 +415,13 @@ package final class SQLTransaction {
 
   private func loadCatalog() throws {
     let loader = try existingCatalogTable().map { CatalogReader($0, in: storage, session) }
+    let known = stored.withoutLayers
     let loaded =
-      try storage.seeingAllWrites { try loader?.load(from: stored.withoutLayers, ownKeys: catalogWrites.unloaded) }
-      ?? .empty
+      try storage.seeingAllWrites {
+        try changesCatalog
+          ? loader?.load(database, from: known, ownKeys: catalogWrites.unloaded)
+          : loader?.loadShared(database, from: known)
+      } ?? .empty
     let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
     guard !isSealed || readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
@@ -477,12 +481,27 @@ package final class SQLTransaction {
       guard adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }
     }
     try session.temporary?.noteWrite(of: key, value, in: catalog)
+    if key.isEntry, !key.isTemporary {
+      try catalogGrowth().noteWrite(
+        of: key, value, position: catalogWrites.keys.count, to: stored.withoutLayers, session)
+    }
     needsReload = true
     if !key.isTemporary {
       changesCatalog = true
       catalogWrites.add(key, isDeletion: value == nil)
     }
     try storage.write([(try catalogTable().key(key), value.map(KeyValueTable.row))])
+  }
+
+  private func catalogGrowth() -> CatalogGrowth {
+    let growth = catalogWrites.growth ?? CatalogGrowth(of: database, session)
+    catalogWrites.growth = growth
+    return growth
+  }
+
+  /// Returns whether the database's statistics stay within their limit with this entry. The session pays for a temporary table's.
+  package func hasSpace(forStatistics json: [UInt8], of table: OID) -> Bool {
+    table.isTemporary || catalogGrowth().hasSpace(forStatistics: json, of: table, in: stored.withoutLayers)
   }
 
   /// Runs the part of a rewrite or a conversion that copies the rows of `old` to the storage of `new`.
@@ -667,7 +686,8 @@ package final class SQLTransaction {
     }
     if changesPolicy { try policyChange.write(session) }
     if changesCatalog {
-      try CatalogCommit(catalogTable(), in: self, session).writeVersion(changing: catalogWrites.keys)
+      try CatalogCommit(catalogTable(), in: self, session).writeVersion(
+        changing: catalogWrites.keys, growth: catalogWrites.growth)
       try catalogWrites.copies.write(in: self)
     }
     try session.notifications?.prepareCommit(of: self)

@@ -27,6 +27,8 @@ package final class TemporarySchema {
   private var contents = Contents()
   private var overlay = CatalogOverlay()
   private var overlayGeneration: Int?
+  /// Pays for the decoded definitions, including those that have been written since the last merge.
+  private let definitionMemory: MemoryReservation
   /// The tables with an ON COMMIT clause. OIDs are not reused, so a table that was rolled back is merely not found.
   private var commitActions: [(table: OID, action: Syntax.CommitAction)] = []
   /// The stored tables that the commit in progress empties. Never iterated.
@@ -46,6 +48,7 @@ package final class TemporarySchema {
     self.drop = drop
     database = session.transaction.database
     store = TemporaryStore(session)
+    definitionMemory = MemoryReservation(session.memory)
   }
 
   // MARK: - The catalog
@@ -70,13 +73,16 @@ package final class TemporarySchema {
       preconditionFailure("a temporary object is decoded before it is written")
     }
     overlayGeneration = store.catalogGeneration
+    definitionMemory.shrink(to: overlay.merged.size.total - shared.size.total)
     return overlay.merged
   }
 
-  /// Precedes each write to the catalog, also of a permanent object. Throws 0A000.
+  /// Precedes each write to the catalog, also of a permanent object. Throws 0A000 or 53200.
   func noteWrite(of key: CatalogKey, _ value: [UInt8]?, in catalog: CatalogSnapshot) throws {
     if case .object(let oid) = key, let value { try catalog.checkPersistence(of: oid, row: KeyValueTable.row(value)) }
-    if key.isTemporary { changesCatalog = true }
+    guard key.isTemporary else { return }
+    if key.isEntry, let value { try definitionMemory.add(CatalogRow.byteCount(ofJSON: value)) }
+    changesCatalog = true
   }
 
   /// The keys of all objects in the schema, their statistics and their claims, including those that the overlay leaves out.

@@ -3,6 +3,7 @@ import FSNode
 import FSPrimitives
 import FSRaft
 import FSRing
+import FSSQLSession
 import FSStore
 import FSTransport
 import FSVolume
@@ -174,7 +175,8 @@ package enum Boot {
       incarnation: first.identity.incarnation, boot: first.start.boot.number, nonce: first.start.boot.nonce)
     (hello.address, hello.laneCount) = (configuration.advertise, laneCount)
     let sessions = SharedSessionState(
-      sqlBytes: edge.sqlBytesMax, directory: configuration.data, autoAnalyze: configuration.autoAnalyze,
+      sqlBytes: edge.sqlBytesMax, catalogBudget: CatalogBudget(bytes: Int(budget.catalogs), lanes: laneCount),
+      directory: configuration.data, autoAnalyze: configuration.autoAnalyze,
       subscriptionFiles: configuration.subscriptionFiles, allowsFaults: configuration.faults)
     let systemIdentifier: UInt64 = first.identity.cluster.withUnsafeBytes { stableHash($0) } >> 1
     sessions.monitor.node = (Int64(FSRing.wallTime() / 1_000), edge.connectionsMax, systemIdentifier)

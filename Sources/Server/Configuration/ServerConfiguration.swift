@@ -28,6 +28,8 @@ package struct ServerConfiguration: Sendable {
   package var pin = false
   /// The memory budget of the whole process, in bytes.
   package var memory = MemoryBudget.minimum
+  /// The part of `memory` for SQL's catalogs, in bytes. Nil for the default, which depends on the number of lanes.
+  package var catalogMemory: UInt64?
   /// The maximum number of concurrent connections from clients and peers.
   package var connections = 1024
   package var leases = true
@@ -173,6 +175,7 @@ package struct ServerConfiguration: Sendable {
     case .cores: cores = try parseCount(text, in: 1...LaneID.countMax)
     case .pin: pin = try parseSwitch(text)
     case .memory: memory = try parseMemory(text)
+    case .catalogMemory: catalogMemory = try parseSize(text)
     case .connections: connections = try parseCount(text, in: 16...65_536)
     case .leases: leases = try parseSwitch(text)
     case .datacenter: datacenter = try parseLabel(text)
@@ -367,6 +370,10 @@ extension ServerConfiguration {
     if case let least = MemoryBudget.minimum + MemoryBudget.laneBytes * UInt64(cores - 1), memory < least {
       found.append("\(place(.memory)): must be at least \(formatSize(least))\(forCores)")
     }
+    if let catalogMemory, !(MemoryBudget.catalogMinimum...memory / 2).contains(catalogMemory) {
+      found.append(
+        "\(place(.catalogMemory)): must be between \(formatSize(MemoryBudget.catalogMinimum)) and half of `memory`")
+    }
     found += tracing.inconsistencies.map { "\(place($0)): \($1)" }
     let own = listen == advertise ? [listen] : [listen, advertise]
     for address in insecure ? own + peers.map(\.address) : [] where !isLoopback(address) {
@@ -409,6 +416,7 @@ extension ServerConfiguration {
       case .cores: String(cores)
       case .pin: pin ? "on" : "off"
       case .memory: formatSize(memory)
+      case .catalogMemory: formatSize(MemoryBudget(self, lanes: cores).catalogs)
       case .connections: String(connections)
       case .leases: leases ? "on" : "off"
       case .datacenter: formatText(datacenter)

@@ -54,6 +54,7 @@ struct ClientWorkload: WorkloadContext {
     let own = [
       LimitUsage("feeds", connections.slots.reduce(0) { $0 + ($1?.feeds.count ?? 0) }, of: limits.feedsMax),
       LimitUsage("watches", clients.http.watches.count, of: limits.watchesMax),
+      LimitUsage("catalog-memory", sql.engine.largestCatalogBytes, of: sql.engine.catalogBudget.definitionBytesMax),
     ]
     guard clients.lanes.isFirst else { return own }
     let others = clients.lanes.otherConnections

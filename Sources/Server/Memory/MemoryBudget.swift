@@ -21,6 +21,7 @@ struct MemoryBudget: Equatable {
   }
 
   static let minimum: UInt64 = 128 << 20
+  static let catalogMinimum: UInt64 = 8 << 20
   /// What each further lane adds to the minimum.
   static let laneBytes: UInt64 = 64 << 20
   /// The size of an idle connection with its TLS and HTTP/2 state and buffers.
@@ -36,6 +37,8 @@ struct MemoryBudget: Equatable {
   let total: UInt64
   let pages: UInt64
   let working: UInt64
+  /// The limit on SQL's catalogs, which are in working memory.
+  let catalogs: UInt64
   let connections: UInt64
   private let lanes: UInt64
   private let disk: DiskBudget
@@ -45,7 +48,11 @@ struct MemoryBudget: Equatable {
     (total, self.lanes) = (configuration.memory, UInt64(lanes))
     disk = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores)
     connections = UInt64(configuration.connections)
-    let left = total - Self.programBytes - Self.workingBytes(of: total, lanes: self.lanes)
+    let usualWorking = Self.workingBytes(of: total, lanes: self.lanes)
+    let usualCatalogs = Self.wholeMebibytes(usualWorking / 2)
+    catalogs = configuration.catalogMemory ?? usualCatalogs
+    // What the catalogs get beyond their default is taken from the page cache.
+    let left = total - Self.programBytes - usualWorking - (max(catalogs, usualCatalogs) - usualCatalogs)
     pages = Self.wholeMebibytes(min(left / self.lanes, disk.cacheBytesMax)) * self.lanes
     working = total - Self.programBytes - pages
   }

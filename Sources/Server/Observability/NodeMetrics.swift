@@ -67,6 +67,20 @@ struct NodeMetrics {
     page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(sql.count))
     page.gauge(
       "sql_memory_bytes", "Memory that SQL statements hold.", UInt64(sql.engine.reservedBytes), across: .first)
+    let catalogs = sql.engine.catalogBudget
+    page.gauge(
+      "sql_catalog_memory_bytes", "Memory of all loaded catalogs, with their older versions.",
+      UInt64(catalogs.byteCount), across: .first)
+    page.gauge("sql_catalog_memory_limit_bytes", "The setting catalog-memory.", UInt64(catalogs.limit), across: .first)
+    page.gauge(
+      "sql_definitions_bytes", "Memory of the definitions of the largest loaded database.",
+      UInt64(sql.engine.largestCatalogBytes), across: .max)
+    page.gauge(
+      "sql_definitions_limit_bytes", "Limit on the definitions of one database.", UInt64(catalogs.definitionBytesMax),
+      across: .first)
+    page.gauge(
+      "sql_access_policy_bytes", "Memory of roles, privileges, their settings and tokens.",
+      UInt64(sql.engine.policyBytes), across: .max)
     page.histogram(
       "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", sql.shared.latencies.byOutcome,
       across: .first)

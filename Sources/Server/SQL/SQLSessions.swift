@@ -103,7 +103,8 @@ final class SQLSessions {
       version: Boot.version, builtIns: SystemCatalog(), budget: shared.statementBudget,
       resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
       planCacheBytes: shared.planCacheBytes / limits.laneCount,
-      nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory, audit: audit, monitor: shared.monitor,
+      catalogBudget: shared.catalogBudget, nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory,
+      audit: audit, monitor: shared.monitor,
       autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions)
   }
 

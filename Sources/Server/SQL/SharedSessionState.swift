@@ -9,6 +9,7 @@ package final class SharedSessionState: Sendable {
   let logins = SharedLogins()
   let moved = MovedSessions()
   let statementBudget: StatementBudget
+  let catalogBudget: CatalogBudget
   let traps: TrapLedger
   /// Nil unless the setting `faults` is on.
   let trapInjector: TrapInjector?
@@ -23,11 +24,13 @@ package final class SharedSessionState: Sendable {
 
   /// `sqlBytes` is the memory for statements, plans and results. Without a directory, the audit queue is only in memory.
   package init(
-    sqlBytes: Int = EdgeLimits().sqlBytesMax, directory: String? = nil, autoAnalyze: Bool = true,
+    sqlBytes: Int = EdgeLimits().sqlBytesMax, catalogBudget: CatalogBudget = CatalogBudget(), directory: String? = nil,
+    autoAnalyze: Bool = true,
     subscriptionFiles: String? = nil, allowsFaults: Bool = false
   ) {
     self.subscriptionFiles = subscriptionFiles
     self.autoAnalyze = autoAnalyze
+    self.catalogBudget = catalogBudget
     resultCacheBytes = sqlBytes / 16
     planCacheBytes = sqlBytes / 16
     let superuserBytes = sqlBytes / 32
