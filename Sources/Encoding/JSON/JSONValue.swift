@@ -108,9 +108,9 @@ extension JSONScanner {
 
   /// Returns the contents of a string that the scanner has validated.
   package func text(_ string: JSONString) -> String {
-    guard string.hasEscapes else { return String(decoding: slice(string), as: UTF8.self) }
+    guard string.hasEscapes else { return String(decoding: slice(string), as: UTF8.self).withBoundedMarks }
     var bytes: [UInt8] = []
     unescape(string, to: &bytes)
-    return String(decoding: bytes, as: UTF8.self)
+    return String(decoding: bytes, as: UTF8.self).withBoundedMarks
   }
 }

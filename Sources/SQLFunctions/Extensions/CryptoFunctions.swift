@@ -12,7 +12,9 @@ extension FunctionTable {
         .bytes(try Crypto.hmac($0[0].bytes, key: $0[1].bytes, $0[2].string))
       }
     }
-    table.add("crypt", [.text, .text], .text) { .text(try Crypto.hash(password: $0[0].bytes, salt: $0[1].string)) }
+    table.add("crypt", [.text, .text], .text) {
+      .text(try Crypto.hash(password: $0[0].bytes, salt: $0[1].string, $0.context))
+    }
     table.add("gen_salt", [.text, .int4], .text, .volatile, optional: 1) {
       .text(try Crypto.salt($0[0].string, rounds: $0.optional(1)?.index ?? 0))
     }
@@ -27,8 +29,10 @@ extension FunctionTable {
 
 /// Calls of OpenSSL and libxcrypt.
 enum Crypto {
-  /// A hash cannot be cancelled. This cost takes seconds, and each further step would double that.
+  /// The library continues after its statement is cancelled. This cost takes seconds, and each further step would double that.
   private static let blowfishCostMax = 16
+  /// Up to this cost, a hash takes about 20 ms.
+  private static let quickBlowfishCostMax = 8
 
   /// A failed call leaves an entry in the thread's queue, which TLS would mistake for its own.
   private static func unknown(_ algorithm: String) -> SQLError {
@@ -79,11 +83,12 @@ enum Crypto {
   }
 
   /// The salt selects the algorithm. The library has further ones, whose salts could demand any amount of memory or time.
-  static func hash(password: [UInt8], salt: String) throws -> String {
+  static func hash(password: [UInt8], salt: String, _ context: any FunctionContext) throws -> String {
     let invalid = SQLError(.invalidParameterValue, "invalid salt")
     let isBlowfish = salt.utf8.starts(with: "$2".utf8)
     guard isBlowfish || salt.utf8.starts(with: "$1$".utf8) || salt.utf8.first?.is("$") == false else { throw invalid }
-    if isBlowfish, let cost = Int(String(utf8: salt.utf8.dropFirst(4).prefix(2))), cost > blowfishCostMax {
+    let cost = isBlowfish ? Int(String(utf8: salt.utf8.dropFirst(4).prefix(2))) ?? 0 : 0
+    if cost > blowfishCostMax {
       throw cost > 31
         ? invalid : SQLError(.programLimitExceeded, "the cost of a bf salt cannot exceed \(blowfishCostMax)")
     }
@@ -93,10 +98,13 @@ enum Crypto {
     guard phrase.count < CRYPT_MAX_PASSPHRASE_SIZE else {
       throw SQLError(.programLimitExceeded, "password is too long")
     }
-    var state: UnsafeMutableRawPointer?
-    var size: Int32 = 0
-    defer { free(state) }
-    guard let hash = crypt_ra(phrase + [0], salt, &state, &size) else { throw invalid }
-    return String(cString: hash)
+    // The count of `xdes` has four digits of six bits, with the lowest first. A dot is zero.
+    let hasHighCount = salt.utf8.first?.is("_") == true && !salt.utf8.dropFirst(3).starts(with: "..".utf8)
+    let hash = PasswordHash(phrase: phrase, salt: salt)
+    try context.checkInterrupt()
+    guard
+      let text = try hasHighCount || cost > quickBlowfishCostMax ? hash.computeInterruptibly(context) : hash.compute()
+    else { throw invalid }
+    return text
   }
 }

@@ -34,7 +34,7 @@ extension ScalarKernel {
   private static func extracting(unitsPerDay: Int64) -> ScalarKernel {
     ScalarKernel { operands, result, _ in
       guard operands[0].constantWord != nil,
-        let field = CalendarField(rawValue: String(decoding: operands[0].bytes(at: 0), as: UTF8.self))
+        let field = CalendarField(rawValue: String(utf8: operands[0].bytes(at: 0)))
       else { return false }
       return operands[1].map(to: .decimal, into: result) { (time: Int64) -> Int64? in
         guard !time.isInfiniteTime else { return nil }

@@ -40,11 +40,14 @@ final class RegularExpression {
   private let code: OpaquePointer
   private var data: OpaquePointer?
   private let matchContext: OpaquePointer?
+  /// The longest text over which the pattern's largest bracket expression may be repeated, which no callout interrupts.
+  private let textBytesMax: Int
 
   /// PCRE2 keeps its backtracking stack from one match to the next. A match that exceeds the first limit is repeated with
   /// the larger ones, each charged to the session, and the stack is freed afterwards.
   private static let retainedStackKiB: UInt32 = 32
   private static let largerStacksKiB: [UInt32] = [512, 16 << 10]
+  private static let comparisonsMax = 1 << 31
 
   /// Throws 2201B for an invalid pattern, and 22023 for an unknown flag. The flag `g` is left to the caller.
   init(_ pattern: [UInt8], flags: String, _ letters: Letters) throws {
@@ -66,6 +69,7 @@ final class RegularExpression {
         : Self.error(error, "invalid regular expression")
     }
     self.code = code
+    textBytesMax = Self.comparisonsMax / max(1, translation.wideItemsMax)
     matchContext = pcre2_match_context_create_8(nil)
     data = pcre2_match_data_create_from_pattern_8(code, nil)
   }
@@ -92,6 +96,11 @@ final class RegularExpression {
   /// Returns the first match at or after an offset, which like the ranges of the match counts bytes from the start of `text`.
   /// Throws 2201B if the search exceeds its limits, and the session's interruption.
   func match(_ text: ArraySlice<UInt8>, from start: Int = 0, _ context: any FunctionContext) throws -> Match? {
+    guard text.count <= textBytesMax else {
+      throw SQLError(
+        .invalidRegularExpression, "regular expression failed: a bracket expression has too many items for this text",
+        hint: "Use ranges of characters, or search a shorter text.")
+    }
     var result = try search(text, from: start, stackKiB: Self.retainedStackKiB, context)
     let isDeep = result == PCRE2_ERROR_HEAPLIMIT
     defer { if isDeep { freeStack() } }

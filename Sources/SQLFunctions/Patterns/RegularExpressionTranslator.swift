@@ -56,6 +56,10 @@ struct RegularExpressionTranslator {
   private var rest: ArraySlice<Unicode.Scalar>
   private var openGroups: [Group] = []
   private var groupCount = 0
+  /// The most items beyond Latin-1 in one bracket expression. PCRE2 compares a character with them one by one.
+  private(set) var wideItemsMax = 0
+  /// The code points in the ranges whose other cases PCRE2 has to look up.
+  private var foldedCount = 0
 
   private static let callout = "(?C)"
   private static let wordStart = "\\b(?=\\w)"
@@ -64,6 +68,8 @@ struct RegularExpressionTranslator {
   /// PCRE2's own limits are lower. These bound the work that precedes it.
   private static let patternBytesMax = 1 << 20
   private static let openGroupsMax = 250
+  /// Thirty times all of Unicode, which takes a fraction of a second.
+  private static let foldedCountMax = 1 << 25
   private static let classNames: Set<String> = [
     "alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct", "space", "upper", "word",
     "xdigit",
@@ -306,10 +312,12 @@ struct RegularExpressionTranslator {
   private mutating func translateBracketExpression() throws {
     let isNegated = take("^")
     output.append(isNegated ? (options.excludesNewline ? "[^\\n" : "[^") : "[")
+    var wideItems = 0
     // The first item may be a closing bracket.
     repeat {
       let first = try translateBracketItem()
       guard startsRangeEnd else {
+        if first ?? .max > 0xFF { wideItems += 1 }
         if let first { appendOtherCases(of: first...first) }
         continue
       }
@@ -319,7 +327,11 @@ struct RegularExpressionTranslator {
         throw Self.invalid("invalid character range")
       }
       appendOtherCases(of: first...last)
+      if last > 0xFF { wideItems += 1 }
+      if options.ignoresCase, options.letters == .unicode { foldedCount += Int(last - first) }
+      guard foldedCount <= Self.foldedCountMax else { throw Self.tooComplex }
     } while !take("]")
+    wideItemsMax = max(wideItemsMax, wideItems)
     output.append("]")
   }
 
@@ -328,7 +340,7 @@ struct RegularExpressionTranslator {
   /// Returns the character, or nil for a class.
   private mutating func translateBracketItem() throws -> UInt32? {
     if take("[:") {
-      let name = String(String.UnicodeScalarView(try takeName(until: ":]")))
+      let name = String(String.UnicodeScalarView(try takeName(until: ":]").prefix(16)))
       guard Self.classNames.contains(name) else { throw Self.invalid("invalid character class") }
       let hasCase = name == "lower" || name == "upper"
       output.append("[:\(hasCase && options.listsBothCases ? "alpha" : name):]")

@@ -13,6 +13,8 @@ package final class StatementTimer {
   package private(set) var startTime: Int64 = 0
   private var deadline: Instant?
   private var stepsUntilCheck = 0
+  /// Zero once the statement has handled a value on which a single step can take long.
+  private var checkInterval = StatementTimer.stepsBetweenChecks
 
   /// The work that has not been reported to the host.
   private var unreportedWork = 0
@@ -24,6 +26,8 @@ package final class StatementTimer {
   private static let unreportedWorkMax = 256
   /// A single step on a larger value may take too long for the event loop.
   private static let laneValueBytesMax = 64 << 10
+  /// A library can spend so long on a larger value that each step has to check for interrupts.
+  private static let slowValueBytes = 256 << 10
 
   init(_ host: any SessionHost, _ memory: MemoryAccount) {
     self.host = host
@@ -40,6 +44,7 @@ package final class StatementTimer {
   package func stop() {
     deadline = nil
     weight = 1
+    checkInterval = Self.stepsBetweenChecks
     memory.releaseTransient()
   }
 
@@ -69,7 +74,7 @@ package final class StatementTimer {
   func checkOccasionally() throws {
     stepsUntilCheck -= 1
     guard stepsUntilCheck < 0 else { return }
-    stepsUntilCheck = Self.stepsBetweenChecks
+    stepsUntilCheck = checkInterval
     charge(work: Self.stepsBetweenChecks - Self.workOfCheck)
     try check()
   }
@@ -80,7 +85,13 @@ package final class StatementTimer {
   }
 
   func noteValue(bytes: Int) {
-    guard bytes <= Self.laneValueBytesMax else { return host.leaveLane() }
+    guard bytes <= Self.laneValueBytesMax else {
+      if bytes > Self.slowValueBytes {
+        checkInterval = 0
+        stepsUntilCheck = 0
+      }
+      return host.leaveLane()
+    }
     weight = max(weight, 1 + bytes / SQLLimits.smallValueBytes)
   }
 

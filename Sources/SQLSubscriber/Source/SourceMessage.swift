@@ -91,7 +91,7 @@ struct SourceReader {
   mutating func text() throws -> String {
     guard let end = bytes[offset...].firstIndex(of: 0) else { throw SQLError.malformedMessage }
     defer { offset = end + 1 }
-    return String(decoding: bytes[offset..<end], as: UTF8.self)
+    return String(utf8: bytes[offset..<end])
   }
 
   mutating func tuple(width: Int) throws -> [SourceChange.Value] {

@@ -6,6 +6,9 @@ import FSSQLTypes
 /// one level for each bracket, each operator or keyword since the last separator, and each join or set operation.
 ///
 /// The same pass finds the `LongStrings`. It stops early in a text that is too deep or too long in any case.
+///
+/// It also bounds the work of the library's scanner, which reads to the end of a run of operator characters for each token and each
+/// comment that starts in the run (Docs/Decisions/0161).
 struct NestingEstimate {
   private struct Level {
     /// Joins and set operations, which nest across separators.
@@ -32,11 +35,57 @@ struct NestingEstimate {
   private var hasOtherQuoting = false
   /// After a dot, a keyword is an ordinary name.
   private var followsDot = false
+  /// The bytes that the library's scanner looks ahead, and the end of the last run of operator characters.
+  private var lookaheadBytes = 0
+  private var operatorsEnd = 0
+
+  static let slowScanMessage = "the statement has too many consecutive operator characters"
+  /// With runs up to this length, the lookahead is proportional to the text.
+  private static let shortRunMax = 32
 
   /// The keywords that can wrap the expression before or after them.
   private static let nesting: Set<String> = [
     "not", "is", "isnull", "notnull", "in", "like", "ilike", "similar", "collate", "at", "operator", "overlaps",
   ]
+
+  /// Returns whether the library would take too long to scan a text, which may have any length and depth.
+  static func isSlowToScan(_ text: [UInt8]) -> Bool {
+    guard text.count >= SQLLimits.depthMax else { return false }
+    var run = 0
+    for byte in text where run <= shortRunMax { run = isOperator(byte) ? run + 1 : 0 }
+    guard run > shortRunMax else { return false }
+    var estimate = NestingEstimate([])
+    estimate.scanner = TextScanner(text)
+    while !estimate.scanner.isAtEnd {
+      estimate.takeToken()
+      if estimate.levels.count > SQLLimits.depthMax { estimate.endStatement() }
+    }
+    return estimate.isSlowToScan
+  }
+
+  var isSlowToScan: Bool { lookaheadBytes > (4 << 20) + Self.shortRunMax * (scanner.text.count - longStringBytes) }
+
+  private static func isOperator(_ byte: UInt8) -> Bool {
+    switch byte {
+    case "~", "!", "@", "#", "^", "&", "|", "`", "?", "+", "-", "*", "/", "%", "<", ">", "=": true
+    default: false
+    }
+  }
+
+  private mutating func noteLookahead(from offset: Int) {
+    operatorsEnd = max(operatorsEnd, offset)
+    while operatorsEnd < scanner.text.count, Self.isOperator(scanner.text[operatorsEnd]) { operatorsEnd += 1 }
+    lookaheadBytes += operatorsEnd - offset
+  }
+
+  private mutating func skipComment() {
+    let start = scanner.offset - 1
+    scanner.skipComment()
+    for offset in start..<min(scanner.offset, scanner.text.count) - 1
+    where scanner.text[offset].is("/") && scanner.text[offset + 1].is("*") {
+      noteLookahead(from: offset)
+    }
+  }
 
   init(_ text: [UInt8]) {
     scanner = TextScanner(text)
@@ -80,8 +129,11 @@ struct NestingEstimate {
     case "\"": skipQuoted(byte)
     case "$": skipDollarQuoted()
     case "-" where scanner.next.is("-"): _ = scanner.take { $0 != 10 && $0 != 13 }
-    case "/" where scanner.next.is("*"): scanner.skipComment()
-    default: if !byte.isSpace, !byte.isDigit, !byte.is(".") { current.operators += 1 }
+    case "/" where scanner.next.is("*"): skipComment()
+    default:
+      guard !byte.isSpace, !byte.isDigit, !byte.is(".") else { return }
+      current.operators += 1
+      noteLookahead(from: scanner.offset - 1)
     }
   }
 

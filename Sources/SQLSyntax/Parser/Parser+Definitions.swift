@@ -216,6 +216,10 @@ package struct Tokens {
   package private(set) var failure: String?
 
   package init(_ text: [UInt8]) {
+    guard !NestingEstimate.isSlowToScan(text) else {
+      failure = NestingEstimate.slowScanMessage
+      return
+    }
     ParserThread.initializeIfNeeded()
     let result = LongStrings(in: text).withMarkedText { text in CriticalSection.run { pg_query_scan(text) } }
     defer { CriticalSection.run { pg_query_free_scan_result(result) } }

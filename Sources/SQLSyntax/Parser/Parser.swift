@@ -1,4 +1,5 @@
 import FSCPgQuery
+import FSEncoding
 import FSSQLTypes
 import Glibc
 
@@ -33,12 +34,13 @@ package enum Parser {
         hint: "Use COPY or parameters for large amounts of data.")
     }
     guard estimate?.depth ?? 0 <= SQLLimits.depthMax else { throw SQLError.tooComplex }
+    guard estimate?.isSlowToScan != true else { throw SQLError(.statementTooComplex, NestingEstimate.slowScanMessage) }
     try StackGuard.check()
     ParserThread.initializeIfNeeded()
     let result = longStrings.withMarkedText { text in CriticalSection.run { pg_query_parse_protobuf(text) } }
     defer { CriticalSection.run { pg_query_free_protobuf_parse_result(result) } }
     if let failure = result.error?.pointee {
-      let message = String(cString: failure.message)
+      let message = String(cString: failure.message).withBoundedMarks
       var error = SQLError(state(ofGrammarError: message), message)
       if failure.cursorpos > 0 { error.location = longStrings.offset(ofCharacter: Int(failure.cursorpos) - 1) }
       throw error
@@ -122,7 +124,7 @@ package enum Parser {
 
   /// Returns nil for an absent or empty string.
   static func string(_ text: UnsafeMutablePointer<CChar>?) -> String? {
-    text.flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
+    text.flatMap { $0.pointee == 0 ? nil : String(cString: $0).withBoundedMarks }
   }
 
   static func bytes(_ text: UnsafeMutablePointer<CChar>?) -> [UInt8] {

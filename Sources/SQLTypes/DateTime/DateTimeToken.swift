@@ -1,3 +1,5 @@
+import FSEncoding
+
 /// Why the text of a date, a time or an interval was rejected.
 package enum DateTimeInputError: Error {
   case syntax
@@ -138,7 +140,7 @@ enum DateTimeKeyword: Equatable {
 
   /// The word must be in lower case.
   init?(_ word: [UInt8]) {
-    guard let keyword = Self.all[String(decoding: word, as: UTF8.self)] else { return nil }
+    guard let keyword = Self.all[String(decoding: word, as: UTF8.self).withBoundedMarks] else { return nil }
     self = keyword
   }
 

@@ -1,4 +1,5 @@
 import FSCICU
+import FSEncoding
 
 /// Turns text into *collation keys*, whose bytes compare as the text does in a locale of ICU (Docs/Decisions/0147).
 ///
@@ -14,6 +15,8 @@ package final class Collator: @unchecked Sendable {
   private static var localeBytesMax: Int { 128 }
   /// ICU counts in 32 bits, and a character can expand to dozens of bytes.
   static var textBytesMax: Int { 16 << 20 }
+  /// A shorter text has too few combining marks to matter.
+  private static var unmeasuredBytesMax: Int { 256 }
 
   /// Throws 22023 if ICU rejects the locale.
   package init(locale: String, isDeterministic: Bool) throws {
@@ -37,20 +40,26 @@ package final class Collator: @unchecked Sendable {
 
   /// Returns the key of a string, or an array with the keys of the elements. A key or a null stays as it is. Throws 54000.
   package func key(of value: Datum) throws -> Datum {
+    var marks = CombiningMarks()
+    return try key(of: value, &marks)
+  }
+
+  /// The elements of an array share one limit on their combining marks.
+  private func key(of value: Datum, _ marks: inout CombiningMarks) throws -> Datum {
     switch value {
-    case .bytes(let text): return text.first == Self.keyMark ? value : try key(ofText: text)
-    case .padded(let text): return try key(ofText: text.withoutPadding)
-    case .caseless(let text): return try key(ofText: text.lowercasedText)
+    case .bytes(let text): return text.first == Self.keyMark ? value : try key(ofText: text, &marks)
+    case .padded(let text): return try key(ofText: text.withoutPadding, &marks)
+    case .caseless(let text): return try key(ofText: text.lowercasedText, &marks)
     case .array(var array):
       array.elementType = .bytea
-      array.elements = try array.elements.map(key(of:))
+      array.elements = try array.elements.map { try key(of: $0, &marks) }
       return .array(array)
     default: return value
     }
   }
 
-  private func key(ofText text: [UInt8]) throws -> Datum {
-    try Self.checkLength(of: text)
+  private func key(ofText text: [UInt8], _ marks: inout CombiningMarks) throws -> Datum {
+    try Self.check(text, &marks, searchesMarks: true)
     var capacity = 2 * text.count + 16
     while true {
       var key = [UInt8](repeating: Self.keyMark, count: 1 + capacity)
@@ -68,9 +77,19 @@ package final class Collator: @unchecked Sendable {
     }
   }
 
-  static func checkLength(of text: [UInt8]) throws {
-    guard text.count > textBytesMax else { return }
-    throw SQLError(.programLimitExceeded, "ICU cannot process a string of more than \(textBytesMax) bytes")
+  /// Bounds the time of a call of ICU, which cannot be interrupted (Docs/Decisions/0161). Throws 54000.
+  ///
+  /// Normalization only sorts combining marks. Collation and the mapping of case also search them.
+  fileprivate static func check(_ text: [UInt8], _ marks: inout CombiningMarks, searchesMarks: Bool) throws {
+    guard text.count > unmeasuredBytesMax else { return }
+    guard text.count <= textBytesMax else {
+      throw SQLError(.programLimitExceeded, "ICU cannot process a string of more than \(textBytesMax) bytes")
+    }
+    text.withUnsafeBytes { marks.measure($0) }
+    guard (searchesMarks ? marks.searchSteps : marks.sortSteps) > CombiningMarks.stepsMax else { return }
+    throw SQLError(
+      .programLimitExceeded, "the string has too many consecutive combining characters",
+      hint: "Remove some of them, or separate every 30 with U+034F.")
   }
 }
 
@@ -105,7 +124,8 @@ package enum TextMapping: String, Sendable {
 
   /// The normal forms ignore the locale. Throws 54000 or 53200.
   package func apply(to text: [UInt8], locale: String = "") throws -> [UInt8] {
-    try Collator.checkLength(of: text)
+    var marks = CombiningMarks()
+    try Collator.check(text, &marks, searchesMarks: self == .lower || self == .upper || self == .initcap)
     var capacity = text.count + 16
     while true {
       // ICU works on copies in UTF-16.

@@ -4,7 +4,10 @@ import FSPrimitives
 // Text is held as valid UTF-8 without NUL. A character is a Unicode code point, as in PostgreSQL.
 
 extension String {
-  @inlinable package init(utf8 bytes: some Sequence<UInt8>) { self.init(decoding: Array(bytes), as: UTF8.self) }
+  /// The result can be compared and hashed in linear time (`withBoundedMarks`).
+  @inlinable package init(utf8 bytes: some Sequence<UInt8>) {
+    self = String(decoding: Array(bytes), as: UTF8.self).withBoundedMarks
+  }
 
   /// Folds only ASCII letters, as SQL does for keywords and unquoted names.
   package var asciiLowercased: String { String(utf8: utf8.lazy.map(\.lowercased)) }

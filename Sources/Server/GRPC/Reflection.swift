@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSNode
 
 /// Server reflection: grpc.reflection.v1 and v1alpha, which have the same messages.
@@ -28,7 +29,7 @@ enum Reflection {
 
   private static func found(_ request: ProtoMessage) throws(Problem) -> (field: Int, ProtoWriter)? {
     guard let kind = request.which(3...7) else { throw Problem(.invalidArgument, "The request is empty.") }
-    let name = String(decoding: try request.bytes(kind), as: UTF8.self)
+    let name = String(decoding: try request.bytes(kind), as: UTF8.self).withBoundedMarks
     let defining = ProtoFile.all.first { $0.symbols.contains(name) }
     switch kind {
     case 3: return ProtoFile.all.first { $0.name == name }.map(described)
