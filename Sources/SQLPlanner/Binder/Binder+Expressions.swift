@@ -60,7 +60,9 @@ extension Binder {
     case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
     case .defaultValue: throw SQLError(.syntaxError, "DEFAULT is not allowed in this context")
     case .operation(let symbol, let operands):
-      if operands.count == 2, case .row = operands[0].kind, case .scalarSubquery(let query) = operands[1].kind {
+      if operands.count == 2, case .row = operands[0].kind, case .scalarSubquery(let query) = operands[1].kind,
+        !followsPreviousRelease
+      {
         return try RowSubqueryBinder(self).comparison(
           symbol, of: bound(operands[0]), with: bind(subquery: query, in: scope))
       }
@@ -345,11 +347,11 @@ extension Binder {
   private func nullIf(_ left: Expression, _ right: Expression) throws -> Expression {
     let test = try equality(left, right, in: "NULLIF")
     var value = test.arguments[0].withoutCollationKey
-    if value.type != left.type, left.type != .unknown, test.routine == nil {
+    if value.type != left.type, left.type != .unknown, test.routine == nil, !followsPreviousRelease {
       let operators = PostgresBuiltins.resolve("=", [left.type.base, right.type.base])
       if operators.count == 1, operators[0].parameters[0] == left.type {
         value = left
-        newConstruct = "NULLIF of \(left.type.displayName) and \(right.type.displayName)"
+        try noteNewConstruct("NULLIF of \(left.type.displayName) and \(right.type.displayName)")
       }
     }
     return Expression(.nullIf, [value, test], type: value.type.base, modifier: value.modifier)

@@ -82,7 +82,8 @@ extension Binder {
     }
     var objects: Set<OID> = []
     var newType: SQLType?
-    expression.forEach { node in
+    try expression.forEach { node in
+      if let construct = node.newConstruct { try context.require(.third, for: "\(construct) in a definition") }
       if node.type.requiresSecondVersion { newType = node.type }
       if let routine = node.routine, routine.operation == nil { objects.insert(routine.declared.oid) }
       objects.formUnion(self.objects(namedBy: node))
@@ -99,7 +100,16 @@ extension Binder {
   /// Throws 55000 if a function that has been bound may not appear in the catalog yet.
   package func checkVersionOfFunctions() throws {
     if let newFunction { try context.require(.second, for: "the function \(newFunction) in a definition") }
-    if let newConstruct { try context.require(.third, for: "\(newConstruct) in a definition") }
+  }
+
+  /// Whether the text that is being bound was stored before cluster version 3. It keeps the types that release 1.1 gave it.
+  var followsPreviousRelease: Bool { view != nil && view?.resolution == nil }
+
+  /// Notes a construct that release 1.1 cannot bind, or binds to another type. Throws 55000 if it is part of a new view, policy or
+  /// standard body that nodes of that release may still have to read.
+  func noteNewConstruct(_ description: @autoclosure () -> String) throws {
+    guard activeRecorder?.storesResolution == false else { return }
+    try context.require(.third, for: "\(description()) in a definition")
   }
 
   package func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule
@@ -256,6 +266,20 @@ extension Binder {
     {
       error.location = nil
       throw error
+    }
+  }
+}
+
+extension Expression {
+  /// Describes this node if release 1.1 would not read its stored text as the same expression.
+  var newConstruct: String? {
+    switch operation {
+    case .nullIf:
+      guard let compared = arguments[1].arguments.first?.withoutCollationKey, compared.type != type else { return nil }
+      return "NULLIF that compares \(type.displayName) as \(compared.type.displayName)"
+    case .cast where type.isComposite && arguments[0].type.isComposite && arguments[0].type != type:
+      return "a cast from \(arguments[0].type.displayName) to \(type.displayName)"
+    default: return nil
     }
   }
 }

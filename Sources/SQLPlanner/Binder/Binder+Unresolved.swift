@@ -61,7 +61,9 @@ extension Binder {
     let name = syntax.name
     let builtIn = name.schema ?? "pg_catalog" == "pg_catalog" ? SQLType(name: name.name) : nil
     // A definition keeps the routine that it has called so far.
-    guard routines.isEmpty ? builtIn != nil : !isInDefinition, !argument.type.isRow else { return nil }
+    guard routines.isEmpty ? builtIn != nil : !isInDefinition, !argument.type.isRow, !followsPreviousRelease else {
+      return nil
+    }
     let isLiteral = argument.type == .unknown && (argument.constant != nil || argument.literals != nil)
     guard isLiteral || argument.type.category == .string || builtIn?.category == .string, syntax.isPositional,
       !syntax.isDistinct, syntax.order.isEmpty, syntax.filter == nil, syntax.window == nil
@@ -71,7 +73,7 @@ extension Binder {
     guard signatures.contains(where: { $0.count == 1 }) || !routines.isEmpty, !signatures.contains([argument.type]),
       let cast = try castOrField(named: name, of: argument)
     else { return nil }
-    newConstruct = "a cast that is written as a call of \(name.name)"
+    try noteNewConstruct("a cast that is written as a call of \(name.name)")
     return cast
   }
 

@@ -54,8 +54,6 @@ package final class Binder {
   package var recorder: DefinitionRecorder?
   /// The name of a called function that release 1.0 lacks.
   var newFunction: String?
-  /// A construct that release 1.1 cannot bind, or binds with another meaning.
-  var newConstruct: String?
   var volatileCalls = VolatileCalls()
   var routineCalls = RoutineCalls()
   /// Set for a statement of a routine. The variables that it uses become its parameters, in the order of `variables`.

@@ -35,7 +35,7 @@ struct RowTypeConversion {
       fields.firstIndex { $0.name == field.name && $0.type == field.type }
     }
     guard positions.count == wanted.count else { return nil }
-    binder.newConstruct = "a cast from \(value.type.displayName) to \(type.displayName)"
+    try binder.noteNewConstruct("a cast from \(value.type.displayName) to \(type.displayName)")
     if positions.elementsEqual(fields.indices) { return Expression(.cast(isExplicit: false), [value], type: type) }
 
     guard !value.isVolatile else {

@@ -15,16 +15,10 @@ struct RowSubqueryBinder {
   /// Throws 42601 if the numbers of columns differ, and the errors of the operator.
   func comparison(_ symbol: String, of row: Expression, with query: BoundQuery) throws -> Expression {
     let (plan, outputs) = try binder.materialize(query)
-    // Release 1.1 took a subquery's single column for the whole row, and its views must remain readable.
-    if binder.isLenient, outputs.count == 1, binder.columns[outputs[0]].type.isRow,
-      row.arguments.first?.type.isRow != true
-    {
-      return try binder.operation(symbol, [row, scalar(outputs[0], of: plan)])
-    }
     guard outputs.count == row.arguments.count else {
       throw SQLError(.syntaxError, "subquery has too \(outputs.count > row.arguments.count ? "many" : "few") columns")
     }
-    binder.newConstruct = "the comparison of a row with a subquery"
+    try binder.noteNewConstruct("the comparison of a row with a subquery")
     let record = record(of: outputs, in: plan)
     let fields = try binder.fields(of: record)
     guard record.isVolatile, !record.freeColumns.isEmpty else {
@@ -45,12 +39,9 @@ struct RowSubqueryBinder {
       return Field(column.name, column.type, modifier: column.modifier, collation: column.collation)
     }
     let column = binder.newColumn("row", like: row, depth: .max)
-    return scalar(column, of: plan.projecting([Projection(column: column, value: row)]))
-  }
-
-  private func scalar(_ column: ColumnID, of plan: Plan) -> Expression {
-    var value = Expression(.subquery(Subquery(.scalar, plan, columns: [column])), type: binder.columns[column].type)
-    value.fields = binder.columns[column].fields
-    return value
+    let subquery = Subquery(.scalar, plan.projecting([Projection(column: column, value: row)]), columns: [column])
+    var record = Expression(.subquery(subquery), type: .record)
+    record.fields = row.fields
+    return record
   }
 }
