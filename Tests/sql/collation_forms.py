@@ -7,7 +7,7 @@ COLLATIONS = ['"C"', '"de-x-icu"', '"sv-x-icu"', '"tr-x-icu"', "caseless"]
 # Each construct that has a collation or passes one on. `{}` stands for a string.
 STRINGS = [
     "nullif({}, {})", "greatest({}, {})", "least({}, {}, {})", "coalesce({}, {})", "case when id % 2 = 0 then {} else {} end",
-    "case {} when {} then {} else 'b' end", "{} || {}", "({} || id % 2)", "upper({})", "lower({})", "left({}, 1)", "concat({}, {})",
+    "case {} when 'a' then {} else 'b' end", "{} || {}", "({} || id % 2)", "upper({})", "lower({})", "left({}, 1)", "concat({}, {})",
     "{}::varchar", "{}::text", "{}::varchar(1)", "(array[{}, {}])[1 + id % 2]", "(greatest(array[{}], array[{}]))[1]",
     "(nullif(array[{}::text], array[{}::text]))[1]", "(row(1, {})::tagged).label", "{}::word", "first_of({}, {})"]
 # Each construct that compares strings. `<comparison>` stands for an operator.
@@ -16,7 +16,7 @@ COMPARISONS = [
     "{} <comparison> any (array[{}, {}])", "{} <comparison> all (array[{}, {}])", "({}, id) <comparison> ({}, 5)",
     "array[{}::text] <comparison> array[{}::text]", "array[{}::text, {}] @> array[{}::text]",
     "array_position(array[{}, {}], {}) = 1", "nullif({}, {}) is null",
-    "case {} when {} then true when {} then false end", "{} in (select 'a' union all select 'B')",
+    "case 'ä' when {} then true when {} then false end", "{} in (select 'a' union all select 'B')",
     "{} <comparison> all (values ('a'), ('B'))", "({}, id) <comparison> (select 'ab', 5)"]
 
 

@@ -137,10 +137,14 @@ extension Binder {
   }
 
   private func field(at position: Int, of record: Expression) -> Expression {
-    if record.operation == .row { return record.arguments[position] }
+    if record.isAnonymousRow { return record.arguments[position] }
     if record.operation == .wholeRow { return record.arguments[position + 1] }
     let field = record.recordFields[position]
     if field.collation != nil { usesCollations = true }
+    // A field of a composite type has the attribute's collation, not that of the value from which it was made.
+    if record.operation == .row, !usesCollations || Collation(of: field.type) == nil {
+      return record.arguments[position]
+    }
     return Expression(.field(position), [record], type: field.type, modifier: field.modifier)
   }
 
