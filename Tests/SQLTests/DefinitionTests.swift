@@ -29,6 +29,21 @@ import Testing
     }
   }
 
+  @Test(arguments: [
+    "create view n as select nullif(a, 0) from t", "create index on t (nullif(a, 0))",
+    "create view n as select (a, a) = (select 1, 2) from t", "create policy n on t using ((a, a) > (select 1, 2))",
+    "create function n() returns pg_lsn return pg_lsn('0/1')", "create view n as select t::pair from t",
+  ])
+  func aConstructThatThePreviousReleaseBindsDifferentlyWaitsForClusterVersion3(statement: String) {
+    let node = MemoryNode(isFinalized: false)
+    node.raiseClusterVersion(to: .second)
+    node.run("create type pair as (a smallint, b text); create table t of pair")
+    #expect(node.run(statement).last == "ERROR 55000")
+    #expect(node.run("create index on t (nullif(a::int, 0), (b || a))") == ["CREATE INDEX"])
+    node.raiseClusterVersion(to: .third)
+    #expect(node.run(statement).last?.hasPrefix("CREATE") == true)
+  }
+
   @Test func aTransactionThatCannotBePreparedIsRolledBack() {
     let results = MemoryNode().run(["begin", "create table t ()", "prepare transaction 'p'", "select from t"])
     #expect(results.suffix(2) == [["ERROR 0A000"], ["ERROR 42P01"]])

@@ -1,4 +1,4 @@
-// The expected responses are those of PostgreSQL 15.
+// The expected responses are those of PostgreSQL 15, apart from 0A000.
 
 import Testing
 
@@ -125,5 +125,13 @@ import Testing
       .bind(portal: "p"), .execute(portal: "p"), .sync)
     let expected: [[String]] = [["CREATE FUNCTION"], ["1", "2", "ERROR 24000"], ["1", "2", "ERROR 55000"]]
     #expect(responses == expected)
+  }
+
+  /// The portal's statement would otherwise run with the routine's rights.
+  @Test func aRoutineCannotStartAPortal() {
+    let responses = node.texts(
+      .query("begin"), .parse("select current_user"), .bind(portal: "p"), .sync,
+      .query("do 'declare c refcursor := ''p''; begin move c; end'"))
+    #expect(responses.last == ["ERROR 0A000"])
   }
 }

@@ -41,6 +41,11 @@ final class MemoryNode {
       spillDirectory: spillDirectory, largeValues: largeValues, loads: loads)
   }
 
+  func raiseClusterVersion(to version: ClusterVersion) {
+    directory = TableDirectory(
+      generation: directory.generation + 1, tables: directory.tables, isStandby: false, clusterVersion: version)
+  }
+
   func endStatement() {
     lastStatementWork = work
     work = 0
