@@ -48,6 +48,10 @@ PROBES = {
     "collation": Probe("text", "('B'::text collate ordering)", ("'A'", "'a'", "'c'")),
 }
 
+# A row filter is compared by its text, in which the present differs between servers. It cannot depend on a user's objects.
+NOT_IN_ROW_FILTERS = (
+    "now", "today", "composite", "label", "relation", "relations", "type", "routine", "configuration", "function", "operator", "collation")
+
 # What the probes mean. The schema `shadow` has other objects with the same names.
 COMMON = """
     create schema common; create schema shadow;
@@ -153,7 +157,7 @@ def cases(only_upgradable=False):
     result = []
     for kind, (definition, reads) in KINDS.items():
         for name, probe in PROBES.items():
-            if only_upgradable and not probe.survives_upgrade:
+            if only_upgradable and not probe.survives_upgrade or kind == "row filter" and name in NOT_IN_ROW_FILTERS:
                 continue
             schema = f"case{len(result)}"
             fields = {
@@ -168,12 +172,12 @@ def cases(only_upgradable=False):
 
 
 def define(connection, selected, settings):
-    """Creates each case in one transaction, and then the overloads. Returns the SQLSTATE of each case, or None."""
+    """Creates each case in one transaction, and then the overloads. Returns the errors."""
     connection.require(COMMON)
     connection.require(settings)
-    states = {case.name: connection.run(case.definition).state for case in selected}
+    errors = [f"{case.name}: {result.message}" for case in selected if (result := connection.run(case.definition)).state]
     connection.require(OVERLOADS)
-    return states
+    return errors
 
 
 def read(connection, selected, readers=READERS):

@@ -18,12 +18,10 @@ class Comparison:
     def __init__(self, test, site, cases, settings):
         self.test, self.site = test, site
         theirs = reference.start(test.addCleanup)
-        states = definitions.define(Connection(theirs), cases, settings)
-        # PostgreSQL allows only built-in objects in a row filter.
-        test.assertEqual([name for name, state in states.items() if state and not name.startswith("row filter")], [])
-        test.assertEqual(definitions.differences(definitions.define(self.connect(1), cases, settings), states), [])
-        self.cases = [case for case in cases if not states[case.name]]
-        self.expected = definitions.read(Connection(theirs), self.cases)
+        for connection in (Connection(theirs), self.connect(1)):
+            test.assertEqual(definitions.define(connection, cases, settings), [])
+        self.cases = cases
+        self.expected = definitions.read(Connection(theirs), cases)
 
     def connect(self, node):
         return Connection(postgres.connection_string(self.site.cluster, node))

@@ -24,6 +24,18 @@ extension Binder {
     return nil
   }
 
+  /// Whether a qualified name means an aggregate for an extension's type, as `public.max` does for `citext`. A dump has such names.
+  func isAggregateOfExtension(_ name: Syntax.Name, _ arguments: [Expression]) throws -> Bool {
+    guard arguments.count == 1, let provider = arguments[0].type.base.provider,
+      context.functions.named(name.name).contains(where: { $0.isAggregate(of: provider) })
+    else { return false }
+    // The schema may have another name by now.
+    guard !isInDefinition else { return true }
+    guard names.reaches(provider, by: name) else { return false }
+    if recorder != nil { try context.require(.third, for: "the aggregate \(name.description) in a definition") }
+    return true
+  }
+
   /// Types a literal of `regconfig` or `regdictionary`. A view keeps the object that the name had when it was created.
   func addOnConstant(_ text: [UInt8], as type: SQLType, at location: Int) throws -> Datum {
     if isInDefinition, let kind = type.addOnKind, let builtIn = BuiltInAddOns.find(kind, named: String(utf8: text)) {
@@ -78,6 +90,13 @@ extension Deparser {
     guard !isStored, let provider = context.functions.provider(ofOperator: function) else { return function.name }
     let qualifier = context.cachedNames.qualifier(for: provider)
     return qualifier.isEmpty ? function.name : "OPERATOR(\(qualifier)\(function.name))"
+  }
+}
+
+extension Function {
+  fileprivate func isAggregate(of provider: BuiltInExtension) -> Bool {
+    guard case .aggregate = body else { return false }
+    return parameters.first?.provider == provider
   }
 }
 

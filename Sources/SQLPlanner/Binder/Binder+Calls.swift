@@ -75,7 +75,9 @@ extension Binder {
       FunctionTable.informationSchemaNames.contains(name)
       ? isInDefinition || names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
       : syntax.name.schema ?? "pg_catalog" == "pg_catalog"
-    guard isFound else { return try callInOtherSchema(syntax, arguments) }
+    guard try isFound || isAggregateOfExtension(syntax.name, arguments) else {
+      return try callInOtherSchema(syntax, arguments)
+    }
     if arguments.count == 1, !syntax.isWithinGroup,
       storedReference(at: syntax.name.location) != nil
         || !context.functions.named(name).contains(where: { $0.parameters.count == 1 }),

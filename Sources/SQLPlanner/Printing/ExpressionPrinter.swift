@@ -148,7 +148,8 @@ struct ExpressionPrinter {
   }
 
   private func aggregate(_ call: AggregateCall, _ syntax: Syntax.Call) throws -> String {
-    var name = Quoting.identifier(syntax.name.name)
+    var name =
+      binder.names.qualifier(for: call.function.parameters.first?.provider) + Quoting.identifier(syntax.name.name)
     var arguments = try printer.list(call.arguments.prefix(syntax.arguments.count))
     if let routine = call.function.definition as? BoundRoutine {
       name = binder.names.displayName(routine.declared)

@@ -242,5 +242,20 @@ create cast (feeling as text) with function disguise as assignment
 insert into casting default values returning a, defaulted()
 > blue|blue
 > INSERT 0 1
-drop schema stored_a, stored_c, stored_other cascade
+-- The operators and aggregates of an extension are printed with its schema, and that text can be loaded.
+create extension citext schema stored_other
+> CREATE EXTENSION
+create table words (w stored_other.citext)
+> CREATE TABLE
+insert into words values ('a'), ('B')
+> INSERT 0 2
+create view last_word as select stored_other.max(w) from words where w operator(stored_other.<>) 'A'
+> CREATE VIEW
+select script.max(w) from words
+> ERROR 42883
+alter schema stored_other rename to stored_extension
+> ALTER SCHEMA
+select max, pg_get_viewdef('last_word') from last_word
+> B| SELECT stored_extension.max(words.w) AS max\n   FROM words\n  WHERE (words.w OPERATOR(stored_extension.<>) 'A'::stored_extension.citext);
+drop schema stored_a, stored_c, stored_extension cascade
 > DROP SCHEMA
