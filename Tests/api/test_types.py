@@ -110,7 +110,7 @@ class TypeObjects(RestoreCase):
         self.assertRaises(errors.CheckViolation, second.execute, "insert into t values (%s)", ["2"], prepare=True)
         second.execute("begin isolation level repeatable read; table t")
         first.execute("alter domain positive add check (value <> 3)")
-        self.assertRaises(errors.SerializationFailure, second.execute, "insert into t values (3); commit")
+        self.assertRaises(errors.CheckViolation, second.execute, "insert into t values (3); commit")
 
     def test_dumps_and_restores_keep_the_definitions(self):
         session = self.new_database("kept", TYPES + """

@@ -27,6 +27,8 @@ package struct DefinitionAdoption {
     while let oid = waiting.popLast() {
       guard seen.insert(oid).inserted else { continue }
       guard let object = latest.index[oid] else { return nil }
+      // An unchanged type can contain a changed one.
+      waiting += object.usedTypes.compactMap(\.dependency).filter { latest.index[$0] != nil }
       guard object.row?.bytes() != known.row(of: oid) else { continue }
       guard fits(object) else { return nil }
       objects.append(object)
