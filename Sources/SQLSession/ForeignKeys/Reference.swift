@@ -98,7 +98,9 @@ package final class Reference {
       let locking = PlantedBug.referenceNotLocked.isPlanted ? .table : locking
     #endif
     let storage = session.transaction.storage
-    if storage.isolation != .readCommitted { try checkParentsAtSnapshot(of: list) }
+    // PostgreSQL looks for the parent in a partitioned table with a new snapshot.
+    let usesSnapshot = storage.isolation != .readCommitted && partitions == nil
+    if usesSnapshot { try checkParentsAtSnapshot(of: list) }
     let list = storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     guard !list.isEmpty else { return }
     if list.count == 1, locking == .rows, indexedRows == nil, partitions == nil, let key = parentKey(list[0]),
@@ -112,7 +114,7 @@ package final class Reference {
       return try storage.getLatest(keys)
     }
     guard let orphan = try firstOrphan(among: missing) else { return }
-    guard storage.isolation != .readCommitted else { throw try orphaned(orphan) }
+    guard usesSnapshot else { throw try orphaned(orphan) }
     throw SQLError(
       .serializationFailure, "could not serialize access due to concurrent update",
       detail: "A referenced key of table \"\(parent.name)\" has been removed since the transaction's snapshot.",
@@ -122,8 +124,8 @@ package final class Reference {
   /// Throws 23503 if a row has one of the values, and the transaction cannot see it in the referenced table.
   private func checkParentsAtSnapshot(of list: [[Datum]]) throws {
     let storage = session.transaction.storage
-    let missing = try missingInLeaves(among: list) { leaf, keys in
-      if leaf.layout.index?.isNewerThanSnapshot == true { return try storage.getLatest(keys) }
+    let missing = try missingInTable(among: list) { keys in
+      if layout.index?.isNewerThanSnapshot == true { return try storage.getLatest(keys) }
       return try storage.seeingAllWrites { try storage.getWithoutValidation(keys) }
     }
     if let orphan = try firstOrphan(among: missing) { throw try orphaned(orphan) }
