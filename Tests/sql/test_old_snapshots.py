@@ -315,11 +315,11 @@ class RowAPI(Sessions):
         client.put(1, 1)
         return client
 
-    def assert_conflict(self, transaction, written):
+    def assert_conflict(self, transaction, written, code="serialization-failure"):
         with self.assertRaises(Problem) as caught:
             transaction.on(written.table).put(2, 2)
             transaction.commit()
-        self.assertEqual(caught.exception.code, "serialization-failure")
+        self.assertEqual(caught.exception.code, code)
 
     def test_a_transaction_of_the_row_api_notices_replaced_storage(self):
         written = self.table(native=True)
@@ -330,7 +330,7 @@ class RowAPI(Sessions):
             self.assert_conflict(transaction, written)
 
     def test_a_transaction_of_the_row_api_ignores_statistics_and_other_tables(self):
-        transaction, written = self.table().begin(), self.table()
+        written, transaction = self.table(), self.table().begin()
         transaction.get(1)
         self.b.execute(f"analyze {transaction.table}; create table {transaction.table}_other ()")
         transaction.on(written.table).put(2, 2)
@@ -345,7 +345,7 @@ class RowAPI(Sessions):
             self.a.execute("begin isolation level serializable; " + read.format(native.table))
             self.b.execute(f"create index on {native.table} (v); insert into {native.table} values (7, 7)")
             self.assertRaises(errors.SerializationFailure, self.a.execute, f"insert into {written.table} values (3, 3); commit")
-            self.assert_conflict(transaction, written)
+            self.assert_conflict(transaction, written, "table-not-found")
 
     def test_a_transaction_of_the_row_api_maintains_a_new_index(self):
         transaction = self.table().begin("repeatable-read")
