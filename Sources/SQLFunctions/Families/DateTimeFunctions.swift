@@ -109,13 +109,17 @@ extension FunctionTable {
       let difference = try Interval(months: 0, days: 0, microseconds: Int128(call[0].int) - Int128(call[1].int))
       return .interval(try difference.justified(hours: true, days: false))
     }
-    add("age", [type, type], .interval, .stable, optional: 1) { call in
+    @Sendable func age(_ call: Call) throws -> Datum {
       try checkFinite(call.values)
       var times = call.values.map { call.zone.local($0.int) }
-      let today = DateTimeValue.split(call.context.timeZone.local(call.context.transactionTime)).date
-      if times.count == 1 { times.insert(today.days * Microseconds.day, at: 0) }
+      if times.count == 1 {
+        let today = DateTimeValue.split(call.context.timeZone.local(call.context.transactionTime)).date
+        times.insert(today.days * Microseconds.day, at: 0)
+      }
       return .interval(try DateTimeFields.age(times[0], since: times[1]))
     }
+    add("age", [type, type], .interval, traits, age)
+    add("age", [type], .interval, .stable, age)
     add("isfinite", [type], .bool) { .bool(!$0[0].int.isInfiniteTime) }
     add(
       "date_trunc", [.text, type] + (type == .timestamptz ? [.text] : []), type, traits,

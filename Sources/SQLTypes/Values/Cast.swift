@@ -64,6 +64,7 @@ package enum Cast {
     if target == .timetz { return true }
     guard source.category == .string || target.category == .string else { return false }
     if [.date, .timestamp, .interval, .bytea].contains(source) || target == .interval { return true }
+    if source == .oid || target == .oid { return false }
     return source == .record || source.isFloat || source.isOID || target.isOID || target.category == .dateTime
   }
 

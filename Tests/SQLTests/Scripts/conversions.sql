@@ -69,6 +69,8 @@ create unique index on labels ((s || id))
 > CREATE INDEX
 create index on labels (quote_literal(id), quote_nullable(s)) where id || s <> ''
 > CREATE INDEX
+create index on labels ((s || id::oid), age(timezone('UTC', at), timestamp '2000-01-01'))
+create index on labels (age(timezone('UTC', at)))
 create index on labels ((s || at))
 > ERROR 42P17
 create index on labels (quote_literal(at))
