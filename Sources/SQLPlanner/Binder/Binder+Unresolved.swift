@@ -53,8 +53,8 @@ extension Binder {
   }
 
   /// Binds a call that is a request for a cast although functions have the type's name (PostgreSQL's manual, section 10.3).
-  /// No function may take exactly the argument's type, and the argument must be an untyped literal, or be converted to or from a
-  /// string. Returns nil for any other call.
+  /// No function may take exactly the argument's type, and the argument must be an untyped literal, have the type already, or be
+  /// converted to or from a string. Returns nil for any other call.
   func requestedCast(_ syntax: Syntax.Call, of argument: Expression, among routines: [RoutineDescriptor]) throws
     -> Expression?
   {
@@ -65,7 +65,8 @@ extension Binder {
       return nil
     }
     let isLiteral = argument.type == .unknown && (argument.constant != nil || argument.literals != nil)
-    guard isLiteral || argument.type.category == .string || builtIn?.category == .string, syntax.isPositional,
+    let isConverted = argument.type.category == .string || builtIn?.category == .string || builtIn == argument.type
+    guard isLiteral || isConverted, syntax.isPositional,
       !syntax.isDistinct, syntax.order.isEmpty, syntax.filter == nil, syntax.window == nil
     else { return nil }
     let signatures: [[SQLType]] =

@@ -92,7 +92,7 @@ insert into parts values (2, 'a')
 create table timed_parts (at timestamptz) partition by list (('a' || at))
 > ERROR 42P17
 -- A type's name with one untyped literal, or with a string, is a cast unless a function matches exactly.
-select pg_lsn('0/1'), pg_lsn('0/2'::text), pg_lsn(16::numeric), pg_lsn(16), pg_lsn(null)
+select pg_lsn('0/1'), pg_lsn('0/2'::text), pg_lsn(16::numeric), pg_lsn(16), pg_lsn(null), pg_lsn(pg_lsn('0/3'))
 > 0/1|0/2|0/10|0/10|NULL
 select date('2024-01-05'), int4('7'), text(5), int4multirange('{[1,2)}'), int4range('[1,3]'), timestamptz('2024-01-05 00:00+00'), macaddr8('08:00:2b:01:02:03')
 > 2024-01-05|7|5|{[1,2)}|[1,4)|2024-01-05 00:00:00+00|08:00:2b:ff:fe:01:02:03
