@@ -8,7 +8,7 @@ import Testing
     "create sequence n owned by v.a", "analyze (skip_locked) t", "comment on type e[] is 'x'",
     "alter type e rename value '' to 'b'", "alter type e add value 'b' before ''", "reindex table pg_class",
     "alter table t set schema pg_catalog", "grant usage on schema pg_toast to public",
-    "create or replace view v as select a from v",
+    "create or replace view v as select a from v", "select (select t.a + 1) from t group by (select t.a + 1)",
   ])
   func aClauseThatIsNotImplementedIsRejected(statement: String) {
     let node = MemoryNode()

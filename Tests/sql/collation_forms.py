@@ -55,9 +55,11 @@ class CollationForms:
 
     def form_collated_key(self):
         key = self.collated_string(*self.collation_choice(), 2)
+        # FileStore cannot repeat a subquery of GROUP BY.
+        repeated = "" if "select" in key else f", nullif({key}, 'a') is null"
         return self.pick([
             f"select array(select id from words order by {key} {self.pick(['', 'desc'])}, id)",
-            f"select min(id), count(*), nullif({key}, 'a') is null from words group by {key}",
+            f"select min(id), count(*){repeated} from words group by {key}",
             f"select count(distinct {key}), min({key}) = 'a', max({key}) > 'y', array_agg(id order by {key}, id) from words",
             f"select id, rank() over (order by {key}), count(*) over (partition by {key}) from words",
             f"select count(*) from (select distinct {key} from words) s",

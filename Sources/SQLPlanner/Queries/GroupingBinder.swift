@@ -67,9 +67,20 @@ final class GroupingBinder {
       }
       let used: [ColumnID] = node.column.map { [$0] } ?? node.subquery?.outerColumns ?? []
       for id in used where binder.columns[id].depth == scope.depth && !computed.contains(id) && !columns.contains(id) {
-        try provide(id, at: node.location)
+        do { try provide(id, at: node.location) } catch  where mayRepeatKey(node) {
+          throw SQLError.unsupported(
+            "repeating a subquery of GROUP BY", hint: "Group by the number or the name of the output column.")
+        }
       }
       return nil
+    }
+  }
+
+  /// Subqueries are not compared, so one that resembles a key's may well be the same.
+  private func mayRepeatKey(_ node: Expression) -> Bool {
+    guard let subquery = node.subquery else { return false }
+    return keys.contains { key in
+      key.value.contains { $0.type == node.type && $0.subquery?.outerColumns == subquery.outerColumns }
     }
   }
 
