@@ -70,7 +70,9 @@ create unique index on labels ((s || id))
 create index on labels (quote_literal(id), quote_nullable(s)) where id || s <> ''
 > CREATE INDEX
 create index on labels ((s || id::oid), age(timezone('UTC', at), timestamp '2000-01-01'))
+> CREATE INDEX
 create index on labels (age(timezone('UTC', at)))
+> ERROR 42P17
 create index on labels ((s || at))
 > ERROR 42P17
 create index on labels (quote_literal(at))
@@ -93,7 +95,7 @@ create table timed_parts (at timestamptz) partition by list (('a' || at))
 > ERROR 42P17
 -- A type's name with one untyped literal, or with a string, is a cast unless a function matches exactly.
 select pg_lsn('0/1'), pg_lsn('0/2'::text), pg_lsn(16::numeric), pg_lsn(16), pg_lsn(null), pg_lsn(pg_lsn('0/3'))
-> 0/1|0/2|0/10|0/10|NULL
+> 0/1|0/2|0/10|0/10|NULL|0/3
 select date('2024-01-05'), int4('7'), text(5), int4multirange('{[1,2)}'), int4range('[1,3]'), timestamptz('2024-01-05 00:00+00'), macaddr8('08:00:2b:01:02:03')
 > 2024-01-05|7|5|{[1,2)}|[1,4)|2024-01-05 00:00:00+00|08:00:2b:ff:fe:01:02:03
 create domain code as text check (value <> '')
