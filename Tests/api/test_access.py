@@ -400,6 +400,21 @@ class Detours(unittest.TestCase):
             self.assertEqual(status(as_user(user), "GET", f"/v1/changes?follow=false&table=secret&after={cursor}"), 403)
         self.assertEqual(status(as_user("consumer"), "DELETE", "/v1/subscriptions/others"), 403)
 
+    def test_a_subscription_never_passes_to_a_new_role_of_the_same_name(self):
+        def subscribe():
+            client(f"Bearer {cluster.make_token('follower')}").call("POST", "/v1/subscriptions", {"name": "followed"})
+
+        admin.execute("create role follower login in role fs_changes, pg_read_all_data")
+        subscribe()
+        self.assertRaises(psycopg.errors.DependentObjectsStillExist, admin.execute, "drop role follower")
+        database.client.call("DELETE", "/v1/subscriptions/followed")
+        with admin.transaction():
+            admin.execute("drop role follower")
+            subscribe()
+        self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, admin.execute, "create role follower")
+        database.client.call("DELETE", "/v1/subscriptions/followed")
+        admin.execute("create role follower; drop role follower")
+
     def test_a_converted_table_keeps_its_owner_and_its_grants(self):
         owner = as_user("create").on("grown")
         owner.call("POST", "/v1/tables", {"name": "grown", "columns": COLUMNS, "primary_key": ["k"]})
