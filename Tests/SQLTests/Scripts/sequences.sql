@@ -98,3 +98,85 @@ drop sequence other
 > DROP SEQUENCE
 drop role keeper
 > DROP ROLE
+
+-- A rollback undoes a new definition together with the values that were taken by it.
+create sequence undone
+> CREATE SEQUENCE
+select nextval('undone'), nextval('undone')
+> 1|2
+begin
+> BEGIN
+alter sequence undone increment -1
+> ALTER SEQUENCE
+select nextval('undone')
+> 1
+rollback
+> ROLLBACK
+select nextval('undone')
+> 3
+begin
+> BEGIN
+alter sequence undone increment 10
+> ALTER SEQUENCE
+select nextval('undone')
+> 13
+savepoint s
+> SAVEPOINT
+alter sequence undone increment 100
+> ALTER SEQUENCE
+select nextval('undone')
+> 113
+select setval('undone', 1)
+> 1
+rollback to s
+> ROLLBACK
+select nextval('undone')
+> 23
+commit
+> COMMIT
+select last_value, is_called from undone
+> 23|t
+select setval('undone', 50, false)
+> 50
+alter sequence undone start 7
+> ALTER SEQUENCE
+select last_value, is_called from undone
+> 50|f
+select nextval('undone')
+> 50
+create table undone_ids (id int generated always as identity)
+> CREATE TABLE
+insert into undone_ids values (default), (default) returning id
+> 1
+> 2
+> INSERT 0 2
+begin
+> BEGIN
+alter table undone_ids alter id set increment -1
+> ALTER TABLE
+insert into undone_ids default values returning id
+> 1
+> INSERT 0 1
+rollback
+> ROLLBACK
+insert into undone_ids default values returning id
+> 3
+> INSERT 0 1
+create temporary sequence undone_here
+> CREATE SEQUENCE
+select nextval('undone_here'), nextval('undone_here')
+> 1|2
+begin
+> BEGIN
+alter sequence undone_here increment -1
+> ALTER SEQUENCE
+select nextval('undone_here')
+> 1
+rollback
+> ROLLBACK
+select nextval('undone_here')
+> 3
+alter sequence undone_here increment 5
+> ALTER SEQUENCE
+select nextval('undone_here')
+> 8
