@@ -3,15 +3,20 @@ import FSSQLSyntax
 import FSTables
 
 extension LockMode {
-  /// The mode of a locking clause. From cluster version 3 on, `update` is left to the transactions that remove a key
-  /// (`RemovalWaiter`), and FOR UPDATE takes `exclusive`, which conflicts with the same four row locks.
-  package init(_ strength: RowLock.Strength, at version: ClusterVersion) {
+  /// The mode of a change.
+  package init(_ strength: RowLock.Strength) {
     switch strength {
     case .keyShare: self = .keyShare
     case .share: self = .share
     case .noKeyUpdate: self = .noKeyUpdate
-    case .update: self = version >= .third ? .exclusive : .update
+    case .update: self = .update
     }
+  }
+
+  /// The mode of a locking clause. From cluster version 3 on, `update` is left to the transactions that remove a key
+  /// (`RemovalWaiter`), and FOR UPDATE takes `exclusive`, which conflicts with the same four row locks.
+  package init(clause strength: RowLock.Strength, at version: ClusterVersion) {
+    self = strength == .update && version >= .third ? .exclusive : LockMode(strength)
   }
 }
 

@@ -69,7 +69,7 @@ final class LockRowsOperator: UnaryOperator {
   }
 
   private func mode(of target: Target) -> LockMode {
-    LockMode(target.lock.strength, at: context.environment.clusterVersion)
+    LockMode(clause: target.lock.strength, at: context.environment.clusterVersion)
   }
 
   /// Locks the rows whose primary keys have changed under their new keys. See `RowRefresher.follow`.
