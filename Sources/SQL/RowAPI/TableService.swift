@@ -34,6 +34,7 @@ package final class TableService {
     session.loginUser = request.scope.user ?? Role.administratorName
     resetSettings()
     session.sequences.forgetLatest()
+    session.seededRandom = nil
     session.startStatementTimer(timeout: request.timeout)
     defer {
       session.timer.stop()
