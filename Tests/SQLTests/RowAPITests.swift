@@ -40,6 +40,21 @@ import Testing
     return call(.scan(query))
   }
 
+  @Test func aFunctionThatAChangeOfATableCallsCannotWrite() {
+    node.run(
+      """
+      create table calls (x integer);
+      create function noted(x integer) returns integer language sql as 'insert into calls values (x) returning x';
+      create function indexed(x integer) returns integer immutable language sql as 'select noted(x)';
+      create table items (id integer primary key, n integer);
+      create index on items (indexed(id));
+      insert into items values (1, 1)
+      """)
+    let change = #"{"changes":[{"op":"alter_column","name":"n","sql_type":"text"}]}"#
+    #expect(call(.alterTable("items", body: Array(change.utf8))) == "not-supported")
+    #expect(node.run(["select count(*) from calls"]) == [["1"]])
+  }
+
   @Test func rowsAreReadAsJSON() {
     #expect(
       call(.get(person(1), columns: nil))

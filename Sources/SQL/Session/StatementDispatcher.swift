@@ -231,14 +231,6 @@ final class StatementDispatcher {
   }
 
   private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> CommandTag {
-    let access: RoutineAccess =
-      switch definition {
-      case .createTableAs, .createWithHints(.createTableAs, _, _), .truncate: .rows
-      case .view(.createMaterialized), .view(.refresh): .rowsAsOwner
-      default: .nothing
-      }
-    let outer = exchange(&session.statement.routineAccess, with: access)
-    defer { session.statement.routineAccess = outer }
     var editor = SchemaEditor(session)
     editor.preparedQuery = { [self] name, arguments in
       let prepared = try self.statement(named: name)

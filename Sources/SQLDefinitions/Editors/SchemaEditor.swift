@@ -44,6 +44,8 @@ package struct SchemaEditor {
   }
 
   package func run(_ definition: Syntax.Definition) throws -> CommandTag {
+    let outer = exchange(&session.statement.routineAccess, with: RoutineAccess(during: definition))
+    defer { session.statement.routineAccess = outer }
     try begin(definition.tag)
     let tables = TableEditor(self)
     switch definition {

@@ -10,6 +10,14 @@ package enum RoutineAccess {
   /// rights of the client.
   case rowsAsOwner
 
+  package init(during definition: Syntax.Definition) {
+    switch definition {
+    case .createTableAs, .truncate: self = .rows
+    case .view(.createMaterialized), .view(.refresh): self = .rowsAsOwner
+    default: self = .nothing
+    }
+  }
+
   /// Throws 42501 for `rowsAsOwner`.
   func checkCanLeave(_ object: String) throws {
     if self == .rowsAsOwner { throw SQLError.restricted(object) }
