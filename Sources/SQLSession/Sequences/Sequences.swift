@@ -88,7 +88,11 @@ package final class Sequences {
     let transaction = session.transaction
     resolved.validate(for: session)
     let known = resolved[oid]
-    if let known, known.lockedIn == period { return known }
+    if let known, known.lockedIn == period {
+      // A statement that is planned again must not have used a value.
+      try transaction.checkPreconditions()
+      return known
+    }
     guard let key = try known?.descriptorKey ?? transaction.existingCatalogTable()?.key(.object(oid)) else {
       return try resolve(oid, session)
     }
