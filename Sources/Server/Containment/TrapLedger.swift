@@ -98,7 +98,9 @@ final class TrapLedger: Sendable {
   }
 
   /// The same for a request over HTTP or gRPC.
-  static func problem(refusing owner: TrapOwner) -> Problem { Problem(.notReady, Problem(refusal(of: owner)).detail) }
+  static func problem(refusing owner: TrapOwner) -> Problem {
+    Problem(.notReady, Problem(refusal(of: owner)).detail, retry: .elsewhere)
+  }
 
   // MARK: - Reports
 
