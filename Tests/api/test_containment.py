@@ -77,13 +77,16 @@ class Case(unittest.TestCase):
         self.api.via(self.node).call("PUT", "/v1/faults", fault)
 
     def ending(self, session, statement, parameters=None):
-        """Returns the SQLSTATE with which a statement ends its session."""
-        with self.assertRaises(psycopg.Error) as raised:
-            session.execute(statement, parameters)
-        self.assertEqual(raised.exception.diag.severity_nonlocalized, "FATAL", raised.exception)
-        # libpq notices the end of the connection when it next reads.
-        self.assertRaises(psycopg.OperationalError, session.execute, "select 1")
-        return raised.exception.sqlstate
+        """Returns the SQLSTATE with which a statement ends its session. psycopg would report only the lost connection."""
+        if parameters:
+            session.pgconn.send_query_params(statement.encode(), parameters)
+        else:
+            session.pgconn.send_query(statement.encode())
+        fields = psycopg.pq.DiagnosticField
+        results = [(one.error_field(fields.SEVERITY), one.error_field(fields.SQLSTATE)) for one in iter(session.pgconn.get_result, None)]
+        self.assertTrue(session.closed, (statement, results))
+        (state,) = (state.decode() for severity, state in results if severity == b"FATAL" and state)
+        return state
 
     def problem(self, call, *arguments):
         with self.assertRaises(Problem) as raised:
@@ -162,6 +165,7 @@ class Sessions(Case):
     def test_a_trap_is_reported_with_its_statement_and_its_backtrace(self):
         self.start()
         session = self.connect()
+        self.admin.execute("create extension pg_stat_statements")
         session.execute("select v + 41 from t")
         fingerprint = self.value("select queryid from pg_stat_statements where query like 'select v +%'")
         self.arm("operator", "overflow")
@@ -169,7 +173,7 @@ class Sessions(Case):
         # This one traps during Parse, before it has ever run.
         session = self.connect()
         self.arm("planner")
-        self.ending(session, "select k - %s from t", [1])
+        self.ending(session, "select k - $1 from t", [b"1"])
         first, second = self.cluster.contained_traps(1)
         self.assertRegex(first, rf" fingerprint={fingerprint} .* query=\"select v \+ \S+ from t\" user=victim")
         self.assertIn('query="select k - $1 from t"', second)
@@ -308,11 +312,11 @@ class OtherInterfaces(Case):
             return b"last" in [one.extra for one in iter(listener.pgconn.notifies, None)]
 
         self.cluster.wait(has_received, "the relay wakes the idle listener")
-        self.cluster.wait(lambda: self.connect(), "the role can log in")
-        tables = "/v1/tables?schema=fs_storage"
+        self.connect()
+        storage = self.api.using({"fs-schema": "fs_storage"})
         self.admin.execute("create table scratch (id int)")
         self.admin.execute("drop table scratch")
-        self.cluster.wait(lambda: "scratch" not in json.dumps(self.api.call("GET", tables).json), "the storage is removed")
+        self.cluster.wait(lambda: "scratch" not in json.dumps(storage.call("GET", "/v1/tables").json), "the storage is removed")
 
     @marks.full
     def test_a_subscription_retries_after_its_worker_has_trapped(self):
