@@ -91,9 +91,11 @@ import Testing
 ///
 /// The names of Swift's properties and cases are part of the catalog's format. After a renaming, every other test would pass, and an
 /// upgraded cluster would lose its triggers or policies without an error.
+///
+/// A script runs at cluster version 2, whose rows release 1.1 must be able to read, unless its name ends with `-3`.
 @Suite struct StoredStateTests {
   private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Golden")
-  private let node = MemoryNode()
+  private let node = MemoryNode(isFinalized: false)
 
   private static func names() throws -> [String] {
     let files = try FileManager.default.contentsOfDirectory(atPath: folder.path)
@@ -107,6 +109,7 @@ import Testing
 
   @Test(arguments: try names())
   func scriptsLeaveTheirGoldenRows(name: String) throws {
+    node.raiseClusterVersion(to: name.hasSuffix("-3") ? .third : .second)
     let statements = try lines(of: name + ".sql").filter { !$0.hasPrefix("--") }
     for (statement, result) in zip(statements, node.run(statements)) {
       #expect(result.first?.hasPrefix("ERROR") != true, "\(statement): \(result)")
