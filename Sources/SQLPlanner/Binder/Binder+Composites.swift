@@ -136,7 +136,7 @@ extension Binder {
     return field(at: position, of: record)
   }
 
-  private func field(at position: Int, of record: Expression) -> Expression {
+  func field(at position: Int, of record: Expression) -> Expression {
     if record.isAnonymousRow { return record.arguments[position] }
     if record.operation == .wholeRow { return record.arguments[position + 1] }
     let field = record.recordFields[position]

@@ -21,6 +21,12 @@ struct RowTypeConversion {
     arguments.flatMap { source in targets(of: source).map { [source.base.oid, $0.oid] } }
   }
 
+  /// Like `casts(from:)`, for the call of a definition. It keeps its routine even if the table has lost its type, or has been detached.
+  func casts(from arguments: [SQLType], toParametersOf routine: RoutineDescriptor) -> [[OID]] {
+    let parameters: [SQLType] = routine.inputTypes.filter { $0.isComposite }
+    return arguments.filter { $0.isComposite }.flatMap { source in parameters.map { [source.base.oid, $0.base.oid] } }
+  }
+
   /// Returns the most general type among `candidates` to which `type` can be converted, or else `type`.
   func widest(_ type: SQLType, among candidates: [Expression]) -> SQLType {
     targets(of: type).last { target in candidates.contains { $0.type == target } } ?? type
@@ -41,8 +47,7 @@ struct RowTypeConversion {
     guard !value.isVolatile else {
       throw SQLError.unsupported("reordering the columns of a volatile row", hint: "Compute it in a subquery in FROM.")
     }
-    let values = try binder.fields(of: value)
-    var row = Expression(.row, positions.map { values[$0].value }, type: type)
+    var row = Expression(.row, positions.map { binder.field(at: $0, of: value) }, type: type)
     row.fields = wanted
     let isPresent = Expression(.isDistinct, [value, Expression(.null, type: value.type)], type: .bool)
     return Expression(.conditional, [isPresent, row, Expression(.null, type: type)], type: type)

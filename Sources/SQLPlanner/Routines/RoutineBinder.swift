@@ -67,7 +67,9 @@ struct RoutineBinder {
       try binder.context.checkInterrupt()
       resolver.add(routine)
     }
-    let rowCasts = RowTypeConversion(binder).casts(from: arguments.map { $0.type })
+    let types: [SQLType] = arguments.map { $0.type }
+    let conversion = RowTypeConversion(binder)
+    let rowCasts = isPinned ? conversion.casts(from: types, toParametersOf: routines[0]) : conversion.casts(from: types)
     switch resolver.resolve(userCasts: UserOperators(binder).implicitCasts + rowCasts) {
     case .found(let match): return match
     case .missing: return nil

@@ -213,6 +213,23 @@ alter table target add wanted int default 2, add value int default -1
 > ALTER TABLE
 select * from change(1, 5)
 > 1|5
+-- The cast from a partition to its parent has the columns that were added later.
+create table parent (k int, v text) partition by list (k)
+> CREATE TABLE
+create table child (v text, k int)
+> CREATE TABLE
+alter table parent attach partition child default
+> ALTER TABLE
+insert into parent values (1, 'a')
+> INSERT 0 1
+create function shown(parent) returns text language sql as 'select $1::text'
+> CREATE FUNCTION
+create view converted as select shown(child) from child
+> CREATE VIEW
+alter table parent add n int default 2
+> ALTER TABLE
+table converted
+> (1,a,2)
 -- An operator stays the same when schemas swap their names.
 create schema stored_a
 > CREATE SCHEMA
