@@ -493,7 +493,7 @@ extension ForeignKeyDescriptor {
     throw violation(in: table, "MATCH FULL does not allow mixing of null and nonnull key values.", session)
   }
 
-  func violation(in table: TableDescriptor, _ detail: String, message: String? = nil, _ session: SessionState)
+  func violation(in table: TableDescriptor, _ detail: String?, message: String? = nil, _ session: SessionState)
     -> SQLError
   {
     var error = SQLError(

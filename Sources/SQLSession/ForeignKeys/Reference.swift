@@ -337,11 +337,14 @@ package final class Reference {
   private func stillReferenced(_ values: [Datum]) throws -> SQLError {
     var error = key.violation(
       in: child,
-      "\(try parent.describeKey(values, columns: key.parentColumns, session.statement)) is still referenced from table \"\(child.name)\".",
+      nil,
       message:
         "update or delete on table \"\(parent.name)\" violates foreign key constraint \"\(key.name)\" on table \"\(child.name)\"",
       session)
-    if try !session.access.mayShowValues(of: parent) { error.detail = nil }
+    if try session.access.mayShowValues(of: parent) {
+      let removed = try parent.describeKey(values, columns: key.parentColumns, session.statement)
+      error.detail = "\(removed) is still referenced from table \"\(child.name)\"."
+    }
     return error
   }
 }
