@@ -32,14 +32,11 @@ struct UserOperators {
       return try binder.call(written, operands, isCollated: isCollated)
     }
     let name = Syntax.Name(operator: written)
+    if name.schema ?? "pg_catalog" != "pg_catalog" { try binder.names.checkQualifiers(of: name) }
     let types: [SQLType] = operands.map { $0.type }
     if let chosen = try resolve(name, types), let function = chosen.operation?.function {
       noteUse(of: chosen)
       binder.activeRecorder?.note(userOperator: chosen.oid, named: name.description, for: types)
-      if !binder.isInDefinition, let schema = binder.names.catalog.schema(chosen.schema) {
-        binder.requirements.append(
-          Requirement(object: Securable(schema, in: binder.context.database), privileges: .usage))
-      }
       return try call(function, operands, as: chosen)
     }
     // A dump qualifies the operators of an extension with its schema.

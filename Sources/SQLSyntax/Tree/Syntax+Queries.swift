@@ -51,6 +51,7 @@ extension Syntax.Name {
     self.init(
       schema: String(decoding: text.utf8[..<dot], as: UTF8.self),
       name: String(decoding: text.utf8[dot...].dropFirst(), as: UTF8.self))
+    isWritten = true
   }
 }
 

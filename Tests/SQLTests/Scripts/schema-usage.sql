@@ -44,11 +44,19 @@ select 'su_closed.t'::regclass
 > su_closed.t
 select 'a'::su_closed.e
 > a
+select 1 operator(su_closed.===) 2
+> t
+select 'x' collate su_closed.c
+> x
 set role su_eve
 > SET
 select 'su_closed.t'::regclass
 > ERROR 42501
 select 'a'::su_closed.e
+> ERROR 42501
+select 1 operator(su_closed.===) 2
+> ERROR 42501
+select 'x' collate su_closed.c
 > ERROR 42501
 select 'su_closed.missing'::regclass
 > ERROR 42501
