@@ -255,6 +255,11 @@ class Serializability(Sessions):
                 own = "insert into t values (8, 8); " if name.endswith("own write") else ""
                 self.assertRaises(errors.SerializationFailure, self.a.execute, own + "insert into u values (1); commit")
 
+    def test_the_conflict_names_the_table(self):
+        self.skew(*SKEWS["truncate"])
+        with self.assertRaisesRegex(errors.SerializationFailure, "depends on the definition of table t, which"):
+            self.a.execute("insert into u values (1); commit")
+
     def test_a_transaction_without_writes_commits(self):
         for end in "commit", "select from u for update; commit":
             self.skew(*SKEWS["truncate"])

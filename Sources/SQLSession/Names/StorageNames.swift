@@ -156,12 +156,34 @@ package final class StorageNames {
       if let path = problem.key {
         let key = text(ofPathKey: path, in: storage)
         shown.key = key
-        shown.detail = problem.detail.split(separator: " " as Character).map { $0 == path ? key : String($0) }.joined(
+        if let definition = definition(withKey: key, in: storage) {
+          shown.detail = Self.replacing("row \(path) of table \(storage)", with: definition, in: problem.detail)
+        }
+        shown.detail = shown.detail.split(separator: " " as Character).map { $0 == path ? key : String($0) }.joined(
           separator: " ")
       }
     }
     shown.detail = translate(sentence: shown.detail)
     return shown
+  }
+
+  /// Describes the row of a catalog that defines an object. Returns nil for any other row.
+  private func definition(withKey key: String, in storage: String) -> String? {
+    let database = database(of: storage)
+    guard storage == database.catalogName,
+      case .object(let oid)? = CatalogKey(encoded: (Array(key.utf8) + KeyValueTable.keyTerminator)[...])
+    else { return nil }
+    let catalog = catalog(of: database)
+    if let relation = catalog.relation(oid) {
+      return "the definition of \(relation.kind.rawValue) \(relation.identity.name)"
+    }
+    return "the definition of " + (catalog.schemaName(oid).map { "schema \($0)" } ?? "the object with OID \(oid)")
+  }
+
+  private static func replacing(_ phrase: String, with replacement: String, in sentence: String) -> String {
+    let bytes = Array(sentence.utf8)
+    guard let start = bytes.indices.first(where: { bytes[$0...].starts(with: phrase.utf8) }) else { return sentence }
+    return String(utf8: bytes[..<start]) + replacement + String(utf8: bytes[(start + phrase.utf8.count)...])
   }
 
   // MARK: - Accepting names
