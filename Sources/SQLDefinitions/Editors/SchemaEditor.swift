@@ -323,8 +323,15 @@ package struct SchemaEditor {
   /// Reserves the given name, or else a generated one, for an index or a sequence of a table.
   func claimName(_ given: String?, of table: TableDescriptor, _ columns: [String], _ label: String) throws -> String {
     try refresh()
+    // As in PostgreSQL, a repeated part gets a number: `t_lower_lower1_idx`.
+    var parts: [String] = []
+    for column in columns {
+      var part = column
+      for number in 1...columns.count where parts.contains(part) { part = column + String(number) }
+      parts.append(part)
+    }
     let name =
-      given ?? chooseName(table.name, columns, label) { names.catalog.relation(named: $0, in: table.schema) != nil }
+      given ?? chooseName(table.name, parts, label) { names.catalog.relation(named: $0, in: table.schema) != nil }
     _ = try claim(Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: name))
     return name
   }
