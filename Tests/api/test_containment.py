@@ -132,7 +132,8 @@ class BesidePgbench(Case):
 
         elections_before = elections()
         command = ["pgbench", "--no-vacuum", "--protocol=prepared", "--client=2", "--rate=200", "--time=3600", f"--file={path}"]
-        pgbench = subprocess.Popen(command, env=postgres.environment(self.cluster, self.node), stderr=subprocess.PIPE, text=True)
+        pgbench = subprocess.Popen(command, env=postgres.environment(self.cluster, self.node), stdout=subprocess.DEVNULL,
+                                   stderr=subprocess.PIPE, text=True)
         with pgbench:
             try:
                 self.cluster.wait(lambda: history() > 0, "pgbench runs")
