@@ -104,4 +104,7 @@ final class LaneCatalogs: Sendable {
   func beginLoad(of database: OID) -> Bool { state.withLock { $0.loading.insert(database).inserted } }
 
   func endLoad(of database: OID) { state.withLock { _ = $0.loading.remove(database) } }
+
+  /// Called after a session has trapped, which may have had a turn. At worst, two sessions then load one catalog.
+  func endAllLoads() { state.withLock { $0.loading = [] } }
 }

@@ -116,6 +116,7 @@ package final class SQLEngine: Sendable {
   package func forgetSession(processID: Int32) {
     monitor.unregister(processID: processID)
     listeners.forget(processID)
+    catalogs.endAllLoads()
   }
 
   /// The memory that statements hold now, in bytes.
