@@ -142,7 +142,7 @@ extension Binder {
     let field = record.recordFields[position]
     if field.collation != nil { usesCollations = true }
     // A field of a composite type has the attribute's collation, not that of the value from which it was made.
-    if record.operation == .row, !usesCollations || Collation(of: field.type) == nil {
+    if record.operation == .row, Collation(of: field.type) == nil {
       return record.arguments[position]
     }
     return Expression(.field(position), [record], type: field.type, modifier: field.modifier)

@@ -51,6 +51,15 @@ table greatest_words
 > 1|t
 select pg_get_viewdef('greatest_words')
 >  SELECT\n        CASE (GREATEST(words.a, words.b) COLLATE "C")\n            WHEN 'Y'::text THEN 1\n            ELSE NULL::integer\n        END AS one,\n    (LEAST(words.a, words.b) IN ( SELECT 'x'::text)) AS two\n   FROM words;
+-- A field has its attribute's collation.
+create type named as (id int, label text)
+> CREATE TYPE
+create view labeled as select (row(1, b)::named).label < 'a' as is_less from words
+> CREATE VIEW
+table labeled
+> t
+select pg_get_viewdef('labeled')
+>  SELECT ((ROW(1, words.b)::named).label < 'a'::text) AS is_less\n   FROM words;
 -- A volatile operand is evaluated once.
 create sequence s
 > CREATE SEQUENCE
