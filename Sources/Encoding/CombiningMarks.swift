@@ -63,11 +63,14 @@ package struct CombiningMarks {
 }
 
 extension String {
-  /// The form in which a client's text of any length may be compared or hashed as a `String`, both of which normalize it.
+  /// A shorter string has too few marks to matter.
+  @inlinable package static var unmeasuredBytesMax: Int { 1_024 }
+
+  /// The form in which a client's name or keyword of any length may be compared or hashed as a `String`, both of which normalize it.
   ///
   /// It is the string itself unless its marks would take too long to sort. Otherwise U+034F, which is invisible, follows every
   /// 30 consecutive marks.
-  @inlinable package var withBoundedMarks: String { utf8.count <= 1_024 ? self : boundingMarks() }
+  @inlinable package var withBoundedMarks: String { utf8.count <= Self.unmeasuredBytesMax ? self : boundingMarks() }
 
   @usableFromInline func boundingMarks() -> String {
     var copy = self

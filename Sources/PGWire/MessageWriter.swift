@@ -87,7 +87,7 @@ package struct MessageWriter {
     message("A") { [transcoder] out in
       out.appendBigEndian(notification.processID)
       out.append(terminated: String(utf8: notification.channel), transcoder)
-      out.append(terminated: String(utf8: notification.payload), transcoder)
+      out.append(terminated: String(verbatim: notification.payload), transcoder)
     }
   }
 

@@ -21,6 +21,7 @@
 // - State/: the engine, the session, the transaction, settings and cursors.
 // - AdvisoryLocks/: the advisory locks of a session and of its transaction.
 // - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper.
+// - CatalogMemory/: the budget of the catalogs and of the access policy, and the lane's cache of catalogs.
 // - Snapshots/: what a transaction that keeps one snapshot does about the schema changes since then.
 // - Statement/: prepared statements, portals, contexts and the timer.
 // - Routines/: the invocation of functions and procedures, the statements inside them, and bodies in SQL.

@@ -194,7 +194,7 @@ enum TokenText {
   }
 
   static func read(_ bytes: [UInt8]) throws(TokenFailure) -> TokenClaims {
-    guard case .object(let members)? = bytes.withUnsafeBytes({ try? JSONValue(parsing: $0) }) else {
+    guard case .object(let members)? = bytes.withUnsafeBytes({ try? JSONValue(parsing: $0).withBoundedMarks }) else {
       throw .malformed("the payload is not a JSON object")
     }
     func field(_ name: String) -> JSONValue? { members.first { $0.name == name }?.value }

@@ -76,7 +76,7 @@ package struct JSONPart {
     while try scanner.another(first: &first, close: UInt8(ascii: isObject ? "}" : "]")) {
       var name = ""
       if isObject {
-        name = scanner.text(try scanner.string())
+        name = scanner.keyword(try scanner.string())
         try scanner.expect(UInt8(ascii: ":"))
       }
       let range = try scanner.skipValue()

@@ -51,6 +51,22 @@ package indirect enum JSONValue: Equatable, Sendable {
     }
   }
 
+  /// The form in which a client's document of names and keywords may be compared with them (`String.withBoundedMarks`). The
+  /// `default` of a column is data, and stays as it is.
+  package var withBoundedMarks: JSONValue {
+    switch self {
+    case .null, .bool, .number: return self
+    case .string(let text): return .string(text.withBoundedMarks)
+    case .array(let elements): return .array(elements.map { $0.withBoundedMarks })
+    case .object(let members):
+      return .object(
+        members.map { member in
+          let name = member.name.withBoundedMarks
+          return Member(name: name, value: name == "default" ? member.value : member.value.withBoundedMarks)
+        })
+    }
+  }
+
   package var bytes: [UInt8] {
     var out: [UInt8] = []
     append(to: &out)
@@ -106,11 +122,14 @@ extension JSONScanner {
     return result
   }
 
+  /// Like `text`, for a name or a keyword that is going to be compared (`withBoundedMarks`).
+  package func keyword(_ string: JSONString) -> String { text(string).withBoundedMarks }
+
   /// Returns the contents of a string that the scanner has validated.
   package func text(_ string: JSONString) -> String {
-    guard string.hasEscapes else { return String(decoding: slice(string), as: UTF8.self).withBoundedMarks }
+    guard string.hasEscapes else { return String(decoding: slice(string), as: UTF8.self) }
     var bytes: [UInt8] = []
     unescape(string, to: &bytes)
-    return String(decoding: bytes, as: UTF8.self).withBoundedMarks
+    return String(decoding: bytes, as: UTF8.self)
   }
 }

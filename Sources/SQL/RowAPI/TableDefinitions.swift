@@ -38,7 +38,7 @@ struct TableDefinitions {
   /// Returns the name of the table that the call creates, unless that is a table of SQL.
   private func newNativeTable() throws -> String? {
     guard case .createTable(let body) = call.request.operation, call.hasNativeTables,
-      !DefinitionStatements.asksForSQL(try JSONValue.parse(body))
+      !DefinitionStatements.asksForSQL(try JSONValue.parse(body).withBoundedMarks)
     else { return nil }
     return try TableDescription.parse(body).name
   }
@@ -82,7 +82,7 @@ struct TableDefinitions {
       var table = try call.find(name) ?? call.table(name).descriptor
       var statements = DefinitionStatements(schema: call.schemaName, table: table.name)
       try recording("ALTER TABLE", name) {
-        let texts = try statements.alter(JSONValue.parse(body))
+        let texts = try statements.alter(JSONValue.parse(body).withBoundedMarks)
         if table.native != nil, !texts.isEmpty {
           let editor = SchemaEditor(session)
           try editor.begin("ALTER TABLE")
@@ -124,7 +124,7 @@ struct TableDefinitions {
   private func create(_ body: [UInt8]) throws -> Reply {
     guard let name = try newNativeTable() else {
       var statements = DefinitionStatements(schema: call.schemaName, table: "")
-      let text = try statements.create(JSONValue.parse(body))
+      let text = try statements.create(JSONValue.parse(body).withBoundedMarks)
       try recording("CREATE TABLE", statements.table) { try execute([text]) }
       var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), view))
       reply.resource = .table(statements.table)

@@ -11,7 +11,7 @@ extension FunctionTable {
     add("convert", [.bytea, .name, .name], .bytea, .stable) {
       .bytes(try $0.convert($0.decoded(), .encoding, by: $0[2]))
     }
-    add("length", [.bytea, .name], .int4, .stable) { .integer(String(utf8: try $0.decoded()).unicodeScalars.count) }
+    add("length", [.bytea, .name], .int4, .stable) { .integer(try $0.decoded().characterCount) }
   }
 }
 

@@ -27,7 +27,7 @@ struct StringFormatter {
     let type = scanner.next
     guard "sIL".utf8.contains(type) else { throw SQLError.invalidParameter("unrecognized format() type specifier") }
     scanner.offset += 1
-    let value = try takeArgument(at: position).map { String(utf8: $0) }
+    let value = try takeArgument(at: position).map { String(verbatim: $0) }
     var text = value ?? ""
     if type.is("L") { text = value.map(Quoting.literal) ?? "NULL" }
     if type.is("I") {

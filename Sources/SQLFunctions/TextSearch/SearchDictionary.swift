@@ -90,7 +90,7 @@ package final class SearchDictionary {
     guard text.contains(where: { $0 >= 0x80 }) else { return text }
     try SQLLimits.checkLength(2 * text.count)
     var out: [UInt8] = []
-    for scalar in String(utf8: text).unicodeScalars {
+    for scalar in String(verbatim: text).unicodeScalars {
       if !scalar.isASCII, let plain = unaccented[scalar.value] { out += plain } else { out += scalar.utf8 }
     }
     return out

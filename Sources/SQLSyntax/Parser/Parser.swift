@@ -58,6 +58,7 @@ package enum Parser {
     try longStrings.restore(in: tree)
     return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
       let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
+      if source.count > String.unmeasuredBytesMax { try checkMarks(in: source, of: raw.stmt) }
       do {
         if let command = try PolicyParser.command(raw.stmt.pointee, source: source) {
           return (.definition(.policy(command)), source)
@@ -73,6 +74,20 @@ package enum Parser {
       } catch let error as SQLError where error.state == .featureNotSupported {
         return (.unsupported(error), source)
       }
+    }
+  }
+
+  /// The constants of a query are bytes. Those of other statements become strings, which `withBoundedMarks` must not change.
+  private static func checkMarks(in source: ArraySlice<UInt8>, of statement: Node) throws {
+    switch statement.pointee.node_case {
+    case PG_QUERY__NODE__NODE_SELECT_STMT, PG_QUERY__NODE__NODE_INSERT_STMT, PG_QUERY__NODE__NODE_UPDATE_STMT,
+      PG_QUERY__NODE__NODE_DELETE_STMT, PG_QUERY__NODE__NODE_MERGE_STMT, PG_QUERY__NODE__NODE_EXECUTE_STMT,
+      PG_QUERY__NODE__NODE_CALL_STMT:
+      return
+    default:
+      var marks = CombiningMarks()
+      source.withUnsafeBytes { marks.measure($0) }
+      if marks.sortSteps > CombiningMarks.stepsMax { throw SQLError.tooManyMarks }
     }
   }
 

@@ -102,8 +102,8 @@ extension FunctionTable {
       "pg_options_to_table", [.textArray], .record, fields: [Field("option_name", .text), Field("option_value", .text)]
     ) { call in
       call[0].array.elements.filter { !$0.isNull }.map { option in
-        let parts = option.string.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        return [.text(String(parts[0])), parts.count == 2 ? .text(String(parts[1])) : .null]
+        let parts = option.bytes.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
+        return [.bytes(Array(parts[0])), parts.count == 2 ? .bytes(Array(parts[1])) : .null]
       }
     }
     PartitionFunctions.add(to: &self)

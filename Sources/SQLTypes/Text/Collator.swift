@@ -86,11 +86,14 @@ package final class Collator: @unchecked Sendable {
       throw SQLError(.programLimitExceeded, "ICU cannot process a string of more than \(textBytesMax) bytes")
     }
     text.withUnsafeBytes { marks.measure($0) }
-    guard (searchesMarks ? marks.searchSteps : marks.sortSteps) > CombiningMarks.stepsMax else { return }
-    throw SQLError(
-      .programLimitExceeded, "the string has too many consecutive combining characters",
-      hint: "Remove some of them, or separate every 30 with U+034F.")
+    if (searchesMarks ? marks.searchSteps : marks.sortSteps) > CombiningMarks.stepsMax { throw SQLError.tooManyMarks }
   }
+}
+
+extension SQLError {
+  package static let tooManyMarks = SQLError(
+    .programLimitExceeded, "the string has too many consecutive combining characters",
+    hint: "Remove some of them, or separate every 30 with U+034F.")
 }
 
 /// What determines collation keys. It is stored as JSON with each key column of an index.

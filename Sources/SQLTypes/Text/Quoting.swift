@@ -30,7 +30,7 @@ package enum Quoting {
   package static func standardLiteral(_ text: String) -> String { "'" + doubling([0x27], in: text) + "'" }
 
   private static func doubling(_ special: [UInt8], in text: String) -> String {
-    String(utf8: text.utf8.flatMap { special.contains($0) ? [$0, $0] : [$0] })
+    String(verbatim: text.utf8.flatMap { special.contains($0) ? [$0, $0] : [$0] })
   }
 
   /// Splits a list of optionally quoted names, and folds the unquoted ones. Returns nil if the syntax is wrong.

@@ -4,10 +4,11 @@ import FSPrimitives
 // Text is held as valid UTF-8 without NUL. A character is a Unicode code point, as in PostgreSQL.
 
 extension String {
-  /// The result can be compared and hashed in linear time (`withBoundedMarks`).
-  @inlinable package init(utf8 bytes: some Sequence<UInt8>) {
-    self = String(decoding: Array(bytes), as: UTF8.self).withBoundedMarks
-  }
+  /// For names, keywords and messages. The result can be compared and hashed in linear time (`withBoundedMarks`).
+  @inlinable package init(utf8 bytes: some Sequence<UInt8>) { self = String(verbatim: bytes).withBoundedMarks }
+
+  /// For text that becomes a value again. The result must not be compared or hashed, and neither must its characters.
+  @inlinable package init(verbatim bytes: some Sequence<UInt8>) { self.init(decoding: Array(bytes), as: UTF8.self) }
 
   /// Folds only ASCII letters, as SQL does for keywords and unquoted names.
   package var asciiLowercased: String { String(utf8: utf8.lazy.map(\.lowercased)) }
@@ -120,7 +121,7 @@ extension Array where Element == UInt8 {
     return nil
   }
 
-  package var scalars: [Unicode.Scalar] { [Unicode.Scalar](String(utf8: self).unicodeScalars) }
+  package var scalars: [Unicode.Scalar] { [Unicode.Scalar](String(verbatim: self).unicodeScalars) }
 
   @inlinable package init(scalars: some Sequence<Unicode.Scalar>) {
     self = []
@@ -130,7 +131,7 @@ extension Array where Element == UInt8 {
   /// Returns the bytes if they are UTF-8 without NUL. Throws 22021 otherwise.
   package func validatedText() throws -> [UInt8] {
     if allSatisfy({ $0 &- 1 < 0x7F }) || !contains(0) && String(validating: self, as: UTF8.self) != nil { return self }
-    let repaired = Array(String(utf8: self).utf8)
+    let repaired = Array(String(verbatim: self).utf8)
     var offset = indices.first { self[$0] == 0 || self[$0] != repaired[$0] } ?? count - 1
     // A broken sequence can start like the replacement character.
     while !repaired[offset].startsCharacter { offset -= 1 }

@@ -5,7 +5,7 @@ import FSEncoding
 extension TableDescription {
   /// Parses the body of `POST /v1/tables`. The id is 0 until the table is created.
   package static func parse(_ json: UnsafeRawBufferPointer) throws(Rejection) -> TableDescription {
-    guard case .object(let members) = try JSONValue.parse(json) else {
+    guard case .object(let members) = try JSONValue.parse(json).withBoundedMarks else {
       throw Rejection(.invalidArgument, "A table description must be a JSON object with name, columns and primary_key.")
     }
     var parser = DescriptionParser()

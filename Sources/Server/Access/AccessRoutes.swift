@@ -51,7 +51,7 @@ enum AccessRoutes {
   }
 
   private static func issue(_ body: UnsafeRawBufferPointer) throws(Problem) -> AccessCall {
-    guard case .object(let members)? = try? JSONValue(parsing: body) else {
+    guard case .object(let members)? = try? JSONValue(parsing: body).withBoundedMarks else {
       throw Problem(.invalidJSON, "The body must be a JSON object.")
     }
     var (user, lifetime) = (String?.none, lifetimeSeconds.standard)

@@ -1,5 +1,4 @@
 import FSAPI
-import FSEncoding
 import FSNode
 import FSPrimitives
 
@@ -102,7 +101,7 @@ package struct ProtoMessage {
     try all(number).map { (bytes) throws(Problem) in
       guard bytes.count <= bytesMax else { throw Problem(.tooLarge, "Field \(number) exceeds \(bytesMax) bytes.") }
       guard let text = String(validating: bytes, as: UTF8.self) else { throw .malformed("a string is not UTF-8") }
-      return text.withBoundedMarks
+      return text
     }
   }
 

@@ -13,7 +13,7 @@ struct FlatObject {
   init(_ bytes: UnsafeRawBufferPointer, names: [String], nullable: [String] = []) throws(Problem) {
     let expected = "The body must be a JSON object with string values"
     let object: JSONValue
-    do throws(JSONError) { object = try JSONValue(parsing: bytes) } catch {
+    do throws(JSONError) { object = try JSONValue(parsing: bytes).withBoundedMarks } catch {
       throw Problem(error.kind == .duplicateName ? .invalidArgument : .invalidJSON, "\(expected); it is \(error.text).")
     }
     guard case .object(let members) = object else { throw Problem(.invalidJSON, "\(expected).") }

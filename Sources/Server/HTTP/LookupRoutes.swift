@@ -10,7 +10,7 @@ enum LookupRoutes {
     return body.withBytes { json in
       var (scanner, first) = (JSONScanner(json), true)
       guard scanner.take(UInt8(ascii: "{")), (try? scanner.another(first: &first, close: UInt8(ascii: "}"))) == true,
-        let name = try? scanner.string(), scanner.text(name) == "lookups"
+        let name = try? scanner.string(), scanner.keyword(name) == "lookups"
       else { return route }
       do throws(JSONError) {
         try scanner.expect(UInt8(ascii: ":"))

@@ -58,5 +58,5 @@ func decodedText(_ bytes: UnsafeRawBufferPointer) -> String? {
   var isPlain = true
   for byte in bytes where byte == UInt8(ascii: "%") || byte >= 0x80 { isPlain = false }
   if isPlain { return String(decoding: bytes, as: UTF8.self) }
-  return Percent.decode(bytes).flatMap { String(validating: $0, as: UTF8.self)?.withBoundedMarks }
+  return Percent.decode(bytes).flatMap { String(validating: $0, as: UTF8.self) }
 }

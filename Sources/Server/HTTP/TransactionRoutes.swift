@@ -82,7 +82,7 @@ enum TransactionRoutes {
 
   private static func members(_ body: UnsafeRawBufferPointer) throws(Problem) -> [JSONValue.Member] {
     let object: JSONValue
-    do throws(JSONError) { object = try JSONValue(parsing: body) } catch {
+    do throws(JSONError) { object = try JSONValue(parsing: body).withBoundedMarks } catch {
       throw Problem(
         error.kind == .duplicateName ? .invalidArgument : .invalidJSON,
         "The body must be a JSON object; it is \(error.text).")

@@ -50,7 +50,7 @@ package struct SQLRequest: Equatable, Sendable {
       if name == "statement", let text = value.string {
         statement = Array(text.utf8)
       } else if name == "database", let text = value.string {
-        database = text
+        database = text.withBoundedMarks
       } else if name == "parameters", value.text.first == UInt8(ascii: "[") {
         parameters = value.elements.map { $0.isNull ? .null : .json(Array($0.text)) }
       } else {

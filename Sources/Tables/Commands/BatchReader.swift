@@ -59,7 +59,7 @@ package struct BatchReader {
     let name: String
     do throws(JSONError) {
       guard scanner.take(UInt8(ascii: "{")) else { throw scanner.fault(.notObject) }
-      name = scanner.text(try scanner.string())
+      name = scanner.keyword(try scanner.string())
       try scanner.expect(UInt8(ascii: ":"))
     } catch { throw error.rejection }
     guard name == "operations" else {
@@ -117,7 +117,7 @@ package struct BatchReader {
       try scanner.expect(UInt8(ascii: ":"))
     } catch { throw error.rejection }
     if !name.hasEscapes, let member = Member(scanner.slice(name)) { return member }
-    let text = scanner.text(name)
+    let text = scanner.keyword(name)
     guard let member = Member(rawValue: text) else {
       throw Rejection(
         .invalidArgument, "Unknown operation member \"\(text)\": use op, table, key, row, if_match and if_none_match."
@@ -144,7 +144,7 @@ package struct BatchReader {
     case .op, .table, .ifMatch, .ifNoneMatch:
       let bytes = scanner.bytes.part(part.lowerBound, part.count)
       if fields.takePlain(member, bytes) { return }
-      try fields.take(member.rawValue, try JSONValue.parse(bytes))
+      try fields.take(member.rawValue, try JSONValue.parse(bytes).withBoundedMarks)
     case .key, .row: break
     }
   }

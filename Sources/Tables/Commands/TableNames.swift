@@ -16,8 +16,8 @@ extension Catalog {
       while try scanner.another(first: &first, close: UInt8(ascii: "}")) {
         let name = try scanner.string()
         try scanner.expect(UInt8(ascii: ":"))
-        if name.hasEscapes ? scanner.text(name) == "table" : scanner.slice(name).elementsEqual("table".utf8) {
-          return table(named: scanner.text(try scanner.string()))
+        if name.hasEscapes ? scanner.keyword(name) == "table" : scanner.slice(name).elementsEqual("table".utf8) {
+          return table(named: scanner.keyword(try scanner.string()))
         }
         _ = try scanner.skipValue()
       }

@@ -223,7 +223,7 @@ package struct LookupRequest {
         try scanner.expectEnd()
         return nil
       }
-      let name = scanner.text(try scanner.string())
+      let name = scanner.keyword(try scanner.string())
       try scanner.expect(UInt8(ascii: ":"))
       return name
     } catch { throw error.rejection }
@@ -233,11 +233,11 @@ package struct LookupRequest {
     switch name {
     case "keys": keys = part
     case "table":
-      guard case .string(let text) = try JSONValue.parse(json.part(part.lowerBound, part.count)) else {
+      guard case .string(let text) = try JSONValue.parse(json.part(part.lowerBound, part.count)).withBoundedMarks else {
         throw Rejection(.invalidArgument, "table must be a string with the name of a table.")
       }
       table = text
-    case "columns": columns = try names(try JSONValue.parse(json.part(part.lowerBound, part.count)))
+    case "columns": columns = try names(try JSONValue.parse(json.part(part.lowerBound, part.count)).withBoundedMarks)
     default:
       throw Rejection(.invalidArgument, "Unknown lookup member \"\(name)\": use table, keys and columns.")
     }
