@@ -176,7 +176,8 @@ extension FunctionTable {
     add("quote_ident", [.text], .text) { try .checked(Array(Quoting.identifier(String(verbatim: $0[0].bytes)).utf8)) }
     for type in [SQLType.text, .anyElement] {
       @Sendable func literal(_ call: Call) throws -> Datum {
-        call[0].isNull ? .text("NULL") : try .checked(Array(Quoting.literal(String(verbatim: Self.castToText(call, 0).bytes)).utf8))
+        call[0].isNull
+          ? .text("NULL") : try .checked(Array(Quoting.literal(String(verbatim: Self.castToText(call, 0).bytes)).utf8))
       }
       add("quote_literal", [type], .text, [.stable, .castsToText], literal)
       add("quote_nullable", [type], .text, [.stable, .castsToText, .acceptsNull], literal)
