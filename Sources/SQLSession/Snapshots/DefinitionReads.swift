@@ -104,7 +104,8 @@ package struct DefinitionReads {
 
   /// The schema `public` cannot be renamed, and cannot be dropped without its relations.
   private func needingValidation(among oids: [OID]) -> [OID] {
-    oids.filter { oid in
+    transaction.notePendingLocks()
+    return oids.filter { oid in
       !oid.isTemporary && oid != .publicSchema && !transaction.usedDefinitions.validated.contains(oid)
         && !locks.isLocked(oid, .share, in: transaction.stored)
     }
