@@ -59,6 +59,7 @@ final class StorageWorkload {
   func act(_ connection: SQLConnection) throws(SQLError) {
     let counter = clients.pick(Counter.allCases)
     guard !clients.random.chance(1, outOf: 4) else { return try changeRelation(of: counter, connection) }
+    if counter == .indexed { try connection.query("create " + Self.index) }
     let value = try begin(counter, connection) + 1
     // The other session changes the relation between this transaction's read and its write.
     var hasEnded = false
@@ -70,7 +71,6 @@ final class StorageWorkload {
     while !hasEnded, connection.isUsable, clients.world.now < deadline { connection.sleep(.milliseconds(10)) }
     try connection.query("update tallies set n = \(value) where counter = \(counter.rawValue)")
     try commit(value, of: counter, connection)
-    if counter == .indexed { try connection.query("create " + Self.index) }
   }
 
   /// Does any maintenance that needs transactions of its own, and then writes the next value to the relation.
