@@ -213,7 +213,7 @@ alter table target add wanted int default 2, add value int default -1
 > ALTER TABLE
 select * from change(1, 5)
 > 1|5
--- The cast from a partition to its parent has the columns that were added later.
+-- The cast from a partition to its parent outlasts the partition.
 create table parent (k int, v text) partition by list (k)
 > CREATE TABLE
 create table child (v text, k int)
@@ -226,10 +226,12 @@ create function shown(parent) returns text language sql as 'select $1::text'
 > CREATE FUNCTION
 create view converted as select shown(child) from child
 > CREATE VIEW
-alter table parent add n int default 2
+alter table parent detach partition child
+> ALTER TABLE
+alter table child add n int default 2
 > ALTER TABLE
 table converted
-> (1,a,2)
+> (1,a)
 -- An operator stays the same when schemas swap their names.
 create schema stored_a
 > CREATE SCHEMA
