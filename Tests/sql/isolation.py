@@ -45,8 +45,10 @@ from regress import split
 CLASSES = ["same", "waits", "conflict", "unsupported", "missed", "differs", "hang", "crash"]
 DATABASE = "isolation_db"
 CONFLICTS = ("40001", "40P01")
-# These test prepared transactions, or PostgreSQL's pages, vacuum, statistics collector and parallel workers.
-SKIPPED = re.compile(r"prepared-|inplace|^stats|horizons|vacuum-no-cleanup|deadlock-parallel|concurrently-toast|^cluster-|subxid|row-versions")
+# These test prepared transactions, or PostgreSQL's pages, vacuum, statistics collector and parallel workers.  The results of `timeouts`
+# depend on whether a statement takes 10 ms.
+SKIPPED = re.compile(r"prepared-|inplace|^stats|horizons|vacuum-no-cleanup|deadlock-parallel|concurrently-toast|^cluster-|subxid|row-versions"
+                     r"|^timeouts")
 TUNING = re.compile(r"\bSET\s+(LOCAL\s+|SESSION\s+)?(deadlock_timeout|\w+_cost|\w+_parallel_\w+|parallel_\w+)\s*(=|to)\s*[^;]+", re.I)
 TOKEN = re.compile(r'#[^\n]*|\{[^}]*\}|\([^)]*\)|"(?:[^"]|"")*"|\w+')
 PATIENCE = 40   # seconds for a step that waits for no lock
