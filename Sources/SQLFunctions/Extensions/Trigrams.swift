@@ -33,7 +33,7 @@ package struct Trigrams {
     let letters = context.letters
     var word: [Unicode.Scalar] = [" ", " "]
     var isEscaped = false
-    for scalar in String(utf8: letters.lowercased(text)).unicodeScalars {
+    for scalar in String(verbatim: letters.lowercased(text)).unicodeScalars {
       try context.checkInterruptOccasionally()
       let isSpecial = isPattern && !isEscaped
       isEscaped = isSpecial && scalar == "\\"

@@ -33,7 +33,9 @@ package enum LegacyTextSearch {
       throw SQLError.unsupported("\(feature) in a definition of release 1.0", hint: "Create the definition again.")
     }
     let knowsOnlyASCII = call.context.letters == .ascii
-    let runs = call[1].string.unicodeScalars.split { ($0.isASCII || !knowsOnlyASCII) && !$0.isAlphanumeric }
+    let runs = String(verbatim: call[1].bytes).unicodeScalars.split {
+      ($0.isASCII || !knowsOnlyASCII) && !$0.isAlphanumeric
+    }
     try SQLLimits.checkArrayLength(runs.count)
     return try runs.map { (run: Substring.UnicodeScalarView) -> [UInt8] in
       try call.context.checkInterruptOccasionally()
