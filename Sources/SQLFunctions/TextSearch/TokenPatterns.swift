@@ -19,7 +19,7 @@ struct TokenPatterns {
     classes.append(.other)
     guard letters == .unicode, classes.contains(.letter) else { return }
     var offset = 0
-    for scalar in String(utf8: text).unicodeScalars {
+    for scalar in String(verbatim: text).unicodeScalars {
       let end = min(offset + UTF8.width(scalar), text.count)
       if !scalar.isASCII, !scalar.isAlphanumeric {
         let category = scalar.properties.generalCategory
