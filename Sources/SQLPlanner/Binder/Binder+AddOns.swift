@@ -26,9 +26,12 @@ extension Binder {
 
   /// Whether a qualified name means an aggregate for an extension's type, as `public.max` does for `citext`. A dump has such names.
   func isAggregateOfExtension(_ name: Syntax.Name, _ arguments: [Expression]) throws -> Bool {
-    guard arguments.count == 1, let provider = arguments[0].type.base.provider,
-      context.functions.named(name.name).contains(where: { $0.isAggregate(of: provider) })
-    else { return false }
+    guard arguments.count == 1, let provider = arguments[0].type.base.provider else { return false }
+    func isProvidedAggregate(_ function: Function) -> Bool {
+      guard case .aggregate = function.body else { return false }
+      return function.parameters.first?.provider == provider
+    }
+    guard context.functions.named(name.name).contains(where: isProvidedAggregate) else { return false }
     // The schema may have another name by now.
     guard !isInDefinition else { return true }
     guard names.reaches(provider, by: name) else { return false }
@@ -90,13 +93,6 @@ extension Deparser {
     guard !isStored, let provider = context.functions.provider(ofOperator: function) else { return function.name }
     let qualifier = context.cachedNames.qualifier(for: provider)
     return qualifier.isEmpty ? function.name : "OPERATOR(\(qualifier)\(function.name))"
-  }
-}
-
-extension Function {
-  fileprivate func isAggregate(of provider: BuiltInExtension) -> Bool {
-    guard case .aggregate = body else { return false }
-    return parameters.first?.provider == provider
   }
 }
 
