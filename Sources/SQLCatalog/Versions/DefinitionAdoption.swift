@@ -60,9 +60,11 @@ package struct DefinitionAdoption {
     }
   }
 
-  /// Returns the snapshot's catalog with the newer definitions. Throws XX001.
-  package func catalog() throws -> StoredCatalog {
-    let merged = try known.applying(objects.map { (.object($0.oid), $0.row?.bytes()) }, version: known.version)
+  /// Returns the snapshot's catalog with the newer definitions.
+  package func catalog() -> StoredCatalog {
+    var revision = StoredCatalog.Revision(of: known)
+    for object in objects { revision.share(object) }
+    let merged = revision.finish(version: known.version, isProvisional: false)
     var newer: Set<OID> = []
     var affected: Set<OID> = []
     for table in objects.compactMap(\.table) {

@@ -64,11 +64,19 @@ package final class StoredCatalog: Sendable {
       }
       let isUnchanged = update.row.map { old?.row?.matches($0) == true } ?? (old?.row == nil)
       guard !isUnchanged else { return }
-      let row = try update.row.map(decode)
-      size.add((row?.byteCount ?? 0) - (old?.row?.byteCount ?? 0), for: update.key)
+      replace(old, at: update.key, with: try update.row.map(decode))
+    }
+
+    /// Takes an object of another version. The two versions then share its row, which is counted once.
+    mutating func share(_ object: CatalogObject) {
+      replace(index[object.oid], at: .object(object.oid), with: object.row)
+    }
+
+    private mutating func replace(_ old: CatalogObject?, at key: CatalogKey, with row: CatalogRow?) {
+      size.add((row?.byteCount ?? 0) - (old?.row?.byteCount ?? 0), for: key)
       let decoded = row.map { CatalogObject(row: $0, $0.entry, among: index) }
-      if case .statistics(let oid) = update.key { statistics[oid] = decoded }
-      guard case .object(let oid) = update.key else { return }
+      if case .statistics(let oid) = key { statistics[oid] = decoded }
+      guard case .object(let oid) = key else { return }
       let new = decoded ?? StoredCatalog.empty.index[oid]
       index.set(new, for: oid)
       if old?.schema?.name != new?.schema?.name { renamedSchemas.append(oid) }

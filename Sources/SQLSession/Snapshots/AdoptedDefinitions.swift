@@ -58,6 +58,6 @@ final class AdoptedDefinitions {
     guard let adoption = DefinitionAdoption(of: tables, from: latest, into: known),
       !isOneCall || adoption.removesNothing, try reads?.areKept(by: latest, of: adoption.changedTables) ?? true
     else { return nil }
-    return try adoption.catalog()
+    return adoption.catalog()
   }
 }
