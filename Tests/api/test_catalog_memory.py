@@ -103,6 +103,31 @@ class Definitions(CatalogCase):
         self.cluster.wait(lambda: self.gauge("catalog_memory") < 8 * MIB, "the old versions are released")
         self.assertEqual(self.define(self.eve, LARGE_DEFINITIONS["function"], range(20, 22)), [])
 
+    def test_replacements_of_the_same_size_cannot_retain_old_versions_without_limit(self):
+        self.connect().execute("create schema eve authorization eve")
+        eve = self.login("eve", "filestore")
+        replace = LARGE_DEFINITIONS["function"].replace("create", "create or replace")
+        holders = []
+        while (outcome := self.define(eve, replace, range(17), f"repeat('{len(holders)}', 200000)")) == []:
+            self.assertLess(len(holders), 9)
+            holders.append(self.login("eve", "filestore"))
+            holders[-1].execute("begin isolation level repeatable read; select count(*) from pg_namespace")
+        self.assertEqual(outcome, "53200")
+        self.assertEqual(self.outcome(eve, "drop function o0"), [])
+
+    def test_the_reserve_for_small_changes_does_not_limit_truncate_or_a_superuser(self):
+        self.eve.execute("create table t (k int)")
+        self.assertEqual(self.define(self.eve, LARGE_DEFINITIONS["function"], range(40)), "53200")
+        self.assertEqual(self.define(self.eve, LARGE_DEFINITIONS["function"], range(100, 300), "repeat('x', 4000)"), "53200")
+        lengthen = "comment on function o%s is %L"
+        for step in (400, 1):
+            longer = f"concat(obj_description('o0'::regproc), repeat('x', {step}))"
+            self.assertEqual(self.define(self.eve, lengthen.replace("o%s", "o0 /* %s */"), range(2000), longer), "53200")
+        rename = "alter table t rename to a_much_longer_name_than_before"
+        self.assertEqual(self.outcome(self.eve, rename), "53200")
+        self.assertEqual(self.outcome(self.connect(dbname="full_one"), rename), [])
+        self.assertEqual(self.outcome(self.eve, "truncate a_much_longer_name_than_before"), [])
+
     def test_many_databases_of_one_owner_affect_only_that_owner(self):
         names = [f"mine{number}" for number in range(5)]
         self.create_owner("greedy", *names)

@@ -7,8 +7,7 @@
 //
 // # Invariants
 //
-// 1. The size of a catalog never prevents loading it, and a change that adds nothing is never rejected. So objects can be dropped from a
-//    database that is over its limit.
+// 1. The size of a catalog never prevents loading it or dropping an object, also in a database that is over its limit.
 // 2. Only the memory of a database itself, or of the other databases of its owner, can make one of its statements fail.
 
 import FSSQLCatalog

@@ -33,12 +33,14 @@ final class CatalogGrowth {
   ) throws {
     let bytes = json.map(CatalogRow.byteCount(ofJSON:)) ?? 0
     let growth = bytes - (unloaded[key] ?? catalog.byteCount(of: key))
-    if growth > 0, case .object(let oid) = key {
-      let isSmall = catalog.hasObject(oid) && (growth <= Self.smallChangeBytes || catalog.byteCount(of: key) == 0)
-      let limit = isSmall ? limitForSmallChanges : budget.definitionBytesMax
-      try check(catalog.size.definitions + unloadedGrowth.definitions + growth, against: limit)
-      if !isSmall { try budget.admit(.definition, of: database, in: session) }
-      checked = checked.map { (min($0.limit, limit), $0.version) } ?? (limit, catalog.version)
+    if json != nil, case .object(let oid) = key {
+      if let limit = limit(forGrowing: oid, by: growth, in: catalog, session) {
+        try check(catalog.size.definitions + unloadedGrowth.definitions + growth, against: limit)
+        checked = checked.map { (min($0.limit, limit), $0.version) } ?? (limit, catalog.version)
+      }
+      // A replacement of the same size needs memory too, for as long as any session retains the old version.
+      let isRemoval = session.statement.freesSpace && growth < 0
+      if !isRemoval { try budget.admit(.definition, of: database, in: session) }
     }
     try memory.resize(to: memory.bytes + bytes - (written[key] ?? 0))
     undoLog.append((position, key, written.updateValue(bytes, forKey: key)))
@@ -46,9 +48,17 @@ final class CatalogGrowth {
     unloadedGrowth.add(growth, for: key)
   }
 
-  /// Small changes can use a reserve, also in a database that was already over its limit when the node first loaded it.
-  private var limitForSmallChanges: Int {
-    max(budget.definitionBytesMax, database.firstDefinitionBytes) + budget.definitionBytesMax / 16
+  /// Returns the size that all definitions may have after this write, or nil if the write is always allowed.
+  ///
+  /// Small changes can use a reserve, also in a database that was already over its limit when the node first loaded it. Any user can
+  /// use that reserve up, so it does not limit drops, TRUNCATE or a superuser.
+  private func limit(forGrowing oid: OID, by growth: Int, in catalog: StoredCatalog, _ session: SessionState) -> Int? {
+    guard growth > 0 else { return nil }
+    let isSmall =
+      catalog.hasObject(oid) && (growth <= Self.smallChangeBytes || catalog.byteCount(of: .object(oid)) == 0)
+    guard isSmall else { return budget.definitionBytesMax }
+    guard !session.statement.freesSpace, !session.access.isKnownSuperuser else { return nil }
+    return max(budget.definitionBytesMax, database.firstDefinitionBytes) + budget.definitionBytesMax / 16
   }
 
   private func check(_ bytes: Int, against limit: Int) throws {
