@@ -29,8 +29,18 @@ import Testing
     }
   }
 
+  @Test func nullIfKeepsItsOldTypeInDefinitionsBeforeClusterVersion3() {
+    let node = MemoryNode(isFinalized: false)
+    node.raiseClusterVersion(to: .second)
+    node.run("create table t (a smallint check (100 / nullif(a, 0) > 0)); create index on t (nullif(a, 0))")
+    node.run("create view old as select nullif(a, 0) n from t; insert into t values (1)")
+    node.raiseClusterVersion(to: .third)
+    node.run("create view new as select nullif(a, 0) n from t")
+    #expect(node.run("select pg_typeof(old.n), pg_typeof(new.n) from old, new") == ["integer|smallint"])
+    #expect(node.run("insert into t values (-1)") == ["ERROR 23514"])
+  }
+
   @Test(arguments: [
-    "create view n as select nullif(a, 0) from t", "create index on t (nullif(a, 0))",
     "create view n as select (a, a) = (select 1, 2) from t", "create policy n on t using ((a, a) > (select 1, 2))",
     "create function n() returns pg_lsn return pg_lsn('0/1')", "create view n as select t::pair from t",
   ])

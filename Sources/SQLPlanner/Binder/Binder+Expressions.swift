@@ -72,7 +72,7 @@ extension Binder {
     case .inList(let value, let list, let isNegated):
       return try inList(bound(value), list.map(bound), isNegated: isNegated, in: scope)
     case .isDistinct(let left, let right): return try isDistinct(bound(left), bound(right))
-    case .nullIf(let left, let right): return try nullIf(bound(left), bound(right))
+    case .nullIf(let left, let right): return try nullIf(bound(left), bound(right), in: scope)
     case .and(let operands): return Expression(.and, try operands.map { try truth($0, "AND") }, type: .bool)
     case .or(let operands): return Expression(.or, try operands.map { try truth($0, "OR") }, type: .bool)
     case .not(let operand): return Expression(.not, [try truth(operand, "NOT")], type: .bool)
@@ -344,15 +344,14 @@ extension Binder {
 
   /// The result is the first operand, in the type that PostgreSQL's `=` takes. For some pairs of types, such as `date` and
   /// `timestamptz`, PostgreSQL has an operator and FileStore converts an operand. That conversion serves only the comparison.
-  private func nullIf(_ left: Expression, _ right: Expression) throws -> Expression {
+  private func nullIf(_ left: Expression, _ right: Expression, in scope: Scope) throws -> Expression {
     let test = try equality(left, right, in: "NULLIF")
     var value = test.arguments[0].withoutCollationKey
-    if value.type != left.type, left.type != .unknown, test.routine == nil, !followsPreviousRelease {
+    if value.type != left.type, left.type != .unknown, test.routine == nil,
+      !followsPreviousRelease, !definesForPreviousRelease(in: scope)
+    {
       let operators = PostgresBuiltins.resolve("=", [left.type.base, right.type.base])
-      if operators.count == 1, operators[0].parameters[0] == left.type {
-        value = left
-        try noteNewConstruct("NULLIF of \(left.type.displayName) and \(right.type.displayName)")
-      }
+      if operators.count == 1, operators[0].parameters[0] == left.type { value = left }
     }
     return Expression(.nullIf, [value, test], type: value.type.base, modifier: value.modifier)
   }

@@ -105,6 +105,12 @@ extension Binder {
   /// Whether the text that is being bound was stored before cluster version 3. It keeps the types that release 1.1 gave it.
   var followsPreviousRelease: Bool { view != nil && view?.resolution == nil }
 
+  /// Whether a new definition is being bound that nodes of release 1.1 may have to read. It gets the types that they will give it.
+  func definesForPreviousRelease(in scope: Scope) -> Bool {
+    if let activeRecorder { return !activeRecorder.storesResolution }
+    return scope.level.clause.isStored && !isBindingStored && context.clusterVersion < .third
+  }
+
   /// Notes a construct that release 1.1 cannot bind, or binds to another type. Throws 55000 if it is part of a new view, policy or
   /// standard body that nodes of that release may still have to read.
   func noteNewConstruct(_ description: @autoclosure () -> String) throws {

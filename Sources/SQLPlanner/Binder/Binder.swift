@@ -17,6 +17,8 @@ package final class Binder {
     case mergeCondition = "MERGE WHEN conditions", copyCondition = "COPY FROM WHERE conditions"
 
     var allowsAggregates: Bool { self == .select || self == .having || self == .window }
+    /// Whether an expression in this clause becomes a `StoredExpression`.
+    var isStored: Bool { [.check, .defaultValue, .index, .trigger, .generation, .publication].contains(self) }
     var allowsSubqueries: Bool {
       ![
         .check, .defaultValue, .parameter, .index, .transform, .trigger, .generation, .callArgument, .copyCondition,
