@@ -51,7 +51,7 @@ SKIPPED = re.compile(r"prepared-|inplace|^stats|horizons|vacuum-no-cleanup|deadl
                      r"|^timeouts")
 TUNING = re.compile(r"\bSET\s+(LOCAL\s+|SESSION\s+)?(deadlock_timeout|\w+_cost|\w+_parallel_\w+|parallel_\w+)\s*(=|to)\s*[^;]+", re.I)
 TOKEN = re.compile(r'#[^\n]*|\{[^}]*\}|\([^)]*\)|"(?:[^"]|"")*"|\w+')
-PATIENCE = 40   # seconds for a step that waits for no lock
+STEP_TIMEOUT = 40   # seconds for a step that waits for no lock
 GRACE = 2       # seconds for a wait that is expected to end
 PERMUTATIONS_MAX = 1000
 
@@ -161,7 +161,7 @@ class Connection:
     def run(self, text):
         outcome = Outcome()
         self.send(text, outcome)
-        if not self.finish(10 * PATIENCE):
+        if not self.finish(10 * STEP_TIMEOUT):
             raise TimeoutError(text)
         return outcome
 
@@ -204,7 +204,7 @@ class Side:
                 outcome.waited = True
                 if time.monotonic() - began >= grace:
                     return
-            elif time.monotonic() - began > PATIENCE:
+            elif time.monotonic() - began > STEP_TIMEOUT:
                 raise TimeoutError("a step neither ends nor waits for a lock")
         outcome.ended = position
         outcome.waited &= position != outcome.began
@@ -238,7 +238,7 @@ class Side:
             for s in 2 * list(range(len(self.sessions))):
                 if self.sessions[s].outcome:
                     advance(s, position, grace(s, position))
-        deadline, done = time.monotonic() + PATIENCE, set()
+        deadline, done = time.monotonic() + STEP_TIMEOUT, set()
         while len(done) < len(self.sessions):
             for s, session in enumerate(self.sessions):
                 advance(s, len(names), 0.1)

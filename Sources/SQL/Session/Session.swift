@@ -419,7 +419,7 @@ package final class Session {
     }
   }
 
-  /// If a statement is FETCH or MOVE on a portal, starts that portal and turns it into a cursor, which goes on streaming its rows.
+  /// If a statement is FETCH or MOVE on a portal, starts that portal and turns it into a cursor, which continues streaming its rows.
   @inline(never) private func convertPortal(fetchedBy fetch: PreparedStatement) throws {
     guard case .cursor(.fetch(let name, _, _))? = fetch.utility, let portal = portal(named: name) else { return }
     try portal.checkCanBeCursor(named: name)

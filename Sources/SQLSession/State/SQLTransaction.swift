@@ -193,7 +193,7 @@ package final class SQLTransaction {
   /// Adds the adopted definitions and the temporary objects to `stored`.
   @inline(__always) private func addLayers() {
     if adopted != nil {
-      // Preparing a statement may have adopted them for a snapshot that has been given up.
+      // Preparing a statement may have adopted them for a snapshot that has been released.
       if adopted?.transaction != storage.beginTimestamp { adopted = nil }
       stored = adopted?.catalog ?? stored
     }

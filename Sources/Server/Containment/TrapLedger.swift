@@ -90,7 +90,7 @@ final class TrapLedger: Sendable {
   }
 
   /// The error for a role that is refused. After 57P03, libpq tries its next host.
-  static func refusal(of owner: TrapOwner) -> SQLError {
+  static func rejection(of owner: TrapOwner) -> SQLError {
     SQLError(
       .cannotConnectNow, "too many statements of role \"\(owner.field.value)\" have failed with an internal error",
       detail: "This node refuses the role until it is restarted.",
@@ -99,7 +99,7 @@ final class TrapLedger: Sendable {
 
   /// The same for a request over HTTP or gRPC.
   static func problem(refusing owner: TrapOwner) -> Problem {
-    Problem(.notReady, Problem(refusal(of: owner)).detail, retry: .elsewhere)
+    Problem(.notReady, Problem(rejection(of: owner)).detail, retry: .elsewhere)
   }
 
   // MARK: - Reports

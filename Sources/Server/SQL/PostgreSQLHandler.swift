@@ -315,7 +315,7 @@ final class PostgreSQLHandler {
           engine: engine, user: request.user, credential: credential, request: request, key: key)
       }
     } catch .refused(let owner) {
-      throw TrapLedger.refusal(of: owner)
+      throw TrapLedger.rejection(of: owner)
     } catch { throw SQLError(.tooManyConnections, "could not start a session: \(error)") }
     sendHandshakeOutput(state, connection)
     state.handshake = nil

@@ -35,7 +35,7 @@ final class SQLSessions {
     var description: String {
       switch self {
       case .system(let error): "\(error)"
-      case .refused(let owner): TrapLedger.refusal(of: owner).message
+      case .refused(let owner): TrapLedger.rejection(of: owner).message
       }
     }
   }

@@ -48,7 +48,7 @@ final class SessionFiber: @unchecked Sendable {
   private(set) var parent: SessionID?
   /// Whether the session or one of its helpers has trapped. Only the lane uses it.
   private(set) var hasTrapped = false
-  /// Whether the node may have committed something of which the client has not been told.
+  /// Whether the node may have committed something of which the client has not been notified.
   private var hasRequestedCommit = false
   /// Whether the session has served all its input, and so has nothing to cancel.
   private var isIdle = false

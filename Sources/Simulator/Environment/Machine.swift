@@ -82,7 +82,7 @@ final class Machine {
   var turnsSinceWalk: UInt64 = 0
   /// The number of entries at that check.
   var walkLength: UInt64 = 0
-  /// When the node is next told its CPU use.
+  /// When the CPU use is next reported to the node.
   var loadMeasurementAt = Instant.zero
 
   init(index: Int, nodes: Int, lanes: Int, driftPerMillion: Int64, clockOffset: UInt64) {
