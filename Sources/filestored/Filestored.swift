@@ -32,6 +32,8 @@ struct Filestored: ParsableCommand {
   @Option(help: "Number of event loop threads. The default is the number of available CPUs.") var cores: String?
   @Option(help: "Pin threads to cores: on or off.") var pin: String?
   @Option(help: "Memory budget of the whole process, such as 4GiB.") var memory: String?
+  @Option(help: "Memory for the definitions and statistics of all SQL databases, such as 256MiB.")
+  var catalogMemory: String?
   @Option(help: "Maximum number of client connections.") var connections: String?
   @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
@@ -81,6 +83,7 @@ struct Filestored: ParsableCommand {
     let given: [(Setting, String?)] = [
       (.cluster, cluster), (.node, node), (.address, address), (.data, data), (.ca, ca), (.certificate, certificate),
       (.key, key), (.peers, peers), (.cores, cores), (.pin, pin), (.memory, memory),
+      (.catalogMemory, catalogMemory),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize), (.device, device),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
