@@ -5,6 +5,7 @@ import contextlib
 import functools
 import json
 import os
+import pathlib
 import random
 import shutil
 import signal
@@ -152,7 +153,8 @@ class Cluster:
             process.send_signal(signal.SIGCONT)
             process.kill()
             process.wait()
-        traps = [line for node in range(1, len(self.ports) + 1) for line in self.contained_traps(node)]
+        nodes = [int(log.parent.name[1:]) for log in pathlib.Path(self.path).glob("n[0-9]*/out")]
+        traps = [line for node in nodes for line in self.contained_traps(node)]
         bugs = [line for line in traps if "injected=true" not in line and '"injected":"true"' not in line]
         if keep:
             print(f"logs: {self.path}/n*/out")
