@@ -51,6 +51,8 @@ final class ShardActivity {
   private var measuredAt = Instant.zero
   private var keySampler = KeySampler()
   private(set) var utilization = LaneUtilization()
+  /// If false, every load falls to zero. For tests.
+  var countsLoad = true
 
   init(lane: Lane) {
     precondition(lane.settings.placement.loadSamplePeriod.nonzeroBitCount == 1, "the period is a power of two")
@@ -155,6 +157,7 @@ final class ShardActivity {
     let milliseconds = UInt64((lane.now - measuredAt).wholeMilliseconds)
     measuredAt = lane.now
     for replica in busy {
+      if !countsLoad { (replica.place.requests, replica.place.kibibytes, replica.place.remoteRequests) = (0, 0, 0) }
       let work = UInt64(replica.place.requests) + UInt64(replica.place.kibibytes)
       replica.place.load = replica.place.load / 2 + UInt32(clamping: work * 1000 / milliseconds) / 2
       let remoteLoad = UInt32(clamping: UInt64(replica.place.remoteRequests) * 1000 / milliseconds)

@@ -26,7 +26,7 @@ extension Simulation {
       machine.crashesAt = nil
       machine.stallsAt = nil
       machine.pausedUntil = .zero
-      restoreTimeouts(of: machine)
+      restoreLimits(of: machine)
     }
     for machine in machines where machine.isUp { resume(machine) }
     // The remaining planned faults are skipped, but scheduled restarts still happen.
@@ -34,7 +34,11 @@ extension Simulation {
   }
 
   /// Some seeds presume a coordinator lost before its first report is due. They could abort every attempt of a transaction.
-  func restoreTimeouts(of machine: Machine) { machine.node?.setSilentChecksMax(TransactionSettings().silentChecksMax) }
+  func restoreLimits(of machine: Machine) {
+    machine.node?.setSilentChecksMax(TransactionSettings().silentChecksMax)
+    // At the minimal thresholds, the cluster's own polls count as load, and would be balanced for ever.
+    if traits.hasMinimalLoadThresholds { machine.node?.stopCountingLoad() }
+  }
 
   func settle() {
     sql?.waitForRemovedNodes()

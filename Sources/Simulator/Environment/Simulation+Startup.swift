@@ -88,7 +88,7 @@ extension Simulation {
       let files = DiskFiles(machine.disk)
       let (node, identity, boots, boot) = try open(machine, files)
       machine.node = node
-      if isHealing { restoreTimeouts(of: machine) }
+      if isHealing { restoreLimits(of: machine) }
       machine.disk.install(Simulation.bootsName, boots.encoded())
       machine.boots = boots
       if machine.node?.beganWithSnapshot == true { counters.count(.startWithSnapshot) }
