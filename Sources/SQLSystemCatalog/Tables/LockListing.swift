@@ -138,6 +138,7 @@ extension LockMode {
     case .keyShare: .accessShare
     case .share: .keyShare
     case .noKeyUpdate: .exclusive
+    case .exclusive: .update
     default: self
     }
   }
