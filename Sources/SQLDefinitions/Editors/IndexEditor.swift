@@ -124,7 +124,7 @@ struct IndexEditor {
   static func check(_ rule: IndexRule) throws {
     let index = rule.index
     let method = rule.index.method.rawValue
-    guard (rule.keys + rule.predicate).allSatisfy(\.isImmutable) else {
+    guard (rule.keys + rule.predicate).allSatisfy(\.isAllowedInKey) else {
       throw SQLError(.invalidObjectDefinition, "functions in index expression must be marked IMMUTABLE")
     }
     let isOrdered = index.columns.contains { $0.isDescending || $0.nullsFirst }

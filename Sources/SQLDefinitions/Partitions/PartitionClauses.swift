@@ -78,7 +78,7 @@ struct PartitionClauses {
     guard type.isStorable else {
       throw SQLError(.invalidTableDefinition, "a partition key cannot have the pseudo-type \(type.displayName)")
     }
-    guard value.isImmutable else {
+    guard value.isAllowedInKey else {
       throw SQLError(.invalidObjectDefinition, "functions in partition key expression must be marked IMMUTABLE")
     }
     guard !value.freeColumns.isEmpty else {

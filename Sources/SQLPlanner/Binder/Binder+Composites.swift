@@ -17,6 +17,34 @@ extension Binder {
     return type.isDomain ? try checkingDomains(of: value, as: type) : value
   }
 
+  /// Removes COLLATE from the string literals that a cast converts to types without a collation. They are then read as constants
+  /// of those types, and not converted from `text` at run time with the settings of whoever uses a stored definition.
+  func exposingLiterals(_ operand: Syntax.Expression, castTo type: SQLType) throws -> Syntax.Expression {
+    var result = operand
+    switch operand.kind {
+    case .collate(let inner, let name):
+      guard Collation(of: type) == nil else { return operand }
+      try StackGuard.check()
+      result = try exposingLiterals(inner, castTo: type)
+      guard case .string = result.kind else { return operand }
+      _ = try CollationBinder(self).collation(named: name, at: operand.location)
+    case .array(let items):
+      guard let element = type.element else { return operand }
+      try StackGuard.check()
+      result.kind = .array(
+        try items.map { (item: Syntax.Expression) -> Syntax.Expression in
+          if case .array = item.kind { return try exposingLiterals(item, castTo: type) }
+          return try exposingLiterals(item, castTo: element)
+        })
+    case .row(let items):
+      guard let fields = type.base.fields, fields.count == items.count else { return operand }
+      try StackGuard.check()
+      result.kind = .row(try zip(items, fields).map { try exposingLiterals($0, castTo: $1.type) })
+    default: break
+    }
+    return result
+  }
+
   /// Throws 42846 or 0A000.
   func cast(_ value: Expression, to type: SQLType, modifier: Int32) throws -> Expression {
     guard type != .unknown || value.type == .unknown,

@@ -98,7 +98,7 @@ extension Binder {
         newFunction = exchange(&name.name.name, with: "int8")
       }
       let (type, modifier) = try resolve(name)
-      return try cast(operand, to: type, modifier: modifier, in: scope)
+      return try cast(exposingLiterals(operand, castTo: type), to: type, modifier: modifier, in: scope)
     case .collate(let operand, let name):
       var value = try resolvingUnknown(bound(operand))
       try Collation.check(appliesTo: value.type)

@@ -54,6 +54,9 @@ package final class Binder {
   var hasTransientValues = false
   /// Set while the text of a new view, policy or standard body is bound.
   package var recorder: DefinitionRecorder?
+  /// Whether some index must match the target of ON CONFLICT. False while the body of a new routine is checked, because a dump
+  /// adds the keys after the routines. Such a plan must not be run.
+  package var requiresArbiter = true
   /// The name of a called function that release 1.0 lacks.
   var newFunction: String?
   var volatileCalls = VolatileCalls()

@@ -194,6 +194,16 @@ package struct Expression: Equatable {
   /// Whether the result depends only on the values of the columns.
   package var isImmutable: Bool { !contains { $0.subquery != nil || $0.dependsOnSession } }
 
+  /// Whether the expression can be part of an index or a partition key. The text of `money` or of an array is stable in
+  /// PostgreSQL. Explicit casts of these remain allowed, because release 1.1 has stored keys with them.
+  package var isAllowedInKey: Bool {
+    isImmutable
+      && !contains { (node: Expression) -> Bool in
+        guard node.appliedFunction?.traits.contains(.castsToText) == true else { return false }
+        return node.arguments.contains { $0.type.base == .money || $0.type.base.isPlainArray }
+      }
+  }
+
   /// Whether this node itself is a stable or volatile operation.
   package var dependsOnSession: Bool {
     if case .cast = operation { return Cast.isStable(from: arguments[0].type, to: type) }

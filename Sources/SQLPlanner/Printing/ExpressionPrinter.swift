@@ -56,6 +56,9 @@ struct ExpressionPrinter {
     case .column, .parameter: return printer.routine == nil ? nil : try bound().replacing(parameter)
     case .call(let call): return try self.call(call)
     case .conditional(.some, _, _): return simpleCase(try bound())
+    case .field(let record, let name?):
+      guard case .row = record.kind else { return nil }
+      return try field(named: name, ofConstructor: bind(record))
     case .grouping(let keys):
       return placeholder("GROUPING(\(try printer.list(keys.map(bind))))", .call, like: Expression(.null, type: .int4))
     case .exists(let query):
@@ -74,6 +77,15 @@ struct ExpressionPrinter {
       return try comparison(symbol, operands[0], query, isAll: nil)
     default: return nil
     }
+  }
+
+  /// The binder keeps only the selected field, but an aggregate or a set-returning function in another one changes the result.
+  private func field(named name: String, ofConstructor row: Expression) throws -> Expression {
+    let value = try binder.field(named: name, of: row)
+    // A placeholder cannot stand for a value whose type or fields are yet to be resolved.
+    guard value.type != .unknown, value.type != .record else { return value }
+    let text: String = try printer.text(row)
+    return placeholder("(\(text)).\(Quoting.identifier(name))", .call, like: value)
   }
 
   /// A parameter is qualified wherever a column could hide it.

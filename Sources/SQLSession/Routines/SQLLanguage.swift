@@ -99,7 +99,10 @@ private final class SQLBody: CompiledRoutine {
     for statement in list {
       columns = nil
       guard statement.kind != .utility, let syntax = statement.syntax else { continue }
-      columns = try statements.binding(statement, SQLArguments(signature, values: [])) { try $0.bind(syntax).result }
+      columns = try statements.binding(statement, SQLArguments(signature, values: [])) { binder in
+        binder.requiresArbiter = false
+        return try binder.bind(syntax).result
+      }
     }
     if routine.result != .void { _ = try conversion(from: columns) }
   }

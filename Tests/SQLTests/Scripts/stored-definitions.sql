@@ -278,3 +278,28 @@ select max, pg_get_viewdef('last_word') from last_word
 > B| SELECT stored_extension.max(words.w) AS max\n   FROM words\n  WHERE (words.w OPERATOR(stored_extension.<>) 'A'::stored_extension.citext);
 drop schema stored_a, stored_c, stored_extension cascade
 > DROP SCHEMA
+-- A literal under COLLATE is still a literal.
+set timezone = 'Asia/Tokyo'
+> SET
+create view collated_limit as select cast('2030-01-01' collate "C" as timestamptz) as a, array['2030-01-01' collate "C"]::timestamptz[] as b
+> CREATE VIEW
+set timezone = 'UTC'
+> SET
+select a = '2029-12-31 15:00+00', b[1] = a from collated_limit
+> t|t
+-- A field of a row constructor is printed with the other fields.
+create view first_field as select (row(1, count(*))).f1 from collated_limit
+> CREATE VIEW
+select pg_get_viewdef('first_field') like '%count(*)%'
+> t
+-- A standard body needs its arbiter only when it runs.
+create table late_key (k int)
+> CREATE TABLE
+create procedure add_late() begin atomic insert into late_key values (1) on conflict (k) do nothing; end
+> CREATE PROCEDURE
+call add_late()
+> ERROR 42P10
+alter table late_key add primary key (k)
+> ALTER TABLE
+call add_late()
+> CALL

@@ -16,3 +16,8 @@ select right(joined(v order by v), 3) from tenants
 -- Thresholds follow the collation.
 select width_bucket('B' collate "en-x-icu", array['a', 'c']), width_bucket('B' collate "C", array['a', 'c'])
 > 1|0
+-- The text of money is not immutable.
+create table prices (s text, m money)
+> CREATE TABLE
+create index on prices ((s || m))
+> ERROR 42P17
