@@ -159,10 +159,15 @@ __attribute__((noinline)) void fs_critical_leave(void) { critical_depth--; }
 // lock, and every later user of the variable would wait for an abandoned initializer forever.
 extern void __real_swift_once(void *token, void (*initializer)(void *), void *argument);
 
-void __wrap_swift_once(void *token, void (*initializer)(void *), void *argument) {
+__attribute__((noinline)) static void initialize_once(void *token, void (*initializer)(void *), void *argument) {
   fs_critical_enter();
   __real_swift_once(token, initializer, argument);
   fs_critical_leave();
+}
+
+void __wrap_swift_once(void *token, void (*initializer)(void *), void *argument) {
+  // Swift calls this at every access. On Linux, the runtime's token is a 32-bit futex that is negative once the initializer has run.
+  if (__atomic_load_n((int32_t *)token, __ATOMIC_ACQUIRE) >= 0) initialize_once(token, initializer, argument);
 }
 
 // Leaves space for the red zone of the frame that has trapped, and is a multiple of the stack's alignment.

@@ -155,6 +155,8 @@ struct RequestTable {
   private struct Slot {
     var generation: UInt64
     var request: PendingRequest?
+    /// The size of the request's operation.
+    var bytes = 0
   }
 
   private var slots: [Slot] = []
@@ -192,6 +194,7 @@ struct RequestTable {
       slots.append(Slot(generation: 1, request: nil))
     }
     slots[slot].request = request
+    slots[slot].bytes = size
     count += 1
     bytes += size
     return handle(slot)
@@ -267,7 +270,7 @@ struct RequestTable {
     slots[handle.slot].generation &+= 1
     free.append(handle.slot)
     count -= 1
-    bytes -= request.operation.byteCount
+    bytes -= slots[handle.slot].bytes
     partialBytes -= request.partial?.body.count ?? 0
     return request
   }

@@ -65,7 +65,10 @@ final class ShardClient {
     if lane.tracer.current == nil, lane.now < deadline, let response = directReads.response(to: request) {
       return lane.tasks.soon { done(.success(response)) }
     }
-    start(.shard(request), until: deadline, .response(done))
+    // Routing an `Operation` copies the request, and most tables have only one shard.
+    let table = request.table
+    let shard = lane.catalog.hasTable(table) && !lane.catalog.isSplit(table) ? lane.catalog.firstShard(of: table) : nil
+    start(.shard(request), in: shard, until: deadline, .response(done))
   }
 
   /// Executes an operation, and repeats it while the node is overloaded or not ready.
@@ -73,14 +76,15 @@ final class ShardClient {
     start(operation, until: deadline, .reply(done))
   }
 
-  private func start(_ operation: Operation, until deadline: Instant, _ handler: Call.Handler) {
+  private func start(_ operation: Operation, in shard: ShardID? = nil, until deadline: Instant, _ handler: Call.Handler)
+  {
     let span = lane.tracer.current
     lastCall += 1
     calls[lastCall] = Call(operation, deadline: deadline, span: span, handler)
     router.admit(
       PendingRequest(
         origin: .call(lastCall, isEssential: Self.isEssential(operation)), deadline: deadline,
-        shard: replicaSet.shard(of: operation), operation: operation,
+        shard: shard ?? replicaSet.shard(of: operation), operation: operation,
         stage: .waitingForLeader), under: span)
   }
 

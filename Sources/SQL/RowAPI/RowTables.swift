@@ -110,16 +110,21 @@ struct UserCache<Value> {
   private var policyVersion: [UInt8]?
   /// Never iterated.
   private var values: [Name: Value] = [:]
+  /// The entry that was set last. Most sessions serve one user, whose name then needs no hashing.
+  private var latest: (user: Name, value: Value)?
 
   private static var usersMax: Int { 64 }
 
   func value(for user: String, in policy: AccessPolicy) -> Value? {
-    policy.version == policyVersion ? values[Name(user)] : nil
+    guard policy.version == policyVersion else { return nil }
+    if let latest, latest.user == Name(user) { return latest.value }
+    return values[Name(user)]
   }
 
   mutating func set(_ value: Value, for user: String, in policy: AccessPolicy) {
     if policy.version != policyVersion || values.count == Self.usersMax { values = [:] }
     policyVersion = policy.version
     values[Name(user)] = value
+    latest = (Name(user), value)
   }
 }

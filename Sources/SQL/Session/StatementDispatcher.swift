@@ -293,25 +293,28 @@ final class StatementDispatcher {
       transaction.hasDirectoryOfSnapshot = transaction.storage.isolation != .readCommitted
     }
     try transaction.prepare(for: plan)
-    var result = StatementResult(tag: statement.kind == .insert ? "INSERT 0" : plan.verb)
-    result.columns = plan.result
-    result.countsRows = plan.result != nil
+    // The result is assembled last, because returning a variable would copy it.
+    var tag = CommandTag(statement.kind == .insert ? "INSERT 0" : plan.verb)
+    let columns = plan.result
+    var pending: Batch?
+    var started: Execution?
     do {
-      try statement.check(plan.procedure.map { $0.resultColumns } ?? plan.result)
+      try statement.check(plan.procedure.map { $0.resultColumns } ?? columns)
       let query = CachedQuery.make(statement, plan, parameters: parameters, session)
       if let rows = try query?.find() {
         session.statement.counters.cacheHits = 1
+        var result = StatementResult(tag, columns: columns)
         result.fetch = rows.next
         return result
       }
       let execution = try statement.start(plan, parameters: parameters, session)
       if let query { execution.collector = query }
-      result.execution = execution
-      if !result.countsRows {
+      started = execution
+      if columns == nil {
         session.statement.counters.rows = execution.count
-        result.tag.count = execution.count
+        tag.count = execution.count
       } else if let rowsWanted {
-        result.pending = try execution.next(rowsWanted)
+        pending = try execution.next(rowsWanted)
       }
     } catch let error as SQLError where error.mayStemFromOldCatalog {
       // A default or a constraint is evaluated before the first request has checked the catalog.
@@ -320,7 +323,7 @@ final class StatementDispatcher {
     }
     try transaction.checkPreconditions()
     if rowsWanted == nil, plan.usesCatalog { try transaction.storage.takeSnapshot() }
-    return result
+    return StatementResult(tag, columns: columns, pending: pending, execution: started)
   }
 
   private func explain(_ statement: PreparedStatement, _ options: [Syntax.Option], _ parameters: [Datum]) throws

@@ -104,7 +104,8 @@ package final class Sequences {
 
   /// Returns the definition in `row`, which is the latest descriptor of a sequence. Throws 42P01 if that is nil.
   private func update(_ known: Resolved, to row: [UInt8]?, _ session: SessionState) throws -> Resolved {
-    guard row != known.row else { return known }
+    if let row, let stored = known.row, row.hasSameBytes(as: stored) { return known }
+    guard row != nil || known.row != nil else { return known }
     let oid = known.descriptor.oid
     let transaction = session.transaction
     guard let row, case .sequence(let descriptor) = try transaction.stored.decode(row, of: oid) else {
@@ -138,8 +139,8 @@ package final class Sequences {
     let keepsLock = oid.isTemporary || !session.transaction.locksDetachedTable
     var sequence = try keepsLock ? lock(oid, session) : resolve(oid, session)
     if checksPrivilege { try authorizeNext(sequence, session) }
-    var stock =
-      cached.removeValue(forKey: sequence.descriptor.counter) ?? (SequenceValues(after: nil, count: 0), sequence.rule)
+    let kept = cached.isEmpty ? nil : cached.removeValue(forKey: sequence.descriptor.counter)
+    var stock = kept ?? (SequenceValues(after: nil, count: 0), sequence.rule)
     if stock.values.count == 0 {
       let wanted = max(Int(min(sequence.descriptor.cache, Self.cachedMax)), expected + 1)
       let count = min(wanted, SequenceOperation.countMax)

@@ -138,6 +138,15 @@ package struct StatementResult {
   package init(_ tag: CommandTag) { self.tag = tag }
   package init(tag: String, count: Int? = nil) { self.tag = CommandTag(tag, count: count) }
 
+  /// The result of a plan. `columns` is nil if it returns no rows.
+  package init(_ tag: CommandTag, columns: [ResultColumn]?, pending: Batch? = nil, execution: Execution? = nil) {
+    self.tag = tag
+    self.columns = columns
+    self.pending = pending
+    self.execution = execution
+    countsRows = columns != nil
+  }
+
   package init(tag: String, columns: [String], rows: [[String]]) {
     self.tag = CommandTag(tag)
     self.columns = columns.map { ResultColumn(name: $0, type: .text) }

@@ -19,7 +19,7 @@ final class TransactionCoordinator {
   private let ids: TransactionIDSource
 
   /// Iterated only where the order does not matter, or followed by a sort.
-  private var active: [TransactionID: Transaction] = [:]
+  private var active: [TransactionKey: Transaction] = [:]
   private var ended = EndedTransactions()
   private(set) var memoryBytes = 0
 
@@ -43,9 +43,9 @@ final class TransactionCoordinator {
   var count: Int { active.count }
   /// Oldest first.
   var transactions: [Transaction] { active.values.sorted { $0.id.begin < $1.id.begin } }
-  var oldestBegin: Timestamp? { active.keys.lazy.map(\.begin).min() }
+  var oldestBegin: Timestamp? { active.keys.lazy.map(\.id.begin).min() }
   var oldestSnapshot: Timestamp? { active.values.lazy.compactMap(\.oldestSnapshot).min() }
-  func transaction(_ id: TransactionID) -> Transaction? { active[id] }
+  func transaction(_ id: TransactionID) -> Transaction? { active[TransactionKey(id)] }
   func end(of id: TransactionID) -> TransactionEnd? { ended[id] }
 
   /// See `Node.hasInteractiveTransactions`.
@@ -96,7 +96,7 @@ final class TransactionCoordinator {
     transaction.linkEpoch = lane.catalog.linkEpoch
     transaction.hasAllLockModes = lane.catalog.clusterVersion >= .second
     transaction.lockSpillThreshold = settings.lockSpillCount
-    active[id] = transaction
+    active[TransactionKey(id)] = transaction
     lane.hooks.startTransactionTimer()
     return transaction
   }
@@ -223,7 +223,7 @@ final class TransactionCoordinator {
   }
 
   private func finish(_ transaction: Transaction, _ end: TransactionEnd, then done: ((TransactionEnd) -> Void)? = nil) {
-    guard active.removeValue(forKey: transaction.id) != nil else { return }
+    guard active.removeValue(forKey: TransactionKey(transaction.id)) != nil else { return }
     transaction.end = end
     switch end {
     case .committed: lane.statistics.transactionsCommitted += 1

@@ -62,7 +62,7 @@ final class LockTable {
 
   private let locks: RowLocks
   private let counter: LockCounter
-  private(set) var holders: [TransactionID: Holder] = [:]
+  private(set) var holders: [TransactionKey: Holder] = [:]
   /// The result of the last lookup in `holders`. A transaction usually takes several locks in a row.
   private var recentHolder: Holder?
   private(set) var waiters: [RequestHandle: Waiter] = [:]
@@ -155,7 +155,7 @@ final class LockTable {
   /// Returns nil if the transaction has acquired no lock here.
   func holder(_ id: TransactionID) -> Holder? {
     if let recentHolder, recentHolder.id == id { return recentHolder }
-    guard let holder = holders[id] else { return nil }
+    guard let holder = holders[TransactionKey(id)] else { return nil }
     recentHolder = holder
     return holder
   }
@@ -200,7 +200,7 @@ final class LockTable {
       return holder
     }
     let holder = Holder(id)
-    holders[id] = holder
+    holders[TransactionKey(id)] = holder
     hasHadNewHolder = true
     recentHolder = holder
     return holder
@@ -313,7 +313,7 @@ final class LockTable {
   }
 
   func releaseAll(of id: TransactionID) {
-    guard let holder = holders.removeValue(forKey: id) else { return }
+    guard let holder = holders.removeValue(forKey: TransactionKey(id)) else { return }
     if recentHolder === holder { recentHolder = nil }
     while let lock = locks.revokeNewest(from: holder, in: nil) { settle(lock) }
   }
@@ -329,7 +329,7 @@ final class LockTable {
   }
 
   /// The transactions with locks, oldest first.
-  var sortedHolders: [TransactionID] { holders.keys.sorted { $0.begin < $1.begin } }
+  var sortedHolders: [TransactionID] { holders.keys.map(\.id).sorted { $0.begin < $1.begin } }
 
   func checkInvariants() {
     locks.checkInvariants(holders: holders.values)

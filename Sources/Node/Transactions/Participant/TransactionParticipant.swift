@@ -313,7 +313,7 @@ final class TransactionParticipant {
       }
       let locks = locks(of: replica)
       for id in locks.sortedHolders {
-        guard let holder = locks.holders[id] else { continue }
+        guard let holder = locks.holders[TransactionKey(id)] else { continue }
         noteAge(of: holder, in: replica)
         holder.silentChecks = isActive(id) ? 0 : holder.silentChecks + 1
         if holder.silentChecks > silentChecksMax { releaseEarly(id, in: replica) }
