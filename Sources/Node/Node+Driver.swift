@@ -80,7 +80,7 @@ extension Node {
   package func setSilentChecksMax(_ count: Int) { transactions.monitor.setSilentChecksMax(count) }
 
   /// From now on, reports no load for any shard. For tests.
-  package func stopCountingLoad() { activity.countsLoad = false }
+  package func stopCountingLoad() { activity.stopCountingLoad() }
 
   /// Adds the node's members to the body of `GET /v1/diagnostics`, and keeps keys being sampled for the next call.
   package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool, _ context: any WorkloadContext) {

@@ -51,8 +51,7 @@ final class ShardActivity {
   private var measuredAt = Instant.zero
   private var keySampler = KeySampler()
   private(set) var utilization = LaneUtilization()
-  /// If false, every load falls to zero. For tests.
-  var countsLoad = true
+  private var countsLoad = true
 
   init(lane: Lane) {
     precondition(lane.settings.placement.loadSamplePeriod.nonzeroBitCount == 1, "the period is a power of two")
@@ -65,6 +64,9 @@ final class ShardActivity {
     replica.place.isChanged = true
     changed.append(replica)
   }
+
+  /// Lets every load fall to zero. For tests.
+  func stopCountingLoad() { countsLoad = false }
 
   func noteUtilization(percent: Int) { utilization.add(percent: percent, at: lane.now) }
 
