@@ -2,11 +2,11 @@
 //
 // # The path of a statement
 //
-//     text ─► SQLSyntax ─► SQLPlanner ─► SQLExecutor ─► SQLSession ─► SessionHost ─► the node
-//             parse        names, types, batches of     the transaction
-//                          indexes, joins  rows, keys     and its catalog
+//     text ─► SQLSyntax ─► SQLPlanner ─► SQLOptimizer ─► SQLExecutor ─► SQLSession ─► SessionHost ─► the node
+//             parse        names, types  indexes, joins  batches of     the transaction
+//                                                        rows, keys     and its catalog
 //
-// A statement that a session of the same lane has run before, even with other literals, skips the first two steps (`PlanCache`).
+// A statement that a session of the same lane has run before, even with other literals, skips the first three steps (`PlanCache`).
 //
 // # Modules
 //
@@ -58,6 +58,7 @@
 //
 // 1. A statement's plan is valid for the catalog at the statement's snapshot. It is made with a cached catalog, whose version
 //    is checked before the statement reads or writes a row.
-// 2. A transaction that writes to a table holds a shared lock on its descriptor, so its indexes cannot change before the commit.
+// 2. A transaction that writes to a table holds a shared lock on its descriptor, or on its schema key if the table is detached, so
+//    its indexes cannot change before the commit.
 // 3. A statement does not see its own writes.
 // 4. All errors are `SQLError`s, and no input causes a trap or unbounded recursion (`SQLLimits`, `StackGuard`).

@@ -22,7 +22,7 @@ package final class DirectTableService {
 
   private let session: SessionState
   private let tables = RowTables()
-  private var allowedUsers = UserCache<Bool>()
+  private let allowedUsers = UserCache<Bool>()
 
   /// The largest row or body.
   private static let bytesMax = 16 << 10

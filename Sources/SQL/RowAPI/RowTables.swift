@@ -11,7 +11,7 @@ final class RowTables {
     let descriptor: TableDescriptor
     /// Whether the table is one of SQL whose values can be converted without the catalog.
     let isSelfContained: Bool
-    private var privileges = UserCache<Privileges>()
+    private let privileges = UserCache<Privileges>()
     private var table: RowTable?
 
     /// The work of describing one column of a table (`WorkCounter`).
@@ -105,8 +105,9 @@ final class RowTables {
   }
 }
 
-/// Holds one value for each user, for as long as the access policy stays the same.
-struct UserCache<Value> {
+/// Holds one value for each user, for as long as the access policy stays the same. It is a class because every call of
+/// the row API reads it, and would copy a struct.
+final class UserCache<Value> {
   private var policyVersion: [UInt8]?
   /// Never iterated.
   private var values: [Name: Value] = [:]
@@ -121,7 +122,7 @@ struct UserCache<Value> {
     return values[Name(user)]
   }
 
-  mutating func set(_ value: Value, for user: String, in policy: AccessPolicy) {
+  func set(_ value: Value, for user: String, in policy: AccessPolicy) {
     if policy.version != policyVersion || values.count == Self.usersMax { values = [:] }
     policyVersion = policy.version
     values[Name(user)] = value

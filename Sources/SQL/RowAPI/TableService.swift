@@ -17,7 +17,7 @@ package final class TableService {
   /// The session's `settingsVersion` when its settings were last reset.
   private var standardSettingsVersion = 0
   /// The database to which each user has last been allowed to connect without an audit record.
-  private var databases = UserCache<DatabaseDescriptor>()
+  private let databases = UserCache<DatabaseDescriptor>()
 
   /// Parsing this many bytes of a request is one unit of work (`WorkCounter`).
   private static let bytesPerWork = 2
