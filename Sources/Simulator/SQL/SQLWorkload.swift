@@ -178,8 +178,10 @@ final class SQLWorkload {
     connection.sleep(.milliseconds(below(100)))
     let after = try connection.query("\(select) where id in (\(ids.joined(separator: ", "))) order by id")
     try connection.query("commit")
+    // As in PostgreSQL, a row whose key has changed during the wait for its lock keeps its old place in the order.
+    let isSame = before.count == after.count && after.allSatisfy(before.contains)
     require(
-      before == after || log.mayHaveLosses, "a row lock excludes changes", "for \(mode): \(before), then \(after)")
+      isSame || log.mayHaveLosses, "a row lock excludes changes", "for \(mode): \(before), then \(after)")
   }
 
   private func change() -> String {
