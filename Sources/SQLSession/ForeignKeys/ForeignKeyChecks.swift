@@ -337,6 +337,11 @@ package final class ForeignKeyChecks {
       swap(&noted, &round)
       if !notedReferences.isEmpty { notedReferences = [:] }
       defer { round.recycle() }
+      // Most statements need only checks, and those were joined as they were noted.
+      if checks.isEmpty, round.allSatisfy({ !$0.isImmediate && !$0.options.isDeferrable }) {
+        swap(&round, &checks)
+        continue
+      }
       for event in round {
         if event.isImmediate {
           try run(event)
