@@ -41,7 +41,6 @@
 // - Subqueries/: the nodes of subqueries, and the hash tables in which correlated ones find their rows (Docs/Decisions/0101).
 // - Vectors/: sets of vectors, and batches of rows.
 // - Writes/: checks the constraints of rows, and computes their index entries, one by one or for a load.
-//   LargeValues/ stores values outside their rows (Docs/Decisions/0104).
 // - Triggers/: decides which triggers fire, and queues the AFTER triggers (Docs/Decisions/0127).
 // - Partitions/: prunes and scans partitions, and routes rows to them (Docs/Decisions/0138).
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).

@@ -6,7 +6,7 @@ import FSTables
 /// gone, and deadlock detection.
 ///
 /// Every node learns all long waits from the reports. In each cycle, the node on which the youngest transaction waits
-/// aborts it, so the nodes agree on one victim without a further message.
+/// makes it the victim, so the nodes agree without a further message. A victim of SQL loses only its wait.
 ///
 /// Invariant: the timer runs only while there are transactions, local snapshots, locks, intents or requests for advisory locks.
 final class TransactionMonitor {

@@ -1,7 +1,7 @@
 import FSSQLTypes
 
 /// What the binder decided for the text of a view, a policy or a standard body, apart from its `references`
-/// (Docs/Decisions/0157). Binding the text again repeats these decisions instead of making them anew.
+/// (Docs/Decisions/0157). Binding the text again repeats these decisions instead of making new ones.
 ///
 /// It is stored as JSON, so renaming a property changes the format. Needs cluster version 3.
 package struct Resolution: Codable, Sendable {

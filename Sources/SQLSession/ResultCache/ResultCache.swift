@@ -6,7 +6,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// The counters of a node's result cache.
+/// The counters of a lane's result cache.
 package struct ResultCacheStatistics: Sendable {
   /// The cacheable queries that were answered from the cache, and those that had to be executed.
   package var hits = 0
@@ -15,7 +15,7 @@ package struct ResultCacheStatistics: Sendable {
   package var bytes = 0
 }
 
-/// The recent results of a node's queries (Docs/Decisions/0058). Nothing invalidates an entry; `CachedQuery` checks it before each
+/// The recent results of a lane's queries (Docs/Decisions/0058). Nothing invalidates an entry; `CachedQuery` checks it before each
 /// use.
 final class ResultCache: Sendable {
   /// Everything that a result depends on, except the rows of tables.

@@ -15,7 +15,8 @@ import FSPrimitives
 ///     7 exclusive                                 EXCLUSIVE                  2 3 4 5 6 7 8
 ///     8 update                 FOR UPDATE         ACCESS EXCLUSIVE         1 2 3 4 5 6 7 8
 ///
-/// All modes but `share` and `update` require cluster version 2.
+/// All modes but `share` and `update` require cluster version 2. From version 3, FOR UPDATE takes `exclusive`, so that only the removal
+/// of a key takes `update` (Docs/Decisions/0165).
 package enum LockMode: UInt8, CaseIterable, Sendable {
   case share = 1
   case update, keyShare, noKeyUpdate, accessShare, shareUpdateExclusive, tableShare, exclusive
