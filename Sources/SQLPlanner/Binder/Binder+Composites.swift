@@ -18,7 +18,7 @@ extension Binder {
   }
 
   /// Removes COLLATE from the string literals that a cast converts to types without a collation. They are then read as constants
-  /// of those types, and not converted from `text` at run time with the settings of whoever uses a stored definition.
+  /// of those types, and not converted from `text` at run time with the settings of the session that uses the definition.
   func exposingLiterals(_ operand: Syntax.Expression, castTo type: SQLType) throws -> Syntax.Expression {
     var result = operand
     switch operand.kind {
