@@ -11,7 +11,7 @@ let hasThreadsOnly = Context.environment["FILESTORE_THREADS"] != nil
 /// address sanitizer would otherwise take five times as long.
 let isOptimized = Context.environment["FILESTORE_OPTIMIZED"] != nil
 
-/// FILESTORE_TEST_TARGETS, which Tests/unit sets, lists the test targets to build, separated by spaces. SwiftPM links all
+/// FILESTORE_TEST_TARGETS, which Tests/Unit/run sets, lists the test targets to build, separated by spaces. SwiftPM links all
 /// test targets into one program, so leaving out the others is the only way not to compile them.
 let selectedTests = Context.environment["FILESTORE_TEST_TARGETS"]?.split(separator: " ").map(String.init)
 
@@ -37,9 +37,28 @@ func optimized(_ name: String) -> [SwiftSetting] {
   return [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 }
 
+/// The folders of Sources and their modules, apart from the modules `FSSQL...` in SQL and the shims `FSC...` in C.
+let layers = [
+  "Base": ["Primitives", "Encoding", "Schema", "YAML"],
+  "Core": ["Raft", "Journal", "Store", "Vectors", "Tables", "API", "Placement", "Node"],
+  "SQL": ["PGWire"],
+  "IO": ["Ring", "Fiber", "Volume", "Transport", "Sealing"],
+  "Server": ["Server", "Findings"],
+  "Clients": ["FileStoreClient", "PGClient"],
+  "Tools": ["Admin", "Backup", "Import", "Inspect", "Migration"],
+  "Programs": ["filestored", "fscluster"],
+  "Testing": ["Simulator", "Checkers", "simulate", "fsbench"],
+]
+
 /// Library modules have the prefix `FS`, because target names must be unique across an application's whole package
 /// graph. Their folders do not.
-func folder(_ module: String) -> String { "Sources/" + (module.hasPrefix("FS") ? module.dropFirst(2) : module[...]) }
+func folder(_ module: String) -> String {
+  let name = String(module.dropFirst(module.hasPrefix("FS") ? 2 : 0))
+  if let layer = layers.first(where: { $0.value.contains(name) }) { return "Sources/\(layer.key)/\(name)" }
+  if name == "SQL" { return "Sources/SQL/Engine" }
+  for layer in ["SQL", "C"] where name.hasPrefix(layer) { return "Sources/\(layer)/\(name.dropFirst(layer.count))" }
+  fatalError("add the module \(module) to `layers`")
+}
 
 /// A C library from the system, found with pkg-config.
 func systemLibrary(_ name: String, pkgConfig: String, debian: String) -> Target {
@@ -76,11 +95,13 @@ func program(
   _ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = [], path: String? = nil,
   exclude: [String] = []
 ) -> Target {
-  .executableTarget(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: strict + more)
+  .executableTarget(
+    name: name, dependencies: dependencies, path: path ?? folder(name), exclude: exclude, swiftSettings: strict + more)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-  .testTarget(name: name, dependencies: dependencies, swiftSettings: strict)
+func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+  .testTarget(
+    name: name, dependencies: dependencies, path: "Tests/Unit/\(name)", exclude: exclude, swiftSettings: strict)
 }
 
 /// Returns the names of the targets of this package that `target` lists as dependencies.
@@ -165,7 +186,7 @@ let package = Package(
         heap,
       ], hot),
 
-    // SQL, which is a client of the node. Sources/SQL/SQL.swift has a map.
+    // SQL, which is a client of the node. Sources/SQL/Engine/SQL.swift has a map.
     sql("FSSQLTypes", ["FSCPgQuery", "FSCFiber", "FSCICU"]),
     sql("FSSQLSyntax", ["FSSQLTypes", "FSCPgQuery"]),
     sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL", "FSCStemmer", "FSCCrypt"]),
@@ -269,22 +290,20 @@ let package = Package(
       ], path: "Tests/Budgets/Program"),
 
     // Tests
-    target("TestScale", [], path: "Tests/TestScale"),
+    target("TestScale", [], path: "Tests/Unit/Support/TestScale"),
     target(
       "TestSQL", ["FSSQL", "FSPGWire", "FSAPI", "FSEncoding", "FSSchema", "FSTables", "FSPrimitives"],
-      path: "Tests/TestSQL"),
+      path: "Tests/Unit/Support/TestSQL"),
     target(
       "TestNodes",
       [
         "FSServer", "FileStoreClient", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSRing", "FSTransport",
         "FSEncoding", "FSPrimitives", logging,
       ],
-      path: "Tests/TestNodes"),
+      path: "Tests/Unit/Support/TestNodes"),
     tests("PrimitivesTests", ["FSPrimitives"]),
     tests("YAMLTests", ["FSYAML"]),
-    .testTarget(
-      name: "RaftTests", dependencies: ["FSRaft", "FSPrimitives", "TestScale"], exclude: ["Scripts"],
-      swiftSettings: strict),
+    tests("RaftTests", ["FSRaft", "FSPrimitives", "TestScale"], exclude: ["Scripts"]),
     tests("JournalTests", ["FSJournal", "FSRaft", "FSPrimitives", "TestScale"]),
     tests("StoreTests", ["FSStore", "FSPrimitives", "TestScale"]),
     tests("TablesTests", ["FSTables", "FSSchema", "FSEncoding", "FSStore", "FSPrimitives", "TestScale"]),
@@ -297,10 +316,9 @@ let package = Package(
         "FSPrimitives", "FSServer",
         "TestScale",
       ]),
-    .testTarget(
-      name: "SQLTests",
-      dependencies: ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives", "TestSQL"],
-      exclude: ["Golden", "Scripts"], swiftSettings: strict),
+    tests(
+      "SQLTests", ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives", "TestSQL"],
+      exclude: ["Golden", "Scripts"]),
     tests("RingTests", ["FSRing", "FSFiber", "FSPrimitives"]),
     tests("VolumeTests", ["FSVolume", "FSRing", "FSPrimitives"]),
     tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),

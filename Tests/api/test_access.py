@@ -19,7 +19,7 @@ import test_grpc
 from client import NODES, Client, Database, Problem, retrying
 from test_changes import Feed
 
-SYNTAX = pathlib.Path(__file__).resolve().parents[2] / "Sources/SQLSyntax/Tree"
+SYNTAX = pathlib.Path(__file__).resolve().parents[2] / "Sources/SQL/Syntax/Tree"
 PASSWORD = "correct horse 7431"
 
 # Each user has exactly one right. The tables are `native`, of the row API, and `items`, of SQL.

@@ -1,6 +1,6 @@
 """Ranges, exclusion constraints and deferrable keys in drivers, COPY, the row API, dumps and restores, and under concurrent writers.
 
-Tests/SQLTests/Scripts has their statements, in ranges.sql and exclusion.sql.
+Tests/Unit/SQLTests/Scripts has their statements, in ranges.sql and exclusion.sql.
 """
 
 import base64

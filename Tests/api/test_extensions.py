@@ -1,6 +1,6 @@
 """Extensions and text search in drivers, the row API, feeds, dumps and restores.
 
-Tests/SQLTests/Scripts has their statements, in extensions.sql and text_search.sql.
+Tests/Unit/SQLTests/Scripts has their statements, in extensions.sql and text_search.sql.
 """
 
 import json

@@ -344,7 +344,7 @@ class H4_SharedConnections(Case):
 
 
 class H5_ConsoleFiles(Case):
-    STATIC = pathlib.Path(__file__).resolve().parents[2] / "Sources/CConsole/Static"
+    STATIC = pathlib.Path(__file__).resolve().parents[2] / "Sources/C/Console/Static"
     TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
 
     def test_every_file_is_served_as_it_is_in_the_tree_without_credentials(self):

@@ -1,4 +1,4 @@
-"""The messages and limits of PL/pgSQL. Tests/SQLTests/Scripts/plpgsql.sql has its statements."""
+"""The messages and limits of PL/pgSQL. Tests/Unit/SQLTests/Scripts/plpgsql.sql has its statements."""
 
 import unittest
 

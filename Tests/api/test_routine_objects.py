@@ -1,6 +1,6 @@
 """Functions as objects of a cluster: on other nodes, in the row API, in dumps and in restores.
 
-Tests/SQLTests/Scripts/routine-*.sql have their statements.
+Tests/Unit/SQLTests/Scripts/routine-*.sql have their statements.
 """
 
 import psycopg

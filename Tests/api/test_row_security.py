@@ -1,6 +1,6 @@
 """Tests each path by which rows leave a node against policies and column privileges (Docs/Row-security.md lists the paths).
 
-Tests/SQLTests/Scripts has the statements, in row-security.sql and column-privileges.sql.
+Tests/Unit/SQLTests/Scripts has the statements, in row-security.sql and column-privileges.sql.
 """
 
 import json

@@ -1,6 +1,6 @@
 """The special-purpose types in drivers, the row API, feeds, dumps and restores.
 
-Tests/SQLTests/Scripts/special_types.sql has their statements.
+Tests/Unit/SQLTests/Scripts/special_types.sql has their statements.
 """
 
 import ipaddress

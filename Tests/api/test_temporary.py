@@ -1,4 +1,4 @@
-"""Temporary objects beside other sessions, and beyond memory. Tests/SQLTests/Scripts/temporary.sql has their statements."""
+"""Temporary objects beside other sessions, and beyond memory. Tests/Unit/SQLTests/Scripts/temporary.sql has their statements."""
 
 import random
 import unittest

@@ -1,4 +1,4 @@
-"""Triggers under the row API, COPY, other roles and concurrency. Tests/SQLTests/Scripts/triggers.sql has their statements."""
+"""Triggers under the row API, COPY, other roles and concurrency. Tests/Unit/SQLTests/Scripts/triggers.sql has their statements."""
 
 import concurrent.futures
 import unittest

@@ -1,6 +1,6 @@
 """Composite types, domains and arrays in drivers, COPY, the row API, feeds, dumps and restores.
 
-Tests/SQLTests/Scripts has their statements, in composite-types.sql, domains.sql and arrays.sql.
+Tests/Unit/SQLTests/Scripts has their statements, in composite-types.sql, domains.sql and arrays.sql.
 """
 
 import asyncio

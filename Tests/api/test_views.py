@@ -1,4 +1,4 @@
-"""Materialized views and pg_stat_statements in a cluster. Tests/SQLTests/Scripts/view-*.sql have their statements."""
+"""Materialized views and pg_stat_statements in a cluster. Tests/Unit/SQLTests/Scripts/view-*.sql have their statements."""
 
 import psycopg
 

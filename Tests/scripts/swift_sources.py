@@ -14,9 +14,20 @@ IMPORT = re.compile(r"^ *(@_exported )?(?:@?\w+ )*?import (?:[a-z]+ )?(\w+)", re
 NOT_CODE = re.compile(r'(#+)"(?s:.*?)"\1|"""(?s:.*?)"""|"(?:[^"\\\n]|\\.)*"|//.*|/\*(?s:.*?)\*/')
 
 
+def module_name(layer, folder):
+    """Returns the name, without the prefix FS, of the module in Sources/LAYER/FOLDER. Package.swift has the inverse."""
+    if layer != "SQL":
+        return folder
+    return {"Engine": "SQL", "PGWire": "PGWire"}.get(folder, "SQL" + folder)
+
+
 def read_sources():
-    """Returns the text of every Swift file, by its path relative to Sources."""
-    return {path.relative_to(SOURCES).as_posix(): path.read_text(encoding="utf-8") for path in sorted(SOURCES.rglob("*.swift"))}
+    """Returns the text of every Swift file, by the name of its module and its path in it, as in "SQLTypes/JSON/JSONB.swift"."""
+    files = {}
+    for path in sorted(SOURCES.rglob("*.swift")):
+        layer, folder, *rest = path.relative_to(SOURCES).parts
+        files["/".join([module_name(layer, folder), *rest])] = path.read_text(encoding="utf-8")
+    return files
 
 
 def code(text):

@@ -1,4 +1,4 @@
-"""The report of a fatal signal (Sources/CProfiler/crash.c), in a small program that aborts inside the C library."""
+"""The report of a fatal signal (Sources/C/Profiler/crash.c), in a small program that aborts inside the C library."""
 
 import pathlib
 import resource
@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import unittest
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2] / "Sources/CProfiler"
+SOURCES = pathlib.Path(__file__).resolve().parents[2] / "Sources/C/Profiler"
 
 # With an argument, the unwinder faults, as it can on a damaged stack.
 PROGRAM = """

@@ -1,4 +1,4 @@
-"""The structure of Sources/Node: components and their layers (Docs/Decisions/0042)."""
+"""The structure of Sources/Core/Node: components and their layers (Docs/Decisions/0042)."""
 
 import re
 import unittest

@@ -1,9 +1,9 @@
-"""Writes Sources/SQLBuiltins/Generated: the types, functions, operators, casts, parameters and roles of PostgreSQL 15.
+"""Writes Sources/SQL/Builtins/Generated: the types, functions, operators, casts, parameters and roles of PostgreSQL 15.
 
     /usr/bin/python3 Tests/sql/generate_builtins.py
 
 It starts a private PostgreSQL server and reads its catalog. Each object becomes one line of fields that are separated by
-semicolons. The types in Sources/SQLCatalog/Builtins read the fields in the order of the queries below.
+semicolons. The types in Sources/SQL/Catalog/Builtins read the fields in the order of the queries below.
 """
 
 import contextlib
@@ -12,7 +12,7 @@ from pathlib import Path
 import reference
 from connection import Connection
 
-DIRECTORY = Path(__file__).parents[2] / "Sources/SQLBuiltins/Generated"
+DIRECTORY = Path(__file__).parents[2] / "Sources/SQL/Builtins/Generated"
 ROWS_PER_FILE = 580
 
 # pg_settings omits these. SHOW confirms that each exists.

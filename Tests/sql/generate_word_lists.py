@@ -9,7 +9,7 @@ import pathlib
 import textwrap
 
 DATA = pathlib.Path("/usr/share/postgresql/15/tsearch_data")
-OUTPUT = pathlib.Path(__file__).resolve().parents[2] / "Sources/SQLFunctions/TextSearch/Generated/WordLists.swift"
+OUTPUT = pathlib.Path(__file__).resolve().parents[2] / "Sources/SQL/Functions/TextSearch/Generated/WordLists.swift"
 
 
 def literal(words):

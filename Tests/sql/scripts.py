@@ -1,7 +1,7 @@
 """Checks the scripts of the unit tests against a server, or records their results.
 
 A script has one statement per line. The lines after it that start with `>` are its result: the rows and the command tag, or a
-SQLSTATE. The results in Tests/SQLTests/Scripts were recorded from PostgreSQL 15.
+SQLSTATE. The results in Tests/Unit/SQLTests/Scripts were recorded from PostgreSQL 15.
 """
 
 import argparse

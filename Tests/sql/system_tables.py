@@ -2,7 +2,7 @@
 
     python3 Tests/sql/system_tables.py 'host=… user=… dbname=…'
 
-rewrites Sources/SQLCatalog/Builtins/PostgresTables+Generated.swift from a PostgreSQL 15 server.
+rewrites Sources/SQL/Catalog/Builtins/PostgresTables+Generated.swift from a PostgreSQL 15 server.
 """
 
 import sys
@@ -11,7 +11,7 @@ from pathlib import Path
 
 from connection import Connection
 
-GENERATED = Path(__file__).resolve().parents[2] / "Sources/SQLCatalog/Builtins/PostgresTables+Generated.swift"
+GENERATED = Path(__file__).resolve().parents[2] / "Sources/SQL/Catalog/Builtins/PostgresTables+Generated.swift"
 # PostgreSQL fixes only the OIDs below this one. Its other relations are numbered in the order of their names.
 FIXED_OIDS_END = 10_000
 FIRST_NUMBERED_OID = 14_000

@@ -1,6 +1,6 @@
 """Statements inside functions and exported snapshots, beside other sessions. The same tests run on FileStore and on PostgreSQL.
 
-Tests/SQLTests/Scripts/nested.sql has what one session can show.
+Tests/Unit/SQLTests/Scripts/nested.sql has what one session can show.
 """
 
 import concurrent.futures

@@ -1,4 +1,4 @@
-"""Changes of partitions beside other sessions and roles, and dumps. Tests/SQLTests/Scripts/partition-definitions.sql has the statements."""
+"""Changes of partitions beside other sessions and roles, and dumps. Tests/Unit/SQLTests/Scripts/partition-definitions.sql has the statements."""
 
 import concurrent.futures
 import contextlib

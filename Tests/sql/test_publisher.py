@@ -1,6 +1,6 @@
 """Tests the replication protocol on the wire, and compares the messages of pgoutput with PostgreSQL's.
 
-The rules are those of Docs/Decisions/0152. Tests/SQLTests/Scripts/publications.sql has the statements.
+The rules are those of Docs/Decisions/0152. Tests/Unit/SQLTests/Scripts/publications.sql has the statements.
 """
 
 import unittest

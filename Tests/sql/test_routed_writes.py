@@ -1,6 +1,6 @@
 """MERGE and partitioned tables with concurrent sessions, COPY and EXPLAIN. The same tests run on FileStore and on PostgreSQL.
 
-The scripts merge.sql and partition-rows.sql in Tests/SQLTests/Scripts have what plain statements of one session can show.
+The scripts merge.sql and partition-rows.sql in Tests/Unit/SQLTests/Scripts have what plain statements of one session can show.
 """
 
 import concurrent.futures

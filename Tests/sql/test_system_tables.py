@@ -30,7 +30,7 @@ SCHEMA = """
 SAME_COMMANDS = [r"\d", r"\dt", r"\di", r"\ds", r"\dv", r"\dm", r"\dn+", r"\dp", r"\dT+", r"\dD+", r"\dE", r"\dd", r"\drds", r"\ddp",
                  r"\dy", r"\dX", r"\dRp", r"\dRs", r"\des+", r"\deu", r"\dew+", r"\det", r"\dl", r"\dP", r"\dO", r"\dF+ nothing",
                  r"\d owner", r"\d+ owner", r"\d pet", r"\d pet_abs_owner_idx", r"\d owner_id_seq", r"\d owners"]
-SCRIPTS = Path(__file__).parent.parent / "SQLTests" / "Scripts"
+SCRIPTS = Path(__file__).parent.parent / "Unit" / "SQLTests" / "Scripts"
 # A scan of a table whose size depends on the number of relations, or of any view of information_schema.
 LARGE_SCAN = r"Catalog Scan on (pg_(class|attribute|attrdef|index|constraint|depend|description|rewrite|sequence)\b|(?!pg_))"
 

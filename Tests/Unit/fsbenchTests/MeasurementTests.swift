@@ -89,7 +89,7 @@ import Testing
 
   @Test func theRepositoryThresholdsCanBeRead() throws {
     let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-      .deletingLastPathComponent()
+      .deletingLastPathComponent().deletingLastPathComponent()
     let thresholds = try Thresholds(path: root.appendingPathComponent("Docs/Thresholds.json").path)
     #expect(thresholds.missed(by: [], prefix: "log/").contains("log/append-64: not measured"))
     #expect(
