@@ -66,7 +66,7 @@ func systemLibrary(_ name: String, pkgConfig: String, debian: String) -> Target 
 }
 
 /// Returns a library target in Swift 6 mode with warnings as errors. The dependency lists enforce the layering
-/// (Docs/Architecture.md).
+/// (Docs/Internals/Architecture.md).
 func target(
   _ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = [], path: String? = nil
 ) -> Target {

@@ -1,4 +1,4 @@
-"""Tests each path by which rows leave a node against policies and column privileges (Docs/Row-security.md lists the paths).
+"""Tests each path by which rows leave a node against policies and column privileges (Docs/SQL/Row-security.md lists the paths).
 
 Tests/Unit/SQLTests/Scripts has the statements, in row-security.sql and column-privileges.sql.
 """

@@ -30,7 +30,7 @@ ACCOUNTS, RECEIPTS = {A: 100, B: 100, C: 100}, 1000
 
 
 class Transfers:
-    """Runs cross-shard transactions through all nodes, by the retry rules of Docs/Transactions.md.
+    """Runs cross-shard transactions through all nodes, by the retry rules of Docs/API/Transactions.md.
 
     Each one moves a unit between two accounts, and inserts a receipt that must not exist yet. A transfer that is lost,
     partly applied or applied twice therefore shows.

@@ -1,4 +1,4 @@
-"""The soak test. Docs/Soak.md describes it for users, and Tests/soak/run starts it.
+"""The soak test. Docs/Internals/Soak.md describes it for users, and Tests/soak/run starts it.
 
 One event loop runs everything: the clients (workload.py, hotel.py), the consumer of the change feed (feed.py), the operators
 (operations.py), the faults (faults.py) and the monitor (monitor.py). They compare what they read with model.py, and record in

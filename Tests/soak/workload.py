@@ -306,7 +306,7 @@ class Teller(TransactionClient, HTTPClient):
             await asyncio.sleep(reply.pause)
 
     async def commit(self, transaction, sequence):
-        """Follows "If the commit fails" in Docs/Transactions.md."""
+        """Follows "If the commit fails" in Docs/API/Transactions.md."""
         reply = await self.session.attempt("POST", f"/v1/transactions/{transaction}/commit")
         if reply.code in CONFLICTS:
             self.reject(sequence)

@@ -206,7 +206,7 @@ class Migrate(unittest.TestCase):
         self.step("cutover", "--replicate-back")
         self.migration.check_equal()
         self.target(refill)
-        # PostgreSQL's subscriber never cascades, and needs the remedy of Docs/Migrating.md.
+        # PostgreSQL's subscriber never cascades, and needs the remedy of Docs/SQL/Migrating.md.
         self.source("alter table events drop constraint events_item_fkey; alter table remarks drop constraint remarks_item_fkey")
         self.step("verify")
         self.source("alter table events add foreign key (item) references items; alter table remarks add foreign key (item) references events")

@@ -1,6 +1,6 @@
 #if PLANTED_BUGS
   // Deliberate bugs that prove that the simulator can find them. They exist only in a special build (`-DPLANTED_BUGS`;
-  // see Docs/Testing.md and Tests/run). Without the flag, neither this file nor the code that checks it is compiled.
+  // see Docs/Internals/Testing.md and Tests/run). Without the flag, neither this file nor the code that checks it is compiled.
 
   /// A deliberate bug. The raw value is the argument of `simulate --bug`.
   package enum PlantedBug: String, CaseIterable, Sendable {

@@ -9,7 +9,7 @@
 // - *Row*: the cells of all other columns, each readable without parsing the rest. (`Rows/`)
 // - *Table*: an immutable, shared description and its layout. (`Descriptors/`)
 //
-// Invalid input is reported as a `Rejection`. Docs/Formats-tables.md documents the byte layouts, and golden tests fail
+// Invalid input is reported as a `Rejection`. Docs/Internals/Formats-tables.md documents the byte layouts, and golden tests fail
 // when they change.
 
 /// The limits of tables and of operations on them. API.md documents those that users see; the others bound memory use.

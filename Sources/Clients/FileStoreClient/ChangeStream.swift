@@ -25,7 +25,7 @@ package final class ChangeStream {
   }
 
   package struct Line: Sendable {
-    /// One JSON object (Docs/Changes.md), without the newline.
+    /// One JSON object (Docs/API/Changes.md), without the newline.
     package let json: [UInt8]
     package let timestamp: UInt64
     package let isCheckpoint: Bool

@@ -5,5 +5,5 @@
 // They have no status codes and no URLs. Rows are either encoded (`TypedRead`, `TypedWrite`), or are the JSON that an HTTP
 // client sent, which only the shard's leader parses (Docs/Decisions/0050).
 //
-// This target also has their binary encodings, with which nodes forward requests to each other (Docs/Formats.md). It
+// This target also has their binary encodings, with which nodes forward requests to each other (Docs/Internals/Formats.md). It
 // does not depend on Node.

@@ -10,7 +10,7 @@ package enum FailoverChange: Equatable, Sendable {
   case setSequenceMargin(UInt32)
 }
 
-/// A request about the primary's lease, which the system shard's leader serves. Docs/Formats.md describes the replies.
+/// A request about the primary's lease, which the system shard's leader serves. Docs/Internals/Formats.md describes the replies.
 package enum LeaseCall: Equatable, Sendable {
   /// From a lane of the primary: returns the rest of the cluster's lease.
   case share

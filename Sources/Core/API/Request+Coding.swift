@@ -2,7 +2,7 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
-// The wire format of forwarded requests and their replies (Docs/Formats.md, "Operation" and "Reply").
+// The wire format of forwarded requests and their replies (Docs/Internals/Formats.md, "Operation" and "Reply").
 
 extension Operation {
   package func encode(into writer: inout ByteWriter) {

@@ -2,7 +2,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-// The wire format of typed requests (Docs/Formats.md, "Operation").
+// The wire format of typed requests (Docs/Internals/Formats.md, "Operation").
 
 extension TableReference {
   fileprivate func encode(into writer: inout ByteWriter) {

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSRaft
 
-// The layout of block and record headers. Docs/Formats-journal.md describes it with examples.
+// The layout of block and record headers. Docs/Internals/Formats-journal.md describes it with examples.
 //
 // Block header, 104 bytes:                              Record header, 36 bytes:
 //    0 u32 magic "FSJB"                                   0 u8  kind

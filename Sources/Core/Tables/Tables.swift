@@ -36,7 +36,7 @@
 // - *Change index* and *subscription*: the changes that feeds read, and the claims that retain them. (`Changes/`)
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
 //
-// Docs/Formats-tables.md documents the byte layouts, and golden tests fail when they change.
+// Docs/Internals/Formats-tables.md documents the byte layouts, and golden tests fail when they change.
 //
 // # Components
 //

@@ -10,7 +10,7 @@
 //
 // This module only describes objects. SQLSession reads and locks the rows, and SQLDefinitions changes them.
 //
-// - Descriptors/: the stored form of each kind of object (Docs/Formats-sql.md), and statistics.
+// - Descriptors/: the stored form of each kind of object (Docs/Internals/Formats-sql.md), and statistics.
 // - Versions/: `StoredCatalog` and its indexes, the log from which a version is brought up to date, and conflicts between
 //   versions (Docs/Decisions/0106). `CatalogRow` estimates and counts their memory (Docs/Decisions/0160).
 // - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.

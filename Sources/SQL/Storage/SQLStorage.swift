@@ -9,7 +9,7 @@
 // once for each batch, row or key. Only `Vector` is used for each value, so its accessors are `@inlinable` (Docs/Decisions/0079).
 //
 // - Transaction/: the node's transaction, with its reads, locks and writes. Start with StorageTransaction.swift.
-// - Layout/: the keys and the encoding of rows and index entries (Docs/Formats-sql.md).
+// - Layout/: the keys and the encoding of rows and index entries (Docs/Internals/Formats-sql.md).
 // - Vectors/: the values of one column for a batch of rows (Docs/Decisions/0098).
 // - LargeValues/: values that are stored outside their rows (Docs/Decisions/0104).
 // - KeyChanges/: leads a statement to the rows whose primary keys have changed since its snapshot (Docs/Decisions/0155).

@@ -1,4 +1,4 @@
-// SQLSubscriber: follows the publications of a PostgreSQL server, the *source* (Docs/Subscriptions.md, Docs/Decisions/0153).
+// SQLSubscriber: follows the publications of a PostgreSQL server, the *source* (Docs/SQL/Subscriptions.md, Docs/Decisions/0153).
 //
 //     SubscriptionEditor ─► the stored definition ─► SubscriptionLauncher ─► SubscriptionWorker
 //     CREATE, ALTER, DROP                            one on each node        │ FirstCopy        COPY into the bulk path

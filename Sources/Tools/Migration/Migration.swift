@@ -1,4 +1,4 @@
-// Migration moves a live PostgreSQL database into FileStore, for `fscluster migrate` (Docs/Migrating.md). It is a client of both
+// Migration moves a live PostgreSQL database into FileStore, for `fscluster migrate` (Docs/SQL/Migrating.md). It is a client of both
 // servers. They replicate the rows themselves, so no process has to stay alive between the steps.
 //
 //             start               cutover            cutover              cutover

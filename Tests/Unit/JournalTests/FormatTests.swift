@@ -4,7 +4,7 @@ import Testing
 
 @testable import FSJournal
 
-/// The on-disk format as described in Docs/Formats-journal.md. A failure here means that existing logs cannot be read.
+/// The on-disk format as described in Docs/Internals/Formats-journal.md. A failure here means that existing logs cannot be read.
 @Suite struct FormatTests {
   /// Returns the blocks of a new journal with two record blocks and a seal.
   func blocks() throws -> [[UInt8]] {

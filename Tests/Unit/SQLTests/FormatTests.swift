@@ -8,7 +8,7 @@ import Testing
 @testable import FSSQLDecoding
 @testable import TestSQL
 
-/// The stored forms of Docs/Formats-sql.md.
+/// The stored forms of Docs/Internals/Formats-sql.md.
 @Suite struct FormatTests {
   private let node = MemoryNode()
 

@@ -1,6 +1,6 @@
 import FSPrimitives
 
-// A table description in the catalog and in commands. Layout: Docs/Formats-tables.md, "Table description".
+// A table description in the catalog and in commands. Layout: Docs/Internals/Formats-tables.md, "Table description".
 
 extension TableDescription {
   private static let formatVersion: UInt8 = 1

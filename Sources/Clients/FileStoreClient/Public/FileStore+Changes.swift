@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-// Change feeds and subscriptions (Docs/Changes.md).
+// Change feeds and subscriptions (Docs/API/Changes.md).
 
 extension FileStore {
   /// Returns the changes of one table, or of all tables. The sequence for one table ends when that table is dropped.

@@ -8,7 +8,7 @@ import FSTables
 ///
 /// It runs before clients can write, and after the new primary has begun to retain its changes, so that a failback carries the
 /// counters to the other cluster. If the promotion is interrupted, the sequences are advanced again, which only skips more values.
-/// Docs/Formats-sql.md describes the rows of a catalog.
+/// Docs/Internals/Formats-sql.md describes the rows of a catalog.
 final class SequenceMargin {
   /// A sequence's rule, and the state key of its counter.
   private typealias Definition = (rule: SequenceRule, key: [UInt8])

@@ -2,7 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSTables
 
-// The wire format of a node's status (Docs/Formats.md, "Status").
+// The wire format of a node's status (Docs/Internals/Formats.md, "Status").
 
 extension NodeStatus {
   func encode(into writer: inout ByteWriter) {

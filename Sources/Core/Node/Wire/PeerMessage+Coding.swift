@@ -2,7 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSRaft
 
-// Layout (Docs/Formats.md, "Peer messages"): kind u8, length u32, body. Inside bodies: varints for numbers that are
+// Layout (Docs/Internals/Formats.md, "Peer messages"): kind u8, length u32, body. Inside bodies: varints for numbers that are
 // usually small, fixed width for times and hashes, a varint length before every byte string.
 
 private enum Kind: UInt8 {

@@ -57,7 +57,7 @@ package struct SnapshotRows: Equatable, Sendable {
   package var isLast: Bool
 }
 
-// MARK: Encoding (Docs/Formats.md, "Peer messages")
+// MARK: Encoding (Docs/Internals/Formats.md, "Peer messages")
 
 private enum SnapshotKind: UInt8 {
   case offer = 1

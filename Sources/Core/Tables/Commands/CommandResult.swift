@@ -93,7 +93,7 @@ package enum RowOutcome: Hashable, Sendable {
   }
 }
 
-/// The result of a command. The binary format is in Docs/Formats-tables.md.
+/// The result of a command. The binary format is in Docs/Internals/Formats-tables.md.
 package enum CommandResult: Hashable, Sendable {
   case row(RowOutcome)
   /// Every operation succeeded.

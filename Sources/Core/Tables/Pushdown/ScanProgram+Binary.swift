@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSSchema
 
-// The binary forms of `ScanProgram` and `ScanResult` (Docs/Formats-sql.md, "Scan programs").
+// The binary forms of `ScanProgram` and `ScanResult` (Docs/Internals/Formats-sql.md, "Scan programs").
 
 extension ScanProgram {
   func encode(into writer: inout ByteWriter) {

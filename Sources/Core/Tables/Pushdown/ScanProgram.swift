@@ -17,7 +17,7 @@ package struct ScanProgram: Equatable, Sendable {
     case nativeRows
   }
 
-  /// How a stored value, or *cell*, is interpreted (Docs/Formats-sql.md).
+  /// How a stored value, or *cell*, is interpreted (Docs/Internals/Formats-sql.md).
   package enum Encoding: UInt8, Sendable {
     /// Only whether the value is null is known.
     case opaque

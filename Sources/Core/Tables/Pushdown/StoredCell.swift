@@ -1,6 +1,6 @@
 import FSPrimitives
 
-/// The parts of SQL's row format that shards understand. Docs/Formats-sql.md has the layout.
+/// The parts of SQL's row format that shards understand. Docs/Internals/Formats-sql.md has the layout.
 package enum StoredCell {
   /// The first byte of a row.
   package static let rowFormat: UInt8 = 1

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSSchema
 
-// The binary forms of `SnapshotRead` and `SnapshotResponse` (Docs/Formats-tables.md, "Transactions").
+// The binary forms of `SnapshotRead` and `SnapshotResponse` (Docs/Internals/Formats-tables.md, "Transactions").
 
 extension SnapshotRead {
   func encode(into writer: inout ByteWriter) {

@@ -119,7 +119,7 @@ struct SnapshotReader {
     return zip(keys, states).compactMap { key, state in state.row.map { KeyedRow(key: key, row: $0) } }
   }
 
-  /// The value of an index entry starts with its row's sized key (Docs/Formats-sql.md). Returns nil if this one does not.
+  /// The value of an index entry starts with its row's sized key (Docs/Internals/Formats-sql.md). Returns nil if this one does not.
   private static func rowKey(in entry: [UInt8], of table: TableID) -> [UInt8]? {
     entry.withBytes { entry in
       var reader = ByteReader(KeyValueTable.value(in: entry))

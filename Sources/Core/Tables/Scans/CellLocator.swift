@@ -8,7 +8,7 @@ import FSVectors
 /// Decoding has two steps. This one goes row by row, because a field of SQL's rows can only be found by skipping those before it.
 /// The second one, in `CellColumn`, goes column by column, and only for the rows that are still wanted by then.
 ///
-/// The cells are always those of SQL (Docs/Formats-sql.md). `NativeColumn` translates those of the row API's tables.
+/// The cells are always those of SQL (Docs/Internals/Formats-sql.md). `NativeColumn` translates those of the row API's tables.
 package final class CellLocator {
   /// The rows that were located last.
   package private(set) var count = 0

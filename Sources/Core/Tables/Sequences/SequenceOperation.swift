@@ -32,7 +32,7 @@ package struct SequenceValues: Hashable, Sendable {
   }
 }
 
-// MARK: - Binary forms (Docs/Formats-tables.md, "Transactions")
+// MARK: - Binary forms (Docs/Internals/Formats-tables.md, "Transactions")
 
 extension SequenceOperation {
   func encode(into writer: inout ByteWriter) {

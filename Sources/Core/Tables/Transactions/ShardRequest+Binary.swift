@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSSchema
 
-// The binary forms of `ShardRequest` and `ShardResponse` (Docs/Formats-tables.md, "Transactions"). A request has the
+// The binary forms of `ShardRequest` and `ShardResponse` (Docs/Internals/Formats-tables.md, "Transactions"). A request has the
 // same form between nodes and in the log.
 
 extension ShardRequest {

@@ -3,7 +3,7 @@ import FSPrimitives
 /// The set of commands, messages and formats that a cluster may use (Docs/Decisions/0066).
 ///
 /// A cluster has one version, in its catalog, and it never decreases. A release supports a range of versions.
-/// Docs/Developing.md explains how to add one.
+/// Docs/Internals/Developing.md explains how to add one.
 package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
   package let rawValue: UInt16
 

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSRing
 
-/// A checksummed record that is stored twice, once in each half of an extent (Docs/Formats-device.md).
+/// A checksummed record that is stored twice, once in each half of an extent (Docs/Internals/Formats-device.md).
 ///
 /// An update writes the first copy durably, then the second, and takes effect only after both. A crash therefore tears
 /// at most one copy, and the loss of either copy never undoes an update that has taken effect. This requires both

@@ -12,7 +12,7 @@ struct Export: ParsableCommand {
     abstract: "Export all rows of a table, in key order.",
     discussion: """
       The rows come from one snapshot, which stays pinned while the export runs; writes continue meanwhile. The file appears \
-      under its name only when it is complete. See Docs/Import-export.md.
+      under its name only when it is complete. See Docs/API/Import-export.md.
       """)
 
   enum Format: String, CaseIterable, ExpressibleByArgument {

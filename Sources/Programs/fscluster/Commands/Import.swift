@@ -14,7 +14,7 @@ struct Import: ParsableCommand {
     discussion: """
       A row replaces an existing row with the same key. A row that is malformed, or that the table cannot hold exactly, is \
       rejected and reported with its line; the other rows are imported, and the exit code is 1. --resume continues an \
-      interrupted import from the position saved in FILE.fsimport. See Docs/Import-export.md.
+      interrupted import from the position saved in FILE.fsimport. See Docs/API/Import-export.md.
       """)
 
   @Argument(help: "The table.") var table: String

@@ -4,7 +4,7 @@ import FSMigration
 import FSPGClient
 import FoundationEssentials
 
-/// `fscluster migrate`: moves a live PostgreSQL database into FileStore (Docs/Migrating.md).
+/// `fscluster migrate`: moves a live PostgreSQL database into FileStore (Docs/SQL/Migrating.md).
 struct Migrate: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Move a live PostgreSQL database into FileStore.",

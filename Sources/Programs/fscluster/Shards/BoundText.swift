@@ -5,7 +5,7 @@ import FSTables
 import FoundationEssentials
 
 /// Formats a shard boundary like a key in a URL path. `Table.appendPath` accepts only whole keys, but a boundary may
-/// end anywhere. From a decimal or a truncated fixed-width value onward, the encoding (Docs/Formats-tables.md) is shown
+/// end anywhere. From a decimal or a truncated fixed-width value onward, the encoding (Docs/Internals/Formats-tables.md) is shown
 /// in hex.
 enum BoundText {
   static func text(_ bound: [UInt8], types: [String]) -> String {

@@ -3,7 +3,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-// The definitions of objects. They are stored as JSON, so renaming a property changes the format (Docs/Formats-sql.md). The same
+// The definitions of objects. They are stored as JSON, so renaming a property changes the format (Docs/Internals/Formats-sql.md). The same
 // holds for the `Fields` of the descriptors that have files of their own.
 
 package struct SchemaDescriptor: Codable, Sendable {

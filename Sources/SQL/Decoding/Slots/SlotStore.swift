@@ -28,7 +28,7 @@ struct LogHead: Codable, Equatable {
   var position = LogPosition(.zero, LogSequenceNumber(position: 1))
 }
 
-/// The stored state of a replication slot. The format is in Docs/Formats-sql.md.
+/// The stored state of a replication slot. The format is in Docs/Internals/Formats-sql.md.
 struct SlotRecord: Codable {
   let name: String
   /// The colocation group of its database, which no other database ever has.

@@ -2,7 +2,7 @@ import FSAPI
 import FSSQLTypes
 import FSSchema
 
-/// One event in the audit log. It is stored as JSON (Docs/Formats-sql.md).
+/// One event in the audit log. It is stored as JSON (Docs/Internals/Formats-sql.md).
 package struct AuditRecord: Codable, Sendable {
   package enum Event: String, Codable, Sendable {
     case login, denied

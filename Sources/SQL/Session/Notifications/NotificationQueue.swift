@@ -31,7 +31,7 @@ package struct ChannelMessage: Hashable, Sendable {
   var memoryBytes: Int { 160 + channel.count + payload.count }
 }
 
-/// Some notifications of one transaction. The format is in Docs/Formats-sql.md.
+/// Some notifications of one transaction. The format is in Docs/Internals/Formats-sql.md.
 struct NotificationPage {
   let number: Int
   var messages: [ChannelMessage] = []

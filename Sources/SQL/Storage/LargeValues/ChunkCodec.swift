@@ -3,7 +3,7 @@ import FSEncoding
 import FSPrimitives
 import FSSchema
 
-/// Converts a part of a large value to the row of its chunk, and back. Docs/Formats-sql.md has the layout.
+/// Converts a part of a large value to the row of its chunk, and back. Docs/Internals/Formats-sql.md has the layout.
 ///
 ///     method 1 | the bytes, or a zstd frame
 ///

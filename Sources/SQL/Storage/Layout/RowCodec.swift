@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSQLTypes
 import FSTables
 
-/// Encodes the values in the rows of tables that were created through SQL. Docs/Formats-sql.md has the layout.
+/// Encodes the values in the rows of tables that were created through SQL. Docs/Internals/Formats-sql.md has the layout.
 ///
 ///     format 1 | highest column id | for each value that is not null: column id, length, value
 ///

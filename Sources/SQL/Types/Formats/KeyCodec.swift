@@ -5,7 +5,7 @@ import FSPrimitives
 /// `KeyPrinter` reads keys.
 ///
 /// No encoding is a prefix of another, so components can be concatenated. The first byte is 01 or FE for null, and otherwise
-/// lies between them. Docs/Formats-sql.md has the layout.
+/// lies between them. Docs/Internals/Formats-sql.md has the layout.
 package enum KeyCodec {
   package static func append(
     _ value: Datum, isDescending: Bool = false, nullsFirst: Bool = false, to out: inout [UInt8]

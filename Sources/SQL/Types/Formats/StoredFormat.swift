@@ -1,6 +1,6 @@
 import FSEncoding
 
-/// The stored form of composite values, and of arrays of the catalog's types. Docs/Formats-sql.md has the layout.
+/// The stored form of composite values, and of arrays of the catalog's types. Docs/Internals/Formats-sql.md has the layout.
 ///
 /// It resembles `BinaryFormat`, but has nothing that ALTER TYPE or a restore can change: a rank in place of a label, an id for each
 /// field, and no OID of the catalog.

@@ -3,7 +3,7 @@ import FSRing
 import FSSealing
 import Glibc
 
-/// The file of an `AuditQueue`, with one line for each record (Docs/Formats-sql.md). All operations block.
+/// The file of an `AuditQueue`, with one line for each record (Docs/Internals/Formats-sql.md). All operations block.
 struct AuditQueueFile {
   static let name = "audit-queue"
   private static let lineBreak = UInt8(ascii: "\n")

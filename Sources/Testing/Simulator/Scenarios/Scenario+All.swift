@@ -1,6 +1,6 @@
 import FSPrimitives
 
-// The failure modes of Docs/Testing.md, each with one or more scenarios.
+// The failure modes of Docs/Internals/Testing.md, each with one or more scenarios.
 
 extension Scenario {
   package static let all = (damage + identity + network + time + members + placement + resources).sorted {

@@ -3,7 +3,7 @@ import FSPrimitives
 /// A named failure mode (`simulate --scenario NAME`): a run in which only this failure occurs, repeatedly. The seed
 /// still determines victims, timing and everything else that the scenario leaves open. All the usual checks apply.
 package struct Scenario: Sendable {
-  /// The row in the table of failure modes in Docs/Testing.md.
+  /// The row in the table of failure modes in Docs/Internals/Testing.md.
   package let mode: Int
   package let name: String
   /// The states that must occur within `seeds` runs. Otherwise the scenario does not test its failure mode.

@@ -3,7 +3,7 @@ import FSEncoding
 import FSPrimitives
 import FSSealing
 
-/// The envelope of every file of a backup: compression, optional encryption and a checksum (Docs/Formats-backup.md).
+/// The envelope of every file of a backup: compression, optional encryption and a checksum (Docs/Internals/Formats-backup.md).
 ///
 ///     "FSBK" | version 1 | encrypted 1 | content length 4 | [key id 8 | salt 32] | zstd frame | [tag 16] | CRC-32C 4
 ///

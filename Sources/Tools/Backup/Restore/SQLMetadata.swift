@@ -51,7 +51,7 @@ struct NamedObject: Equatable {
   }
 }
 
-/// The rows of a catalog or of the access policy, by their keys (Docs/Formats-sql.md).
+/// The rows of a catalog or of the access policy, by their keys (Docs/Internals/Formats-sql.md).
 struct MetadataRows {
   var values: [Name: [UInt8]] = [:]
 

@@ -1,7 +1,7 @@
 import FSAdmin
 import FSEncoding
 
-/// The file formats that `fscluster import` reads (Docs/Import-export.md).
+/// The file formats that `fscluster import` reads (Docs/API/Import-export.md).
 package enum FileFormat: String, CaseIterable {
   case csv, ndjson
   /// An array of objects, or NDJSON.
