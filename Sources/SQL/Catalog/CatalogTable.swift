@@ -7,7 +7,7 @@ import FSTables
 package enum CatalogKey: Hashable, Sendable {
   /// Rewritten by every transaction that changes an object, so one read shows whether a cached catalog is current.
   case version
-  /// A `CatalogLogEntry`. Needs cluster version 2.
+  /// A `CatalogLogEntry`.
   case log(slot: Int)
   case allocator
   /// A `CatalogEntry`. Writers of a table hold a shared lock on its entry, and schema changes an exclusive one.
@@ -18,7 +18,7 @@ package enum CatalogKey: Hashable, Sendable {
   case retired(OID)
   /// The `IndexBuildProgress` of the index with this OID.
   case build(OID)
-  /// The record of an unfinished restore of one object. Needs cluster version 2.
+  /// The record of an unfinished restore of one object.
   case restore(UInt32)
   /// Only ever locked, as an advisory lock. See also `AdvisoryLock.queueKey`.
   case advisory(String)
@@ -33,16 +33,16 @@ package enum CatalogKey: Hashable, Sendable {
   case droppedDatabase(String)
   /// Written whenever a table gets or loses this name by being renamed or moved. The name is empty if the schema was renamed.
   case renamed(schema: String, table: String)
-  /// A page of the queue of notifications, or without a slot its head. Needs cluster version 2.
+  /// A page of the queue of notifications, or without a slot its head.
   case notifications(slot: Int?)
-  /// The `SubscriptionPosition` of the subscription with this OID. Needs cluster version 2.
+  /// The `SubscriptionPosition` of the subscription with this OID.
   case subscription(OID)
-  /// Marks a row that has moved to another partition, by the hash of its old key. Needs cluster version 2.
+  /// Marks a row that has moved to another partition, by the hash of its old key.
   case movedRow(hash: String)
-  /// Says where the rows went that had the primary key with this hash (`KeyChangeLog`). Needs cluster version 2.
+  /// Says where the rows went that had the primary key with this hash (`KeyChangeLog`).
   case changedKey(hash: String)
 
-  /// The counter of `txid_current`, which has no claim. Needs cluster version 2.
+  /// The counter of `txid_current`, which has no claim.
   package static var transactionCounter: CatalogKey { .counter(0) }
 
   /// Whether the row is a `CatalogEntry`.

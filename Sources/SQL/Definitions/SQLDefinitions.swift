@@ -24,4 +24,4 @@
 // # Invariants
 //
 // 1. A descriptor is locked before it is written.
-// 2. Nothing that release 1.0 cannot read is written before the cluster has been finalized at version 2.
+// 2. Nothing that release 1.1 cannot read is written before the cluster has been finalized at version 3.

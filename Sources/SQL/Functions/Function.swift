@@ -48,8 +48,6 @@ package final class Function: Sendable, Equatable {
   package let needsRange: Bool
   /// Like `needsTypedArgument`, but any argument that `isSpecialScalar` is enough.
   package let needsSpecialArgument: Bool
-  /// See `FunctionVersions`.
-  package let requiresSecondVersion: Bool
   /// Whether the function may run on the event loop. See `BoundedFunctions`.
   package let isBounded: Bool
   /// Computes the same results as `body` for a batch of typed values.
@@ -76,7 +74,6 @@ package final class Function: Sendable, Equatable {
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
     needsRange = parameters.contains { $0.isPolymorphicRange }
-    requiresSecondVersion = needsRange || result.hasRanges || FunctionVersions.requiresSecondVersion(name, parameters)
     isBounded = countsOwnWork || BoundedFunctions.contains(name, parameters)
   }
 

@@ -1,8 +1,7 @@
 // SQLFunctions: the functions, operators, aggregates and window functions that compute a result from their arguments.
 //
 // Functions are data. A `FunctionTable` maps a name to its signatures, and each `Function` has parameter types, a result type,
-// traits and a body. An operator is a function whose name is its symbol. To add a function, call `add` in the file of its family,
-// and list it in `FunctionVersions` if release 1.0 lacks it:
+// traits and a body. An operator is a function whose name is its symbol. To add a function, call `add` in the file of its family:
 //
 //     add("reverse", [.text], .text) { call in … }
 //

@@ -19,7 +19,7 @@ package protocol StorageEnvironment: FunctionContext {
   /// Returns the layout of a table's rows, or of one of its secondary indexes. Throws `StaleCatalog`, 40001 or XX001 if
   /// the stored table is missing.
   func layout(of table: TableDescriptor, index: IndexDescriptor?) throws -> TableLayout
-  /// Returns nil for a temporary table, in a database without a catalog, and before cluster version 2.
+  /// Returns nil for a temporary table, and in a database without a catalog.
   func keyChangeLog(for table: TableID) throws -> KeyChangeLog?
 
   // MARK: Writes

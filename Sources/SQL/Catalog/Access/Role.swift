@@ -29,9 +29,8 @@ package struct Role: Codable, Sendable {
   package var validUntil: Int64?
   /// The roles of which this one is a direct member.
   package var memberships: [Membership] = []
-  /// Needs cluster version 2.
   package var comment: String?
-  /// These also need cluster version 2, and are nil instead of false or unlimited.
+  /// These are nil instead of false or unlimited.
   package var replicates: Bool?
   package var bypassesRowSecurity: Bool?
   /// The number of sessions on one node.
@@ -91,8 +90,6 @@ package enum PredefinedRole: String, CaseIterable, Sendable {
   case audit = "fs_audit"
   /// Has no use for its privileges on a table: they select the accesses that are audited.
   case audited = "fs_audited"
-
-  package var requiresSecondVersion: Bool { self == .readAllSettings || self == .readAllStatistics }
 
   package var role: Role {
     let included: [PredefinedRole] =

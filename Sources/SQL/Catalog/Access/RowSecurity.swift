@@ -75,7 +75,7 @@ package struct RowPolicy: Codable, Sendable {
   }
 }
 
-/// The row-level security of one table (Docs/Decisions/0150). It needs cluster version 2.
+/// The row-level security of one table (Docs/Decisions/0150).
 package struct RowSecurity: Codable, Sendable {
   package var isEnabled = false
   /// Whether the policies also apply to the table's owner.

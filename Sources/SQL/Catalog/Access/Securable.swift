@@ -129,7 +129,7 @@ package struct AccessList: Codable, Equatable, Sendable {
     package var privileges: Privileges
     /// Those that the grantee may grant to others.
     package var grantable: Privileges = []
-    /// The id of the only column to which the item applies. Needs cluster version 2.
+    /// The id of the only column to which the item applies.
     package var column: UInt16?
 
     package init(grantee: String, grantor: String, privileges: Privileges, grantable: Privileges = []) {
@@ -160,7 +160,7 @@ package struct AccessList: Codable, Equatable, Sendable {
   /// See `Securable.defaultsSchema`.
   package var defaultsSchema: OID?
   /// The latest `RowSecurity.revision` of a table. The grants do not apply to an older definition, because a snapshot could
-  /// otherwise combine a new grant with the policies from before it. Needs cluster version 2.
+  /// otherwise combine a new grant with the policies from before it.
   package var securityRevision: Int?
 
   /// Returns the privileges of an object on which none have been granted or revoked.

@@ -4,7 +4,7 @@ import FSSQLTypes
 /// An installed extension, a collation, an operator, a cast, or a configuration or a dictionary of text search. Exactly one of
 /// `version`, `collation`, `operation`, `mappings` and `dictionary` is set.
 ///
-/// It is stored as JSON, so renaming a property changes the format. Needs cluster version 2.
+/// It is stored as JSON, so renaming a property changes the format.
 package struct AddOnDescriptor: Codable, Sendable {
   package var oid: OID
   /// For an extension, the schema of its members.

@@ -24,7 +24,7 @@ package struct DatabaseDescriptor: Codable, Hashable, Sendable {
     get { fields.value.token }
     set { fields.value.token = newValue }
   }
-  /// Nil for the default locale. Needs cluster version 2.
+  /// Nil for the default locale.
   package var customLocale: TextLocale? {
     get { fields.value.customLocale }
     set { fields.value.customLocale = newValue }

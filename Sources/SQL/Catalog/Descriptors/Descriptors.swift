@@ -57,11 +57,11 @@ package struct ColumnDescriptor: Codable, Sendable {
   package var isNotNull = false
   package var defaultValue: StoredExpression?
   package var identity: Identity?
-  /// The expression of a generated column, which has no default. Needs cluster version 2.
+  /// The expression of a generated column, which has no default.
   package var generation: StoredExpression?
   /// The encoded value in rows that were written before the column was added. Nil stands for null.
   package var missingValue: [UInt8]?
-  /// Nil for the default collation. Needs cluster version 2.
+  /// Nil for the default collation.
   package var collation: Collation?
   package var hints: StorageHints?
   package var comment: String?
@@ -202,7 +202,7 @@ package struct ViewDescriptor: Codable, Sendable {
   package var resolution: Resolution?
   /// The OIDs of the primary key constraints on which a GROUP BY clause relies.
   package var primaryKeys: [OID] = []
-  /// The options of WITH, as they were written. These three, and defaults of columns, need cluster version 2.
+  /// The options of WITH, as they were written.
   package var options: StorageHints?
   /// The extension of which the view is a member.
   package var extensionOID: OID?

@@ -11,18 +11,18 @@ package struct IndexDescriptor: Codable, Sendable {
     package var expression: StoredExpression?
     /// The name of an operator class other than the default one. Only those of extensions change the entries.
     package var operatorClass: String?
-    /// The collation that was named for the key. Needs cluster version 2.
+    /// The collation that was named for the key.
     package var collation: Collation?
     /// Boxed, so that a column without one stays cheap to copy.
     private var collators: [CollatorIdentity]?
-    /// Set if the entries have collation keys in place of the values. Needs cluster version 2.
+    /// Set if the entries have collation keys in place of the values.
     package var collator: CollatorIdentity? {
       get { collators?.first }
       set { collators = newValue.map { [$0] } }
     }
     /// The extension that provides the operator class.
     package var extensionOID: OID?
-    /// True if the terms of a `tsvector` start with their lexemes, so that a prefix can be found. Needs cluster version 2.
+    /// True if the terms of a `tsvector` start with their lexemes, so that a prefix can be found.
     package var hasOrderedTerms: Bool?
 
     package init(
@@ -96,7 +96,7 @@ package struct IndexDescriptor: Codable, Sendable {
     get { fields.value.predicate }
     set { fields.value.predicate = newValue }
   }
-  /// The collators that the key expressions and the condition apply. Nil if there are none. Needs cluster version 2.
+  /// The collators that the key expressions and the condition apply. Nil if there are none.
   package var expressionCollators: [CollatorIdentity]? {
     get { fields.value.expressionCollators }
     set { fields.value.expressionCollators = newValue }

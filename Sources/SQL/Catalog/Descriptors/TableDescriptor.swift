@@ -90,17 +90,17 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.foreignKeys }
     set { fields.value.foreignKeys = newValue }
   }
-  /// Sorted by name, which is the order in which they fire. They need cluster version 2.
+  /// Sorted by name, which is the order in which they fire.
   package var triggers: [TriggerDescriptor] {
     get { fields.value.triggerList ?? [] }
     set { fields.value.triggerList = newValue.isEmpty ? nil : newValue }
   }
-  /// The foreign keys, from or to this table, that ignore its changes after DISABLE TRIGGER ALL. Needs cluster version 2.
+  /// The foreign keys, from or to this table, that ignore its changes after DISABLE TRIGGER ALL.
   package var disabledForeignKeys: [OID]? {
     get { fields.value.disabledForeignKeys }
     set { fields.value.disabledForeignKeys = newValue }
   }
-  /// Set for a partitioned table. Its stored table and those of its indexes stay empty. Needs cluster version 2.
+  /// Set for a partitioned table. Its stored table and those of its indexes stay empty.
   package var partitionKey: PartitionKey? {
     get { fields.value.partitionKey }
     set { fields.value.partitionKey = newValue }
@@ -115,7 +115,7 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.rowSecurity ?? RowSecurity() }
     set { fields.value.rowSecurity = newValue.isUnused ? nil : newValue }
   }
-  /// The publications that name this table. Needs cluster version 2.
+  /// The publications that name this table.
   package var publications: [Publication.TableMembership] {
     get { fields.value.publications ?? [] }
     set { fields.value.publications = newValue.isEmpty ? nil : newValue }
@@ -129,7 +129,7 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.hints }
     set { fields.value.hints = newValue }
   }
-  /// The composite type whose attributes are the columns of a typed table. Needs cluster version 2.
+  /// The composite type whose attributes are the columns of a typed table.
   package var ofType: OID? {
     get { fields.value.ofType }
     set { fields.value.ofType = newValue }

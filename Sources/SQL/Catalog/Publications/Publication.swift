@@ -3,7 +3,7 @@ import FSSQLTypes
 
 /// A named set of tables whose changes are sent to consumers of logical replication (Docs/Decisions/0152).
 ///
-/// It is stored as JSON, so renaming a property changes the format. Needs cluster version 2.
+/// It is stored as JSON, so renaming a property changes the format.
 package struct Publication: Codable, Sendable {
   package struct SchemaMembership: Codable, Sendable {
     package let oid: OID

@@ -3,7 +3,7 @@ import FSSQLTypes
 
 /// A function, a procedure or an aggregate that a user has created. Its schema, name and `inputTypes` are unique.
 ///
-/// It is stored as JSON, so renaming a property changes the format. Needs cluster version 2.
+/// It is stored as JSON, so renaming a property changes the format.
 package struct RoutineDescriptor: Codable, Sendable {
   package enum Language: String, Codable, Sendable {
     case sql, plpgsql

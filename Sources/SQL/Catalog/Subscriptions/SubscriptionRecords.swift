@@ -1,7 +1,7 @@
 import FSSQLTypes
 
-// The stored state of subscriptions (Docs/Internals/Formats-sql.md). It is JSON, so renaming a property changes the format. It needs cluster
-// version 2. LSNs are those of the source, and times are in microseconds since 2000.
+// The stored state of subscriptions (Docs/Internals/Formats-sql.md). It is JSON, so renaming a property changes the format. LSNs
+// are those of the source, and times are in microseconds since 2000.
 
 package struct SubscriptionDescriptor: Codable, Sendable {
   package var oid: OID

@@ -1,6 +1,6 @@
 import FSSQLTypes
 
-/// The definition of a type other than an enum type. It needs cluster version 2. Each kind is described like a table without rows.
+/// The definition of a type other than an enum type. Each kind is described like a table without rows.
 package struct TypeDescriptor: Codable, Sendable {
   package enum Kind: String, Codable, Sendable { case composite, domain, range, multirange }
 

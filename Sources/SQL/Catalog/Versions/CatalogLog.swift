@@ -1,14 +1,14 @@
 import FSSQLTypes
 import FSSchema
 
-/// The row `CatalogKey.version`: `UNIQUE` at cluster version 1, and `UNIQUE#NUMBER` from version 2 on.
+/// The row `CatalogKey.version`: `UNIQUE#NUMBER`, or only `UNIQUE` if it was written at cluster version 1.
 package struct CatalogVersion {
   package let text: String
 
   package init(row: [UInt8]?) { text = row.map { String(utf8: KeyValueTable.value(in: $0)) } ?? "" }
 
   /// `unique` is a text that no other version of the catalog has, and contains no `#`.
-  package init(unique: String, number: Int?) { text = unique + (number.map { "#\($0)" } ?? "") }
+  package init(unique: String, number: Int) { text = "\(unique)#\(number)" }
 
   /// The position in the log. Nil if the version has none.
   package var number: Int? {

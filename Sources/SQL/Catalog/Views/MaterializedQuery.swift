@@ -1,6 +1,6 @@
 import FSSQLTypes
 
-/// What makes a table a materialized view (Docs/Decisions/0142). Needs cluster version 2.
+/// What makes a table a materialized view (Docs/Decisions/0142).
 package struct MaterializedQuery: Codable, Sendable {
   /// These four are like those of `ViewDescriptor`.
   fileprivate let text: String

@@ -209,13 +209,12 @@ package struct ReplicationSlots {
     return session.isStandby
   }
 
-  /// Throws 42501, 0A000 on a standby, and 55000 before cluster version 2.
+  /// Throws 42501, or 0A000 on a standby.
   private func prepare() throws -> SlotStore {
     try session.access.requireReplication()
     guard try !isStandby() else {
       throw SQLError.unsupported("using a replication slot on a standby", hint: "Connect to the primary.")
     }
-    try session.require(.second, for: "a replication slot")
     // A statement that has changed a slot must not be planned or run again.
     try session.currentTransaction?.checkPreconditions()
     session.advisoryLocks.noteSlotChange()

@@ -15,7 +15,6 @@ struct GrantEditor {
     guard grant.grantor?.name(in: session) ?? session.user == session.user else {
       throw SQLError(.featureNotSupported, "the grantor must be the current role")
     }
-    if !grant.columns.isEmpty { try session.require(.second, for: "a privilege on a column") }
     let objects = try lockObjects(of: grant)
     let editor = try PolicyEditor(session)
     let grantees = grant.grantees.map { $0.name(in: session) }
@@ -167,8 +166,6 @@ struct GrantEditor {
       guard kind != .schema || schemas.isEmpty else {
         throw SQLError(.invalidGrantOperation, "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
       }
-      if kind == .function { try session.require(.second, for: "default privileges on functions") }
-      if kind == .type { try session.require(.second, for: "default privileges on types") }
       let places: [OID?] = try schemas.isEmpty ? [nil] : schemas.map { try schema($0).oid }
       return try (owners.isEmpty ? [.current] : owners).map { $0.name(in: session) }.flatMap { owner in
         try session.access.requireMembership(in: owner)

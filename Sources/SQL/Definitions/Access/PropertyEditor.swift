@@ -20,7 +20,6 @@ struct PropertyEditor {
 
   /// Nil stands for all roles, or for all databases.
   func changeDefault(_ change: Syntax.DefaultChange, role: String?, database name: String?) throws {
-    try session.require(.second, for: "a setting of a role or a database")
     let editor = try PolicyEditor(session)
     let database = try name.map { try role == nil ? ownedDatabase($0) : session.database(named: $0) }
     if let role {
@@ -94,14 +93,12 @@ struct PropertyEditor {
     var properties = DatabaseProperties(of: database, in: editor.policy)
     change(&properties)
     guard properties != DatabaseProperties(of: database, in: editor.policy) else { return }
-    try session.require(.second, for: "a comment or an option of a database")
     var entry = AccessPolicy.Entry()
     entry.database = properties
     try editor.write(DatabaseProperties.key(of: database.oid), entry, isRestrictive: isRestrictive)
   }
 
   func comment(onRole name: String, _ text: String?) throws {
-    try session.require(.second, for: "a comment on a role")
     let editor = try PolicyEditor(session)
     var role = try editor.role(named: name)
     guard !role.isPredefined else { throw SQLError.unsupported("a comment on a predefined role") }

@@ -110,8 +110,6 @@ struct RoleEditor {
       case .inRoles, .members: break
       }
     }
-    guard role.readsAllRows || role.connectionLimit != nil else { return }
-    try session.require(.second, for: "REPLICATION, BYPASSRLS or CONNECTION LIMIT")
   }
 
   /// Clients normalize other passwords with SASLprep before they hash them, which leaves ASCII unchanged.

@@ -42,7 +42,6 @@ struct RowPolicyEditor {
   private func create(
     _ command: Syntax.PolicyCommand, _ event: PolicyEvent, isPermissive: Bool, _ clauses: Syntax.PolicyClauses
   ) throws {
-    try session.require(.second, for: "row-level security")
     guard let table = try editor.lockTable(command.table) else { preconditionFailure("a missing table is an error") }
     var policy = RowPolicy(
       oid: try editor.allocateOID(in: table.oid), name: command.name, event: event, isPermissive: isPermissive)
@@ -52,7 +51,6 @@ struct RowPolicyEditor {
   }
 
   func apply(_ change: Syntax.RowSecurityChange, to oid: OID) throws {
-    try session.require(.second, for: "row-level security")
     try update(oid) { security in
       switch change {
       case .setEnabled(let isOn): security.isEnabled = isOn

@@ -11,7 +11,6 @@ struct CollationEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   func create(_ name: Syntax.Name, _ options: [Syntax.Option], ifNotExists: Bool) throws {
-    try editor.session.require(.second, for: "a collation")
     let schema = try editor.creationSchema(for: name).oid
     var addOn = AddOnDescriptor(
       oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.session.user)

@@ -26,7 +26,6 @@ struct ExtensionEditor {
     guard Set(options.map(\.name)).count == options.count else {
       throw SQLError(.syntaxError, "conflicting or redundant options")
     }
-    try session.require(.second, for: "an extension")
     try session.access.require(anyOf: .create, on: Securable(editor.transaction.database))
     try session.access.require("permission denied to create extension \"\(name)\"") {
       provider.isTrusted || $0.isSuperuser

@@ -65,7 +65,6 @@ struct OperatorEditor {
   private func add(_ operation: OperatorDescriptor, named name: String, in schema: OID, owner: String) throws {
     var addOn = AddOnDescriptor(oid: 0, schema: schema, name: name, owner: owner)
     addOn.operation = operation
-    try session.require(.second, for: "a user-defined \(addOn.kind.rawValue)")
     guard !schema.isTemporary,
       !addOn.dependencies.contains(where: { $0.isTemporary || $0 >= TableDescriptor.firstNativeOID })
     else { throw SQLError.unsupported("an operator or a cast with a temporary object or a table of the row API") }

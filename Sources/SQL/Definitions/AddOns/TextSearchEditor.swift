@@ -14,7 +14,6 @@ struct TextSearchEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   func create(_ kind: AddOnKind, _ name: Syntax.Name, _ options: [Syntax.Option]) throws {
-    try editor.session.require(.second, for: "a \(kind.rawValue)")
     let schema = try editor.creationSchema(for: name).oid
     var addOn = AddOnDescriptor(
       oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.session.user)

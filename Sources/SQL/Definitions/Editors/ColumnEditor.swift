@@ -74,13 +74,9 @@ struct ColumnEditor {
         throw SQLError(.duplicateColumn, "column \"\(column.name)\" specified more than once")
       }
       let scalar = column.type.element ?? column.type
-      if column.type.requiresSecondVersion || areStored && (scalar.isTextSearch || scalar.isOID && scalar != .oid) {
-        try session.require(.second, for: "a column of type \(column.type.displayName)")
-      }
       guard column.collation != .indeterminate else {
         throw SQLError.indeterminateCollation(for: "column \"\(column.name)\"")
       }
-      if column.collation != nil { try session.require(.second, for: "a column with a collation") }
       if let definition = column.type.definition {
         guard (16_384..<TableDescriptor.firstNativeOID).contains(definition.object) else {
           throw SQLError.unsupported("a column with the row type of a system table or a table of the row API")
@@ -103,7 +99,6 @@ struct ColumnEditor {
     let generated: [Int] = table.generatedPositions + added.filter { $1.generation != nil }.map { $0.0 }
     for (position, column) in added {
       guard let syntax = column.generation else { continue }
-      try session.require(.second, for: "a generated column")
       let binder = Binder(session.statement, names: editor.names)
       let stored = try binder.storedGeneration(syntax, of: table.columns[position], in: table, generated: generated)
       try editor.depend(on: stored.objects)

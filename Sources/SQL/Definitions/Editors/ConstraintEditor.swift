@@ -187,7 +187,6 @@ struct ConstraintEditor {
 
   private func assignedPositions(of syntax: Syntax.ForeignKey, in table: TableDescriptor) throws -> [Int]? {
     guard !syntax.assignedColumns.isEmpty else { return nil }
-    try session.require(.second, for: "a column list in ON DELETE")
     var positions: [Int] = []
     for column in syntax.assignedColumns {
       _ = try table.position(of: column)

@@ -48,13 +48,7 @@ struct IndexEditor {
       // A COLLATE clause around the whole expression belongs to the key.
       let outermost = value.collation.take()
       let collation = try key.collation.map(editor.names.collation) ?? outermost
-      if collation != nil {
-        try Collation.check(appliesTo: value.type)
-        try editor.session.require(.second, for: "COLLATE in an index")
-      }
-      if case let scalar = value.type.element ?? value.type, scalar.isOID, scalar != .oid {
-        try editor.session.require(.second, for: "an index on type \(scalar.displayName)")
-      }
+      if collation != nil { try Collation.check(appliesTo: value.type) }
       let id = value.column.flatMap(ids.firstIndex).map { table.columns[$0].id }
       var column = IndexDescriptor.Column(
         id: id ?? 0, isDescending: key.isDescending, nullsFirst: key.nullsFirst,
@@ -75,14 +69,8 @@ struct IndexEditor {
         try binder.stored(binder.require(binder.bind($0, in: scope, clause: .index), toBe: .bool, in: "WHERE"))
       })
     index.conflicts = syntax.conflicts
-    if index.conflicts != nil {
-      try editor.session.require(.second, for: "an exclusion constraint or a deferrable key")
-    }
     index.hints = try HintEditor(editor).hints(of: syntax)
     try Self.check(binder.rule(for: index, of: table, columns: ids))
-    if [IndexMethod.gist, .spgist, .brin].contains(syntax.method) || syntax.method == .gin && keys.count > 1 {
-      try editor.session.require(.second, for: "a gist, spgist or brin index, or a gin index with several columns")
-    }
     try CollationEditor.assignCollators(to: &index, boundAs: binder.rule(for: index, of: table, columns: ids), binder)
     try editor.depend(on: index.usedObjects)
     let parts = syntax.columns.map { $0.value.columnName?.name ?? "expr" } + syntax.included.map(\.name)
@@ -103,9 +91,6 @@ struct IndexEditor {
         throw OperatorClass.missing(name, method, hint: "Install the extension \(named.provider?.rawValue ?? "").")
       }
       try named.check(accepts: type)
-      if !named.isDefault, named.oid >= 11_000 {
-        try editor.session.require(.second, for: "the operator class \(name)")
-      }
       column.operatorClass = named.storedName
       if !named.isDefault || named.provider == .btreeGist { column.extensionOID = named.provider?.oid }
     } else if method == .gist, OperatorClass.standard(for: type, method)?.provider == .btreeGist {
@@ -113,11 +98,7 @@ struct IndexEditor {
     } else if method == .gin, TermScheme(column, of: type, in: method) == nil {
       column.extensionOID = catalog.addOn(BuiltInExtension.btreeGin.oid)?.oid
     }
-    if type == .tsvector, method.isInverted {
-      if editor.session.statement.clusterVersion >= .second { column.hasOrderedTerms = true }
-    } else if (type.element ?? type).isTextSearch {
-      try editor.session.require(.second, for: "an index on type \(type.displayName)")
-    }
+    if type == .tsvector, method.isInverted { column.hasOrderedTerms = true }
   }
 
   /// Throws unless the index's method supports its columns and options.

@@ -43,7 +43,6 @@ struct IndexPromotion {
 
   /// The index is rebuilt, because its entries must be able to have equal values.
   private func makeDeferrable(_ original: IndexDescriptor, of old: TableDescriptor, _ rule: ConflictRule) throws {
-    try editor.session.require(.second, for: "a deferrable key")
     guard !editor.names.catalog.references(to: old).contains(where: { $0.key.parentIndex == original.oid }) else {
       throw SQLError.unsupported("a deferrable key from an index that a foreign key uses")
     }

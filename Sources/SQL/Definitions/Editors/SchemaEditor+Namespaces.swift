@@ -71,7 +71,6 @@ extension SchemaEditor {
     let template = try new.template.flatMap { try DatabaseTemplate(named: $0, self) }
     let locale = try CollationEditor.locale(of: new, template: template?.source.locale ?? TextLocale())
     let customLocale = locale == TextLocale() ? nil : locale
-    if customLocale != nil { try session.require(.second, for: "a database with another locale") }
     let database = DatabaseDescriptor(
       oid: try allocateOID(), name: name, token: randomToken(), customLocale: customLocale)
     if let template { try template.copy(to: database) } else { try session.createCatalog(of: database) }

@@ -58,10 +58,6 @@ struct ViewEditor {
     try editor.depend(on: dependencies.filter { $0 >= 16_384 })
     let view = try define(columns: columns, text: draft.text)
     guard view.references.map(\.oid) == dependencies else { throw SQLError.droppedConcurrently }
-    if dependencies.contains(where: { editor.session.systemTables.withOID($0) != nil }) {
-      // A node of release 1.0 would find the columns by their positions, which have changed since.
-      try editor.session.require(.second, for: "a view of a system table")
-    }
     return view
   }
 
@@ -101,7 +97,6 @@ struct ViewEditor {
       switch (relation, change) {
       case (_, .hint(let hint)): try HintEditor(editor).alter(object, [hint])
       case (.view(var view), .alterColumn(let name, .setDefault(let value))):
-        try editor.session.require(.second, for: "a default for a column of a view")
         let position = try view.asTable.position(of: Syntax.Name(name: name))
         try ColumnEditor(editor).setDefault(value, of: &view.columns[position])
         try editor.save(.view(view))
@@ -125,7 +120,6 @@ struct ViewEditor {
   /// Throws 22023, or 0A000 for a check option that cannot apply.
   func setOptions(_ parameters: [Syntax.StorageParameter], of view: inout ViewDescriptor) throws {
     guard !parameters.isEmpty else { return }
-    try editor.session.require(.second, for: "a view with options")
     try StorageParameters.view.apply(parameters, to: &view.options)
     // The relation below the view need not be updatable yet: a dump creates its triggers later.
     guard try view.checkOption == nil || ViewDescriptor.selection(in: Parser.query(text: view.text)) != nil else {
@@ -136,7 +130,6 @@ struct ViewEditor {
   /// Checks that a statement can be stored as its text, and returns what its names refer to.
   func references(of statement: StatementPlan, _ binder: Binder) throws -> [ViewDescriptor.Reference] {
     try editor.session.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
-    try binder.checkVersionOfFunctions()
     var used: Set<ColumnID> = []
     statement.plan.forEachNested { node in
       used.formUnion(node.usedColumns)

@@ -8,13 +8,9 @@ import FSTables
 struct HintEditor {
   private let editor: SchemaEditor
 
-  private static let feature = "a storage hint"
   private static let statisticsMax = 10_000
 
   init(_ editor: SchemaEditor) { self.editor = editor }
-
-  /// Release 1.0 accepts and forgets the parameters of a new relation, and so does a cluster at its version.
-  private var storesParameters: Bool { editor.session.directory.clusterVersion >= .second }
 
   func create(_ creation: Syntax.Definition, named name: Syntax.Name, _ changes: [Syntax.HintChange]) throws
     -> CommandTag
@@ -28,7 +24,7 @@ struct HintEditor {
     var creator = editor
     creator.createsUnloggedTable = !isLogged
     let tag = try creator.run(creation)
-    guard isNew, storesParameters || !isLogged else { return tag }
+    guard isNew else { return tag }
     try editor.refresh()
     try alter(Syntax.Object(kind: .table, name: qualified), changes)
     return tag
@@ -38,11 +34,10 @@ struct HintEditor {
     guard !index.parameters.isEmpty else { return nil }
     var hints: StorageHints?
     try StorageParameters.index(index.method).apply(index.parameters, to: &hints)
-    return storesParameters ? hints : nil
+    return hints
   }
 
   func alter(_ object: Syntax.Object, _ changes: [Syntax.HintChange]) throws {
-    try editor.session.require(.second, for: Self.feature)
     for change in changes {
       guard let relation = try editor.lockRelation(object.name) else {
         return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
@@ -130,7 +125,6 @@ struct HintEditor {
 
   /// Implements SET STATISTICS, SET STORAGE and COMPRESSION.
   func set(_ property: StorageHints.Property, to value: String, of column: inout ColumnDescriptor) throws {
-    try editor.session.require(.second, for: Self.feature)
     guard property != .statistics else {
       guard let target = Int(value), target >= -1 else {
         throw SQLError.invalidParameter("statistics target \(value) is too low")

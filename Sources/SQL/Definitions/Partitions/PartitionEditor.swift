@@ -118,7 +118,6 @@ struct PartitionEditor {
   /// Applies PARTITION BY and PARTITION OF to a new table, which has its columns but no constraints yet.
   func define(_ syntax: Syntax.Partitioning, for oid: OID, parent: TableDescriptor?) throws {
     guard syntax.key != nil || parent != nil else { return }
-    try editor.session.require(.second, for: "a partitioned table")
     try editor.updateTable(oid) { table in
       if let parent { try DefinitionCopier(fromParent: parent, to: table, editor).addGenerationExpressions(to: &table) }
       if let key = syntax.key {

@@ -64,7 +64,6 @@ struct PublicationEditor {
   // MARK: - Publications
 
   private func create(_ name: String, _ objects: Syntax.PublishedObjects?, _ options: [Syntax.Option]) throws {
-    try session.require(.second, for: "a publication")
     try session.access.require(anyOf: .create, on: database)
     if objects == nil { try session.access.require("must be superuser to publish all tables") { $0.isSuperuser } }
     guard catalog.stored.publications.count < Self.countMax else {

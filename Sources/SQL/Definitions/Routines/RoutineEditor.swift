@@ -39,7 +39,6 @@ struct RoutineEditor {
   // MARK: - Creation
 
   private func create(_ syntax: Syntax.Routine, replaces: Bool) throws {
-    try session.require(.second, for: "a user-defined \(syntax.kind.rawValue)")
     let schema = try editor.creationSchema(for: syntax.name).oid
     let draft = try RoutineDeclaration(session).descriptor(of: syntax, in: schema)
     if replaces, let old = catalog.routine(like: draft) { try session.access.requireOwnership(of: securable(old)) }

@@ -66,9 +66,7 @@ package struct TableAnalyzer {
     let editor = SchemaEditor(session)
     guard let table = try session.names().catalog.table(oid) else { return }
     let statistics = try statistics(of: table)
-    // At cluster version 1, the stronger mode would exclude writers.
-    let excludesMaintenance = waits && session.directory.clusterVersion >= .second
-    try editor.lock([.object(oid)], SessionLock(excludesMaintenance ? .shareUpdateExclusive : .accessShare))
+    try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
     var json = CatalogEntry.statistics(statistics).json
     if !editor.transaction.hasSpace(forStatistics: json, of: oid) {

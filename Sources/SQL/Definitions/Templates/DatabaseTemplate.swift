@@ -27,7 +27,6 @@ struct DatabaseTemplate {
       if name == "template0" || name == "template1" { return nil }
       throw SQLError(.invalidCatalogName, "template database \"\(name)\" does not exist")
     }
-    try editor.session.require(.second, for: "CREATE DATABASE with a template")
     try editor.session.access.require("permission denied to copy database \"\(name)\"") {
       $0.owns(Securable(found)) || DatabaseProperties(of: found, in: $0.policy).isTemplate
     }

@@ -109,7 +109,6 @@ struct TriggerEditor {
       try session.access.require("permission denied: only a superuser can enable or disable foreign keys") {
         $0.isSuperuser
       }
-      try session.require(.second, for: "disabling foreign keys")
       table.disabledForeignKeys = mode == .disabled ? keys : nil
       for var partition in try editor.lockDescendants(of: oid) where !isOnly {
         partition.disabledForeignKeys = mode == .disabled ? foreignKeys(concerning: partition) : nil
@@ -131,7 +130,6 @@ struct TriggerEditor {
   // MARK: - CREATE TRIGGER
 
   private func create(_ syntax: Syntax.Trigger) throws {
-    try session.require(.second, for: "a trigger")
     guard var relation = try editor.lockRelation(syntax.relation, for: .privilege(.trigger)) else {
       throw editor.names.missingSchema(of: syntax.relation) ?? editor.names.missingRelation(syntax.relation)
     }

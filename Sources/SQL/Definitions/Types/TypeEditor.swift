@@ -11,7 +11,6 @@ struct TypeEditor {
   init(_ editor: SchemaEditor) { self.editor = editor }
 
   func run(_ definition: Syntax.TypeDefinition) throws {
-    try editor.session.require(.second, for: "a composite type, a range type or a domain")
     switch definition {
     case .createComposite(let name, let attributes):
       var type = try makeDescriptor(name, .composite)
@@ -111,7 +110,6 @@ struct TypeEditor {
 
   /// Resolves the name in GRANT or REVOKE.
   func grantTarget(_ name: Syntax.Name, isDomain: Bool) throws -> (oid: OID?, object: Securable) {
-    try editor.session.require(.second, for: "a privilege on a type")
     guard let type = try editor.names.findType(name) ?? SQLType(name: name.name) else { throw missing(name) }
     guard !type.isPlainArray else { throw SQLError(.invalidGrantOperation, "cannot set privileges of array types") }
     guard !isDomain || type.isDomain else { throw SQLError.wrongKind(name, .domain) }

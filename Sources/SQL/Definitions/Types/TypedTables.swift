@@ -12,7 +12,6 @@ struct TypedTables {
 
   /// Keeps the type from changing. Throws 42704, 42809 or 42501.
   func lockType(_ name: Syntax.Name) throws -> TypeDescriptor {
-    try editor.session.require(.second, for: "a typed table")
     guard let type = try editor.names.findType(name) ?? SQLType(name: name.name) else {
       throw editor.names.missingSchema(of: name)
         ?? SQLError(.undefinedObject, "type \"\(name.description)\" does not exist")

@@ -18,7 +18,6 @@ struct MaterializedViewEditor {
 
   /// Returns the number of rows, or nil if none were to be inserted.
   func create(_ syntax: Syntax.View, hasData: Bool, ifNotExists: Bool) throws -> Int? {
-    try session.require(.second, for: "a materialized view")
     let draft = try ViewEditor(editor).define(columns: syntax.columns, text: syntax.text)
     guard !draft.dependencies.contains(where: { $0.isTemporary }) else {
       throw SQLError(.featureNotSupported, "materialized views must not use temporary objects")

@@ -172,9 +172,7 @@ package final class StorageSweeper {
 
   /// Removes the advisory tickets that failed nodes have left, or that were copied from another cluster. They block nothing.
   private func pruneAdvisoryQueues(of database: DatabaseDescriptor) throws {
-    guard session.directory.clusterVersion >= .second, let table = CatalogTable(database, in: session.directory) else {
-      return
-    }
+    guard let table = CatalogTable(database, in: session.directory) else { return }
     try session.autonomously { storage in
       try storage.scan(table.advisoryQueues, .never) { try session.perform(.advisory(.prune($0))) }
     }

@@ -43,7 +43,6 @@ package final class RestoreService {
   }
 
   private func check(_ call: RestoreCall) throws {
-    try session.require(.second, for: "restoring one \(call.source.kind) of SQL")
     let isWellFormed = [call.source, call.target].allSatisfy { $0.table == nil || $0.schema != nil }
     guard isWellFormed, call.source.kind == call.target.kind else {
       throw SQLError.invalidParameter("the source and the target of a restore must be of the same kind")

@@ -144,7 +144,6 @@ package final class DirectTableService {
 
   /// Returns a condition that implies the client's, and also that the put leaves no chunks of large values behind.
   private func condition(_ wanted: Condition, forReplacing key: [UInt8], in layout: TableLayout) -> Condition? {
-    guard session.directory.clusterVersion >= .second else { return wanted }
     switch wanted {
     case .none: return .ifInline
     case .ifNoneMatch, .ifInline: return wanted

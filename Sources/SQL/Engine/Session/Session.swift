@@ -290,16 +290,14 @@ package final class Session {
         formats.isBinary(position)
         ? try BinaryFormat.parse(untrusted: value, as: type)
         : try TextFormat.parse(untrusted: value, as: type, state)
-      if case .array = parsed { return try admit(parsed, as: type) }
       return type.hasDomains ? try admit(parsed, as: type) : parsed
     }
     portals[name] = portal
   }
 
-  /// Checks a parameter's value. Throws 23502 or 23514, or 55000 for an array that some node could not read.
+  /// Checks a parameter's value against the domains of its type. Throws 23502 or 23514.
   @inline(never) private func admit(_ value: Datum, as type: SQLType) throws -> Datum {
-    if case .array(let array) = value { _ = try array.admitted(state) }
-    if type.hasDomains { try state.transaction.confirmCatalog() }
+    try state.transaction.confirmCatalog()
     return try state.statement.conform(value, to: type)
   }
 

@@ -36,7 +36,7 @@ package enum Composites {
     case .array:
       let element = expression.type.element ?? .text
       return expression.stacksArrays
-        ? try SQLArray(stacking: values, of: element).admitted(context) : .list(values, of: element)
+        ? .array(try SQLArray(stacking: values, of: element)) : .list(values, of: element)
     case .row: return .record(try Record(expression.fields, values))
     case .wholeRow: return values[0].isNull ? .null : .record(try Record(expression.fields, Array(values.dropFirst())))
     case .domainCheck: return try context.conform(values[0], to: expression.type)
@@ -99,11 +99,11 @@ package enum Composites {
         let inner = try apply(
           steps.dropFirst(), operands.dropFirst(count), to: array.element(at: subscripts), of: element)
         try array.setElement(at: subscripts, to: inner)
-        new = try array.admitted(context)
+        new = .array(array)
       case .slice(let count):
         var array = old.isNull ? SQLArray([], of: element) : old.array
         if !part.isNull { try array.setSlice(Composites.bounds(operands.prefix(count)), to: part.array.elements) }
-        new = try array.admitted(context)
+        new = .array(array)
       }
       return type.isDomain ? try context.conform(new, to: type) : new
     }

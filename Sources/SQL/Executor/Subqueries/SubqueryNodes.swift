@@ -25,7 +25,7 @@ final class SubqueryNode: ExpressionNode {
       case .exists: result.append(.bool(found.rows.count > 0))
       case .scalar: result.append(found.rows.vectors.first?.first ?? .null)
       case .array:
-        let array = try SQLArray.collecting(found.rows.vectors.first ?? [], of: itemType, context.environment)
+        let array = try SQLArray.collecting(found.rows.vectors.first ?? [], of: itemType)
         try context.count(array)
         result.append(array)
       case .any, .all: preconditionFailure("a subquery with a test has a node of another class")

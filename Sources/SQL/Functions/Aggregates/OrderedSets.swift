@@ -51,7 +51,7 @@ package enum OrderedSets {
       guard !values.isEmpty else { return .null }
       array.elements = try array.elements.map(percentile)
       array.elementType = call.types[1]
-      return try array.admitted(call.context)
+      return .array(array)
     }
     table.addCollection(name, [.float8, type], type, finish)
     table.addCollection(name, [.float8Array, type], type.array ?? .anyArray, finish)

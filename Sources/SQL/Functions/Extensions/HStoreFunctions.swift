@@ -96,8 +96,7 @@ package enum HStoreFunctions {
       table.add(names, [.hstore], .textArray) { call in
         let items = Array(try rows(call).joined())
         let counts: [Int] = isMatrix ? [items.count / 2, 2] : [items.count]
-        return try SQLArray(items, of: .text, dimensions: counts.map { SQLArray.Dimension(count: $0) }).admitted(
-          call.context)
+        return .array(try SQLArray(items, of: .text, dimensions: counts.map { SQLArray.Dimension(count: $0) }))
       }
     }
     for type in [SQLType.json, .jsonb] {

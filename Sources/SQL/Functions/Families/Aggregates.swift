@@ -225,7 +225,7 @@ extension FunctionTable {
     for item in [SQLType.anyNonArray, .anyArray] {
       addCollection("array_agg", [item], .anyArray) { rows, call in
         let type = item == .anyArray ? call.types[0].base : call.types[0]
-        return try SQLArray.collecting(rows.map { $0[0] }, of: type, call.context)
+        return try SQLArray.collecting(rows.map { $0[0] }, of: type)
       }
     }
     for type in [SQLType.text, .bytea] {

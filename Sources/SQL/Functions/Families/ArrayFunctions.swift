@@ -94,8 +94,7 @@ extension FunctionTable {
     let dimensions = zip(lists[0], lowerBounds).map { SQLArray.Dimension(count: $0, lowerBound: $1) }
     let count = try SQLArray.elementCount(dimensions)
     try checkSize(of: call[0], repeated: count)
-    return try SQLArray(Array(repeating: call[0], count: count), of: call.types[0], dimensions: dimensions).admitted(
-      call.context)
+    return .array(try SQLArray(Array(repeating: call[0], count: count), of: call.types[0], dimensions: dimensions))
   }
 
   /// Throws 54000 if an array with these copies is too large. They share their storage, so even measuring the array would take

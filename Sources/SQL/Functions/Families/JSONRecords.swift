@@ -2,7 +2,7 @@ import FSSQLTypes
 
 /// The functions that turn JSON objects into rows. A member is converted by the type of the field that has its name.
 package enum JSONRecords {
-  static let names: [String] = [
+  private static let names: [String] = [
     "json_populate_record", "json_populate_recordset", "json_to_record", "json_to_recordset", "jsonb_populate_record",
     "jsonb_populate_recordset", "jsonb_to_record", "jsonb_to_recordset",
   ]
@@ -109,7 +109,7 @@ package enum JSONRecords {
       try SQLLimits.checkMemory(bytes)
       return converted
     }
-    return try SQLArray(values, of: element, dimensions: dimensions).admitted(context)
+    return .array(try SQLArray(values, of: element, dimensions: dimensions))
   }
 }
 

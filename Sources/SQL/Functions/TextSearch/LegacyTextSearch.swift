@@ -28,9 +28,9 @@ package enum LegacyTextSearch {
 
   private static func words(_ call: Call) throws -> [[UInt8]] {
     guard call[0].int == OID.simpleConfiguration else {
-      let feature = "a text search configuration other than simple"
-      try call.context.require(.second, for: feature)
-      throw SQLError.unsupported("\(feature) in a definition of release 1.0", hint: "Create the definition again.")
+      throw SQLError.unsupported(
+        "a text search configuration other than simple in a definition of release 1.0",
+        hint: "Create the definition again.")
     }
     let knowsOnlyASCII = call.context.letters == .ascii
     let runs = String(verbatim: call[1].bytes).unicodeScalars.split {

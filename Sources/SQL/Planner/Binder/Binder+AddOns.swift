@@ -45,7 +45,6 @@ extension Binder {
       return .integer(builtIn.oid)
     }
     let oid = OID(try TextFormat.parse(text, as: type, literalContext(for: type)).int)
-    if oid != .simpleConfiguration || text.first?.isDigit == true { newFunction = type.name + "in" }
     if !isInDefinition, oid >= 16_384, names.catalog.addOn(oid) != nil {
       references.append(.init(location: location, oid: oid))
     }
@@ -64,13 +63,11 @@ extension Binder {
 
   /// Chooses between a function of text search and its `LegacyTextSearch` version.
   ///
-  /// A stored expression means the current function if the name has a schema, which release 1.0 never wrote. A statement means it
-  /// once the cluster is finalized, so that all nodes agree until then.
+  /// A stored expression means the current function if the name has a schema, which release 1.0 never wrote.
   func choosingVersion(of call: Expression, named name: Syntax.Name) -> Expression {
-    guard let legacy = call.function.flatMap(LegacyTextSearch.version) else { return call }
-    let mayBeSimple = call.arguments[0].constant.map { $0 == .integer(OID.simpleConfiguration) } ?? true
-    guard isBindingStored ? name.schema == nil : mayBeSimple && context.clusterVersion < .second else { return call }
-    if !isBindingStored { hasTransientValues = true }
+    guard isBindingStored, name.schema == nil, let legacy = call.function.flatMap(LegacyTextSearch.version) else {
+      return call
+    }
     return Expression(.call(legacy), call.arguments, type: call.type)
   }
 }

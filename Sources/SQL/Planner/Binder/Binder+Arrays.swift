@@ -8,7 +8,6 @@ extension Binder {
   /// Returns the type of an array of such items. Arrays of any number of dimensions have the same type.
   func arrayType(of item: SQLType) throws -> SQLType {
     guard item.isPlainArray, item.element?.array == item else { return try item.arrayType() }
-    newFunction = "ARRAY of arrays"
     return item
   }
 
@@ -77,7 +76,6 @@ extension Binder {
         .datatypeMismatch, "cannot subscript type \(container.displayName) because it does not support subscripting")
     }
     try SQLArray.check(dimensionCount: subscripts.count)
-    if subscripts.count > 1 { newFunction = "for several subscripts" }
     func bound(_ syntax: Syntax.Expression?, otherwise limit: Int32) throws -> Expression {
       try syntax.map { try arraySubscript($0, in: scope) } ?? Expression(.integer(limit), type: .int4)
     }

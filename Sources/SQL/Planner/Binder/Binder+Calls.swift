@@ -34,7 +34,6 @@ extension Binder {
       widened[position] = try require(arguments[position], toBe: .text, in: name)
       return try call(name, widened, isCollated: isCollated)
     }
-    if function.requiresSecondVersion { newFunction = name }
     if function.traits.contains(.runsStatements) { noteRoutine(.stable) }
     let (parameters, result) = try candidates[0].concreteTypes(types)
     if function.comparison != nil || name == "min" || name == "max", !parameters[0].isComparable {
@@ -117,7 +116,6 @@ extension Binder {
       guard !syntax.hasStar, !syntax.isDistinct, order.isEmpty, syntax.filter == nil, syntax.window == nil else {
         throw SQLError(.wrongObjectType, "\(name) is not an aggregate or window function")
       }
-      if function.returnsSet, scope.level.clause == .window { newFunction = "that returns a set in a window" }
       // Each level of nested set-returning calls adds a node to the plan.
       if function.returnsSet, result.arguments.contains(where: \.returnsSet) { try countRelation() }
       volatileCalls.add(result, isInCondition: scope.level.clause == .condition || scope.level.clause == .join)
@@ -129,7 +127,6 @@ extension Binder {
   func sortable(_ original: Expression, by key: Syntax.SortKey) throws -> Expression {
     var value = try comparable(original, for: "an ordering")
     guard let written = key.usingOperator else { return value }
-    newFunction = "after USING"
     switch try UserOperators(self).apply(written, [value, value], isCollated: false).function?.name {
     case "<", ">": break
     case "~<~", "~>~": if usesCollations { value.collation = .c }
@@ -144,7 +141,6 @@ extension Binder {
   func grouping(_ arguments: [Expression], in scope: Scope) throws -> Expression {
     guard arguments.count < 32 else { throw SQLError(SQLState("54023"), "GROUPING must have fewer than 32 arguments") }
     let function = GroupingBinder.groupingFunction
-    newFunction = function.name
     return try aggregate(
       function, Expression(.call(function), arguments, type: .int4),
       Syntax.Call(name: Syntax.Name(name: function.name), arguments: []), order: [], in: scope)

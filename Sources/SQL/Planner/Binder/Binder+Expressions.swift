@@ -95,7 +95,7 @@ extension Binder {
     case .cast(let operand, var name):
       // Tools of change capture combine such a literal with `pg_current_xact_id()`, which is a `bigint` here.
       if case .string = operand.kind, name.name.name == "xid8", name.name.schema == nil {
-        newFunction = exchange(&name.name.name, with: "int8")
+        name.name.name = "int8"
       }
       let (type, modifier) = try resolve(name)
       return try cast(exposingLiterals(operand, castTo: type), to: type, modifier: modifier, in: scope)
@@ -185,7 +185,6 @@ extension Binder {
   /// Resolves the system column `tableoid`. Returns nil in a stored expression, which has no item in FROM. Throws 42702 or 42703.
   private func tableOID(of qualifiers: [String], at location: Int, in scope: Scope) throws -> Expression? {
     guard scope.level.clause.allowsSubqueries else { return nil }
-    newFunction = "of the column tableoid"
     func value(_ range: Scope.Range) -> Expression? {
       if let column = range.tableOID ?? range.scan?.partitions?.tableOID { return reference(column) }
       guard let table = range.scan?.table, !table.storage.isEmpty else { return nil }
@@ -445,7 +444,6 @@ extension Binder {
       conditions = try comparedValues(of: conditions)
       arguments.append(conditions.removeFirst())
       operation = .simpleCase
-      newFunction = "that is a volatile operand of CASE"
     }
     arguments += zip(conditions, values.dropFirst()).flatMap { [$0, $1] }
     let result = Expression(operation, arguments + [values[0]], type: type, modifier: modifier)

@@ -256,7 +256,6 @@ extension Binder {
       let merged = Scope.Range(alias: alias, columns: Array(visible.prefix(names.count)), isJoin: true)
       try Scope.checkAliases(result.ranges, [merged])
       result.ranges.append(merged)
-      newFunction = "of an alias for USING"
     }
     if let alias = join.alias {
       result.ranges = [Scope.Range(alias: alias.name, columns: result.visible, isSubquery: true, isJoin: true)]

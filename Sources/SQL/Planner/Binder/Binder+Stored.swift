@@ -77,29 +77,17 @@ extension Binder {
   package func stored(_ expression: Expression) throws -> StoredExpression {
     var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
     stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
-    if expression.contains(where: { $0.collation != nil }) {
-      try context.require(.second, for: "COLLATE in a stored expression")
-    }
     var objects: Set<OID> = []
-    var newType: SQLType?
     try expression.forEach { node in
       if let construct = node.newConstruct { try context.require(.third, for: "\(construct) in a definition") }
-      if node.type.requiresSecondVersion { newType = node.type }
       if let routine = node.routine, routine.operation == nil { objects.insert(routine.declared.oid) }
       objects.formUnion(self.objects(namedBy: node))
       if let object = node.type.dependency { objects.insert(object) }
       if let collation = node.collation?.dependency { objects.insert(collation) }
       if let addOn = addOn(usedBy: node) { objects.insert(addOn) }
     }
-    if let newType { try context.require(.second, for: "the type \(newType.displayName) in a definition") }
-    try checkVersionOfFunctions()
     stored.objects = objects.sorted()
     return stored
-  }
-
-  /// Throws 55000 if a function that has been bound may not appear in the catalog yet.
-  package func checkVersionOfFunctions() throws {
-    if let newFunction { try context.require(.second, for: "the function \(newFunction) in a definition") }
   }
 
   /// Whether the text that is being bound was stored before cluster version 3. It keeps the types that release 1.1 gave it.
@@ -218,17 +206,11 @@ extension Binder {
       let type = names.catalog.type(definedBy: reference.oid)
       return reference.isArrayType == true ? type?.array : type
     }
-    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) {
-      if builtIn.requiresSecondVersion { newFunction = name.name }
-      return builtIn
-    }
+    if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
     if isBindingStored { return OID(name.name).flatMap(names.catalog.type(definedBy:)) }
     guard view == nil, let type = try names.findType(name), let object = type.dependency else { return nil }
     var reference = ViewDescriptor.Reference(location: name.location, oid: object)
-    if !type.isEnum || type.isDomain {
-      reference.isArrayType = type.isArrayOfDefinition
-      newFunction = name.name
-    }
+    if !type.isEnum || type.isDomain { reference.isArrayType = type.isArrayOfDefinition }
     references.append(reference)
     return type
   }

@@ -54,10 +54,6 @@ extension Binder {
       usesCatalog = true
       return nil
     }
-    if type == .byte, value.type == .int4 { newFunction = "\"char\"(integer)" }
-    if type == .regconfig || value.type == .regconfig, type.category != .string, value.type.category != .string {
-      newFunction = "that casts between regconfig and a number"
-    }
     var cast = Expression(.cast(isExplicit: castContext == .explicit), [value], type: type, modifier: modifier)
     cast.location = value.location
     return cast
@@ -87,14 +83,12 @@ extension Binder {
 
   /// Returns the value of a literal that is not null.
   private func read(_ literal: Datum, at location: Int, as type: SQLType, modifier: Int32) throws -> Datum {
-    let base = type.element ?? type
     let value: Datum
     do {
       if isInDefinition, let known = try resolvedValue(of: literal.bytes, at: location, as: type) { return known }
       noteTransience(of: literal.bytes, as: type)
       if type == .regtype { return try typeConstant(literal.bytes, at: location) }
       if type.addOnKind != nil { return try addOnConstant(literal.bytes, as: type, at: location) }
-      if base.isTextSearch || base == .regproc { newFunction = base.name + "in" }
       value = try TextFormat.parse(literal.bytes, as: type, modifier: modifier, literalContext(for: type))
     } catch {
       throw SQLError(error).located(at: location)
@@ -147,16 +141,12 @@ extension Binder {
     }
     let value = try TextFormat.parse(text, as: .regtype, literalContext(for: .regtype))
     guard !isInDefinition else { return value }
-    if let type = resolver.catalog.type(OID(value.int)), !type.isPolymorphic, type != .trigger {
-      let isNew = type.dependency == nil ? type.requiresSecondVersion : !(type.element ?? type).isEnum
-      if isNew { newFunction = "regtypein for the type \(type.displayName)" }
-      if let object = type.dependency, context.clusterVersion >= .second {
-        var reference = ViewDescriptor.Reference(location: location, oid: object)
-        reference.isArrayType = type.isArrayOfDefinition
-        references.append(reference)
-      }
-    } else if text.first?.isDigit == false {
-      newFunction = "regtypein for the type \(String(utf8: text))"
+    if let type = resolver.catalog.type(OID(value.int)), !type.isPolymorphic, type != .trigger,
+      let object = type.dependency
+    {
+      var reference = ViewDescriptor.Reference(location: location, oid: object)
+      reference.isArrayType = type.isArrayOfDefinition
+      references.append(reference)
     }
     return value
   }

@@ -20,7 +20,6 @@ extension Binder {
       let operands = try zip(arguments, candidates[0].parameters).map {
         $1.isPolymorphic ? $0 : try coerce($0, to: $1) ?? $0
       }
-      newFunction = name
       return try call(symbol, operands)
     }
     // A newer catalog may have the function.
@@ -85,11 +84,9 @@ extension Binder {
     if name.schema == nil, argument.type.isRow,
       position(ofField: name.name, in: argument.recordFields, of: argument.type) != nil
     {
-      newFunction = name.name
       return try field(named: name.name, of: argument)
     }
     if isInSystemSchema, let type = SQLType(name: name.name), type.category != .pseudo {
-      if type.requiresSecondVersion { newFunction = name.name }
       // PostgreSQL converts a record to a string only with the syntax of a cast.
       return argument.type.isRow && !isLenient ? nil : try coerce(argument, to: type, in: .explicit)
     }
@@ -105,7 +102,6 @@ extension Binder {
       references.removeLast(references.count - referenceCount)
       return nil
     }
-    newFunction = name.name
     return try coerce(argument, to: type, in: .explicit)
   }
 

@@ -57,8 +57,6 @@ package final class Binder {
   /// Whether some index must match the target of ON CONFLICT. False while the body of a new routine is checked, because a dump
   /// adds the keys after the routines. Such a plan must not be run.
   package var requiresArbiter = true
-  /// The name of a called function that release 1.0 lacks.
-  var newFunction: String?
   var volatileCalls = VolatileCalls()
   var routineCalls = RoutineCalls()
   /// Set for a statement of a routine. The variables that it uses become its parameters, in the order of `variables`.

@@ -37,7 +37,6 @@ struct SelectBinder {
     let having = try binder.bindCondition(select.having, in: scope, clause: .having)
     let order = try bindOrder()
     let groups = try GroupingSets(select) { try groupKey($0) }
-    for element in select.groups { if case .groupingSet = element.kind { binder.newFunction = "of grouping sets" } }
     let distinct = try select.distinct.map {
       try $0.isEmpty ? Array(0..<outputCount) : $0.map { try item(for: $0, in: "DISTINCT ON") }
     }
@@ -46,7 +45,6 @@ struct SelectBinder {
     var joinConditions = source?.conditions ?? []
     var inner = SubqueryLocks()
     if !query.locking.isEmpty, scope.ranges.contains(where: { $0.isSubquery }) {
-      binder.newFunction = "that locks a subquery"
       inner = try SubqueryLocks(from: &plan, usedBy: items.map { $0.value } + conditions, in: scope)
       conditions = conditions.map(inner.inlined)
       joinConditions = joinConditions.map(inner.inlined)
@@ -184,7 +182,6 @@ struct SelectBinder {
   }
 
   private mutating func addGrouping(_ groups: GroupingSets, having: [Expression]) throws {
-    if groups.keys.contains(where: { $0.value.returnsSet }) { binder.newFunction = "that returns a set in GROUP BY" }
     let grouping = GroupingBinder(groups, over: plan, in: scope, binder)
     let rewrite = grouping.rewrite
     for position in items.indices {

@@ -21,7 +21,6 @@ package struct CollationBinder {
     let predefined = name.schema ?? "pg_catalog" == "pg_catalog" ? PredefinedCollations.named(name.name) : nil
     let collation = try predefined.map { Collation(oid: $0.oid) } ?? binder.names.collation(name)
     if let oid = collation.dependency { binder.references.append(.init(location: location, oid: oid)) }
-    if predefined?.collation?.locale.order != nil { binder.newFunction = "COLLATE" }
     return collation
   }
 

@@ -249,7 +249,7 @@ package struct Deparser {
 
   /// The text does not depend on settings or on names.
   private func storedText(_ value: Datum, _ type: SQLType) throws -> [UInt8] {
-    // Release 1.0 knows this configuration only by its name.
+    // Definitions since release 1.0 have this configuration by its name.
     if type == .regconfig, value.int == OID.simpleConfiguration { return Array("simple".utf8) }
     if type.hasStoredLiterals {
       var bytes: [UInt8] = []

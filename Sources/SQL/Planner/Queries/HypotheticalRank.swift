@@ -36,7 +36,6 @@ final class HypotheticalRank: Accumulator {
     let order = syntax.order.map { SortOrder(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
     let result: SQLType = kind == .rank || kind == .denseRank ? .int8 : .float8
     let body = Function.Body.aggregate { HypotheticalRank(kind, order: order, collators: collators) }
-    binder.newFunction = kind.rawValue + " with WITHIN GROUP"
     return Expression(
       .call(Function(kind.rawValue, arguments.map { $0.type }, result, .acceptsNull, body)), arguments, type: result)
   }

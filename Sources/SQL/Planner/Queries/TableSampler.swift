@@ -50,7 +50,6 @@ enum TableSampler {
     let repeatable: Expression? = try syntax.seed.map {
       Expression(.call(position), [try argument($0, as: .float8), binder.reference(scan.keyColumn)], type: .float8)
     }
-    binder.newFunction = "of TABLESAMPLE"
     var result = source
     result.plan = source.plan.filtered(by: [try binder.call("<", [repeatable ?? binder.call("random", []), limit])])
     return result

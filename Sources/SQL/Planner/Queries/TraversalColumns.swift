@@ -25,7 +25,6 @@ struct TraversalColumns {
     self.syntax = syntax
     self.binder = binder
     names = try Binder.rename(firstTerm, syntax.alias).map { $0.name }
-    binder.newFunction = "of SEARCH or CYCLE"
     if let search = syntax.search { addedNames.append(search.sequenceColumn) }
     if let cycle = syntax.cycle {
       addedNames += [cycle.markColumn, cycle.pathColumn]

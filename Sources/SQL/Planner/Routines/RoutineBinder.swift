@@ -140,7 +140,6 @@ struct RoutineBinder {
   // MARK: - Built-in functions
 
   private func builtIn(_ declared: RoutineDescriptor, _ match: CallResolver.Match) throws -> Expression {
-    binder.newFunction = "\(declared.name) with named or VARIADIC arguments"
     let inputs = try arrange(for: declared, match).inputs
     guard declared.parameters.last?.mode == .variadic, let list = inputs.last else {
       return try binder.call(declared.name, inputs)

@@ -73,7 +73,6 @@ struct TableFunctionBinder {
     guard call.type.isComposite || !call.fields.isEmpty else {
       throw SQLError(.syntaxError, "a column definition list is required for functions returning \"record\"")
     }
-    binder.newFunction = "that returns a row in FROM"
     let row = binder.newColumn(name, like: call, depth: scope.depth)
     calls.append((call, [row]))
     for (position, field) in fields(of: call, at: item.call.location) {
@@ -117,7 +116,6 @@ struct TableFunctionBinder {
     guard list.count <= SQLLimits.columnsMax else {
       throw SQLError(.tooManyColumns, "column definition lists can have at most \(SQLLimits.columnsMax) entries")
     }
-    binder.newFunction = "with a column definition list"
     var seen: Set<String> = []
     let fields = try list.map { column -> Field in
       guard seen.insert(column.name).inserted else {

@@ -71,7 +71,7 @@ struct PartialAssignment {
       let type = DeclaredType(element, modifier: declared.modifier)
       try array.setElement(at: indexes, to: apply(rest, to: array.element(at: indexes), type))
     }
-    return try array.admitted(frame.context)
+    return .array(array)
   }
 
   private func replace(pair keys: [Target.Subscript], _ rest: ArraySlice<Target.Step>, in old: Datum) throws -> Datum {

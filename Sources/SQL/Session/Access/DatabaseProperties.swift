@@ -1,7 +1,7 @@
 import FSSQLCatalog
 import FSSQLTypes
 
-/// The properties of a database that can change, as an entry of the policy. It needs cluster version 2.
+/// The properties of a database that can change, as an entry of the policy.
 package struct DatabaseProperties: Codable, Equatable, Sendable {
   package var comment: String?
   /// Whether roles other than its owner may copy it.

@@ -155,7 +155,6 @@ package struct PolicyEditor {
   /// Throws 42704.
   package func role(named name: String) throws -> Role {
     guard let role = policy.role(named: name) else { throw SQLError.noRole(name) }
-    try session.access.checkVersion(ofRole: name)
     return role
   }
 
@@ -165,9 +164,8 @@ package struct PolicyEditor {
     try write(AccessPolicy.auditKey, isOn ? .init(isAuditing: true) : nil, isRestrictive: isOn)
   }
 
-  /// Implements `ALTER SYSTEM SET` for `audit_retention` and `audit_fail_closed`. Throws 22023, and 55000 before cluster version 2.
+  /// Implements `ALTER SYSTEM SET` for `audit_retention` and `audit_fail_closed`. Throws 22023.
   package func setAuditOption(_ name: String, to value: String?) throws {
-    try session.require(.second, for: "the parameter \(name)")
     var options = policy.auditOptions
     try options.set(name, to: value)
     var entry = AccessPolicy.Entry()

@@ -178,16 +178,9 @@ package final class SessionAccess {
     try require("must be owner of \(object.description)") { $0.owns(object) }
   }
 
-  /// Throws 55000 for a predefined role that may not own or be granted anything yet, because release 1.0 lacks it.
-  func checkVersion(ofRole name: String) throws {
-    guard PredefinedRole(rawValue: name)?.requiresSecondVersion == true else { return }
-    try session.require(.second, for: "the role \(name)")
-  }
-
   /// Requires that the current role can give an object to this one. Throws 42704 if there is no such role.
   package func requireMembership(in role: String) throws {
     guard try currentPolicy().role(named: role) != nil else { throw SQLError.noRole(role) }
-    try checkVersion(ofRole: role)
     try require("must be member of role \"\(role)\"") { $0.isMember(of: role) }
   }
 
@@ -195,7 +188,6 @@ package final class SessionAccess {
   package func checkSetRole(_ role: String) throws {
     let policy = try currentPolicy()
     guard policy.role(named: role) != nil else { throw SQLError.noRole(role, state: .invalidParameterValue) }
-    try checkVersion(ofRole: role)
     guard Principal(session.sessionUser, in: policy).isMember(of: role) else {
       throw SQLError(.insufficientPrivilege, "permission denied to set role \"\(role)\"")
     }
@@ -206,7 +198,6 @@ package final class SessionAccess {
     if let user, user != session.loginUser {
       let policy = try currentPolicy()
       guard policy.role(named: user) != nil else { throw SQLError.noRole(user, state: .invalidParameterValue) }
-      try checkVersion(ofRole: user)
       guard Principal(session.loginUser, in: policy).isSuperuser else {
         throw SQLError(.insufficientPrivilege, "permission denied to set session authorization \"\(user)\"")
       }

@@ -19,13 +19,12 @@ package final class AdvisoryLocks {
   }
 
   private unowned(unsafe) let session: SessionState
-  /// The locks that have a ticket, or are in `unreplicated`. Iterated only if followed by a sort.
+  /// The locks that have a ticket. Iterated only if followed by a sort.
   private var held: [AdvisoryLock: Uses] = [:]
   /// The row locks of the current transaction. Never iterated.
   private var rowLocks: Set<AdvisoryLock> = []
   /// The transaction-level locks of both kinds, oldest first, each with the latest savepoint before it.
   private var transactionLocks: [(lock: AdvisoryLock, savepoint: Cursors.SavepointNumber)] = []
-  private var unreplicated = UnreplicatedAdvisoryLocks()
   private lazy var memory = MemoryReservation(session.memory)
   /// When a session-level lock was last acquired or released.
   private var changedAt: Instant?
@@ -101,15 +100,6 @@ package final class AdvisoryLocks {
   private func hold(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
     guard held[lock] == nil else { return true }
     let hasRowLock = rowLocks.contains(lock) || rowLocks.contains(lock.inOtherMode)
-    if try unreplicated.contains(lock.key) || !session.isFinalized(at: .second) {
-      if hasRowLock {
-        try session.require(.second, for: "a session lock on an advisory key that the transaction has locked")
-      }
-      let outcome = try hasRowLock ? .hasTickets : unreplicated.acquire(lock, waits: waits, session)
-      guard outcome == .hasTickets else { return outcome == .locked }
-      // The upgrade was finalized during the wait.
-      try session.require(.second, for: "this advisory lock")
-    }
     return try hasRowLock
       ? takeTicketUnderRowLock(lock, waits: waits) : takeTicket(lock, waits: waits, hasRowLock: false)
   }
@@ -189,11 +179,7 @@ package final class AdvisoryLocks {
     for lock in locks {
       guard let uses = held[lock], uses.count == 0, !uses.isInTransaction else { continue }
       held[lock] = nil
-      if !unreplicated.contains(lock.key) {
-        tickets.append(lock)
-      } else if held[lock.inOtherMode] == nil {
-        unreplicated.release(lock.key)
-      }
+      tickets.append(lock)
     }
     releaseTickets(tickets)
     memory.shrink(to: byteCount)
@@ -213,7 +199,6 @@ package final class AdvisoryLocks {
 
   private func verifyHeldLocks() throws {
     do {
-      try unreplicated.verify()
       try session.perform(.advisory(.verify))
     } catch let error as SQLError where error.isTransient {
       throw SQLError(

@@ -36,10 +36,10 @@ struct CatalogCommit {
     try growth?.checkCommit(onto: row, load: latestCatalog)
 
     let previous = CatalogVersion(row: row)
-    let number = session.directory.clusterVersion >= .second ? (previous.number ?? 0) + 1 : nil
+    let number = (previous.number ?? 0) + 1
     // The timestamp alone could recur in a cluster that was restored from a backup.
     let version = CatalogVersion(unique: "\(storage.beginTimestamp ?? .zero)/\(session.host.random())", number: number)
-    if let number, let entry = CatalogLogEntry(from: previous, to: version, keys: entries) {
+    if let entry = CatalogLogEntry(from: previous, to: version, keys: entries) {
       let key = table.key(CatalogLogEntry.key(ofVersion: number))
       _ = try storage.lock([key], Self.lock)
       try storage.write([(key, KeyValueTable.row(entry.json))])
@@ -67,8 +67,8 @@ struct CatalogCommit {
   func lockVersion() throws -> [UInt8]? {
     let key = table.key(.version)
     let version = try storage.lock([key], Self.lock)[0]
-    // The lock prevents new leases, so there are none if the cluster is still at version 1 now.
-    if try session.isFinalized(at: .second) { try storage.execute([.revokeLeases(key)]) }
+    // The lock prevents new leases.
+    try storage.execute([.revokeLeases(key)])
     return version
   }
 

@@ -62,13 +62,7 @@ package final class ForeignKeyChecks {
   private var unspilledBytes = 0
   private var file: TemporaryFile?
   private var isRunning = false
-  private var lockedValues = 0
-  /// The referenced tables that are locked as a whole. Never iterated.
-  private var lockedParents: Set<OID> = []
 
-  /// Cluster version 1 limits a transaction's locks. Beyond this many values, it locks the descriptor of each referenced table instead.
-  /// Every check of either side locks that descriptor first, so none can run beside the transaction.
-  private static let lockedValuesMax = 20_000
   /// The values whose locks and rows travel in one request.
   private static let prefetchedValuesMax = 64
   /// Values are spilled once they exceed `work_mem`, but within these bounds.
@@ -84,7 +78,6 @@ package final class ForeignKeyChecks {
     noted = []
     notedReferences = [:]
     file = nil
-    lockedParents = []
   }
 
   /// Sets a statement's events aside, so that the statements inside it handle only their own. Returns nil if there are none.
@@ -106,9 +99,8 @@ package final class ForeignKeyChecks {
 
   /// Forgets everything, for the session's next transaction.
   func reset() {
-    if !noted.isEmpty || !state.isInitial || !lockedParents.isEmpty || !notedReferences.isEmpty { restore(State()) }
+    if !noted.isEmpty || !state.isInitial || !notedReferences.isEmpty { restore(State()) }
     if memory.bytes > 0 || file != nil { releaseValues() }
-    lockedValues = 0
   }
 
   private func releaseValues() {
@@ -301,7 +293,7 @@ package final class ForeignKeyChecks {
   /// Adds nothing before the session has checked the foreign key once, with the descriptors locked.
   private func add(_ event: Event, to prefetch: inout Prefetch) {
     guard event.kind == .referenced, prefetch.parents.count + event.values.count <= Self.prefetchedValuesMax,
-      let reference = cachedReference(for: event), session.directory.clusterVersion >= .second,
+      let reference = cachedReference(for: event),
       reference.addParents(of: event.values, to: &prefetch)
     else { return }
     for key in session.transaction.unlockedDescriptors(among: reference.tables)
@@ -434,15 +426,6 @@ package final class ForeignKeyChecks {
     return found
   }
 
-  private func firstVersionLocking(_ event: Event, parent: OID) throws -> Reference.Locking {
-    lockedValues += event.count
-    if lockedValues > Self.lockedValuesMax, !lockedParents.contains(parent) {
-      try session.transaction.lockDescriptors([parent], .update)
-      lockedParents.insert(parent)
-    }
-    return lockedParents.contains(parent) ? .table : .values
-  }
-
   private func run(_ event: Event) throws {
     guard event.kind != .indexed else { return try ConflictCheck(session).run(event) }
     let transaction = session.transaction
@@ -456,17 +439,15 @@ package final class ForeignKeyChecks {
     }
     if event.writesChild { try transaction.lockDescriptors([event.child], .share) }
     try transaction.lockDescriptors(tables, .keyShare)
-    let locking =
-      session.directory.clusterVersion >= .second ? .rows : try firstVersionLocking(event, parent: tables[1])
     // Locking may have loaded a newer catalog.
     guard let reference = try cachedReference(for: event) ?? addReference(for: event) else { return }
     for part in event.spilled {
       let reservation = try MemoryReservation(session.memory, bytes: part.memoryBytes)
       defer { reservation.releaseAll() }
-      try reference.handle(event.kind, try part.read(), replacements: [], locking)
+      try reference.handle(event.kind, try part.read(), replacements: [])
     }
     guard !event.values.isEmpty else { return }
-    try reference.handle(event.kind, event.values, replacements: event.replacements, locking)
+    try reference.handle(event.kind, event.values, replacements: event.replacements)
   }
 
   /// Returns nil if the foreign key has been dropped.

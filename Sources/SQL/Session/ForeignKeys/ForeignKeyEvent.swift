@@ -30,8 +30,6 @@ struct ForeignKeyEvent {
   /// Set if the check evaluates the expressions of an index. A foreign key needs none: it always acts as the table's owner.
   var context: SecurityContext?
 
-  var count: Int { spilled.reduce(values.count) { $0 + $1.count } }
-
   /// Whether the event's action changes the referencing table.
   var writesChild: Bool { isImmediate && (kind == .deleted ? options.onDelete : options.onUpdate) != .restrict }
 

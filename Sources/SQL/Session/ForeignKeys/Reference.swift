@@ -14,15 +14,6 @@ import FSTables
 ///
 /// Values are in the order of the key's columns. The referencing table is searched by statements, which can use any of its indexes.
 package final class Reference {
-  /// How the checks keep referenced values from being removed.
-  enum Locking {
-    /// They lock the referenced rows FOR KEY SHARE.
-    case rows
-    /// Cluster version 1 has no such mode. They lock a key that stands for each value.
-    case values
-    /// Also at version 1: the transaction has locked the whole referenced table.
-    case table
-  }
 
   private let key: ForeignKeyDescriptor
   private let child: TableDescriptor
@@ -42,8 +33,6 @@ package final class Reference {
 
   private static var keyShare: SessionLock { SessionLock(.keyShare, ignoresSnapshot: true) }
   private static let statementsMax = 256
-  /// The bytes of a key with which its lock starts.
-  private static let lockPrefixBytes = 64
 
   package init(_ key: ForeignKeyDescriptor, of child: TableDescriptor, _ session: SessionState) throws {
     guard let parent = session.transaction.catalog.table(key.parent),
@@ -67,35 +56,21 @@ package final class Reference {
     return layout.uniqueKey(order.map { values[$0] })
   }
 
-  /// Returns the key for `Locking.values`, which is next to the referenced one and never has a row.
-  ///
-  /// It is the start of the key, the byte FF, and the key's hash, encoded as a key of a `KeyValueTable`.
-  private static func lock(for key: [UInt8]) -> [UInt8] {
-    var count = min(key.count - KeyValueTable.keyTerminator.count, lockPrefixBytes)
-    // The cut must not separate a zero from its escape.
-    if count > StateKey.rowPrefixBytes, key[count - 1] == 0 { count -= 1 }
-    var lock: [UInt8] = []
-    lock.reserveCapacity(count + 24)
-    key.withBytes { lock.appendBytes($0.part(0, count)) }
-    lock.append(0xFF)
-    KeyValueTable.appendKeyPart(KeyCodec.hash(key), to: &lock)
-    lock += KeyValueTable.keyTerminator
-    return lock
-  }
-
   /// Runs the check or the action for some values of an event.
-  func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]], _ locking: Locking) throws {
-    guard kind != .referenced else { return try checkParents(of: list, locking) }
-    // The rows are locked FOR UPDATE already. But a transaction that began at cluster version 1 may have locked only the values.
-    if locking != .table, partitions == nil { try lockValues(list.compactMap(parentKey), .update) }
+  func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]]) throws {
+    guard kind != .referenced else { return try checkParents(of: list) }
+    // The rows are locked FOR UPDATE already.
     try handleRemoval(of: list, isDeleted: kind == .deleted, replacements: replacements)
   }
 
   /// Throws 23503 if a row has one of the values, and the referenced table does not. Otherwise the values cannot be removed from that
   /// table any more.
-  private func checkParents(of list: [[Datum]], _ locking: Locking) throws {
+  private func checkParents(of list: [[Datum]]) throws {
     #if PLANTED_BUGS
-      let locking = PlantedBug.referenceNotLocked.isPlanted ? .table : locking
+      if PlantedBug.referenceNotLocked.isPlanted {
+        let missing = try missingParents(among: list) { try session.transaction.storage.getLatest($0) }
+        if missing.isEmpty { return }
+      }
     #endif
     let storage = session.transaction.storage
     // PostgreSQL looks for the parent in a partitioned table with a new snapshot.
@@ -103,16 +78,12 @@ package final class Reference {
     if usesSnapshot { try checkParentsAtSnapshot(of: list) }
     let list = storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     guard !list.isEmpty else { return }
-    if list.count == 1, locking == .rows, indexedRows == nil, partitions == nil, let key = parentKey(list[0]),
+    if list.count == 1, indexedRows == nil, partitions == nil, let key = parentKey(list[0]),
       try storage.lock(key: key, Self.keyShare) != nil
     {
       return
     }
-    let missing = try missingInLeaves(among: list) { leaf, keys in
-      if locking == .rows { return try leaf.lockParents(keys) }
-      if locking == .values { try lockValues(keys, .share) }
-      return try storage.getLatest(keys)
-    }
+    let missing = try missingInLeaves(among: list) { leaf, keys in try leaf.lockParents(keys) }
     guard let orphan = try firstOrphan(among: missing) else { return }
     guard usesSnapshot else { throw try orphaned(orphan) }
     throw SQLError(
@@ -220,10 +191,6 @@ package final class Reference {
       exists += try read(part).map { $0 != nil }
     }
     return zip(list, numbers).compactMap { values, number in number.map { exists[$0] } == true ? nil : values }
-  }
-
-  private func lockValues(_ keys: [[UInt8]], _ mode: LockMode) throws {
-    _ = try session.transaction.storage.lock(keys.map(Self.lock), SessionLock(mode))
   }
 
   /// Applies the action for values that were removed from the referenced table, or checks that nothing refers to them. One

@@ -52,7 +52,7 @@ package final class SessionNotifications {
 
   // MARK: - Commands
 
-  /// Throws 22023, 25006 on a standby, 53200, 54000, or 55000 before cluster version 2.
+  /// Throws 22023, 25006 on a standby, 53200 or 54000.
   package static func run(_ command: Syntax.NotificationCommand, in session: SessionState) throws {
     // A statement that has had an effect must not be planned and run again.
     try session.transaction.checkPreconditions()
@@ -77,7 +77,6 @@ package final class SessionNotifications {
 
   private static func requireQueue(for command: String, in session: SessionState) throws {
     if session.isStandby { try session.checkWritable(command) }
-    try session.require(.second, for: command)
     let database = session.transaction.database
     if CatalogTable(database, in: session.directory) == nil { try session.requireCatalog(of: database) }
   }

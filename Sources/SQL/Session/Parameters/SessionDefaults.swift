@@ -1,7 +1,7 @@
 import FSSQLCatalog
 import FSSQLTypes
 
-/// The values of ALTER ROLE … SET or ALTER DATABASE … SET, as an entry of the policy. It needs cluster version 2.
+/// The values of ALTER ROLE … SET or ALTER DATABASE … SET, as an entry of the policy.
 package struct SessionDefaults: Codable, Sendable {
   package struct Assignment: Codable, Sendable {
     package let name: String

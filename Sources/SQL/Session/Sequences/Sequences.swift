@@ -6,9 +6,8 @@ import FSTables
 
 /// A session's use of sequences.
 ///
-/// A commit that covers a value precedes its use, so no failure can repeat one. From cluster version 2 on, the leader of the
-/// counter's shard covers many values with one commit (Docs/Decisions/0095). Before that, the session commits an autonomous
-/// transaction each time.
+/// A commit that covers a value precedes its use, so no failure can repeat one. The leader of the counter's shard covers many
+/// values with one commit (Docs/Decisions/0095).
 ///
 /// A transaction that takes or sets a value holds ROW EXCLUSIVE on the sequence's descriptor, and uses the definition that the lock
 /// has returned. A new definition gets a counter of its own, which no other transaction knows before the commit
@@ -188,17 +187,8 @@ package final class Sequences {
   /// Takes `count` values, or all that are left.
   private static func take(_ count: Int, from sequence: Resolved, _ session: SessionState) throws -> SequenceValues {
     let operation = SequenceOperation.take(sequence.rule, count: count)
-    // Only a cluster at version 2 has reserves.
     if let values = session.host.local?.execute(operation, onCounter: sequence.key) { return values }
-    if session.directory.clusterVersion >= .second { return try send(operation, to: sequence.key, session) }
-    return try session.autonomously { storage in
-      let counter = try decode(storage.lock([sequence.key], SessionLock(.update))[0])
-      guard let taken = sequence.rule.advance(counter, by: count) else {
-        return SequenceValues(after: counter, count: 0)
-      }
-      try storage.write([(sequence.key, taken.counter.row)])
-      return SequenceValues(after: counter, count: taken.count)
-    }
+    return try send(operation, to: sequence.key, session)
   }
 
   /// Implements `txid_current`. A transaction takes a number from a counter of its database when it first needs one.
@@ -206,7 +196,6 @@ package final class Sequences {
     let transaction = session.transaction
     guard transaction.number == 0 else { return transaction.number }
     if session.isStandby { try session.checkWritable("txid_current()") }
-    try session.require(.second, for: "txid_current()")
     // PostgreSQL reserves the numbers below 3.
     guard let rule = SequenceRule(first: 3, increment: 1, minimum: 3, maximum: .max, cycles: false) else {
       preconditionFailure("the rule is valid")
@@ -228,12 +217,6 @@ package final class Sequences {
       }
       return values
     }
-  }
-
-  private static func decode(_ row: [UInt8]?) throws -> SequenceCounter? {
-    guard let row else { return nil }
-    guard let counter = SequenceCounter(row: row) else { throw SQLError.invalidCatalog }
-    return counter
   }
 
   // MARK: - The session's values
@@ -304,10 +287,7 @@ package final class Sequences {
     let transaction = session.transaction
     let catalog = try transaction.catalogTable()
     let key = catalog.key(.counter(sequence.counter))
-    let counter =
-      session.directory.clusterVersion >= .second
-      ? try send(releasesReserve ? .release : .read, to: key, session).counter
-      : try decode(session.perform(.getLatest([key])).rows[0])
+    let counter = try send(releasesReserve ? .release : .read, to: key, session).counter
     // A change since the snapshot may have replaced the counter, and the sweeper may even have removed it.
     if counter == nil || transaction.storage.isolation != .readCommitted, !sequence.oid.isTemporary,
       let row = try transaction.storage.getLatest([catalog.key(.object(sequence.oid))])[0],

@@ -12,9 +12,8 @@ package enum ExportedSnapshot {
   /// Covers the delay with which a node learns of another node's transactions.
   private static var reportWait: Nanoseconds { .seconds(2) }
 
-  /// Returns the identifier of the statement's snapshot. Throws 25001 after a savepoint, and 55000 before cluster version 2.
+  /// Returns the identifier of the statement's snapshot. Throws 25001 after a savepoint.
   package static func export(_ session: SessionState) throws -> String {
-    try session.require(.second, for: "exporting a snapshot")
     let transaction = session.transaction
     guard transaction.savepointCount == 0 else {
       throw SQLError(.activeTransaction, "cannot export a snapshot from a subtransaction")
@@ -31,7 +30,6 @@ package enum ExportedSnapshot {
   package static func adopt(_ identifier: String, _ session: SessionState) throws {
     let transaction = session.transaction
     try transaction.checkCanImportSnapshot()
-    try session.require(.second, for: "importing a snapshot")
     let invalid = SQLError(
       .invalidParameterValue, "invalid snapshot identifier: \"\(identifier.prefix(100))\"",
       hint: "A snapshot can be imported only while the transaction that has exported it is open.")

@@ -325,7 +325,7 @@ package final class SQLTransaction {
     guard !isCatalogChecked, !changesCatalog, storage.mayTakeLocalSnapshot,
       let scope = plan.scannedTables?.scope(in: directory)
     else { return }
-    storage.takeLocalSnapshot(for: scope, mayAskLeader: directory.clusterVersion >= .second)
+    storage.takeLocalSnapshot(for: scope)
   }
 
   /// Whether the transaction has locked a table outside the catalog's shard by its schema key.

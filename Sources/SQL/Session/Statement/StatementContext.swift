@@ -155,15 +155,9 @@ extension StatementContext: ExecutionEnvironment {
     spillDirectory == nil ? .max : min(session.settings.current.workMemory, session.engine.memory.limit / 8)
   }
 
-  package var largeValueSettings: LargeValueSettings {
-    session.directory.clusterVersion >= .second ? session.engine.largeValues : .unfinalized
-  }
+  package var largeValueSettings: LargeValueSettings { session.engine.largeValues }
 
-  package var loadSettings: LoadSettings {
-    var settings = session.engine.loads
-    settings.allowsRuns = session.directory.clusterVersion >= .second
-    return settings
-  }
+  package var loadSettings: LoadSettings { session.engine.loads }
 
   package func switchToSnapshot() throws {
     readMode = .snapshot
@@ -265,7 +259,7 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func keyChangeLog(for table: TableID) throws -> KeyChangeLog? {
-    guard clusterVersion >= .second, !table.isTemporary else { return nil }
+    guard !table.isTemporary else { return nil }
     return try session.transaction.existingCatalogTable().map { KeyChangeLog(in: $0, storage) }
   }
 

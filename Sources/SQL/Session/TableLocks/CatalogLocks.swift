@@ -13,7 +13,7 @@ import FSTables
 ///
 /// 1. It locks the schema key if the table is known to be detached. Writers take the two locks in this order too.
 /// 2. It locks the descriptor. If that excludes writers, no session can now learn which schema epoch belongs to the descriptor.
-/// 3. It refreshes the directory. If the table is not detached, or the cluster is at version 1, no session has learned that before.
+/// 3. It refreshes the directory. If the table is not detached, no session has learned that before.
 /// 4. Otherwise it locks the schema key of the current descriptor. If it excludes writers, it also raises the epoch. That fences the
 ///    writers that have lost their lock, and makes all sessions read the descriptor again.
 ///

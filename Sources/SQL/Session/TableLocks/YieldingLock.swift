@@ -22,8 +22,6 @@ struct YieldingLock {
   func acquire(_ mode: LockMode, on keys: () -> [[UInt8]], by attempt: (SessionLock) throws -> Void) throws {
     storage.beginStatement()
     var request = SessionLock(mode)
-    // At version 1, the transaction already holds exclusive locks.
-    guard try session.isFinalized(at: .second) else { return try attempt(request) }
     let deadline = session.settings.current.lockTimeout.map { session.host.now + $0 } ?? .never
     var timeout = Self.timeoutMilliseconds.lowerBound
     try storage.addDeferred(.savepoint(Self.savepoint))

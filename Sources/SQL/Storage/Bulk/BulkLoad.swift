@@ -10,8 +10,6 @@ package struct LoadSettings: Sendable {
   package var runBytes: Int
   /// The most memory for the unsorted entries of one statement, in bytes.
   package var bufferBytesMax: Int
-  /// False at cluster version 1, which has no runs.
-  package var allowsRuns = true
 
   package init(rowsMin: Int = 256, runBytes: Int = 256 << 10, bufferBytesMax: Int = 128 << 20) {
     self.rowsMin = rowsMin
@@ -87,7 +85,7 @@ package final class BulkLoad {
   /// Sends the runs that are complete, and brings the buffers under their limit. Call it after adding about a batch of entries.
   package func advance() throws {
     for (number, target) in targets.enumerated() where target.buffer.byteCount >= settings.runBytes {
-      if !settings.allowsRuns || target.continuesInOrder { try send(number) }
+      if target.continuesInOrder { try send(number) }
     }
     while heldBytes > bytesMax {
       let sizes = targets.map { $0.buffer.byteCount }
@@ -123,7 +121,7 @@ package final class BulkLoad {
   private func chooseSender() -> EntrySender {
     if let sender { return sender }
     let isLarge = targets.contains { $0.buffer.count >= settings.rowsMin || $0.spill != nil }
-    let usesRuns = settings.allowsRuns && (isLarge || heldBytes >= min(settings.runBytes, bytesMax))
+    let usesRuns = isLarge || heldBytes >= min(settings.runBytes, bytesMax)
     let chosen = EntrySender(usesRuns: usesRuns, runBytes: settings.runBytes, environment, context)
     sender = chosen
     return chosen
@@ -150,7 +148,7 @@ package final class BulkLoad {
 
   /// Moves a buffer to disk. Returns false if that is not possible.
   private func spill(_ target: Target) throws -> Bool {
-    guard settings.allowsRuns, environment.spillDirectory != nil,
+    guard environment.spillDirectory != nil,
       target.spill?.mergeBytes ?? 0 < max(bytesMax, Self.bufferBytesMin) / 2
     else { return false }
     target.isInOrder = false

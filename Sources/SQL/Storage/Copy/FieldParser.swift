@@ -107,7 +107,6 @@ package struct FieldParser {
       isBinary
       ? try BinaryFormat.parse(untrusted: field, as: type)
       : try TextFormat.parse([UInt8](copying: field), as: type, modifier: modifier, environment)
-    if isBinary, case .array(let array) = value { _ = try array.admitted(environment) }
     return modifier < 0 ? value : try TypeModifier.apply(modifier, to: value, of: type, isExplicit: false)
   }
 

@@ -35,7 +35,7 @@ package final class LargeValueWriter {
   /// Moves values out of an ordinary key-value row if it is too large, and returns the row to store. `kept` has the values of
   /// the row that are stored already; their columns must be null in `row`.
   ///
-  /// Throws 54000 if a value or the row exceeds its limit, 55000 if the row needs cluster version 2, and 53200.
+  /// Throws 54000 if a value or the row exceeds its limit, and 53200.
   package func store(_ row: [UInt8], keeping kept: [ValuePointer] = [], in layout: TableLayout) throws -> [UInt8] {
     let settings = environment.largeValueSettings
     guard row.count > settings.inlineRowBytes || !kept.isEmpty, layout.allowsPointers else { return row }
@@ -107,7 +107,6 @@ package final class LargeValueWriter {
   private func write(
     _ cells: [Cell], of row: UnsafeRawBufferPointer, in layout: TableLayout, _ settings: LargeValueSettings
   ) throws -> [ValuePointer] {
-    try environment.require(.second, for: "a row of more than \(TableLimits.rowBytesMax) bytes")
     environment.leaveLane()
     defer {
       group = ChunkGroup()

@@ -29,9 +29,6 @@ package struct LargeValueSettings: Sendable {
   /// The size of a chunk before compression.
   package var chunkBytes = 256 << 10
 
-  /// For cluster version 1, at which every row that fits stays whole.
-  package static let unfinalized = LargeValueSettings(inlineRowBytes: TableLimits.rowBytesMax, chunkBytes: 256 << 10)
-
   package init() {}
 
   package init(inlineRowBytes: Int, chunkBytes: Int) {

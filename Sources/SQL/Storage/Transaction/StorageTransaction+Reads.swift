@@ -40,16 +40,16 @@ extension StorageTransaction {
     return needsSnapshot && isolation == .readCommitted && outer == nil
   }
 
-  /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise, with
-  /// `mayAskLeader`, the first read asks the shard's leader for one, which needs cluster version 2.
+  /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise the
+  /// first read asks the shard's leader for one.
   ///
   /// The statement must then read no other table at its snapshot. Requires `mayTakeLocalSnapshot`.
-  package func takeLocalSnapshot(for scope: ReadScope, mayAskLeader: @autoclosure () -> Bool) {
+  package func takeLocalSnapshot(for scope: ReadScope) {
     guard let local = session.local else { return }
     let tables = scope.tables
     if let timestamp = local.takeLocalSnapshot(of: tables, in: slot) {
       adopt(LocalSnapshot(timestamp: timestamp, tables: tables))
-    } else if tables.count <= SnapshotRead.tablesMax, mayAskLeader() {
+    } else if tables.count <= SnapshotRead.tablesMax {
       leaderScope = scope
     }
   }

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSQLTypes
 import FSTables
 
-// Runs are sorted writes that need no locks and no memory on the node (Docs/Decisions/0102). They require cluster version 2.
+// Runs are sorted writes that need no locks and no memory on the node (Docs/Decisions/0102).
 //
 // The node stores them while the session continues. Their effect is that of writes at the time of the call, and later locks and
 // reads see them. After an error, the transaction must be rolled back, wholly or to a savepoint that precedes the runs.

@@ -120,7 +120,6 @@ final class SubscriptionEditor {
     if createsSlot { try requireNoBlock("CREATE SUBSCRIPTION ... WITH (create_slot = true)") }
     try setConnection(connection, of: &definition)
     try setPublications(publications, of: &definition)
-    try session.require(.second, for: "a subscription")
 
     try RoleLocks(session).lock(owner: definition.owner)
     let store = try SubscriptionStore(creatingIn: session)

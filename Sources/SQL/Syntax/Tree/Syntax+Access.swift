@@ -169,7 +169,7 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
 /// The kinds of objects on which privileges can be granted.
 package enum SecurableKind: String, Codable, Sendable {
   case database, schema, table, view, sequence, type
-  /// Any routine. Needs cluster version 2.
+  /// Any routine.
   case function
 
   /// The privileges that exist for this kind.

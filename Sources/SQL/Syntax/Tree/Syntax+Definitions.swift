@@ -269,9 +269,9 @@ package enum IndexMethod: String, CaseIterable, Codable, Sendable {
   case btree, hash
   /// An inverted index.
   case gin
-  /// Stored like `gin`. They need cluster version 2.
+  /// Stored like `gin`.
   case gist, spgist
-  /// Stored like `btree`, but without the values of columns. Needs cluster version 2.
+  /// Stored like `btree`, but without the values of columns.
   case brin
 
   package var isInverted: Bool { self == .gin || self == .gist || self == .spgist }
@@ -283,7 +283,7 @@ package enum IndexMethod: String, CaseIterable, Codable, Sendable {
 
 /// An exclusion constraint or a deferrable key. Its index can hold rows that conflict, until they are checked (Docs/Decisions/0145).
 ///
-/// It is stored in the catalog as JSON, so renaming a property changes the format. Needs cluster version 2.
+/// It is stored in the catalog as JSON, so renaming a property changes the format.
 package struct ConflictRule: Codable, Equatable, Sendable {
   /// The raw values are those of `pg_constraint`.
   package enum Kind: String, Codable, Sendable {
@@ -313,7 +313,7 @@ package enum ForeignKeyAction: String, Codable, Sendable {
 package struct ForeignKeyOptions: Codable, Equatable, Sendable {
   package var onUpdate = ForeignKeyAction.noAction
   package var onDelete = ForeignKeyAction.noAction
-  /// The positions in the key of the columns to which ON DELETE assigns. Nil for all. Needs cluster version 2.
+  /// The positions in the key of the columns to which ON DELETE assigns. Nil for all.
   package var assignedOnDelete: [Int]?
   package var matchesFull = false
   package var isDeferrable = false

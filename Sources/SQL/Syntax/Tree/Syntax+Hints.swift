@@ -1,5 +1,5 @@
 /// What a schema says about PostgreSQL's storage of a table, a column or an index. Hints affect only publications. They are stored in
-/// the catalog, from cluster version 2 on, so that tools find them again.
+/// the catalog, so that tools find them again.
 package struct StorageHints: Codable, Sendable {
   /// The hints that are not storage parameters. The values are those of PostgreSQL's catalog.
   package enum Property: String, Sendable {

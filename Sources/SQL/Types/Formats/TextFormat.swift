@@ -15,7 +15,7 @@ package enum TextFormat {
       guard let value = boolean(String(utf8: text.trimmed)) else { throw SQLError.invalidText(type, text) }
       return .bool(value)
     case .name: return .bytes(text.truncated(toBytes: 63))
-    case .byte: return try SingleByte.value(SingleByte.parse(text), context)
+    case .byte: return SingleByte.value(SingleByte.parse(text))
     case .float4, .float8: return .float(try FloatText.parse(text, as: type))
     case .numeric: return .numeric(try Numeric(text: text))
     case .bytea: return .bytes(try bytea(text))
@@ -57,7 +57,7 @@ package enum TextFormat {
         context.charge(work: 8)
         return noted(try parse($0, as: element, modifier: modifier, context), context)
       }
-      return try array.admitted(context)
+      return .array(array)
     }
   }
 

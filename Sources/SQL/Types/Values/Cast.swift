@@ -93,7 +93,7 @@ package enum Cast {
       return try convertTime(value, from: source, to: target, context.timeZone)
     case .int(let value) where target == .byte:
       guard let byte = Int8(exactly: value) else { throw SQLError(.numericValueOutOfRange, "\"char\" out of range") }
-      return try SingleByte.value(UInt8(bitPattern: byte), context)
+      return SingleByte.value(UInt8(bitPattern: byte))
     case .int(let value): return try convert(value, from: source, to: target)
     case .float(let value): return try convert(value, from: source, to: target)
     case .numeric(let number): return try convert(number, to: target)

@@ -101,12 +101,6 @@ import FSTables
     return .array(try SQLArray(elements, of: elementType, dimensions: [first] + inner))
   }
 
-  /// Returns a new array as a value. Throws 55000 if it has several dimensions while a node may be unable to read it.
-  package func admitted(_ context: any TypeContext) throws -> Datum {
-    if !inner.isEmpty { try context.require(.second, for: "an array with more than one dimension") }
-    return .array(self)
-  }
-
   // MARK: - Combining arrays
 
   /// Makes arrays with equal dimensions the items of a new first dimension. A null counts as an empty array. Throws 2202E.
@@ -123,7 +117,7 @@ import FSTables
   }
 
   /// Returns the result of `array_agg` or `ARRAY(SELECT …)` for values of a type. Throws 22004 or 2202E.
-  package static func collecting(_ items: [Datum], of type: SQLType, _ context: any TypeContext) throws -> Datum {
+  package static func collecting(_ items: [Datum], of type: SQLType) throws -> Datum {
     guard type.isPlainArray, let element = type.element else { return try SQLArray([], of: type).with(items) }
     for item in items {
       guard !item.isNull else { throw SQLError(.nullValueNotAllowed, "cannot accumulate null arrays") }
@@ -132,7 +126,7 @@ import FSTables
       }
       guard !item.array.elements.isEmpty else { throw SQLError(.arraySubscriptError, "cannot accumulate empty arrays") }
     }
-    return try SQLArray(stacking: items, of: element).admitted(context)
+    return .array(try SQLArray(stacking: items, of: element))
   }
 
   /// Joins two arrays along the first dimension. One may have a dimension less, and is then a single item. Throws 2202E.

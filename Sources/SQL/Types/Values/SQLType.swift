@@ -310,13 +310,6 @@ import FSTables
     default: false
     }
   }
-  /// Whether release 1.0 lacks the type, so that the catalog may name it only from cluster version 2 on.
-  package var requiresSecondVersion: Bool {
-    if let definition { return if case .enumeration = definition.kind { false } else { true } }
-    if (element ?? self).hasRanges { return true }
-    if (element ?? self).isSpecialScalar { return true }
-    return [.refcursor, .regprocedure, .regoper, .regoperator, .regrole, .regdictionary].contains(element ?? self)
-  }
   package var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void && self != .trigger }
   /// Whether values can be sorted and compared for equality.
   package var isComparable: Bool {

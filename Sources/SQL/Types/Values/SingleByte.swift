@@ -1,12 +1,6 @@
-import FSTables
-
 /// The type `"char"`. A value holds one byte, or none in place of zero.
 enum SingleByte {
-  /// Throws 55000 for a byte outside ASCII while nodes may remain that would read it as zero.
-  static func value(_ byte: UInt8, _ context: any TypeContext) throws -> Datum {
-    if byte >= 0x80 { try context.require(.second, for: "a \"char\" outside ASCII") }
-    return .bytes(byte == 0 ? [] : [byte])
-  }
+  static func value(_ byte: UInt8) -> Datum { .bytes(byte == 0 ? [] : [byte]) }
 
   /// Reads a backslash with three octal digits, or else takes the first byte.
   static func parse(_ text: [UInt8]) -> UInt8 {

@@ -83,7 +83,7 @@ final class RangeScan {
     }
     decoder.beginBlock()
     if try !reader.readDirectly(rowsMax: rowsMax, bytesMax: blockBytesMax, into: decoder.block, storage) {
-      if let program, program.clusterVersion <= environment.clusterVersion {
+      if let program {
         let shards = ShardScan(program, on: reader.current, decoder.columns.layout, environment)
         state = .shards(shards)
         return try next(from: shards, rowsMax: rowsMax, into: vectors, environment)
