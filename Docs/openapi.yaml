@@ -1,4 +1,4 @@
-# The JSON API, as GET /v1/openapi.json serves it. After a change, run Docs/embed. Tests/api/test_openapi.py checks conformance.
+# The JSON API, as GET /v1/openapi.json serves it. After a change, run Docs/embed. Tests/api/rows/test_openapi.py checks conformance.
 openapi: 3.1.0
 info:
   title: FileStore

@@ -1,4 +1,4 @@
-"""An OTLP/HTTP receiver for Tests/api/test_tracing.py, which decodes with the official protobuf definitions.
+"""An OTLP/HTTP receiver for Tests/api/operations/test_tracing.py, which decodes with the official protobuf definitions.
 
     receiver.py PORT OUTPUT [CERTIFICATE KEY]
 

@@ -1,4 +1,4 @@
-"""Tests/api/runner.py: grouping, selection, and the ways in which a run fails."""
+"""Tests/api/lib/runner.py: grouping, selection, and the ways in which a run fails."""
 
 import os
 import pathlib
@@ -8,7 +8,7 @@ import tempfile
 import textwrap
 import unittest
 
-RUNNER = pathlib.Path(__file__).resolve().parents[1] / "api/runner.py"
+RUNNER = pathlib.Path(__file__).resolve().parents[1] / "api/lib/runner.py"
 HEADER = """
 import os, pathlib, signal, time, unittest
 import marks
@@ -43,10 +43,12 @@ class Runner(unittest.TestCase):
         with tempfile.TemporaryDirectory() as place:
             notes = pathlib.Path(place, "notes")
             notes.touch()
-            for name, text in modules.items():
-                pathlib.Path(place, f"{name}.py").write_text(HEADER + textwrap.dedent(text))
+            files = [pathlib.Path(place, f"{name}.py") for name in modules]
+            for file, text in zip(files, modules.values()):
+                file.parent.mkdir(exist_ok=True)
+                file.write_text(HEADER + textwrap.dedent(text))
             done = subprocess.run(
-                [sys.executable, "-B", RUNNER, "--times", os.path.join(place, "times"), "--jobs", "2", *arguments, *modules],
+                [sys.executable, "-B", RUNNER, "--times", os.path.join(place, "times"), "--jobs", "2", *arguments, *files],
                 cwd=place, capture_output=True, text=True, timeout=300)
             self.assertEqual(done.returncode, code, done.stdout + done.stderr)
             return done.stdout, dict(line.split() for line in notes.read_text().splitlines())
@@ -86,6 +88,13 @@ class Runner(unittest.TestCase):
                 (["-k", "one.B", "-k", "test_2"], ["full", "alone"])):
             with self.subTest(arguments):
                 self.assertEqual(list(self.run_modules(*arguments, one=MARKED)[1]), expected)
+
+    def test_modules_of_different_folders_import_each_other(self):
+        output, _ = self.run_modules(**{"a/one": "import two" + textwrap.dedent(MARKED), "b/two": ""})
+        self.assertIn(" s  one.A\n", output)
+
+    def test_two_modules_with_one_name_are_rejected(self):
+        self.run_modules(code=2, **{"a/one": MARKED, "b/one": MARKED})
 
     def test_an_empty_selection_fails(self):
         self.run_modules("-k", "nothing", code=1, one=MARKED)

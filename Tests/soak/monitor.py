@@ -26,7 +26,7 @@ DAMAGE = ("corrupt_replicas_total", "undecided_divergences_total", "scrub_damage
 
 
 class SpanReceiver(http.server.ThreadingHTTPServer):
-    """Accepts and counts OTLP exports. Tests/api/test_tracing.py checks their contents."""
+    """Accepts and counts OTLP exports. Tests/api/operations/test_tracing.py checks their contents."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):

@@ -1,5 +1,5 @@
 // Embeds the folder Static. The compiler records each file as a dependency, so editing one rebuilds the server. Add new
-// files to the list; Tests/api/test_http.py fails if one is missing.
+// files to the list; Tests/api/rows/test_http.py fails if one is missing.
 
 #include "console.h"
 

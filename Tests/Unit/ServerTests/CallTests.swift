@@ -29,7 +29,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
   return nil
 }
 
-/// Unit tests of the codec. Tests/api/test_grpc.py checks it against the standard protobuf library.
+/// Unit tests of the codec. Tests/api/rows/test_grpc.py checks it against the standard protobuf library.
 @Suite struct CallCodecTests {
   private static let values: [(ColumnType, String, [UInt8])] = [
     (.bool, "false", [0x08, 0]), (.int64, "-150", [0x10, 0xAB, 0x02]), (.int64, "null", []),

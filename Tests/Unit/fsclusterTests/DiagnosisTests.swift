@@ -3,7 +3,7 @@ import Testing
 
 @testable import fscluster
 
-/// Tests/api/test_doctor.py provokes each finding on real nodes. These tests cover what must not be reported, and the
+/// Tests/api/operations/test_doctor.py provokes each finding on real nodes. These tests cover what must not be reported, and the
 /// states that are hard to provoke.
 @Suite struct DiagnosisTests {
   private static func interval(logWriteUs: UInt64 = 500, lockWaiters: UInt64 = 0) -> NodeDiagnostics.Interval {

@@ -100,7 +100,7 @@ func makeTable(_ columns: String...) throws -> Table {
     _ = try parser(table, .csv, header: ["K", "ab", "a_b"])
   }
 
-  /// Selecting a zone changes the environment of the process, so Tests/api/test_import.py tests the offsets.
+  /// Selecting a zone changes the environment of the process, so Tests/api/operations/test_import.py tests the offsets.
   @Test func onlyZoneFilesAreNamedZones() {
     for name in ["Europe/Berlin", "America/Argentina/Salta", "Etc/GMT+2"] { #expect(ProcessTimeZone.exists(name)) }
     for name in [

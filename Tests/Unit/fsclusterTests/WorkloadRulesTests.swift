@@ -2,7 +2,7 @@ import FSFindings
 import Foundation
 import Testing
 
-/// Tests/api/test_warnings.py provokes the findings on real nodes. These tests cover the thresholds, and the reports that are
+/// Tests/api/operations/test_warnings.py provokes the findings on real nodes. These tests cover the thresholds, and the reports that are
 /// hard to provoke.
 @Suite struct WorkloadRulesTests {
   /// Returns the causes for a report of release 1.0 in which these members are added or replaced.

@@ -1,4 +1,4 @@
-"""The applications of Tests/sql/server-applications. Each gets only its connection settings."""
+"""The applications of Tests/sql/applications/server-applications. Each gets only its connection settings."""
 
 import base64
 import json

@@ -4,7 +4,7 @@ import FSSQLTypes
 
 // What PostgreSQL 15 has built in, and which part of it FileStore implements.
 //
-//     Tests/sql/generate_builtins.py ─► Generated/ ─► PostgresBuiltins ─► 0A000 instead of "does not exist"
+//     Tests/sql/generators/generate_builtins.py ─► Generated/ ─► PostgresBuiltins ─► 0A000 instead of "does not exist"
 //                                                           │
 //                                 FunctionTable, Cast ─► ImplementedBuiltins ─► pg_proc, pg_operator, pg_cast, regproc
 //

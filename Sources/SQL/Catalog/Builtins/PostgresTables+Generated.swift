@@ -1,4 +1,4 @@
-// Generated from PostgreSQL 15 by Tests/sql/system_tables.py. Do not edit.
+// Generated from PostgreSQL 15 by Tests/sql/generators/system_tables.py. Do not edit.
 
 extension PostgresTables {
   /// For each table or view: its OID, its schema, its name, its columns as `name:type`, and a semicolon.

@@ -1,0 +1,106 @@
+"""What the clients of a node see when it stops or is cut off from the quorum. Tests/sql/applications/test_restarts.py adds a real pool."""
+
+import concurrent.futures
+import select
+import unittest
+
+import psycopg
+
+import marks
+import postgres
+from client import Database, Problem, retrying
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.database = Database(self.addCleanup, {1: {"FILESTORED_FAULTS": "on", "FILESTORED_CORES": "2"}})
+        self.cluster = self.database.cluster
+        # n1 leads the table.
+        self.rows = self.database.create("t")
+
+    def connect(self, node=1, **changes):
+        connection = postgres.connect(self.cluster, node, **changes)
+        self.addCleanup(connection.close)
+        connection.execute("select 1")
+        return connection
+
+    def begin(self, key, node=1):
+        connection = self.connect(node)
+        connection.execute(f"begin; insert into t values ({key}, 0)")
+        return connection
+
+    def closing_code(self, connection):
+        """Waits until the node closes an idle session, and returns the SQLSTATE. libpq reports it as a notice."""
+        codes = []
+        connection.add_notice_handler(lambda notice: codes.append(notice.sqlstate))
+        while not codes:
+            self.assertTrue(select.select([connection], [], [], 60)[0], "the session is closed")
+            connection.pgconn.consume_input()
+            connection.pgconn.is_busy()
+        return codes[0]
+
+    def assert_libpq_skips_n1(self, reason):
+        with self.assertRaisesRegex(psycopg.OperationalError, reason):
+            self.connect()
+        hosts = f"host=127.0.0.1,127.0.0.1 port={self.cluster.ports[0]},{self.cluster.ports[1]}"
+        self.assertIn(f'port "{self.cluster.ports[1]}"', postgres.run(self.cluster, "psql", "-X", hosts, "-c", r"\conninfo"))
+
+    def keys(self):
+        return [key for key, _ in retrying(self.rows.via(2).scan)]
+
+
+class StoppingNode(Case):
+    def test_transactions_finish_and_sessions_are_closed_between_them(self):
+        idle, local, remote, waiting = self.connect(), self.begin(1), self.begin(2, node=2), self.connect()
+        statement = concurrent.futures.ThreadPoolExecutor().submit(waiting.execute, "insert into t values (1, 0), (5, 0) on conflict do nothing")
+        self.cluster.wait(lambda: self.rows.call("GET", "/v1/transactions").json["lock_waits"], "the statement waits")
+        interactive = self.rows.begin("read-committed")
+        interactive.put(3, 0)
+
+        self.cluster.stop(1, wait=False)
+        self.assertEqual(self.closing_code(idle), "57P01")
+        self.assertEqual(self.cluster.call("POST", f"/v1/transactions/{interactive.id}/commit").status, 200)
+        self.assert_libpq_skips_n1("shutting down")
+        local.execute("insert into t values (4, 0)")
+        local.execute("commit")
+        self.assertEqual(statement.result(60).rowcount, 1)
+        remote.execute("commit")
+        self.assertEqual(self.cluster.processes[1].wait(60), 0)
+        self.assertNotRegex(self.cluster.log_end(1, 1000), "still open|drain timed out")
+        self.assertEqual(self.keys(), [1, 2, 3, 4, 5])
+
+    @marks.full
+    def test_an_endless_transaction_prevents_a_transfer_but_not_a_stop(self):
+        endless = self.begin(1)
+        with self.assertRaisesRegex(Problem, "still hold locks"):
+            self.rows.using({"fs-timeout-ms": "5000"}).call("POST", f"/v1/shards/{self.database.shards('t')[0]['id']}/leader", {"to": "n2"})
+        self.cluster.stop(1, wait=False)
+        self.begin(2, node=2).execute("commit")
+        endless.execute("insert into t values (3, 0)")
+        self.assertEqual(self.closing_code(endless), "57P01")
+        self.assertEqual(self.cluster.processes[1].wait(60), 0)
+        self.assertEqual(self.keys(), [2])
+
+
+@marks.full
+class NodeWithoutQuorum(Case):
+    def test_sessions_outlive_an_election_but_not_the_quorum(self):
+        idle = [self.connect() for _ in range(4)]
+        retrying(self.rows.call, "POST", "/v1/shards/1/leader", {"to": "n3"})
+        self.cluster.kill(3)
+        self.cluster.leader()
+        self.cluster.start(3)
+        self.cluster.wait_ready()
+        for connection in idle:
+            connection.execute("select * from t")
+
+        committing = self.begin(1)
+        self.rows.call("PUT", "/v1/faults", {"drop_from": "n2,n3"})
+        with self.assertRaisesRegex(psycopg.OperationalError, "commit in progress is unknown"):
+            committing.execute("commit")
+        self.assertEqual([self.closing_code(connection) for connection in idle], ["08006"] * len(idle))
+        self.assert_libpq_skips_n1("cannot reach a quorum")
+
+        self.rows.call("PUT", "/v1/faults", {"drop_from": ""})
+        self.cluster.wait(lambda: "quorum restored" in self.cluster.log_end(1, 1000), "n1 is back")
+        self.begin(2).execute("commit")

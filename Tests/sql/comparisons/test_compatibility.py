@@ -1,0 +1,97 @@
+"""Compares the results of FileStore with those of PostgreSQL."""
+
+import collections
+import os
+import unittest
+from pathlib import Path
+
+import definitions
+import differential
+import literals
+import marks
+import mutations
+import postgres
+import reference
+import scripts
+import sqllogictest
+from client import Database
+from connection import Connection
+
+SCRIPTS = sorted((Path(__file__).resolve().parents[2] / "Unit/SQLTests/Scripts").glob("*.sql"))
+
+
+@marks.full
+class Scripts(unittest.TestCase):
+    def test_scripts(self):
+        """The scripts query the catalog, so they need servers without the tables of other tests."""
+        for settings in (reference.start(self.addCleanup), postgres.connection_string(Database(self.addCleanup).cluster)):
+            self.assertEqual(sum(scripts.run(settings, path, records=False) for path in SCRIPTS), 0)
+
+
+class Compatibility(unittest.TestCase):
+    """Each test has its own servers, so that the tests can run side by side."""
+
+    def setUp(self):
+        self.database = Database(self.addCleanup)
+        self.server = postgres.connection_string(self.database.cluster)
+        self.reference = reference.start(self.addCleanup)
+
+    def compare(self, seed, count, kernels=False):
+        return differential.compare(self.server, self.reference, seed, count, [("split", self.split)], kernels)
+
+    def test_a_thousand_random_statements(self):
+        self.assertEqual(len(self.compare(seed=0, count=1000)), 0)
+
+    @marks.full
+    @unittest.skipUnless(os.environ.get("SQLLOGICTEST"), "SQLLOGICTEST is not set")
+    def test_sqllogictest(self):
+        counts = collections.Counter()
+        for path in sorted(Path(os.environ["SQLLOGICTEST"]).glob("*.test*")):
+            sqllogictest.run_file(path, Connection(self.server), Connection(self.reference), counts)
+        self.assertTrue(sqllogictest.is_acceptable(counts), counts)
+
+    @marks.full
+    def test_random_statements(self):
+        problems = []
+        for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
+            problems += self.compare(seed, 10_000)
+        self.assertEqual(len(problems), 0)
+
+    @marks.full
+    def test_random_statements_with_and_without_kernels(self):
+        problems = []
+        for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
+            problems += self.compare(seed, 2_000, kernels=True)
+        self.assertEqual(len(problems), 0)
+
+    @marks.full
+    def test_printed_definitions_keep_their_meaning(self):
+        problems, compared = definitions.compare(self.server, self.reference, seed=1, count=3000)
+        self.assertEqual(problems, [])
+        self.assertGreater(compared, 1500)
+
+    @marks.full
+    def test_statements_with_other_literals(self):
+        count = 5000 if os.environ.get("FS_LONG") else 400
+        self.assertEqual(len(literals.compare(self.server, self.reference, seed=1, count=count)), 0)
+
+    @marks.full
+    def test_damaged_statements_get_ordinary_errors(self):
+        self.assertEqual(mutations.run(self.server, seed=1, count=100_000 if os.environ.get("FS_LONG") else 10_000), [])
+
+    def split(self, fill):
+        """Creates the tables and indexes, and spreads each one that has rows over two shards with different leaders."""
+        before = self.database.stored_tables()
+        connection = fill()
+        split_count = 0
+        for table in self.database.stored_tables() - before:
+            (key,) = self.database.client.call("GET", f"/v1/tables/{table}").json["primary_key"]
+            rows = self.database.client.call("GET", f"/v1/tables/{table}/rows?columns={key}").json["rows"]
+            self.database.detach(table)
+            if not rows:
+                continue
+            self.database.split(table, 0, rows[len(rows) // 2][key].replace("+", "-").replace("/", "_").rstrip("="))
+            self.database.spread_leaders(table)
+            split_count += 1
+        self.assertGreater(split_count, 0)
+        return connection
