@@ -80,6 +80,18 @@ class Runner(unittest.TestCase):
         self.assertEqual(list(notes.values()), [notes["a"]] * 4 + [notes["x"]] * 3)
         self.assertNotEqual(notes["a"], notes["x"])
 
+    def test_a_module_can_run_its_classes_in_source_order(self):
+        _, notes = self.run_modules(one="""
+            load_tests = marks.in_source_order
+            def setUpModule(): pass
+            class Case(unittest.TestCase): pass
+            class B(Case):
+                def test(self): note("b")
+            class A(Case):
+                def test(self): note("a")
+        """)
+        self.assertEqual(list(notes), ["b", "a"])
+
     def test_marks_and_names_select_and_order_the_tests(self):
         for arguments, expected in (
                 (["--select", "default"], ["plain", "alone", "last"]),

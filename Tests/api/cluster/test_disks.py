@@ -83,7 +83,7 @@ class Full:
         self.assertIsNone(rejected, rejected and rejected.body)
 
 
-class B3_Disks(Full, unittest.TestCase):
+class DiskFaults(Full, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         if reason := disk.missing():
@@ -224,7 +224,7 @@ class B3_Disks(Full, unittest.TestCase):
         self.assertEqual(cluster.call("PUT", "/v1/tables/t/rows/again", {"r": 1}).status, 201)
 
 
-class B4_DiskLimit(Full, unittest.TestCase):
+class DiskLimit(Full, unittest.TestCase):
     """The same tests with the setting `disk-limit`, which needs no dedicated file system."""
 
     LIMIT = 256 << 20

@@ -74,7 +74,7 @@ class MemoryCase(unittest.TestCase):
         self.cluster.destroy(keep=bool(os.environ.get("FS_KEEP")))
 
 
-class M1_Defaults(MemoryCase):
+class DefaultBudget(MemoryCase):
     def default_with(self, files):
         """Returns the default of `memory` that a node derives if /sys/fs/cgroup contains exactly `files`."""
         if os.geteuid() != 0:
@@ -103,7 +103,7 @@ class M1_Defaults(MemoryCase):
 
 @unittest.skipUnless(os.environ.get("FS_LONG"), "--long")
 @marks.alone
-class M2_Limited(MemoryCase):
+class LimitedMemory(MemoryCase):
     last_success = 0
 
     def start(self, node):

@@ -24,7 +24,7 @@ def puts(rows):
     return {"operations": [{"op": "put", "table": "t", "key": row["k"], "row": row} for row in rows]}
 
 
-class S1_Shards(unittest.TestCase):
+class Shards(unittest.TestCase):
     """Uses its own cluster, because leaders must stay where the tests put them."""
 
     maxDiff = None

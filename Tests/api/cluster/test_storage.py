@@ -43,7 +43,7 @@ class StorageCase(unittest.TestCase):
             self.assertEqual(done.returncode, 0, f"n{node}: {done.stdout}{done.stderr}")
 
 
-class D1_SplitMergeKill(StorageCase):
+class SplitMergeKill(StorageCase):
     # A small limit makes log segments small, so that they are recycled many times.
     settings = {"FILESTORED_DISK_LIMIT": "256MiB"}
 
@@ -101,7 +101,7 @@ class D1_SplitMergeKill(StorageCase):
         self.assertGreater(len(writes), 0)
 
 
-class D2_IdleSpace(StorageCase):
+class IdleSpace(StorageCase):
     def page_file_bytes(self):
         return [os.path.getsize(f"{self.cluster.path}/n{node}/data/lane-0/pages") for node in NODES]
 

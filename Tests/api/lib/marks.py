@@ -1,5 +1,7 @@
 """Decorators for test classes and methods, which tell runner.py when to run them."""
 
+import sys
+
 
 def _mark(name):
     def decorator(target):
@@ -21,3 +23,12 @@ def of(test):
     """Returns the names of the marks on a test's method and class."""
     method = getattr(test, test.id().rpartition(".")[2])
     return getattr(test, "marks", frozenset()) | getattr(method, "marks", frozenset())
+
+
+def in_source_order(loader, tests, pattern):
+    """Runs a module's classes in the order of their definitions, instead of by name. Assign it to the module's `load_tests`."""
+    def position(suite):
+        case = type(next(iter(suite)))
+        return list(vars(sys.modules[case.__module__])).index(case.__name__)
+
+    return loader.suiteClass(sorted((suite for suite in tests if suite.countTestCases()), key=position))

@@ -101,7 +101,7 @@ class ImportCase(unittest.TestCase):
         return process
 
 
-class I1_Values(ImportCase):
+class Values(ImportCase):
     def test_create_keeps_every_value(self):
         ordinary = "".join(f"{n},{n},{n},{n}.5,{n},{n},2024-03-01T10:00:00Z,{n}.25\n" for n in range(1500))
         last = "1500,89490200001234567891,007,1.10,+1,-0,2024-03-01T10:00:00.123456789Z,0.1234567890123456789012"
@@ -316,7 +316,7 @@ def encode(value):
     return value.text if isinstance(value, RawJSON) else json.dumps(value)
 
 
-class I2_Batches(ImportCase):
+class Batches(ImportCase):
     COLUMNS = {"id": "int64", "v": "int64"}
     KEYS = 2003
 
@@ -392,7 +392,7 @@ class I2_Batches(ImportCase):
         self.assertIn("has changed", self.fscluster("import", table, path, "--resume", code=2).stderr)
 
 
-class I3_InterruptedExports(ImportCase):
+class InterruptedExports(ImportCase):
     def setUp(self):
         """The rows do not fit into a pipe, so an export stays blocked until its output is read."""
         self.table = self.create({"id": "int64", "v": "text"})

@@ -103,7 +103,7 @@ class Reconnecting(threading.Thread):
         self.selector.close()
 
 
-class V1_Limits(Case):
+class Limits(Case):
     def setUp(self):
         super().setUp()
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
@@ -331,7 +331,7 @@ class V1_Limits(Case):
         self.check_recovers("request-memory")
 
 
-class V2_Draining(Case):
+class Draining(Case):
     def hold_request(self, node):
         """Sends a read that waits for as long as there is no leader."""
         connection = self.http2(node)
@@ -393,7 +393,7 @@ class V2_Draining(Case):
         self.assertEqual(re.findall("quorum (lost|restored)", self.log()), ["lost", "restored"])
 
 
-class V3_Containers(Case):
+class Containers(Case):
     def test_service_links_are_ignored_and_typos_are_not(self):
         links = {}
         for name in ("FILESTORED", "FILESTORED_PEERS", "FILESTORED_LOG_2"):
@@ -488,7 +488,7 @@ class V3_Containers(Case):
         self.assertIn("lost+found", os.listdir(data))
 
 
-class V4_Notifications(Case):
+class Notifications(Case):
     def test_readiness_reload_and_stop_are_reported(self):
         with NotifySocket(f"{self.cluster.directory}/notify") as manager:
             self.cluster.settings[1] = {"NOTIFY_SOCKET": manager.name, "WATCHDOG_USEC": "1000", "WATCHDOG_PID": "1"}

@@ -13,6 +13,7 @@ import unittest
 import grpc
 import psycopg
 
+import marks
 import postgres
 import pypi
 from client import A, B, C, CUTS, NODES, Database, Problem, TransactionCase, retrying
@@ -77,6 +78,9 @@ class Trace:
         return self.spans()
 
 
+load_tests = marks.in_source_order
+
+
 def setUpModule():
     global database, table, receiver
     receiver = Receiver(unittest.addModuleCleanup)
@@ -91,7 +95,7 @@ def flush(node=1):
     trace.wait("get")
 
 
-class T1_Spans(TransactionCase):
+class Spans(TransactionCase):
     def setUp(self):
         super().setUp()
         self.database = database
@@ -190,7 +194,7 @@ class T1_Spans(TransactionCase):
         self.assertEqual(len({span["trace"] for span in receiver.spans()} - known), 1)
 
 
-class T2_Export(unittest.TestCase):
+class Export(unittest.TestCase):
     """These restart n3 with other settings."""
 
     def restart(self, endpoint, **settings):

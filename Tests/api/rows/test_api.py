@@ -1,4 +1,4 @@
-"""Tests the API's guarantees and its handling of bad clients. Classes run in name order; each leaves three nodes
+"""Tests the API's guarantees and its handling of bad clients. Classes run in source order; each leaves three nodes
 running.
 """
 
@@ -27,6 +27,7 @@ TABLE = {"name": "t", "columns": [
 PAIRS = {"name": "pairs", "columns": [{"name": "a", "type": "text"}, {"name": "b", "type": "int64"}], "primary_key": ["a", "b"]}
 
 cluster = None
+load_tests = marks.in_source_order
 
 
 def setUpModule():
@@ -60,7 +61,7 @@ class Case(unittest.TestCase):
             self.assertIsNone(cluster.processes[node].poll(), f"n{node} has exited")
 
 
-class A1_Tables(Case):
+class Tables(Case):
     def test_a_table_is_created_listed_described_and_dropped(self):
         made = self.call("POST", "/v1/tables", {"name": "z", "columns": [{"name": "k", "type": "uuid"}], "primary_key": ["k"]})
         self.assertEqual((made.status, made.headers["location"]), (201, "/v1/tables/z"))
@@ -251,7 +252,7 @@ class A1_Tables(Case):
             self.assertEqual(response.status, 400, (change, response.body))
 
 
-class A2_Rows(Case):
+class RowCalls(Case):
     def test_a_write_with_an_idempotency_key_takes_effect_once(self):
         path, keyed = "/v1/tables/t/rows/once", {"idempotency-key": "first", "if-none-match": "*"}
         first = self.call("PUT", path, {"r": 1}, keyed)
@@ -394,7 +395,7 @@ class A2_Rows(Case):
         self.assertEqual(self.call("DELETE", "/v1/tables/t/rows/large", node=node).status, 204)
 
 
-class A3_BadInput(Case):
+class BadInput(Case):
     def test_invalid_json(self):
         for body in ("", "{", "[]", "nope", '{"r":1} x', '{"r":01}', '{"r":1,}', '{"r":"\x01"}', '{"r":NaN}', '"' + "a" * 10,
                      "[" * 5000, '{"s":"\\ud800"}'):
@@ -469,7 +470,7 @@ class A3_BadInput(Case):
         cluster.wait(lambda: cluster.leader() == target, "leadership was transferred")
 
 
-class A4_Connections(Case):
+class Connections(Case):
     @property
     def authority(self):
         return f"{cluster.path}/ca/nodes.pem"
@@ -600,7 +601,7 @@ class A4_Connections(Case):
         connection.close()
 
 
-class A5_Identity(Case):
+class Identity(Case):
     def rejected(self, token, **named):
         self.expect(401, "unauthenticated", "GET", "/v1/tables", token=token, **named)
 
@@ -691,7 +692,7 @@ class A5_Identity(Case):
         self.assertEqual(done.returncode, 60)
 
 
-class A6_Settings(Case):
+class Settings(Case):
     """Tests that an invalid configuration prevents startup and modifies nothing."""
 
     def start(self, *arguments, folder=None):
@@ -786,7 +787,7 @@ class A6_Settings(Case):
         self.assertIn("loopback", done.stderr)
 
 
-class A7_Members(Case):
+class Members(Case):
     """Tests membership changes. Each test ends with n1, n2 and n3 as the members."""
 
     def change(self, node=1, **nodes):
@@ -919,7 +920,7 @@ def corrupt_log(directory):
         file.write(bytes([byte ^ 4]))
 
 
-class B1_Failures(Case):
+class NodeFailures(Case):
     """Tests paused nodes, killed nodes and quorum loss. Every test restores the cluster."""
 
     def setUp(self):
@@ -1123,7 +1124,7 @@ class B1_Failures(Case):
 
 
 @unittest.skipUnless(os.environ.get("FS_LONG"), "only with --long")
-class B2_Full(Case):
+class LogTruncation(Case):
     def test_a_node_behind_the_truncated_log_catches_up_from_a_snapshot(self):
         node = cluster.follower()
         contacted = next(one for one in (1, 2, 3) if one != node)

@@ -11,7 +11,7 @@ from pypi import programs
 HERE = pathlib.Path(__file__).resolve().parent
 
 
-class C1_StockClients(unittest.TestCase):
+class StockClients(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster("clients")

@@ -22,6 +22,7 @@ os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 import grpc
 from google.protobuf import descriptor_pb2
 
+import marks
 from cluster import Cluster
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "Docs"
@@ -95,6 +96,9 @@ def described(name, **columns):
         fs.Column(name=column, type=kind.upper(), nullable=True) for column, kind in columns.items()])
 
 
+load_tests = marks.in_source_order
+
+
 def setUpModule():
     global cluster
     cluster = Cluster("grpc")
@@ -125,7 +129,7 @@ class Case(unittest.TestCase):
         return error
 
 
-class G1_Rows(Case):
+class Rows(Case):
     def test_values_round_trip_through_any_node(self):
         for kind, contents in VALUES.items():
             for number, content in enumerate(contents):
@@ -287,7 +291,7 @@ class G1_Rows(Case):
             self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Put, write("m"), metadata=[(wrong, "*")])
 
 
-class G1_Transactions(Case):
+class Transactions(Case):
     """Transactions begin on n1. Calls through the other nodes are forwarded to it."""
 
     @classmethod
@@ -430,7 +434,7 @@ class G1_Transactions(Case):
         self.assertEqual(self.transactions.Commit(transaction).state, "committed")
 
 
-class G2_Services(Case):
+class Services(Case):
     def test_tables(self):
         table = described("defaults", **{kind: kind for kind in VALUES})
         for column in table.columns[1:]:
@@ -559,7 +563,7 @@ class G2_Services(Case):
             self.assertEqual(list(responses), [])
 
 
-class G3_BadInput(Case):
+class BadInput(Case):
     def test_invalid_values(self):
         for kind, content in (("float64", math.nan), ("timestamp", 2**63 - 1), ("decimal", "x"), ("uuid", ""), ("json", ""),
                               ("json", '1,"int64":2'), ("json", "null x")):
@@ -595,7 +599,7 @@ class G3_BadInput(Case):
         self.fails("UNIMPLEMENTED", "not-supported", self.rows.Put, write("gzip", text=text), compression=grpc.Compression.Deflate)
 
 
-class G4_Examples(Case):
+class Examples(Case):
     def lines(self, *command):
         settings = {"FS_ENDPOINTS": f"{cluster.url(2, '')},{cluster.url(1, '')}", "FS_CA": f"{cluster.path}/ca/nodes.pem",
                     "FS_TOKEN": cluster.token, "PYTHONPATH": str(MADE), "no_proxy": "127.0.0.1"}
@@ -615,7 +619,7 @@ class G4_Examples(Case):
         self.assertEqual(rows, [{"owner": "ada", "balance": 75}, {"owner": "grace", "balance": 125}])
 
 
-class G5_HealthWatch(Case):
+class HealthWatch(Case):
     def watch(self, client, service=""):
         call = client.health.Watch(health.HealthCheckRequest(service=service), timeout=120)
         self.addCleanup(call.cancel)
@@ -644,7 +648,7 @@ class G5_HealthWatch(Case):
                 (raised.exception.code().name, dict(raised.exception.trailing_metadata())["fs-error"]), ("UNAVAILABLE", "draining"))
 
 
-class G6_WithoutQuorum(Case):
+class WithoutQuorum(Case):
     def test_the_response_arrives_by_the_deadline(self):
         cluster.kill(2, 3)
         cluster.wait(lambda: nodes[1].health.Check(health.HealthCheckRequest()).status == 2, "n1 is not serving")

@@ -16,6 +16,7 @@ import h2.connection
 import h2.events
 
 import frames
+import marks
 import nginx
 import pypi
 from cluster import Cluster, encode, free_ports
@@ -25,6 +26,7 @@ NDJSON = {"accept": "application/x-ndjson"}
 ROWS, PADDING = 20_000, "x" * 1000
 
 cluster = None
+load_tests = marks.in_source_order
 
 
 def setUpModule():
@@ -107,7 +109,7 @@ class Case(unittest.TestCase):
         return connection
 
 
-class H1_HTTP1(Case):
+class HTTP1(Case):
     def test_one_connection_serves_many_requests(self):
         connection = self.client(cluster.follower("t"))
         connection.connect()
@@ -196,7 +198,7 @@ class H1_HTTP1(Case):
             self.assertIn("proxy_http_version 1.1", json.load(response)["detail"])
 
 
-class H2_ExpectContinue(Case):
+class ExpectContinue(Case):
     BODY = b'{"v":"continued"}'
     # The method, path, further headers, token and final status of requests that are rejected by their headers.
     REJECTED = (
@@ -255,7 +257,7 @@ class H2_ExpectContinue(Case):
             self.assertEqual(next_status() // 100, 2)
 
 
-class H3_FailedStreams(Case):
+class FailedStreams(Case):
     def test_every_client_sees_an_error_when_the_table_is_dropped(self):
         create_table("dropped", rows=ROWS)
         path, headers = "/v1/tables/dropped/rows", {**NDJSON, "fs-timeout-ms": "120000"}
@@ -289,7 +291,7 @@ class H3_FailedStreams(Case):
             self.assertRaises(http.client.IncompleteRead, watch.read)
 
 
-class H4_SharedConnections(Case):
+class SharedConnections(Case):
     """A proxy carries many users on one HTTP/2 connection, so one user's behaviour must not close it."""
 
     def setUp(self):
@@ -343,7 +345,7 @@ class H4_SharedConnections(Case):
         self.assertGreater(time.monotonic() - began, 0.99, "2000 resets are the burst, and 2000 more take a second")
 
 
-class H5_ConsoleFiles(Case):
+class ConsoleFiles(Case):
     STATIC = pathlib.Path(__file__).resolve().parents[3] / "Sources/C/Console/Static"
     TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
 

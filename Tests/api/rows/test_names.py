@@ -25,7 +25,7 @@ def path(table):
     return "/v1/tables/" + quote(table, safe="")
 
 
-class N1_Names(unittest.TestCase):
+class Names(unittest.TestCase):
     maxDiff = None
 
     @classmethod

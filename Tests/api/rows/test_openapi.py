@@ -29,7 +29,7 @@ NOT_GENERATED += "|^profileNode$"
 NOT_GENERATED += "|^followPrimary$|^enableFailover$"
 
 
-class O1_OpenAPI(unittest.TestCase):
+class OpenAPI(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster("openapi")

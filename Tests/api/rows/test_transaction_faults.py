@@ -185,7 +185,7 @@ class Bank:
             self.test.assertEqual(self.test.outcome(transfer.transaction, random.choice(NODES))["state"], transfer.state)
 
 
-class F1_Failures(Case):
+class Failures(Case):
     settings = {"FILESTORED_FAULTS": "on"}
 
     def inject(self, node, **faults):
@@ -315,7 +315,7 @@ class F1_Failures(Case):
         self.fails("transaction-expired", transaction.commit)
 
 
-class F2_Concurrency(Case):
+class Concurrency(Case):
     def test_a_thousand_transactions_are_open_at_once(self):
         client = self.database.create("open", (1000, 2000))
 
@@ -389,7 +389,7 @@ class F2_Concurrency(Case):
             self.assertEqual(client.get(A + 1), value)
 
 
-class F3_Limits(Case):
+class Limits(Case):
     settings = {"FILESTORED_TRANSACTION_SIZE": "16MiB", "FILESTORED_HISTORY_RETENTION": "2s"}
 
     def write(self, transaction, values):
@@ -465,7 +465,7 @@ class F3_Limits(Case):
         self.cluster.wait(lambda: self.fails("snapshot-too-old", past.get, A), "the old version is garbage collected")
 
 
-class F5_Colocation(Case):
+class Colocation(Case):
     settings = {"FILESTORED_BALANCE": "on"}
 
     def shard_ids(self, client):
@@ -495,7 +495,7 @@ class F5_Colocation(Case):
 
 
 @unittest.skipUnless(LONG, "--long")
-class F4_MillionRows(Case):
+class MillionRows(Case):
     ROWS = 1_000_000
     BUDGET = 256 * MIB
     settings = {"FILESTORED_MEMORY": "256MiB"}

@@ -13,6 +13,7 @@ from client import A, B, C, CUTS, LEVELS, NODES, READ_COMMITTED, REPEATABLE_READ
 INITIAL = [(A, 10), (B, 20)]
 
 database = None
+load_tests = marks.in_source_order
 
 
 def setUpModule():
@@ -257,15 +258,15 @@ class Anomalies:
         second.commit()
 
 
-class T1_OneShard(Anomalies, Case):
+class OneShard(Anomalies, Case):
     table = "whole"
 
 
-class T2_SeveralShards(Anomalies, Case):
+class SeveralShards(Anomalies, Case):
     table = "split"
 
 
-class T3_Statements(Case):
+class Statements(Case):
     def test_the_default_is_serializable_and_expires_after_a_minute(self):
         before = time.time()
         response = self.client.via(2).call("POST", "/v1/transactions")
@@ -388,7 +389,7 @@ class T3_Statements(Case):
         self.fails("serialization-failure", transaction.get, A)
 
 
-class T4_Savepoints(Case):
+class Savepoints(Case):
     def test_a_rollback_undoes_later_writes_and_keeps_the_savepoint(self):
         transaction = self.client.begin()
         transaction.put(A, 11)
@@ -438,7 +439,7 @@ class T4_Savepoints(Case):
         self.conflicts(transaction.commit)
 
 
-class T5_Locks(Case):
+class Locks(Case):
     def test_waiters_get_a_lock_in_order_of_arrival(self):
         def append(transaction, digit):
             transaction.put(B, transaction.locking("update").get(B) * 10 + digit)
@@ -558,7 +559,7 @@ class T5_Locks(Case):
         self.assertGreaterEqual(waits, 1)
 
 
-class T6_Batches(Case):
+class Batches(Case):
     def setUp(self):
         super().setUp()
         self.whole = self.client.on("whole")
@@ -652,7 +653,7 @@ class T6_Batches(Case):
             writer.result()
 
 
-class T7_BadInput(Case):
+class BadInput(Case):
     def statements(self, transaction):
         """Returns one call of every kind that needs an active transaction."""
         return [
@@ -783,7 +784,7 @@ class T7_BadInput(Case):
 
 
 @marks.alone
-class T8_Timeouts(TransactionCase):
+class Timeouts(TransactionCase):
     """A transaction has the timeouts of its coordinator."""
 
     @classmethod

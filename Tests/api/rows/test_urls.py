@@ -8,7 +8,7 @@ from urllib.parse import quote
 from cluster import Cluster
 
 
-class U1_URLs(unittest.TestCase):
+class URLs(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster("urls")

@@ -18,7 +18,7 @@ TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "
 NODES = (1, 2, 3)
 
 
-class B4_Keys(unittest.TestCase):
+class KeyRotation(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster("keys")
         self.addCleanup(self.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
