@@ -14,6 +14,8 @@ EXTENDED_ELSEWHERE = {
 EXTENDED_ELSEWHERE_MAX = 3
 # A SQL statement passes through types with these names, in modules that need not import each other.
 UNIQUE_NAMES = ["Transaction", "StatementRunner", "Catalog"]
+# The file with a module's overview, if it is not named after the module.
+OVERVIEWS = {"FileStoreClient": "Client", "Simulator": "Simulation", "fsbench": "Fsbench", "fscluster": "Fscluster"}
 
 
 def foreign_extensions(files):
@@ -60,6 +62,27 @@ def standard_mutexes(files):
                   if path.startswith(("SQL", "Server/SQL/", "Server/Audit/")) and re.search(r"\bMutex[<(]", text))
 
 
+def overview_errors(files):
+    """Lists the folders that their module's overview omits, and those that it lists although they do not exist.
+
+    An overview names a folder as `Name/`, or in the first column of an indented table.
+    """
+    folders = {}
+    for module, folder, *rest in (path.split("/") for path in files):
+        if rest:
+            folders.setdefault(module, set()).add(folder)
+    errors = []
+    for module, present in folders.items():
+        path = f"{module}/{OVERVIEWS.get(module, module)}.swift"
+        text = "\n".join(re.findall(r"^//+(.*)", files.get(path, ""), re.M))
+        named = set(re.findall(r"(\w+)/(?!\w)", text))
+        named.update(*(cell.split(", ") for cell in re.findall(r"^ {5}(\w+(?:, \w+)*)  ", text, re.M)))
+        listed = set(re.findall(r"(?<![\w/])(\w+)/", " ".join(re.findall(r"^ - ([\w/, ]+/):", text, re.M))))
+        errors += [f"{path} omits {folder}/" for folder in sorted(present - named)]
+        errors += [f"{path} lists {folder}/, which does not exist" for folder in sorted(listed - present)]
+    return errors
+
+
 class ModuleStructure(unittest.TestCase):
     maxDiff = None
 
@@ -73,6 +96,9 @@ class ModuleStructure(unittest.TestCase):
     def test_the_exceptions_are_few_and_all_needed(self):
         self.assertEqual(unused_exceptions(self.files, EXTENDED_ELSEWHERE), [])
         self.assertLessEqual(len(EXTENDED_ELSEWHERE), EXTENDED_ELSEWHERE_MAX)
+
+    def test_each_overview_lists_the_folders_of_its_module(self):
+        self.assertEqual(overview_errors(self.files), [])
 
     def test_no_type_hides_an_imported_type(self):
         self.assertEqual(hidden_types(self.files), [])
@@ -138,6 +164,12 @@ class RulesCanFail(unittest.TestCase):
         self.assertEqual(hidden_types(files), [])
         files["SQL/B.swift"] = "import FSStore"
         self.assertEqual(hidden_types(files), ["Cursor in SQL/A.swift hides the one in Store/Tree/Cursor.swift"])
+
+    def test_an_overview_that_is_out_of_date(self):
+        for text in ["// - Tree/: cursors.", "///     Tree   cursors"]:
+            self.assertEqual(overview_errors({**self.CURSOR, "Store/Store.swift": text}), [])
+        self.assertEqual(overview_errors({**self.CURSOR, "Store/Store.swift": "// - Cache/: the pages of a Tree."}),
+                         ["Store/Store.swift omits Tree/", "Store/Store.swift lists Cache/, which does not exist"])
 
     def test_a_repeated_name(self):
         files = {"Node/A.swift": "final class Transaction {}", "SQL/A.swift": "enum Syntax {\n  struct Transaction {}\n}"}

@@ -16,6 +16,8 @@ import FSTransport
 /// kernel and calls the completions. `RetryPolicy` decides what happens after each attempt. Host names are resolved in
 /// the background, and an endpoint has failed only when all of its addresses have (`EndpointAddresses`).
 ///
+/// - Public/: `FileStore` and the other types that applications use. The rest of the module implements them.
+///
 /// **Invariants.** Every submitted request completes exactly once, no later than its deadline plus one 20 ms tick. A
 /// request that is not safe to execute twice is retried only if it certainly was not executed. Completions run inside
 /// `turn` and may submit further requests.

@@ -7,3 +7,5 @@
 //
 // This target also has their binary encodings, with which nodes forward requests to each other (Docs/Internals/Formats.md). It
 // does not depend on Node.
+//
+// - Tracing/: the identity of a span, which a request carries, and the spans that a node records.

@@ -7,6 +7,16 @@ import FSPrimitives
 /// knows nothing about logs or tables. Between checkpoints, changes are durable only through the log in front of the
 /// store.
 ///
+/// - Pages/: the layout of a page, and searching and editing within it.
+/// - Tree/: lookups, cursors, insertions, deletions and cuts.
+/// - Writes/: the two passes of a write, sorted batches, range deletions and bulk loads.
+/// - Shards/: the directory, and pinned and discarded trees.
+/// - Cache/: frames, loading and eviction.
+/// - Allocation/: free space, the file's size, and compaction.
+/// - Checkpoint/: the freeze, the writes and the superblocks.
+/// - Integrity/: verification, scrubbing and salvage.
+/// - Reencryption/: rewrites old pages after a key rotation.
+///
 /// **The tree.** `Page` defines the page layout. Leaves hold records, and large values are stored in overflow pages
 /// that the leaf points to. A child pointer is (page id, birth epoch, CRC-32C), so each parent verifies its children
 /// and the superblock indirectly verifies every page. The directory is another such tree. For each shard it stores the

@@ -35,6 +35,9 @@
 // - *Counter* and *rule*: the stored state of a sequence of SQL, and the arithmetic of its values. (`Sequences/`)
 // - *Change index* and *subscription*: the changes that feeds read, and the claims that retain them. (`Changes/`)
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
+// - *Lock mode* and *stored lock*: the conflicts between row locks, and the locks of large transactions. (`RowLocks/`)
+// - *Lane lease*: shows that a lane is alive, and so keeps its sessions' advisory locks valid. (`LaneLeases/`)
+// - *Pointer*: refers to a value of SQL that is stored outside its row. (`LargeValues/`)
 //
 // Docs/Internals/Formats-tables.md documents the byte layouts, and golden tests fail when they change.
 //

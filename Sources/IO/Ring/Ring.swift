@@ -37,6 +37,13 @@ private let closedRings = Atomic(0)
 /// **Optional features.** Registered files (`RingFile`), registered buffers (`register`), multishot receive
 /// (`MultishotReceiver`) and polled I/O (`startPolling`) are used where the kernel allows them (Docs/Decisions/0069).
 ///
+/// **Folders.** The module also has the other interfaces to the operating system:
+/// - Files/: open files, directories and aligned buffers.
+/// - Sockets/: addresses, listeners and receive buffers.
+/// - Resolver/: resolves host names on other threads.
+/// - Threads/: threads, the queues between them, and signals.
+/// - Resources/: the processors, memory and file descriptors that the process may use.
+///
 /// **Out of scope.** The ring has no retries and no timer wheel. `wait` takes a single deadline.
 ///
 /// If the kernel does not allow io_uring, as in many containers, an `EmulatedRing` provides the same behavior with

@@ -11,6 +11,12 @@
 /// outgoing one. `CertificateAuthority` issues certificates. `TokenAuthority` and `TokenVerifier` issue and verify
 /// tokens.
 ///
+/// - Connections/: the three kinds of connection, their output buffers, and peer frames.
+/// - TLS/: contexts, channels, and the verification of the other side.
+/// - HTTP/: the sessions, headers, bodies and limits that both versions of HTTP share.
+/// - HTTP1/ and HTTP2/: the sessions of each version.
+/// - Credentials/: certificates, tokens and signatures.
+///
 /// **Invariants.** A connection is used by one thread. Every buffer has a limit: headers, bodies (also in total,
 /// through `BodyBudget`), streams, frames, and output per turn. The caller pulls events instead of receiving callbacks,
 /// so its code never runs inside nghttp2 or OpenSSL.

@@ -1,7 +1,7 @@
 // Volume decides where a node's large files live: the page file and the log segments of each lane.
 //
-//     Volume ─┬─ DirectoryVolume    files in the data directory
-//             └─ DeviceVolume       extents of a raw device (Docs/Internals/Formats-device.md)
+//     Volume ─┬─ DirectoryVolume    Directory/: files in the data directory
+//             └─ DeviceVolume       Device/: extents of a raw device (Docs/Internals/Formats-device.md)
 //
 // A `Volume` is shared by all lanes. Its methods block, so they are for startup and for tools. `attach` returns the
 // `LaneStorage` through which one lane's event loop uses and changes its files. Reads and writes are `Transfer`s on a

@@ -5,9 +5,18 @@ import FSPrimitives
 /// `fscluster`: creates local clusters, starts and stops their nodes, administers clusters, and imports, exports,
 /// backs up and restores data.
 ///
-/// **How it works.** Each command is a file in `Commands`. Commands that work on a directory (`init`, `start`, `stop`,
+/// **How it works.** Most commands have a file each. Commands that work on a directory (`init`, `start`, `stop`,
 /// `restart`, `format`, `inspect`, `verify`, `dump`, `keys`) need no running node. The others are ordinary API clients
 /// that use `FileStoreClient`. `join`, `remove` and `replace` do both (see `Members`).
+///
+/// - Commands/: the commands' arguments and steps, by subject.
+/// - Shared/: the options and environment variables that locate a cluster.
+/// - Cluster/: a cluster's directory, and the processes of its nodes.
+/// - Members/ and Kubernetes/: joining and removing nodes, by hand or from a pod.
+/// - Access/, Audit/, Certificates/, Compliance/ and Keys/: the parts of the security commands.
+/// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
+/// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
+/// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.
 ///
 /// **Conventions.** Results go to standard output, and everything else to standard error. The exit code is 0 for
 /// success, 1 for failure, 2 for a usage or environment error that changed nothing, and higher for the other cases of

@@ -19,6 +19,9 @@
 // - AddOns/: installed extensions, and the configurations and dictionaries of text search.
 // - Builtins/: everything that PostgreSQL 15 has built in, decoded from SQLBuiltins. It lets an error distinguish a name that
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).
+// - Routines/ and Types/: the descriptors and lookups of the functions, aggregates and types that users define.
+// - Views/: the options of views, materialized views, and what the names in a stored definition refer to.
+// - Subscriptions/: the stored state of subscriptions.
 //
 // # Invariants
 //

@@ -20,6 +20,10 @@
 // - Publications/: publications and their members.
 // - AddOns/: extensions, and the configurations and dictionaries of text search.
 // - Statistics/: ANALYZE.
+// - Routines/, Triggers/, Types/ and Views/: the editors of routines, triggers, types and materialized views.
+// - Hints/: storage parameters, which are checked and stored but have no effect.
+// - Templates/: copies a database for CREATE DATABASE … TEMPLATE.
+// - Restore/: creates objects and roles from the catalog in a backup.
 //
 // # Invariants
 //

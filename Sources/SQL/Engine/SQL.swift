@@ -39,6 +39,7 @@
 //   `DirectTableService` the one for gets and puts that need no transaction.
 // - Access/: `AccessService` serves the calls of the HTTP API about roles and tokens.
 // - Maintenance/: removes unused storage, and refreshes statistics.
+// - Restore/: `RestoreService` serves the calls with which `fscluster restore` restores single objects.
 //
 // # Threads
 //

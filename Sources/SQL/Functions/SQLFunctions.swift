@@ -16,6 +16,9 @@
 // - Patterns/: LIKE, SIMILAR TO, and regular expressions, which are translated for PCRE2.
 // - TextSearch/: the parser, dictionaries, matching, ranking and headlines. Extensions/: the code of the built-in extensions.
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
+// - JSONPath/: the evaluation of `jsonpath`.
+// - Ranges/: ranges and multiranges.
+// - Scalars/: bit strings, `money`, network addresses and the other special-purpose types.
 //
 // # Invariants
 //

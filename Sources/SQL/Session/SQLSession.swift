@@ -34,6 +34,13 @@
 // - ResultCache/: the results of recent queries, and their validation.
 // - TextSearch/: the dictionaries that a session has loaded.
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.
+// - Names/: translates between the names of stored tables and the names that users know.
+// - Notifications/: LISTEN and NOTIFY.
+// - Parameters/: the units of parameters, a session's defaults, and PostgreSQL's tuning parameters.
+// - Partitions/: the marks of rows that have moved to another partition.
+// - TableLocks/: the locks on descriptors and other rows of the catalog.
+// - Temporary/: a session's temporary objects.
+// - Triggers/: fires triggers, and has the built-in trigger functions.
 //
 // `SessionHost` is the only way to the node. `BuiltInCatalog` and `RoutineHost` are the only ways to the modules above.
 //

@@ -19,6 +19,7 @@
 // - Sorting/: sorts vectors of rows, in memory or through files (Docs/Decisions/0100).
 // - Triggers/: keeps the rows of AFTER triggers until they fire (Docs/Decisions/0127).
 // - Files/: encrypted temporary files of bytes and of rows.
+// - Temporary/: the rows of temporary tables, which never reach the node (Docs/Decisions/0133).
 //
 // # Invariants
 //

@@ -16,6 +16,8 @@
 // - Publications/: the tables and functions for publications and their consumers.
 // - AddOns/: the functions of extensions and text search that need the catalog.
 // - Builtins/: which of PostgreSQL's built-in objects FileStore implements, and types such as `regprocedure`.
+// - Partitions/: the tables and functions that describe partition trees.
+// - Routines/: lists and prints the routines, operators and casts that users have created.
 //
 // # Invariants
 //

@@ -20,6 +20,10 @@
 // - Text/: UTF-8, collations and quoting.
 // - TextSearch/, Extensions/: `tsvector` and `tsquery`, and the list of built-in extensions.
 // - Limits/: the accounting of memory, and the guard against deep recursion.
+// - Ranges/: ranges and multiranges.
+// - Encodings/: conversions between UTF-8 and the encodings of clients.
+// - Hashing/: hashes of text, and those by which PostgreSQL places rows in hash partitions.
+// - Traps/: marks the code in which a trap must end the process.
 //
 // # Inlining
 //

@@ -45,6 +45,11 @@
 // - Upgrades/: the routes of the cluster version.
 // - Tracing/: the sampling of requests, and the export of their spans.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
+// - Changes/: the routes and the output of change feeds.
+// - Console/: serves the files of the web console.
+// - Containment/: ends only the session when a statement traps.
+// - Failover/: the requests of automatic failover.
+// - Restore/: the routes that `fscluster restore` calls.
 //
 // # Invariants
 //

@@ -6,6 +6,12 @@
 //
 //     simulate --seed 4711 --trace
 //
+// - Environment/: the event queue, the machines with their disks, and the network.
+// - Workload/: the clients of the row API, and the operator.
+// - Faults/: fault plans, their injection, and the shrinking of a plan that fails.
+// - Scenarios/: named failure modes.
+// - Checks/: the checks during and after a run, and the coverage counters.
+//
 // # Fault injection
 //
 // Uniformly random faults rarely hit the critical points. Therefore half of the faults target the current leader, and

@@ -20,6 +20,12 @@ import ArgumentParser
 /// | checkpoints | the same run between checkpoints |
 /// | encryption | an unencrypted cluster |
 ///
+/// - Disk/, Log/, Engine/, Memory/ and Recovery/: the commands that measure one layer.
+/// - API/, Keys/, Tables/, Transactions/, Checkpoint/, Cores/, Encryption/, Overload/, Failover/ and Datacenters/: the
+///   commands that measure a cluster.
+/// - Load/: the load generator.
+/// - Support/: measurements, reports and child processes.
+///
 /// **Method.** A command runs several *rounds* that alternate between FileStore and the reference, so that a slow
 /// period affects both. A measurement is the median of its rounds. On a virtual machine, a round with more than 5 % CPU
 /// steal (from /proc/stat) is retried, and the report counts the retries. The report also shows the load average,

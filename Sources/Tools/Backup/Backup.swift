@@ -10,6 +10,10 @@
 //     RestorePlanner ─► Restorer ─┬─► ClusterRestore ───┬─► TableLoader ─► BatchWriter         (Docs/Decisions/0119)
 //     SQLMetadata                 └─► SQLObjectRestore ─┘
 //
+// - Format/: the envelope of a file, its records, and manifests.
+// - Storage/: directories and S3.
+// - Restore/: the restore of a cluster, or of single objects of SQL.
+//
 // # Invariants
 //
 // 1. A backup exists if and only if its manifest does. The manifest is written after its data files, and removed before them.
