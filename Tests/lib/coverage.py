@@ -11,7 +11,7 @@ import sys
 
 
 def by_target(report, root):
-    """Returns the (covered, total) lines of each directory in ROOT/Sources."""
+    """Returns the (covered, total) lines of each module, by its folder LAYER/NAME in ROOT/Sources."""
     targets = {}
     prefix = os.path.join(os.path.realpath(root), "Sources") + os.sep
     for export in report["data"]:
@@ -19,9 +19,10 @@ def by_target(report, root):
             path = os.path.realpath(file["filename"])
             if not path.startswith(prefix):
                 continue
+            name = "/".join(path[len(prefix):].split(os.sep)[:2])
             lines = file["summary"]["lines"]
-            covered, count = targets.get(path[len(prefix):].split(os.sep)[0], (0, 0))
-            targets[path[len(prefix):].split(os.sep)[0]] = (covered + lines["covered"], count + lines["count"])
+            covered, count = targets.get(name, (0, 0))
+            targets[name] = (covered + lines["covered"], count + lines["count"])
     return targets
 
 
@@ -42,9 +43,9 @@ def main(arguments):
         return 1
     for name in sorted(targets):
         covered, count = targets[name]
-        print(f"{name:20} {covered:7} of {count:7} lines {percent(covered, count):6.1f} %")
+        print(f"{name:24} {covered:7} of {count:7} lines {percent(covered, count):6.1f} %")
     total = percent(sum(t[0] for t in targets.values()), sum(t[1] for t in targets.values()))
-    print(f"{'all':20} {total:.1f} %, minimum {options.minimum:.1f} %")
+    print(f"{'all':24} {total:.1f} %, minimum {options.minimum:.1f} %")
     return 0 if total >= options.minimum else 1
 
 
