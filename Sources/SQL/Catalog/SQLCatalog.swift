@@ -20,7 +20,7 @@
 // - Builtins/: everything that PostgreSQL 15 has built in, decoded from SQLBuiltins. It lets an error distinguish a name that
 //   FileStore does not implement from one that does not exist (Docs/Decisions/0075).
 // - Routines/ and Types/: the descriptors and lookups of the functions, aggregates and types that users define.
-// - Views/: the options of views, materialized views, and what the names in a stored definition refer to.
+// - Views/: the options of views, materialized views, and the binder's decisions about a stored definition.
 // - Subscriptions/: the stored state of subscriptions.
 //
 // # Invariants
