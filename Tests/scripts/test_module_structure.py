@@ -107,12 +107,12 @@ class ModuleStructure(unittest.TestCase):
         self.assertEqual(repeated_names(self.files), {})
 
     def test_sessions_use_a_mutex_that_is_safe_on_fibers(self):
-        # The first and the last are below SessionMutex. No function that locks them, or into which that is inlined, may move.
-        allowed = ["SQLPlanner/Plans/ScannedTables.swift", "SQLSession/SessionMutex.swift", "SQLTypes/DateTime/ZoneDatabase.swift"]
+        # No function that locks one of the first two, or into which that is inlined, may move.
+        allowed = ["SQLPlanner/Plans/ScannedTables.swift", "SQLTypes/DateTime/ZoneDatabase.swift", "SQLTypes/Traps/SessionMutex.swift"]
         self.assertEqual(standard_mutexes(self.files), allowed)
 
     def test_no_trap_under_a_standard_mutex_is_contained(self):
-        for path in set(standard_mutexes(self.files)) - {"SQLSession/SessionMutex.swift"}:
+        for path in set(standard_mutexes(self.files)) - {"SQLTypes/Traps/SessionMutex.swift"}:
             text = self.files[path]
             self.assertEqual(text.count(".withLock"), len(re.findall(r"CriticalSection\.run[ (]\{\s*\w+\.withLock", text)), path)
 

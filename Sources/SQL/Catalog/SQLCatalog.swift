@@ -14,7 +14,7 @@
 // - Versions/: `StoredCatalog` and its indexes, the log from which a version is brought up to date, and conflicts between
 //   versions (Docs/Decisions/0106). `CatalogRow` estimates and counts their memory (Docs/Decisions/0160).
 // - Partitions/: the keys and bounds of partitioned tables, and the search for the partitions that hold a key.
-// - Access/: roles, password verifiers, and the privileges on one object.
+// - Access/: roles, password verifiers, privileges, the policy that holds them, and audit records. The server uses them too.
 // - Publications/: publications, and the replica identity of tables.
 // - AddOns/: installed extensions, and the configurations and dictionaries of text search.
 // - Builtins/: everything that PostgreSQL 15 has built in, decoded from SQLBuiltins. It lets an error distinguish a name that

@@ -1,7 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
-import FSSQLSession
+import FSSQLCatalog
 import FSServer
 import FSTransport
 import Logging

@@ -1,5 +1,5 @@
 import FSPrimitives
-import FSSQLSession
+import FSSQLCatalog
 import FSSealing
 import Foundation
 import Testing

@@ -4,49 +4,6 @@ import FSSQLSyntax
 import FSSchema
 import FSTables
 
-extension Operation {
-  /// Calls `allows` with each table whose rows the operation reads or writes, and the privileges that this needs. Returns
-  /// false as soon as it does, and if the operation does not access rows or its body is malformed.
-  package func allSatisfyTables(_ allows: (_ table: String, Privileges) throws -> Bool) rethrows -> Bool {
-    switch self {
-    case .get(let path, _): return try allows(path.table, .select)
-    case .put(let path, _, let condition): return try allows(path.table, Privileges(.put, condition))
-    case .patch(let path, _, _): return try allows(path.table, .update)
-    case .delete(let path, _): return try allows(path.table, .delete)
-    case .scan(let query): return try allows(query.table, .select)
-    case .read(let read): return try allows(read.table.name, .select)
-    case .write(let write):
-      return try write.changes.allSatisfy { try allows($0.table.name, Privileges($0.kind, $0.condition)) }
-    case .snapshot(_, let inner), .follower(let inner), .idempotent(_, let inner):
-      return try inner.allSatisfyTables(allows)
-    case .lookups(let lookups): return try lookups.allSatisfy { try $0.allSatisfyTables(allows) }
-    case .lookup(let body):
-      guard let table = try? body.withBytes({ try LookupRequest($0).table }) else { return false }
-      return try allows(table, .select)
-    case .batch(let body):
-      guard let operations = try? body.withBytes(BatchReader.operations) else { return false }
-      return try operations.allSatisfy { try allows($0.table, Privileges($0.kind, $0.condition)) }
-    case .transaction(let call):
-      guard case .on(_, .execute(let statement, let lock)) = call.action else { return false }
-      return try statement.allSatisfyTables { try allows($0, lock == nil ? $1 : $1.union(.update)) }
-    default: return false
-    }
-  }
-}
-
-extension Privileges {
-  /// A put without a condition may insert or update.
-  init(_ kind: OperationKind, _ condition: Condition) {
-    switch (kind, condition) {
-    case (.put, .none), (.put, .ifInline): self = Privileges.insert.union(.update)
-    case (.put, .ifNoneMatch): self = .insert
-    case (.put, .ifMatch), (.patch, _): self = .update
-    case (.delete, _): self = .delete
-    case (.check, _): self = .select
-    }
-  }
-}
-
 extension RowCall {
   /// Checks the privileges for the rows that the call accesses, with the transaction's catalog. Throws 42501, or
   /// `table-not-found` for a table that SQL does not show.

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLTypes
 
 /// Tells a lane's `StorageSweeper` where its sessions may have left something to remove.
 ///

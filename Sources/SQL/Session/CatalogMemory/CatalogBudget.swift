@@ -112,14 +112,3 @@ package final class CatalogBudget: Sendable {
 extension CatalogBudget.Demand {
   fileprivate var isDefinition: Bool { if case .definition = self { true } else { false } }
 }
-
-extension SQLError {
-  /// `remedy` is the start of a sentence.
-  static func catalogMemory(_ detail: String, remedy: String) -> SQLError {
-    var error = SQLError(
-      .outOfMemory, "out of memory for the catalog", detail: detail,
-      hint: "\(remedy), or increase the setting memory or catalog-memory on all nodes.")
-    error.exceedsWholeBudget = true
-    return error
-  }
-}

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSSQLTypes
 import Synchronization
 
 /// What a client's session is doing, for other threads to read.

@@ -1,5 +1,6 @@
 import FSEncoding
 import FSPrimitives
+import FSSQLTypes
 import FSSchema
 
 /// What a statement did during one Execute message, or as part of one simple query.

@@ -203,10 +203,3 @@ package final class StorageNames {
     return nil
   }
 }
-
-extension Problem {
-  /// Whether `StorageNames.translate` may change the problem.
-  package var mentionsStorage: Bool {
-    table.map(StorageName.isStored) == true || withText(detail) { $0.contains(text: " sql.", rareByteAt: 2) }
-  }
-}

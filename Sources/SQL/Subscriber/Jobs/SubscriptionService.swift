@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
+import FSSQLTypes
 import Synchronization
 
 /// What the statements, the launcher and the workers of one node share.

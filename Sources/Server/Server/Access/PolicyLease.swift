@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
 import FSSQLSession
 import FSSchema
 

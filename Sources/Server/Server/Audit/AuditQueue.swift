@@ -1,4 +1,6 @@
+import FSSQLCatalog
 import FSSQLSession
+import FSSQLTypes
 import FSSealing
 
 /// The audit records of this node that are not in the cluster's log yet. They need neither a quorum nor free space in the

@@ -1,6 +1,7 @@
 import FSPrimitives
 import FSRing
 import FSSQL
+import FSSQLCatalog
 import FSSQLSession
 
 /// Records the events that the node's thread sees, and moves the node's queue to the cluster's log in the background.

@@ -1,5 +1,6 @@
 import FSNode
 import FSRing
+import FSSQLCatalog
 import FSSQLSession
 import FSTransport
 import Logging

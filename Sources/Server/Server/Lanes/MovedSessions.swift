@@ -1,4 +1,5 @@
 import FSSQLSession
+import FSSQLTypes
 
 /// The pids of the node's sessions that have left their first lane. Any thread may use it.
 ///

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLSession
+import FSSQLTypes
 
 /// The durations of this node's SQL statements, for `filestore_sql_statement_seconds`. The threads of the sessions
 /// record them, and the node's thread reads them.

@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQL
+import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
 import FSTables

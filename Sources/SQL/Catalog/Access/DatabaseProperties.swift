@@ -1,4 +1,3 @@
-import FSSQLCatalog
 import FSSQLTypes
 
 /// The properties of a database that can change, as an entry of the policy.

@@ -12,7 +12,6 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
-import FSSQLCatalog
 import FSSQLSyntax
 import FSSchema
 
@@ -20,11 +19,11 @@ import FSSchema
 package struct AccessPolicy: Sendable {
   /// One row of the table. Exactly one property is set.
   package struct Entry: Codable, Sendable {
-    var role: Role?
+    package var role: Role?
     package var list: AccessList?
     package var token: IssuedToken?
-    var isAuditing: Bool?
-    var auditOptions: AuditOptions?
+    package var isAuditing: Bool?
+    package var auditOptions: AuditOptions?
     package var defaults: SessionDefaults?
     package var database: DatabaseProperties?
 
@@ -39,21 +38,21 @@ package struct AccessPolicy: Sendable {
   /// How long a node may use a policy after it has seen it to be current.
   package static let lease = Nanoseconds.seconds(1)
   /// Exceeds the lease by more than the drift between two nodes' clocks.
-  static let revocationWait = Nanoseconds.milliseconds(1_250)
+  package static let revocationWait = Nanoseconds.milliseconds(1_250)
   package static let tableName = StorageName.prefix + "access"
-  static let versionKey = "version"
-  static let auditKey = "audit"
-  static let auditOptionsKey = "audit-options"
+  package static let versionKey = "version"
+  package static let auditKey = "audit"
+  package static let auditOptionsKey = "audit-options"
 
   /// Differs between any two versions. Nil if nothing has ever been stored.
-  package internal(set) var version: [UInt8]?
+  package var version: [UInt8]?
   /// Whether a restore may still be writing the rows of this version.
-  var isProvisional = false
+  package var isProvisional = false
   /// Each entry with its stored form. Iterated only if followed by a sort.
-  private(set) var entries: [Name: (json: [UInt8], entry: Entry)] = [:]
+  package private(set) var entries: [Name: (json: [UInt8], entry: Entry)] = [:]
   /// The keys of the roles, so that listing them does not visit the access list of every table. Iterated only after a sort.
   private var roleKeys: Set<Name> = []
-  private(set) var usage = PolicyUsage()
+  package private(set) var usage = PolicyUsage()
 
   package init() {}
 
@@ -70,7 +69,7 @@ package struct AccessPolicy: Sendable {
   }
 
   /// Nil removes the entry.
-  mutating func set(_ key: Name, to stored: (json: [UInt8], entry: Entry)?) {
+  package mutating func set(_ key: Name, to stored: (json: [UInt8], entry: Entry)?) {
     if let old = exchange(&entries[key], with: stored) { usage.count(old, at: key.text, sign: -1) }
     if let stored { usage.count(stored, at: key.text, sign: 1) }
     if stored?.entry.role != nil { roleKeys.insert(key) } else { roleKeys.remove(key) }
@@ -131,33 +130,8 @@ package struct AccessPolicy: Sendable {
   }
 
   /// Returns the privileges whose use on this object is audited.
-  func audited(on object: Securable) -> Privileges {
+  package func audited(on object: Securable) -> Privileges {
     guard isAuditing, let list = self[object.key]?.list else { return [] }
     return Privileges(list.items.filter { $0.grantee == PredefinedRole.audited.rawValue }.map(\.privileges))
-  }
-}
-
-/// The most recent policy that the sessions of a node have read.
-final class PolicyCache: Sendable {
-  private let state = SessionMutex<(policy: AccessPolicy, readAt: Instant?)>((AccessPolicy(), nil))
-
-  var latest: AccessPolicy { state.withLock { $0.policy } }
-
-  /// Returns nil if the lease has expired.
-  func policy(at now: Instant) -> AccessPolicy? {
-    state.withLock { state in state.readAt.flatMap { now < $0 + AccessPolicy.lease ? state.policy : nil } }
-  }
-
-  /// Whether `policy(at:)` would return this version.
-  func hasLease(onVersion version: [UInt8]?, at now: Instant) -> Bool {
-    state.withLock { state in
-      guard let readAt = state.readAt, now < readAt + AccessPolicy.lease else { return false }
-      return state.policy.version == version
-    }
-  }
-
-  /// `start` is the time before the read began.
-  func publish(_ policy: AccessPolicy, readSince start: Instant) {
-    state.withLock { if start >= $0.readAt ?? start { $0 = (policy, start) } }
   }
 }

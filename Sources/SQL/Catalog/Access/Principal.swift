@@ -1,4 +1,3 @@
-import FSSQLCatalog
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
@@ -11,7 +10,7 @@ package final class Principal {
   package let role: Role?
   package let isSuperuser: Bool
   /// The roles whose privileges it has. Iterated only if followed by a sort.
-  let inherited: Set<String>
+  package let inherited: Set<String>
   /// The results of `directPrivileges`, and the most recent one. Never iterated.
   private var nativeTables: [Name: Privileges] = [:]
   private var lastTable: (name: Name, privileges: Privileges)?
@@ -79,7 +78,7 @@ package final class Principal {
     return held.intersection(object.kind.privileges)
   }
 
-  func meets(_ requirement: Requirement) -> Bool {
+  package func meets(_ requirement: Requirement) -> Bool {
     let object = requirement.object
     if let table = requirement.unfilteredTable, policies(of: table, in: object.database) != nil { return false }
     let missing = requirement.privileges.subtracting(privileges(on: object))
@@ -94,7 +93,7 @@ package final class Principal {
   }
 
   /// Whether the role would use a table with other row-level security than the latest.
-  func hasOutdatedPolicies(_ object: Securable) -> Bool {
+  package func hasOutdatedPolicies(_ object: Securable) -> Bool {
     role?.bypassesRowSecurity != true && policy[object.key]?.list?.securityRevision ?? 0 > object.securityRevision
   }
 

@@ -1,12 +1,11 @@
-import FSSQLCatalog
 import FSSQLTypes
 
 /// The estimated memory of an access policy, in bytes.
 ///
 /// All databases share the policy, and every role can enlarge it. Each entry therefore counts towards an *account*, and an account
 /// that is still small can grow even when others have filled the policy.
-struct PolicyUsage: Sendable {
-  enum Account: Hashable {
+package struct PolicyUsage: Sendable {
+  package enum Account: Hashable {
     /// The roles themselves, and the settings of the cluster.
     case cluster
     /// The privileges on a database and its objects, and its properties and settings.
@@ -15,7 +14,7 @@ struct PolicyUsage: Sendable {
     case role(String)
   }
 
-  private(set) var total = 0
+  package private(set) var total = 0
   /// Never iterated.
   private var accounts: [Account: Int] = [:]
 
@@ -23,7 +22,7 @@ struct PolicyUsage: Sendable {
   private static let entryBytes = 640
 
   /// `sign` is 1 for an entry that is added, and -1 for one that is removed.
-  mutating func count(_ stored: (json: [UInt8], entry: AccessPolicy.Entry), at key: String, sign: Int) {
+  package mutating func count(_ stored: (json: [UInt8], entry: AccessPolicy.Entry), at key: String, sign: Int) {
     let bytes = sign * (Self.entryBytes + 2 * stored.json.count)
     let account = Self.account(of: stored.entry, at: key)
     let sum = (accounts[account] ?? 0) + bytes
@@ -31,7 +30,7 @@ struct PolicyUsage: Sendable {
     total += bytes
   }
 
-  static func account(of entry: AccessPolicy.Entry, at key: String) -> Account {
+  package static func account(of entry: AccessPolicy.Entry, at key: String) -> Account {
     if let list = entry.list { return .database(list.database) }
     if let token = entry.token { return .role(token.user) }
     if let defaults = entry.defaults { return defaults.role.map(Account.role) ?? .database(defaults.database) }
@@ -39,7 +38,7 @@ struct PolicyUsage: Sendable {
   }
 
   /// Throws 53200 if an account has grown since `previous`, and there is no space for that.
-  func checkGrowth(of account: Account, since previous: PolicyUsage, limit: Int) throws {
+  package func checkGrowth(of account: Account, since previous: PolicyUsage, limit: Int) throws {
     let bytes = accounts[account] ?? 0
     guard bytes > previous.accounts[account] ?? 0 else { return }
     let accountMax = total > 2 * limit ? 0 : total > limit ? limit / 64 : limit / 2
@@ -54,5 +53,16 @@ struct PolicyUsage: Sendable {
       "\(subject) would take \(bytes >> 10) KiB, and all roles, privileges and settings \(total >> 10) KiB. "
         + "The limits are \(limit >> 11) KiB and \(limit >> 10) KiB.",
       remedy: "Remove unused roles, privileges, settings or tokens")
+  }
+}
+
+extension SQLError {
+  /// `remedy` is the start of a sentence.
+  package static func catalogMemory(_ detail: String, remedy: String) -> SQLError {
+    var error = SQLError(
+      .outOfMemory, "out of memory for the catalog", detail: detail,
+      hint: "\(remedy), or increase the setting memory or catalog-memory on all nodes.")
+    error.exceedsWholeBudget = true
+    return error
   }
 }

@@ -16,22 +16,22 @@ package struct AuditRecord: Codable, Sendable {
   }
 
   /// The position in the log, from 1. Nil until the record is chained.
-  var sequence: UInt64?
+  package var sequence: UInt64?
   /// The node's wall-clock time, in the form of RFC 3339.
-  var time: String
-  var node: String
-  var user: String
+  package var time: String
+  package var node: String
+  package var user: String
   /// The role that was set with SET ROLE or SET SESSION AUTHORIZATION.
-  var role: String?
+  package var role: String?
   package let event: Event
-  var action: String
+  package var action: String
   package var database: String?
   package var object: String?
   package var statement: String?
   /// The client's IP address.
   package var address: String?
 
-  static let textBytesMax = 8_192
+  package static let textBytesMax = 8_192
 
   /// `time` is in microseconds since 1970.
   package init(_ event: Event, _ action: String, user: String, node: String, time: Int64) {
@@ -49,12 +49,6 @@ package struct AuditRecord: Codable, Sendable {
     var record = AuditRecord(.overflow, "discarded \(count) records", user: "", node: node, time: 0)
     record.time = time
     return record
-  }
-
-  init(_ event: Event, _ action: String, by session: SessionState) {
-    self.init(event, action, user: session.loginUser, node: session.engine.audit.node, time: session.host.wallTime)
-    role = session.user == session.loginUser ? nil : session.user
-    database = session.database.name
   }
 }
 
@@ -78,34 +72,10 @@ package struct QueuedAuditRecord: Codable, Sendable {
   package var line: [UInt8] { json }
 }
 
-/// Takes the records that belong to no transaction, such as denials.
-package struct AuditSink: Sendable {
-  let node: String
-  /// Blocks until the record is durable on the node. Returns false if it cannot be.
-  let add: @Sendable (AuditRecord) -> Bool
-
-  package init(node: String = "", add: @escaping @Sendable (AuditRecord) -> Bool = { _ in true }) {
-    self.node = node
-    self.add = add
-  }
-}
-
 extension Problem {
   /// Rejects a request because `audit_fail_closed` is on and the node cannot store its record.
   package static let auditUnavailable = Problem(
     .notReady,
     "The node cannot write an audit record, and audit_fail_closed is on. The request was not executed. Use another node.",
     retry: .elsewhere)
-}
-
-extension SQLError {
-  /// Like `Problem.auditUnavailable`, for a statement.
-  static var auditUnavailable: SQLError {
-    var error = SQLError(
-      .ioError, "could not write an audit record",
-      detail: "The node's audit queue is full or cannot be written, and audit_fail_closed is on.",
-      hint: "Connect to another node.")
-    error.cause = .auditUnavailable
-    return error
-  }
 }

@@ -1,0 +1,9 @@
+import FSAPI
+import FSEncoding
+
+extension Problem {
+  /// Whether `StorageNames.translate` may change the problem.
+  package var mentionsStorage: Bool {
+    table.map(StorageName.isStored) == true || withText(detail) { $0.contains(text: " sql.", rareByteAt: 2) }
+  }
+}

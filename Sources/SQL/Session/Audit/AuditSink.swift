@@ -1,0 +1,34 @@
+import FSSQLCatalog
+import FSSQLTypes
+
+/// Takes the records that belong to no transaction, such as denials.
+package struct AuditSink: Sendable {
+  let node: String
+  /// Blocks until the record is durable on the node. Returns false if it cannot be.
+  let add: @Sendable (AuditRecord) -> Bool
+
+  package init(node: String = "", add: @escaping @Sendable (AuditRecord) -> Bool = { _ in true }) {
+    self.node = node
+    self.add = add
+  }
+}
+
+extension AuditRecord {
+  init(_ event: Event, _ action: String, by session: SessionState) {
+    self.init(event, action, user: session.loginUser, node: session.engine.audit.node, time: session.host.wallTime)
+    role = session.user == session.loginUser ? nil : session.user
+    database = session.database.name
+  }
+}
+
+extension SQLError {
+  /// Like `Problem.auditUnavailable`, for a statement.
+  static var auditUnavailable: SQLError {
+    var error = SQLError(
+      .ioError, "could not write an audit record",
+      detail: "The node's audit queue is full or cannot be written, and audit_fail_closed is on.",
+      hint: "Connect to another node.")
+    error.cause = .auditUnavailable
+    return error
+  }
+}
