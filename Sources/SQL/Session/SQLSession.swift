@@ -18,7 +18,8 @@
 // either has changed, the request fails with `StaleCatalog` before it has any effect. The catalog is then loaded, and the
 // statement is planned again.
 //
-// - State/: the engine, the session, the transaction, settings and cursors.
+// - State/: the engine, the session, settings and cursors.
+// - Transaction/: the transaction, with its catalog, its table locks and its savepoints.
 // - AdvisoryLocks/: the advisory locks of a session and of its transaction.
 // - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper.
 // - CatalogMemory/: the budget of the catalogs and of the access policy, and the lane's cache of catalogs.

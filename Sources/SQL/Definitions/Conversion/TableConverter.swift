@@ -28,7 +28,7 @@ struct TableConverter {
     try session.access.requireOwnership(of: session.securable(.table(old)))
     // The caller's lock may admit transactions that are creating views of the table.
     try editor.lock([.object(old.oid)])
-    transaction.convertedNative.append(native)
+    transaction.changes.convertedNative.append(native)
     var table = try descriptor(replacing: old)
     try redirectDependents(of: old, to: table)
     // The catalog's shard must decide the commit, because the native table's records are soon gone.
@@ -39,7 +39,7 @@ struct TableConverter {
     // A feed whose cursor is older than this storage may lack changes of the native table, and fails.
     table.storage = try editor.createStorage(for: table.name)
     try editor.refresh()
-    try transaction.copying(old, to: table) { try copyRows(of: old, to: table) }
+    try DefinitionWriter(transaction).copying(old, to: table) { try copyRows(of: old, to: table) }
     table.conversion = try InheritedRecords(session).copy(from: native, to: table, editor)
     table.conversion?.lineage = try session.readRetention().lineage(of: native.id)?.rawValue
     try editor.save(.table(table))

@@ -121,7 +121,7 @@ struct ObjectDropper {
       }
       switch catalog.relation(oid) {
       case .table(let table)? where table.native != nil:
-        editor.transaction.droppedNative.append(table.name)
+        editor.transaction.changes.droppedNative.append(table.name)
       case .table(let table)?:
         for key in table.foreignKeys where !dropped.contains(key.parent) && key.inheritedFrom == nil {
           try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }

@@ -175,7 +175,7 @@ package struct SchemaEditor {
     -> TableDescriptor?
   {
     guard let relation = try lockRelation(name, for: right) else {
-      try transaction.checkForMissedConversion()
+      try transaction.definitions.checkForMissedConversion()
       try skip(names.missingRelation(name), if: ifExists)
       return nil
     }
@@ -238,10 +238,10 @@ package struct SchemaEditor {
     var lock = SessionLock(.update, waits: waits, ignoresSnapshot: ignoresSnapshot)
     if case .object(let oid) = key {
       lock.mode = schemaLock.mode
-      if let mode = schemaLock.commitMode { transaction.upgradeAtCommit(oid, to: mode) }
+      if let mode = schemaLock.commitMode { transaction.locks.upgradeAtCommit(oid, to: mode) }
     }
     try transaction.lockCatalogRows([transaction.catalogTable().key(key)], lock)
-    try transaction.writeCatalog(key, value)
+    try DefinitionWriter(transaction).write(key, value)
   }
 
   func save(_ entry: CatalogEntry) throws {
@@ -344,9 +344,9 @@ package struct SchemaEditor {
   /// temporary.
   func allocateOID(count: Int = 1, in container: OID? = nil) throws -> OID {
     if container?.isTemporary == true { return try TemporaryEditor(self).allocateOID(count: count) }
-    if transaction.reserved.oids.count < count {
+    if transaction.changes.reserved.oids.count < count {
       let key = try transaction.catalogTable().key(.allocator)
-      transaction.reserved = try session.autonomously { storage in
+      transaction.changes.reserved = try session.autonomously { storage in
         let row = try storage.lock([key], SessionLock(.update))[0]
         var allocator =
           try row.map { try Allocator(json: Array(KeyValueTable.value(in: $0))) }
@@ -359,8 +359,8 @@ package struct SchemaEditor {
         return (allocator.next - Self.oidsPerReservation..<allocator.next, allocator.token)
       }
     }
-    defer { transaction.reserved.oids.removeFirst(count) }
-    return transaction.reserved.oids.lowerBound
+    defer { transaction.changes.reserved.oids.removeFirst(count) }
+    return transaction.changes.reserved.oids.lowerBound
   }
 
   /// Returns a new id for a stored table or a counter, and claims it (see `StorageSweeper`).
@@ -374,7 +374,7 @@ package struct SchemaEditor {
   func createStorage(for name: String, in container: OID? = nil) throws -> String {
     let id = try allocateStorageID(in: container)
     if id.isTemporary { return StorageName.make(token: TemporarySchema.storageToken, id: id, nonce: "0", name: name) }
-    let storage = StorageName.make(token: transaction.reserved.token, id: id, nonce: randomToken(), name: name)
+    let storage = StorageName.make(token: transaction.changes.reserved.token, id: id, nonce: randomToken(), name: name)
     try session.perform(
       .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
     transaction.storage.preferAnchor(try transaction.catalogTable().key(.claim(id)))

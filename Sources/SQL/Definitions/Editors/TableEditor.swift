@@ -240,7 +240,7 @@ struct TableEditor {
   private func empty(_ oid: OID, _ options: TruncateOptions) throws {
     try editor.updateTable(oid) { table in
       try replaceStorage(of: &table, retiring: table)
-      editor.transaction.noteTruncation(of: table, options)
+      editor.transaction.changes.noteTruncation(of: table, options)
     }
     for sequence in editor.names.catalog.sequences(ownedBy: oid) where options.contains(.restartIdentity) {
       try editor.alterSequence(
@@ -267,7 +267,7 @@ struct TableEditor {
     _ old: TableDescriptor, as table: inout TableDescriptor, values: (ids: [ColumnID], list: [Expression])? = nil
   ) throws {
     try replaceStorage(of: &table, retiring: old)
-    try editor.transaction.copying(old, to: table) {
+    try DefinitionWriter(editor.transaction).copying(old, to: table) {
       try TableRebuilder(editor.session).copy(old, to: table, values: values)
     }
   }

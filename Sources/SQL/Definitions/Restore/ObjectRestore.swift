@@ -94,7 +94,7 @@ package struct ObjectRestore {
   private func begin(_ call: RestoreCall) throws -> RestoreCall.Response {
     let definitions = try editor.createStorage(for: "restore")
     var record = Record(
-      marker: call.marker, token: session.transaction.reserved.token,
+      marker: call.marker, token: session.transaction.changes.reserved.token,
       nonce: StorageName.restoredNonce + editor.randomToken())
     record.response.definitions = definitions
     if call.target.schema == nil {

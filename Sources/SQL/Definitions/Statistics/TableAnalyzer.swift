@@ -69,7 +69,7 @@ package struct TableAnalyzer {
     try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
     var json = CatalogEntry.statistics(statistics).json
-    if !editor.transaction.hasSpace(forStatistics: json, of: oid) {
+    if !editor.transaction.definitions.hasSpace(forStatistics: json, of: oid) {
       json = CatalogEntry.statistics(statistics.summary).json
       session.notify(
         "the statistics of \"\(table.name)\" have no histograms, because the setting catalog-memory is too low",

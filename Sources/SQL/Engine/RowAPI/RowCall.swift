@@ -112,7 +112,7 @@ final class RowCall {
   /// Throws `table-not-found`.
   func table(_ name: String) throws -> RowTable {
     guard let entry = entry(name) else {
-      if request.transaction != nil { try session.transaction.checkForMissedConversion() }
+      if request.transaction != nil { try session.transaction.definitions.checkForMissedConversion() }
       throw Rejection(
         .tableNotFound, "There is no table \(name) in schema \(schemaName). GET /v1/tables lists the tables.",
         table: name)

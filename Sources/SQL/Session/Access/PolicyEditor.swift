@@ -81,7 +81,7 @@ package struct PolicyEditor {
 
   private static let restrictionBytesMax = 1_024
 
-  package var policy: AccessPolicy { session.transaction.policyChange.edited ?? AccessPolicy() }
+  package var policy: AccessPolicy { session.transaction.changes.policy.edited ?? AccessPolicy() }
   package var principal: Principal { session.access.principal(in: policy) }
 
   package init(_ session: SessionState) throws {
@@ -91,15 +91,15 @@ package struct PolicyEditor {
 
   /// Makes `policy` the latest one, unless the transaction has already changed it.
   package func refresh() throws {
-    guard session.transaction.policyChange.keys.isEmpty else { return }
+    guard session.transaction.changes.policy.keys.isEmpty else { return }
     let latest = try session.access.read()
-    session.transaction.policyChange.base = latest
-    session.transaction.policyChange.edited = latest
+    session.transaction.changes.policy.base = latest
+    session.transaction.changes.policy.edited = latest
   }
 
   /// Makes the commit wait for the nodes' leases. A statement does so even if it changes nothing, because it may repeat one
   /// whose wait was interrupted.
-  package func restrict() { session.transaction.policyChange.isRestrictive = true }
+  package func restrict() { session.transaction.changes.policy.isRestrictive = true }
 
   /// A nil entry is a deletion. Throws 54000 or 53200.
   package func write(_ key: String, _ entry: AccessPolicy.Entry?, isRestrictive: Bool) throws {
@@ -111,9 +111,9 @@ package struct PolicyEditor {
       throw SQLError(.programLimitExceeded, "the role or the access list is too large")
     }
     if let entry, let json { try checkSpace(for: (json, entry), at: key, isRestrictive: isRestrictive) }
-    transaction.policyChange.keys.insert(Name(key))
-    transaction.policyChange.edited?.set(Name(key), to: entry.map { (json ?? [], $0) })
-    transaction.policyChange.edited?.version = Array("\(session.host.random())".utf8)
+    transaction.changes.policy.keys.insert(Name(key))
+    transaction.changes.policy.edited?.set(Name(key), to: entry.map { (json ?? [], $0) })
+    transaction.changes.policy.edited?.version = Array("\(session.host.random())".utf8)
   }
 
   private func checkSpace(for new: (json: [UInt8], entry: AccessPolicy.Entry), at key: String, isRestrictive: Bool)
@@ -131,8 +131,8 @@ package struct PolicyEditor {
     usage.count(new, at: key, sign: 1)
     let account = PolicyUsage.account(of: new.entry, at: key)
     try usage.checkGrowth(of: account, since: before, limit: session.engine.catalogBudget.policyBytesMax)
-    if !session.transaction.policyChange.grownAccounts.contains(account) {
-      session.transaction.policyChange.grownAccounts.append(account)
+    if !session.transaction.changes.policy.grownAccounts.contains(account) {
+      session.transaction.changes.policy.grownAccounts.append(account)
     }
   }
 

@@ -95,7 +95,7 @@ package final class SessionAccess {
 
   private func withChanges(_ committed: AccessPolicy) -> AccessPolicy {
     guard let transaction = session.currentTransaction, transaction.changesPolicy else { return committed }
-    return transaction.policyChange.applied(to: committed)
+    return transaction.changes.policy.applied(to: committed)
   }
 
   /// Reads the latest committed policy.

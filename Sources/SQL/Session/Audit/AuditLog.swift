@@ -67,10 +67,10 @@ package struct AuditLog {
     (record.object, record.statement) = (object, statement())
     let table = try ServiceTable(creating: Self.tableName, session)
     let transaction = session.transaction
-    transaction.auditRecordCount += 1
+    let number = transaction.addAuditRecord()
     if transaction.storage.beginTimestamp == nil { try transaction.storage.execute([]) }
     let key =
-      "pending/\(Self.padded(transaction.storage.beginTimestamp?.rawValue ?? 0))/\(Self.padded(transaction.auditRecordCount))"
+      "pending/\(Self.padded(transaction.storage.beginTimestamp?.rawValue ?? 0))/\(Self.padded(number))"
     #if PLANTED_BUGS
       if PlantedBug.auditOutsideTransaction.isPlanted {
         try session.autonomously { try table.write([(key, record.json)], in: $0) }

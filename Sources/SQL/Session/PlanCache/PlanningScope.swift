@@ -82,7 +82,7 @@ final class PlanningScope {
     let transaction = session.transaction
     return !isMomentary && key.catalog === transaction.stored
       && directoryGeneration == session.directoryGeneration && database == transaction.database
-      && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.hidesNativeTables
+      && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.definitions.hidesNativeTables
       && session.statement.actingOwner == actingOwner
   }
 }

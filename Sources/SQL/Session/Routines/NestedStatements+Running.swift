@@ -177,7 +177,7 @@ extension NestedStatements {
     prepared.releasePlan()
     var result = try requireHost().run(utility: prepared, session)
     if result.countsRows { result.tag.count = nil }
-    if session.transaction.needsReload { try session.transaction.renewSnapshot() }
+    if session.transaction.definitions.needsReload { try session.transaction.renewSnapshot() }
     try notePolicy()
     try sendNotices()
     return result

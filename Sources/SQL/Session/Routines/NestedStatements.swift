@@ -206,7 +206,7 @@ package final class NestedStatements {
       // After an error of the node, only the node knows whether the transaction has survived.
       if error.cause != nil { transaction.storage.sendBoundaries() }
       guard (try? transaction.rollBack(toSavepoint: name)) != nil else { throw error }
-      if frame.reading != .shared, transaction.needsReload { try transaction.renewSnapshot() }
+      if frame.reading != .shared, transaction.definitions.needsReload { try transaction.renewSnapshot() }
       noteScope()
       try notePolicy()
       return error

@@ -135,7 +135,7 @@ package final class Sequences {
   {
     if !oid.isTemporary { try session.checkWritable("nextval()") }
     // A lock in the catalog's shard would cost the writer of a detached table its commit in one phase.
-    let keepsLock = oid.isTemporary || !session.transaction.locksDetachedTable
+    let keepsLock = oid.isTemporary || !session.transaction.locks.includeDetachedTable
     var sequence = try keepsLock ? lock(oid, session) : resolve(oid, session)
     if checksPrivilege { try authorizeNext(sequence, session) }
     let kept = cached.isEmpty ? nil : cached.removeValue(forKey: sequence.descriptor.counter)

@@ -26,7 +26,7 @@ final class AdoptedDefinitions {
     let table = try transaction.catalogTable()
     let oids = tables.filter { !$0.isTemporary }
     let keys = oids.map { table.key(.object($0)) }
-    let known = transaction.adopted?.catalog ?? transaction.stored.withoutLayers
+    let known = transaction.definitions.adopted?.catalog ?? transaction.stored.withoutLayers
     // Within the action of a foreign key, the catalog may have been loaded at a newer snapshot.
     if !storage.readsNewSnapshots {
       let changed = zip(oids, try storage.getLatest(keys)).compactMap { oid, row in

@@ -40,8 +40,8 @@ package struct DefinitionReads {
   }
 
   func note(_ plan: StatementPlan) {
-    transaction.usedDefinitions.used.formUnion(plan.namedObjects)
-    transaction.usedDefinitions.used.formUnion(plan.referencedTables)
+    transaction.definitions.reads.used.formUnion(plan.namedObjects)
+    transaction.definitions.reads.used.formUnion(plan.referencedTables)
   }
 
   /// Makes the commit fail after any change of a table's descriptor. It is for a call within a transaction of the row API, whose
@@ -50,7 +50,7 @@ package struct DefinitionReads {
     let oids = needingValidation(among: [table.oid, table.schema])
     guard !oids.isEmpty, table.native == nil else { return }
     _ = try storage.get(keys(of: oids))
-    transaction.usedDefinitions.validated.formUnion(oids)
+    transaction.definitions.reads.validated.formUnion(oids)
   }
 
   /// Steps 2 and 3. No read may follow.
@@ -87,7 +87,8 @@ package struct DefinitionReads {
 
   /// Returns the tables and the views that the transaction has used, also through other views, and their schemas.
   private func usedObjects(reading storageNames: Set<String>, in catalog: StoredCatalog) -> [OID] {
-    var waiting = transaction.usedDefinitions.used.sorted() + storageNames.compactMap { catalog.table(owning: $0)?.oid }
+    var waiting =
+      transaction.definitions.reads.used.sorted() + storageNames.compactMap { catalog.table(owning: $0)?.oid }
     var found: Set<OID> = []
     while let oid = waiting.popLast() {
       guard !found.contains(oid) else { continue }
@@ -104,9 +105,9 @@ package struct DefinitionReads {
 
   /// The schema `public` cannot be renamed, and cannot be dropped without its relations.
   private func needingValidation(among oids: [OID]) -> [OID] {
-    transaction.notePendingLocks()
+    transaction.locks.settlePending()
     return oids.filter { oid in
-      !oid.isTemporary && oid != .publicSchema && !transaction.usedDefinitions.validated.contains(oid)
+      !oid.isTemporary && oid != .publicSchema && !transaction.definitions.reads.validated.contains(oid)
         && !locks.isLocked(oid, .share, in: transaction.stored)
     }
   }

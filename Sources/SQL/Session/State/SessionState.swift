@@ -240,7 +240,7 @@ package final class SessionState: CatalogContext, StorageSession {
     let start = host.now
     while true {
       let transaction = SQLTransaction(self, database: database, isolation: .readCommitted)
-      transaction.readsDroppedDatabase = evenIfDropped
+      if evenIfDropped { transaction.definitions.allowDroppedDatabase() }
       currentTransaction = transaction
       defer { currentTransaction = nil }
       do {

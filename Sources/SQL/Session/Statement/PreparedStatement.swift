@@ -442,7 +442,7 @@ package final class PreparedStatement {
       guard current.stored === names.catalog.stored, current.directory === names.catalog.directory else {
         throw StaleCatalog()
       }
-      if error.state == .undefinedTable { try session.transaction.checkForMissedConversion() }
+      if error.state == .undefinedTable { try session.transaction.definitions.checkForMissedConversion() }
       if parsed.locksRows { try Self.awaitSchemaChanges(of: binder.referencedTables, session) }
       throw error
     }

@@ -168,10 +168,36 @@ extension StatementContext: ExecutionEnvironment {
     try session.transaction.layout(of: table, index: index)
   }
 
-  package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] { try session.transaction.get(keys, readMode) }
+  /// Reads rows at the statement's snapshot. A statement that reads only one row needs no snapshot, and checks the catalog in
+  /// the same request.
+  package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
+    let transaction = session.transaction
+    switch readMode {
+    case .snapshot: return try transaction.storage.get(keys)
+    case .latest: return try transaction.storage.getLatest(keys)
+    case .withoutTransaction:
+      guard keys.count == 1 else { return try transaction.definitions.requestLatest(keys).map(\.row) }
+      var row: [UInt8]?
+      _ = try keys[0].withUnsafeBytes { key in try get(key) { row = Array($0) } }
+      return [row]
+    }
+  }
 
   package func get(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
-    try session.transaction.get(key, readMode, visit: visit)
+    let transaction = session.transaction
+    switch readMode {
+    case .snapshot: return try transaction.storage.get(key, visit: visit)
+    case .latest: return try transaction.storage.getLatest(key, visit: visit)
+    case .withoutTransaction:
+      let isChecked = try transaction.isCatalogKnownToBeLatest()
+      if isChecked, let isFound = try transaction.storage.getLatestDirectly(key, visit: visit) { return isFound }
+      guard let row = try transaction.definitions.requestLatest([Array(key)], checksCatalog: !isChecked)[0].row else {
+        return false
+      }
+      session.noteValue(bytes: row.count)
+      try row.withUnsafeBytes(visit)
+      return true
+    }
   }
 
   package func read(_ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?) throws

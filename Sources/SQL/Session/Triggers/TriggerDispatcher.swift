@@ -97,7 +97,7 @@ package final class TriggerDispatcher {
   #if PLANTED_BUGS
     private func commitEarly() throws {
       let transaction = session.transaction
-      guard depth == 0, transaction.savepointCount == 0, !transaction.changesCatalog else { return }
+      guard depth == 0, transaction.savepointCount == 0, !transaction.definitions.isChanged else { return }
       try transaction.storage.commit()
       transaction.storage.reset(isolation: transaction.storage.isolation)
       try transaction.renewSnapshot()
@@ -107,7 +107,7 @@ package final class TriggerDispatcher {
   /// The transaction has locked the trigger's relation, so only it can have dropped the trigger.
   private func exists(_ site: TriggerCall.Site) -> Bool {
     let transaction = session.transaction
-    guard transaction.changesCatalog || site.relation.isTemporary else { return true }
+    guard transaction.definitions.isChanged || site.relation.isTemporary else { return true }
     return transaction.catalog.owner(ofTrigger: site.trigger.oid) != nil
   }
 

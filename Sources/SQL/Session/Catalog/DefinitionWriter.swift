@@ -1,0 +1,83 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Writes the rows of a schema change, and takes the steps that `DefinitionChanges` add before and after a commit.
+package struct DefinitionWriter {
+  private let transaction: SQLTransaction
+  private var definitions: TransactionCatalog { transaction.definitions }
+  private var changes: DefinitionChanges { transaction.changes }
+
+  package init(_ transaction: SQLTransaction) { self.transaction = transaction }
+
+  /// Writes rows of the catalog that are locked. They become visible with the next snapshot.
+  package func write(_ key: CatalogKey, _ value: [UInt8]?) throws {
+    let session = transaction.session
+    guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
+      throw SQLError(.programLimitExceeded, "the definition is too large")
+    }
+    if case .object(let oid) = key {
+      try session.nested.checkIsUnused(oid)
+      guard definitions.adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }
+    }
+    try session.temporary?.noteWrite(of: key, value, in: transaction.catalog)
+    if key.isEntry, !key.isTemporary {
+      try definitions.growth().noteWrite(
+        of: key, value, position: changes.writes.keys.count, to: transaction.stored.withoutLayers, session)
+    }
+    definitions.noteWrite(of: key, isDeletion: value == nil)
+    try transaction.storage.write([(try transaction.catalogTable().key(key), value.map(KeyValueTable.row))])
+  }
+
+  /// Runs the part of a rewrite or a conversion that copies the rows of `old` to the storage of `new`.
+  package func copying(_ old: TableDescriptor, to new: TableDescriptor, _ copy: () throws -> Void) rethrows {
+    let before = transaction.changedRows.count(in: new.oid)
+    try copy()
+    changes.writes.copies.add(old, new, rows: transaction.changedRows.count(in: new.oid) - before)
+  }
+
+  /// Takes the deferred locks, and writes the policy and the catalog's next version.
+  func prepareCommit() throws {
+    let session = transaction.session
+    if definitions.isChanged {
+      try transaction.locks.catalogRows.upgradeForCommit(
+        of: changes.writes.keys, in: transaction.catalogTable(), as: transaction.stored, transaction.storage, session)
+    }
+    if transaction.changesPolicy { try changes.policy.write(session) }
+    if definitions.isChanged {
+      try CatalogCommit(transaction.catalogTable(), in: transaction, session).writeVersion(
+        changing: changes.writes.keys, growth: changes.writes.growth)
+      try changes.writes.copies.write(in: transaction)
+    }
+  }
+
+  /// Does what remains of the changes once they have committed. Throws 40003.
+  func completeCommit() throws {
+    let session = transaction.session
+    if changes.policy.isRestrictive { changes.policy.awaitLeases(session) }
+    if !changes.convertedNative.isEmpty { awaitConversions() }
+    for name in changes.droppedNative {
+      do { try session.perform(.dropTable(name)) } catch {
+        throw SQLError(
+          .statementCompletionUnknown, "the transaction has committed, but table \"\(name)\" may not have been dropped",
+          detail: SQLError(error).detail)
+      }
+    }
+  }
+
+  /// Waits briefly until the committed conversions have freed their names, so that the client's next call finds the new
+  /// tables everywhere. The shards drop the native tables whether or not this session waits.
+  private func awaitConversions() {
+    let session = transaction.session
+    let deadline = session.host.now + .seconds(5)
+    while session.host.now < deadline, (try? session.perform(.refreshDirectory)) != nil,
+      changes.convertedNative.contains(where: { session.directory.table(named: $0.name)?.id == $0.id })
+    {
+      guard (try? session.timer.sleep(.milliseconds(5))) != nil else { return }
+    }
+  }
+}

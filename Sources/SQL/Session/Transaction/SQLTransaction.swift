@@ -1,0 +1,588 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+import Synchronization
+
+/// What a transaction knows about one statement, kept while the statements of a routine run inside it.
+struct SuspendedStatement {
+  fileprivate let reads: SuspendedReads
+  fileprivate let readMode: StatementContext.ReadMode
+  fileprivate let catalog: TransactionCatalog.Suspended
+  fileprivate let foreignKeys: ForeignKeyChecks.StatementEvents?
+}
+
+/// A transaction as SQL sees it. It orders the steps of statements, savepoints and the commit among its components:
+///
+///     StorageTransaction    the node's transaction: rows, row locks and snapshots
+///     TransactionCatalog    its version of the catalog, the checks of that version, and its `DefinitionChanges`
+///     TransactionLocks      its table locks
+///     SavepointStack        what each savepoint restores
+///
+/// A session reuses the object. A plain value belongs in `State`, which `restart` replaces. Anything that owns memory is emptied by
+/// `restart` or `finish`, or is checked by `isReusable`.
+///
+/// Invariants:
+///
+/// 1. The node's transaction is replaced only before the first statement and the first savepoint.
+/// 2. The node's transaction ends before the session's components learn of the outcome.
+package final class SQLTransaction {
+  private struct State {
+    var characteristics: TransactionCharacteristics
+    var hasDirectoryOfSnapshot = false
+    var startTime: Int64
+    let initialSettingsVersion: Int
+    /// The number of statements that have run with a snapshot.
+    var statementCount = 0
+    var number: Int64 = 0
+    /// Includes records that were rolled back to a savepoint.
+    var auditRecordCount: UInt64 = 0
+
+    @inline(__always) init(_ isolationLevel: IsolationLevel, isReadOnly: Bool, _ session: SessionState) {
+      characteristics = TransactionCharacteristics(isolationLevel: isolationLevel, isReadOnly: isReadOnly)
+      startTime = session.timer.startTime
+      initialSettingsVersion = session.settingsVersion
+    }
+  }
+
+  unowned(unsafe) let session: SessionState
+  package let database: DatabaseDescriptor
+  package let storage: StorageTransaction
+  package let definitions: TransactionCatalog
+  package let locks: TransactionLocks
+  package let foreignKeys: ForeignKeyChecks
+  package let triggers: TriggerDispatcher
+  private var state: State
+  /// The settings that a rollback restores.
+  private var initialSettings: Settings
+  private var savepoints = SavepointStack()
+  var changedRows = WrittenRows()
+
+  /// How often a statement is planned again because other sessions keep changing the schema.
+  package static let plansMax = 100
+  /// The settings that AND CHAIN keeps.
+  package static let characteristics = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
+  private static let reusedTablesMax = 32
+
+  /// `outer` is a transaction of the row API, of which this one becomes a part.
+  package init(
+    _ session: SessionState, database: DatabaseDescriptor, isolation: Isolation? = nil,
+    within outer: TransactionID? = nil
+  ) {
+    self.session = session
+    self.database = database
+    foreignKeys = ForeignKeyChecks(session)
+    triggers = TriggerDispatcher(session)
+    initialSettings = session.settings.committed
+    let level = isolation.map(IsolationLevel.init) ?? session.settings.current.isolationLevel
+    state = State(level, isReadOnly: session.settings.current.isReadOnly, session)
+    storage = StorageTransaction(.main, isolation: level.isolation, within: outer, session)
+    locks = TransactionLocks(storage)
+    definitions = TransactionCatalog(of: database, storage, session)
+    definitions.use(cached: session.catalog(of: database), with: session.temporary)
+    // The mode that the statement had in an earlier transaction does not apply to this one.
+    session.statement.readMode = .snapshot
+  }
+
+  /// Whether `restart` can make this ended transaction as new. One that has only read and written rows qualifies.
+  var isReusable: Bool {
+    definitions.changes == nil && savepoints.isEmpty && changedRows.tables.count <= Self.reusedTablesMax
+      && storage.isResettable
+  }
+
+  /// Begins the session's next transaction in this object, which saves allocating it and its buffers.
+  func restart() {
+    assert(isReusable, "only a transaction that has left nothing behind is reused")
+    let session = session
+    let settings = session.settings.current
+    initialSettings = session.settings.committed
+    state = State(settings.isolationLevel, isReadOnly: settings.isReadOnly, session)
+    storage.reset(isolation: isolationLevel.isolation)
+    definitions.reset()
+    definitions.use(cached: session.catalog(of: database), with: session.temporary)
+    foreignKeys.reset()
+    if !changedRows.isEmpty { changedRows.reset() }
+    session.statement.readMode = .snapshot
+  }
+
+  // MARK: - Characteristics
+
+  /// The value of `transaction_isolation`.
+  var isolationLevel: IsolationLevel { state.characteristics.isolationLevel }
+  package var isReadOnly: Bool { state.characteristics.isReadOnly }
+
+  /// In microseconds since 2000.
+  package internal(set) var startTime: Int64 {
+    get { state.startTime }
+    set { state.startTime = newValue }
+  }
+
+  /// The result of `txid_current`, or 0 until that is called.
+  package internal(set) var number: Int64 {
+    get { state.number }
+    set { state.number = newValue }
+  }
+
+  /// Whether the directory is known to have all native tables of the snapshot. Never set at read committed.
+  package var hasDirectoryOfSnapshot: Bool {
+    get { state.hasDirectoryOfSnapshot }
+    set { state.hasDirectoryOfSnapshot = newValue }
+  }
+
+  /// Counts a record of the audit log, and returns its number within the transaction.
+  func addAuditRecord() -> UInt64 {
+    state.auditRecordCount += 1
+    return state.auditRecordCount
+  }
+
+  /// Sets `transaction_isolation`, `transaction_read_only` or `transaction_deferrable`.
+  func configure(_ name: String, _ value: String) throws {
+    let isEarly = isEarly
+    try state.characteristics.set(name, to: value, isEarly: isEarly)
+    if isolationLevel.isolation != storage.isolation { restartStorage(isolation: isolationLevel.isolation) }
+  }
+
+  /// The value of `transaction_deferrable`. A read-only transaction never fails with a conflict, so it never has to wait.
+  func isDeferrable() throws -> Bool {
+    try state.characteristics.deferral ?? (initialSettings.get("default_transaction_deferrable").value == "on")
+  }
+
+  private var isEarly: Bool { state.statementCount == 0 && savepoints.isEmpty }
+  /// Whether rolling back and starting again would lose nothing.
+  package var isUnused: Bool { state.statementCount == 0 && session.settingsVersion == state.initialSettingsVersion }
+
+  // MARK: - The catalog
+
+  package var stored: StoredCatalog { definitions.stored }
+  /// Created when first needed. Code that only reads the changes uses `definitions.changes`.
+  package var changes: DefinitionChanges { definitions.openChanges() }
+  var changesPolicy: Bool { definitions.changes?.policy.edited != nil }
+  /// Whether `catalog` may have changes that other sessions do not see.
+  package var hasPrivateCatalog: Bool { definitions.isChanged || definitions.hidesNativeTables }
+
+  package var catalog: CatalogSnapshot {
+    CatalogSnapshot(
+      stored: stored, directory: database == .standard ? session.directory : nil,
+      hidden: definitions.changes?.hiddenTables ?? [], context: session)
+  }
+
+  private func catalogLocation() throws -> CatalogLocation? { try session.catalogLocation(of: database) }
+
+  func existingCatalogTable() throws -> CatalogTable? { try catalogLocation()?.table }
+
+  package func catalogTable() throws -> CatalogTable {
+    guard let table = try existingCatalogTable() else {
+      throw SQLError(.serializationFailure, "the SQL catalog was dropped concurrently")
+    }
+    return table
+  }
+
+  // MARK: - Statements
+
+  /// Starts a statement. At read committed, it gets a new snapshot.
+  package func beginStatement(isCounted: Bool) throws {
+    if isCounted { state.statementCount += 1 }
+    session.updateDirectory()
+    try renewSnapshot()
+    // At the other levels, even a statement that reads nothing fixes the snapshot.
+    if storage.isolation != .readCommitted, storage.beginTimestamp == nil { try storage.execute([]) }
+  }
+
+  /// Whether the transaction keeps one snapshot, and has not used it yet.
+  package var canRestartSnapshot: Bool {
+    storage.isolation != .readCommitted && storage.outer == nil && isEarly
+  }
+
+  /// Fixes the snapshot at the present, even if the node's transaction has begun, and returns it.
+  package func restartSnapshot() throws -> Timestamp {
+    precondition(canRestartSnapshot, "nothing depends on the old snapshot")
+    restartStorage(isolation: storage.isolation)
+    hasDirectoryOfSnapshot = false
+    try beginStatement(isCounted: true)
+    return storage.beginTimestamp ?? .zero
+  }
+
+  /// See `ExportedSnapshot`. Throws 25001 or 0A000 if the transaction cannot import a snapshot.
+  func checkCanImportSnapshot() throws {
+    guard isEarly else {
+      throw SQLError(.activeTransaction, "SET TRANSACTION SNAPSHOT must be called before any query")
+    }
+    guard storage.isolation != .readCommitted else {
+      throw SQLError(
+        .featureNotSupported,
+        "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ")
+    }
+  }
+
+  /// Returns false unless the exporting transaction is known to be active.
+  func importSnapshot(_ snapshot: Timestamp, exporter: Timestamp) throws -> Bool {
+    restartStorage(isolation: storage.isolation)
+    guard try storage.importSnapshot(snapshot, exporter: exporter) else { return false }
+    state.statementCount += 1
+    return true
+  }
+
+  /// Discards the node's transaction. Preparing a statement may have begun one, which has only read the catalog.
+  private func restartStorage(isolation: Isolation) {
+    precondition(isEarly, "no statement or savepoint depends on a transaction that is discarded")
+    storage.rollBack()
+    storage.reset(isolation: isolation)
+    definitions.forgetCheck()
+  }
+
+  /// Like `beginStatement`, for a further step of the same statement.
+  package func renewSnapshot() throws {
+    let session = session
+    let storage = storage
+    let hasPreconditions = storage.hasPreconditions
+    locks.descriptors.settlePending(areTaken: !hasPreconditions)
+    if storage.isolation == .readCommitted || hasPreconditions { definitions.forgetCheck() }
+    session.statement.readMode = .snapshot
+    storage.beginStatement()
+    if definitions.needsReload {
+      try definitions.load(with: session.temporary)
+    } else if !definitions.isChecked, !definitions.isChanged {
+      definitions.use(cached: session.catalog(of: database), with: session.temporary)
+    }
+  }
+
+  /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
+  package func prepare(for plan: StatementPlan) throws {
+    for locked in plan.lockedTables where !isReadOnly || !locked.table.oid.isTemporary {
+      try session.checkWritable(locked.command)
+    }
+    guard plan.usesCatalog else { return }
+    let callsRoutines = plan.routineCalls.areAny
+    if callsRoutines { try prepareForRoutines(of: plan) }
+    let storage = storage
+    if storage.isolation == .serializable { definitionReads?.note(plan) }
+    let readsLatest = !plan.needsSnapshot && storage.isolation == .readCommitted
+    let readsAlone =
+      readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !definitions.isChecked
+      && !callsRoutines
+    session.statement.readMode = readsAlone ? .withoutTransaction : readsLatest ? .latest : .snapshot
+    if readsAlone { return }
+    let found = try catalogLocation()
+    if plan.needsSnapshot { takeLocalSnapshot(for: plan, in: found?.directory ?? session.directory, storage) }
+    guard let location = found else { return }
+    guard readsLatest || !plan.lockedTables.isEmpty else { return expectCatalog(at: location) }
+    // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
+    if readsLatest, definitions.hasCheckedVersion, !callsRoutines, locks.coverAllObjects(of: plan, in: stored) {
+      definitions.noteCheckedByLocks()
+    }
+    expectCatalog(at: location)
+    for locked in plan.lockedTables where locked.table.native == nil {
+      try locks.lock(locked.table, locked.isWritten ? .share : .keyShare, at: location, as: stored)
+    }
+  }
+
+  /// Locks a partition in the middle of a statement. Throws `StaleCatalog`.
+  func lock(partition: TableDescriptor, _ mode: LockMode) throws {
+    locks.settlePending()
+    if let location = try catalogLocation() { try locks.lock(partition, mode, at: location, as: stored) }
+    try checkPreconditions()
+  }
+
+  /// Spares the statement the oracle if all that its plan reads is in one shard.
+  private func takeLocalSnapshot(for plan: StatementPlan, in directory: TableDirectory, _ storage: StorageTransaction) {
+    // A schema change also reads the catalog at its snapshot.
+    guard !definitions.isChecked, !definitions.isChanged, storage.mayTakeLocalSnapshot,
+      let scope = plan.scannedTables?.scope(in: directory)
+    else { return }
+    storage.takeLocalSnapshot(for: scope)
+  }
+
+  // MARK: - Confirming the catalog
+
+  /// Arranges for the next request to check the catalog again, for a statement that has turned out to need a snapshot.
+  func expectCatalogAtSnapshot() throws {
+    guard let location = try catalogLocation() else { return }
+    definitions.forgetCheck()
+    expectCatalog(at: location)
+  }
+
+  private func expectCatalog(at location: CatalogLocation) {
+    definitions.expect(at: location, readsLatest: session.statement.readsLatest)
+  }
+
+  /// Makes the checks that `prepare` has arranged, unless a request already has. Throws `StaleCatalog`.
+  package func checkPreconditions() throws { try storage.checkPreconditions() }
+
+  /// Throws `StaleCatalog` unless the plan's catalog is current, also if the statement will not read its row.
+  package func confirmPlan() throws {
+    if session.statement.readMode == .withoutTransaction {
+      _ = try definitions.requestLatest([])
+    } else {
+      try checkPreconditions()
+    }
+  }
+
+  /// Makes `catalog` the one at the snapshot. Throws `StaleCatalog` if a plan depends on an older one.
+  package func confirmCatalog() throws {
+    guard !definitions.isChecked, session.statement.readMode != .withoutTransaction,
+      let location = try catalogLocation()
+    else {
+      return try checkPreconditions()
+    }
+    expectCatalog(at: location)
+    do { try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
+  }
+
+  /// Like `confirmCatalog`, for a statement at read committed that reads only the rows that it locks. It takes no snapshot
+  /// unless the catalog has changed.
+  package func confirmLatestCatalog() throws {
+    session.statement.readMode = .latest
+    defer { session.statement.readMode = .snapshot }
+    try confirmCatalog()
+  }
+
+  /// Throws `StaleCatalog` unless `catalog` is current. It is for a statement that is only prepared, and so needs no snapshot.
+  func requireCurrentCatalog() throws {
+    let known = stored
+    if !definitions.isChecked, storage.isolation == .readCommitted, let location = try catalogLocation(),
+      definitions.isKnownToBeLatest(at: location)
+    {
+      return
+    }
+    try confirmCatalog()
+    guard stored === known else { throw StaleCatalog() }
+  }
+
+  /// Loads the catalog after `StaleCatalog`. At read committed, the statement starts again with a new snapshot.
+  package func reloadCatalog() throws {
+    let unconfirmed =
+      storage.isolation != .readCommitted && storage.hasPreconditions ? locks.descriptors.pendingTables : []
+    definitions.noteStale()
+    try renewSnapshot()
+    guard !unconfirmed.isEmpty, let newer = try AdoptedDefinitions(of: unconfirmed, in: self) else { return }
+    definitions.adopt(newer, with: session.temporary)
+  }
+
+  /// Nil unless the transaction is serializable.
+  package var definitionReads: DefinitionReads? {
+    storage.isolation == .serializable ? DefinitionReads(self, locks.descriptors) : nil
+  }
+
+  // MARK: - Locking definitions
+
+  /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
+  /// A mode that is stronger than `share` requires `lockCatalogRows`.
+  package func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share) throws {
+    for _ in 0..<Self.plansMax {
+      locks.settlePending()
+      if !tables.isEmpty {
+        let table = try catalogTable()
+        for oid in tables { locks.descriptors.lock(oid, mode, in: table, as: stored, storage) }
+      }
+      do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
+    }
+    throw StaleCatalog()
+  }
+
+  /// Returns the state keys of those descriptors that `lockDescriptors` would still have to lock.
+  func unlockedDescriptors(among tables: [OID]) -> [[UInt8]] {
+    guard let table = try? catalogTable() else { return [] }
+    return tables.compactMap { locks.descriptors.keyToLock($0, in: table, as: stored) }
+  }
+
+  /// Locks rows of a catalog. The lock on a table's descriptor is the lock on the table.
+  package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock) throws {
+    try locks.catalogRows.lock(keys, lock, as: stored, storage, session)
+  }
+
+  // MARK: - Nested statements
+
+  @inline(never) private func prepareForRoutines(of plan: StatementPlan) throws {
+    session.statement.tablesInUse = plan.routineCalls.tablesInUse
+    guard plan.routineCalls.needCommand, plan.needsSnapshot else { return }
+    try storage.beginCommand(sharesSnapshot: plan.routineCalls.includeStable)
+  }
+
+  /// The statement must have no preconditions. `resume` must follow, in the same context.
+  func suspendStatement() throws -> SuspendedStatement {
+    let reads = try storage.suspend()
+    return SuspendedStatement(
+      reads: reads, readMode: exchange(&session.statement.readMode, with: .snapshot), catalog: definitions.suspend(),
+      foreignKeys: foreignKeys.suspend())
+  }
+
+  func resume(_ statement: SuspendedStatement) {
+    locks.settlePending()
+    storage.resume(statement.reads)
+    foreignKeys.resume(statement.foreignKeys)
+    session.statement.readMode = statement.readMode
+    definitions.resume(statement.catalog, with: session.temporary)
+  }
+
+  // MARK: - Tables
+
+  /// Returns the layout of a table's rows, or of one of its secondary indexes.
+  package func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
+    if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
+    let name = index?.storage ?? table.storage
+    var found = session.directory.table(named: name) ?? session.temporary?.storedTable(named: name)
+    if found == nil {
+      // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
+      if session.statement.readMode == .withoutTransaction { throw StaleCatalog() }
+      try checkPreconditions()
+      try session.perform(.refreshDirectory)
+      found = session.directory.table(named: name)
+    }
+    // A standby creates and drops tables shortly after it has applied the rows of the catalog.
+    guard found != nil || !session.isStandby else {
+      throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
+    }
+    // A cluster that was a standby has dropped tables without waiting for older snapshots.
+    if found == nil, try session.perform(.getLatest([catalogTable().key(.version)])).rows[0] != self.stored.version {
+      throw SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
+    }
+    guard let stored = found, KeyValueTable.matches(stored.description) else {
+      throw SQLError(
+        .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
+        detail: "There is no key-value table \(name).")
+    }
+    let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)
+    try layout.checkCollators()
+    return layout
+  }
+
+  /// Reads the latest version of a row outside any transaction. Returns nil if there is none. Throws `StaleCatalog`.
+  package func committedRow(_ key: [UInt8]) throws -> (row: [UInt8], etag: Timestamp)? {
+    let isChecked = try isCatalogKnownToBeLatest()
+    if isChecked, let local = session.local {
+      switch key.withBytes(local.committedRow) {
+      case .found(let row, let etag): return ([UInt8](copying: row), etag)
+      case .missing: return nil
+      case .declined: break
+      }
+    }
+    let state = try definitions.requestLatest([key], checksCatalog: !isChecked)[0]
+    guard let row = state.row, let etag = state.etag else { return nil }
+    return (row, etag)
+  }
+
+  /// Checks the catalog's version without a request.
+  package func isCatalogKnownToBeLatest() throws -> Bool {
+    try catalogLocation().map { definitions.isKnownToBeLatest(at: $0) } ?? true
+  }
+
+  // MARK: - Savepoints
+
+  package func addSavepoint(_ name: String) throws {
+    let bytes = 2 * MemoryLayout<Savepoint>.stride + session.settingsBytes + foreignKeys.state.copyBytes
+    let memory = try MemoryReservation(session.memory, bytes: bytes)
+    let savepoint = Savepoint(
+      name: name, number: session.cursors.savepointAdded(), settings: session.settings, isReadOnly: isReadOnly,
+      definitions: definitions.mark, foreignKeys: foreignKeys.state, triggers: triggers.state, memory: memory)
+    savepoints.push(savepoint)
+    try storage.addSavepoint(name)
+  }
+
+  package var savepointCount: Int { savepoints.count }
+  package var innermostSavepoint: Cursors.SavepointNumber? { savepoints.innermost?.number }
+
+  package func release(savepoint name: String) throws {
+    let position = try savepoints.position(of: name)
+    // SET TRANSACTION READ ONLY lasts only as long as the savepoint within which it was run.
+    state.characteristics.isReadOnly = savepoints[position].isReadOnly
+    savepoints.release(at: position)
+    try storage.release(savepoint: name)
+  }
+
+  package func rollBack(toSavepoint name: String) throws {
+    let position = try savepoints.position(of: name)
+    if storage.hasPreconditions { definitions.forgetCheck() }
+    try storage.rollBack(toSavepoint: name)
+    let savepoint = savepoints.rollBack(to: position)
+    session.settings = savepoint.settings
+    session.settingsVersion += 1
+    state.characteristics.isReadOnly = savepoint.isReadOnly
+    locks.rolledBackToSavepoint()
+    session.sequences.forgetLocks()
+    definitions.rollBack(to: savepoint.definitions, with: session.temporary)
+    foreignKeys.restore(savepoint.foreignKeys)
+    triggers.restore(savepoint.triggers)
+    session.cursors.rollBack(to: savepoint.number)
+    session.advisoryLocks.rollBack(to: savepoint.number)
+    session.notifications?.rollBack(to: savepoint.number)
+  }
+
+  /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.
+  package func abandonFailedWork() {
+    guard let last = savepoints.innermost else {
+      storage.rollBack()
+      return session.advisoryLocks.transactionEnded()
+    }
+    // If this fails, the client's ROLLBACK TO SAVEPOINT repeats it and reports the error.
+    try? rollBack(toSavepoint: last.name)
+  }
+
+  // MARK: - Ending
+
+  /// After an error, the caller must roll back.
+  package func commit() throws { try commit { try $0.commit() } }
+
+  /// `end` commits the node's transaction.
+  package func commit(by end: (StorageTransaction) throws -> Void) throws {
+    let session = session
+    try triggers.fireDeferred(isCommitting: true)
+    try foreignKeys.checkPending()
+    try session.temporary?.prepareCommit(of: self)
+    if definitions.changes != nil { try DefinitionWriter(self).prepareCommit() }
+    try session.notifications?.prepareCommit(of: self)
+    if storage.isolation == .serializable { try definitionReads?.validateAtCommit() }
+    try session.advisoryLocks.verify()
+    try end(storage)
+    assert(storage.beginTimestamp == nil, "the commit has ended the node's transaction")
+    if definitions.isChanged {
+      try? CatalogCommit(catalogTable(), in: self, session).publishOverloads(among: changes.writes.keys)
+    }
+    finish(with: session.settings.committed, hasCommitted: true)
+    if !changedRows.isEmpty { noteCommitted(rows: changedRows.tables) }
+    if definitions.changes != nil { try DefinitionWriter(self).completeCommit() }
+  }
+
+  /// Counts rows that have been written in each table, and has its statistics renewed once they are stale.
+  package func noteCommitted(rows: [(oid: OID, rows: Int)]) {
+    if session.engine.staleStatistics.note(rows, in: database, stored) { session.host.requestSweep() }
+  }
+
+  package func rollBack() {
+    storage.rollBack()
+    finish(with: initialSettings, hasCommitted: false)
+  }
+
+  private func finish(with settings: Settings, hasCommitted: Bool) {
+    let session = session
+    locks.transactionEnded()
+    session.sequences.forgetLocks()
+    definitions.transactionEnded()
+    triggers.transactionEnded()
+    if let usage = session.databaseUsage {
+      if hasCommitted {
+        usage.commits.wrappingAdd(1, ordering: .relaxed)
+      } else {
+        usage.rollbacks.wrappingAdd(1, ordering: .relaxed)
+      }
+    }
+    session.cursors.transactionEnded(hasCommitted: hasCommitted)
+    session.advisoryLocks.transactionEnded()
+    if session.temporary?.transactionEnded(hasCommitted: hasCommitted) == false { session.temporary = nil }
+    if session.notifications?.transactionEnded(hasCommitted: hasCommitted) == false { session.notifications = nil }
+    if definitions.isChanged {
+      session.engine.sweeps.add(changes.writes.finish(hasCommitted: hasCommitted), in: database)
+    }
+    if definitions.isChanged || state.auditRecordCount > 0 { session.host.requestSweep() }
+    if session.settings.current !== settings || session.settings.committed !== settings {
+      session.settings = (settings, settings)
+    }
+    if session.settingsVersion != state.initialSettingsVersion {
+      session.settingsVersion += 1
+      session.settingsMemory.shrink(to: session.settingsBytes)
+    }
+  }
+}

@@ -1,0 +1,249 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// What a `TransactionCatalog` needs from its session to load a catalog or to send a request. The methods that every statement
+/// calls take their inputs as arguments instead.
+protocol CatalogSource: AnyObject {
+  var engine: SQLEngine { get }
+  var directory: TableDirectory { get }
+
+  /// Returns the lane's cached catalog, which may be out of date.
+  func catalog(of database: DatabaseDescriptor) -> StoredCatalog
+  /// Returns nil if no object has ever been created in the default database. Throws 3D000.
+  func catalogLocation(of database: DatabaseDescriptor) throws -> CatalogLocation?
+  func catalogReader(_ table: CatalogTable, in storage: StorageTransaction) -> CatalogReader
+  func catalogGrowth(of database: DatabaseDescriptor) -> CatalogGrowth
+  func perform(_ call: SessionCall) throws -> SessionResult
+  func autonomously<Result>(_ body: (StorageTransaction) throws -> Result) throws -> Result
+}
+
+/// A transaction's version of the catalog, and the checks that this version is the one at its snapshot.
+///
+///     unchecked ── expect ─► checked by the next request ── StaleCatalog ─► needs a reload ── load ─► checked
+///         ▲                                                 own write ───────────┘                      │
+///         └─────────────────────────────── a new snapshot ──────────────────────────────────────────────┘
+///
+/// `stored` has up to three layers: the catalog at the snapshot, the `AdoptedDefinitions`, and the session's temporary objects.
+///
+/// Invariants:
+///
+/// 1. A catalog with the transaction's own writes is never published to the lane, and never replaced by the lane's.
+/// 2. A transaction either adopts definitions or changes permanent objects, never both.
+package final class TransactionCatalog {
+  private struct State {
+    var isChecked = false
+    var hasCheckedVersion = false
+    var isChanged = false
+    var needsReload = false
+    var readsDroppedDatabase = false
+  }
+
+  /// The catalog of a statement, kept while other statements run inside it.
+  struct Suspended {
+    fileprivate let stored: StoredCatalog
+    fileprivate let isChecked: Bool
+  }
+
+  private let database: DatabaseDescriptor
+  private let storage: StorageTransaction
+  private unowned(unsafe) let source: any CatalogSource
+  private var state = State()
+  private(set) var stored: StoredCatalog
+  /// Set once the transaction uses definitions that are newer than its snapshot.
+  private(set) var adopted: AdoptedDefinitions?
+  /// Nil until `openChanges`.
+  private(set) var changes: DefinitionChanges?
+  /// Empty unless the transaction is serializable.
+  var reads = DefinitionReads.State()
+
+  init(of database: DatabaseDescriptor, _ storage: StorageTransaction, _ source: any CatalogSource) {
+    self.database = database
+    self.storage = storage
+    self.source = source
+    stored = .empty
+  }
+
+  /// Whether `stored` has been checked against the snapshot, or will be by the next request.
+  var isChecked: Bool { state.isChecked }
+  /// Whether any statement has checked the catalog's version.
+  var hasCheckedVersion: Bool { state.hasCheckedVersion }
+  /// Whether the transaction has written to the permanent catalog, even if it has rolled that back to a savepoint.
+  var isChanged: Bool { state.isChanged }
+  /// Whether `stored` is stale, or lacks writes of the transaction.
+  var needsReload: Bool { state.needsReload }
+  var hidesNativeTables: Bool { changes?.hidesNativeTables ?? false }
+
+  /// Prepares the object for the session's next transaction.
+  @inline(__always) func reset() {
+    assert(
+      changes == nil && adopted == nil, "only the catalog of a transaction that has ended without changes is reused")
+    state = State()
+  }
+
+  @inline(__always) func transactionEnded() {
+    if storage.isolation == .serializable { reads = DefinitionReads.State() }
+    if adopted != nil { adopted = nil }
+  }
+
+  // MARK: - Choosing the version
+
+  /// Continues with the lane's catalog, which has yet to be checked.
+  @inline(__always) func use(cached: StoredCatalog, with temporary: TemporarySchema?) {
+    assert(!isChanged, "the lane's catalog never replaces one with the transaction's writes")
+    stored = cached
+    addLayers(temporary)
+  }
+
+  func adopt(_ newer: AdoptedDefinitions, with temporary: TemporarySchema?) {
+    precondition(!isChanged, "a transaction that has changed the catalog adopts no definitions")
+    adopted = newer
+    addLayers(temporary)
+  }
+
+  @inline(__always) private func addLayers(_ temporary: TemporarySchema?) {
+    if adopted != nil {
+      // Preparing a statement may have adopted them for a snapshot that has been released.
+      if adopted?.transaction != storage.beginTimestamp { adopted = nil }
+      stored = adopted?.catalog ?? stored
+    }
+    if let temporary { stored = temporary.adding(to: stored, of: database) }
+  }
+
+  /// Makes `load` read the catalog even if the database has been dropped, as change feeds require.
+  func allowDroppedDatabase() { state.readsDroppedDatabase = true }
+
+  /// Reads the catalog at the snapshot, with the transaction's writes. Throws 3D000.
+  func load(with temporary: TemporarySchema?) throws {
+    let loader = try source.catalogLocation(of: database).map { source.catalogReader($0.table, in: storage) }
+    let known = stored.withoutLayers
+    let loaded =
+      try storage.seeingAllWrites {
+        try isChanged
+          ? loader?.load(database, from: known, ownKeys: openChanges().writes.unloaded)
+          : loader?.loadShared(database, from: known)
+      } ?? .empty
+    let isSealed = loaded.version == DatabaseOccupancy.sealedVersion
+    guard !isSealed || state.readsDroppedDatabase else { throw SQLError.dropped(database) }
+    // Other sessions would take a sealed catalog in the cache for a current one.
+    let isPublished = try !isChanged && !isSealed && mayBeLatest(loaded)
+    stored = isPublished ? source.engine.publish(loaded, of: database) : loaded
+    addLayers(temporary)
+    changes?.writes.noteLoaded()
+    state.isChecked = true
+    state.needsReload = false
+  }
+
+  /// Returns false if the transaction's snapshot is so old that its catalog would displace a newer one, and all plans with it.
+  private func mayBeLatest(_ loaded: StoredCatalog) throws -> Bool {
+    guard storage.isolation != .readCommitted || storage.fixedSnapshot != nil,
+      loaded.version != source.catalog(of: database).version, let location = try source.catalogLocation(of: database)
+    else { return true }
+    // A snapshot can be readable although the latest version is not.
+    guard let latest = try? source.perform(.getLatest([location.versionKey])) else { return false }
+    return latest.rows[0] == loaded.version
+  }
+
+  func suspend() -> Suspended { Suspended(stored: stored, isChecked: isChecked) }
+
+  func resume(_ statement: Suspended, with temporary: TemporarySchema?) {
+    state.isChecked = statement.isChecked
+    // The transaction's own changes are loaded only once, so a catalog that has some is kept.
+    if !isChanged, adopted == nil, temporary?.changesCatalog != true { stored = statement.stored }
+  }
+
+  // MARK: - Checks
+
+  /// Called when the snapshot changes, or a check that was arranged is dropped.
+  func forgetCheck() { state.isChecked = false }
+  /// Called after a check has failed.
+  func noteStale() { state.needsReload = true }
+  /// Called if the statement's locks confirm all descriptors that it uses.
+  func noteCheckedByLocks() { state.isChecked = true }
+
+  /// Arranges for the next request to compare the version, unless it is checked.
+  @inline(__always) func expect(at location: CatalogLocation, readsLatest: @autoclosure () -> Bool) {
+    if !isChecked { storage.expect(location.versionKey, row: stored.version, versionRead(readsLatest)) }
+    state.isChecked = true
+    state.hasCheckedVersion = true
+  }
+
+  /// A local snapshot may be stale for the catalog's shard. The plan's catalog was committed before the snapshot was taken, so
+  /// if it is still the latest afterwards, it was the current one then.
+  @inline(__always) private func versionRead(_ readsLatest: () -> Bool) -> SessionRead {
+    #if PLANTED_BUGS
+      if PlantedBug.localSnapshotOldCatalog.isPlanted, storage.hasLocalSnapshot { return .snapshot }
+    #endif
+    return storage.hasLocalSnapshot || readsLatest() ? .latest : .snapshot
+  }
+
+  /// Checks the version without a request.
+  @inline(__always) func isKnownToBeLatest(at location: CatalogLocation) -> Bool {
+    storage.hasRow(location.versionKey, equalTo: stored.version, .latest)
+  }
+
+  /// Reads rows outside any transaction. Throws `StaleCatalog`.
+  func requestLatest(_ keys: [[UInt8]], checksCatalog: Bool = true) throws -> [RowState] {
+    guard checksCatalog, let location = try source.catalogLocation(of: database) else {
+      return try source.perform(.getLatest(keys)).states
+    }
+    let states = try source.perform(.getLatest([location.versionKey] + keys)).states
+    guard states[0].row == stored.version else { throw StaleCatalog() }
+    return Array(states.dropFirst())
+  }
+
+  /// Throws 40001 if a table was converted after the snapshot. The snapshot then has neither of the two tables, although
+  /// the name has never ceased to exist.
+  package func checkForMissedConversion() throws {
+    guard database == .standard, let table = CatalogTable(database, in: source.directory),
+      case let known = stored, try source.perform(.getLatest([table.key(.version)])).rows[0] != known.version
+    else { return }
+    let latest = try source.autonomously { try source.catalogReader(table, in: $0).loadCommitted(database) }
+    for new in latest.convertedTables where known.row(of: new.oid) == nil {
+      throw SQLError(
+        .serializationFailure, "could not serialize access due to concurrent update",
+        detail: "Table \"\(new.name)\" was converted to a table of SQL after the transaction's snapshot.")
+    }
+  }
+
+  // MARK: - Changes
+
+  /// Returns `changes`, which it creates if necessary.
+  func openChanges() -> DefinitionChanges {
+    let opened = changes ?? DefinitionChanges()
+    changes = opened
+    return opened
+  }
+
+  func noteWrite(of key: CatalogKey, isDeletion: Bool) {
+    state.needsReload = true
+    guard !key.isTemporary else { return }
+    state.isChanged = true
+    openChanges().writes.add(key, isDeletion: isDeletion)
+  }
+
+  /// Returns the account of what the transaction adds to the catalog, which it creates if necessary.
+  func growth() -> CatalogGrowth {
+    let changes = openChanges()
+    let growth = changes.writes.growth ?? source.catalogGrowth(of: database)
+    changes.writes.growth = growth
+    return growth
+  }
+
+  /// Returns whether the database's statistics stay within their limit with this entry. The session pays for a temporary table's.
+  package func hasSpace(forStatistics json: [UInt8], of table: OID) -> Bool {
+    table.isTemporary || growth().hasSpace(forStatistics: json, of: table, in: stored.withoutLayers)
+  }
+
+  var mark: DefinitionChanges.Mark { changes?.mark ?? DefinitionChanges.Mark() }
+
+  func rollBack(to mark: DefinitionChanges.Mark, with temporary: TemporarySchema?) {
+    state.needsReload = isChanged || temporary?.changesCatalog == true
+    if isChanged { changes?.writes.rollBack(toCount: mark.writeCount) }
+    changes?.restore(mark)
+  }
+}

@@ -1,0 +1,64 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// The table locks of a transaction. It chooses the key that stands for a table, and knows which locks need no further call.
+///
+/// Invariants:
+///
+/// 1. A transaction that may hold a descriptor for a schema change does not wait for a schema key to write rows.
+/// 2. A lock that is remembered is held. All are therefore forgotten whenever the node may have released one.
+package final class TransactionLocks {
+  /// The locks of statements that read and write rows.
+  let descriptors = DescriptorLocks()
+  /// The locks of schema changes and of `LOCK TABLE`.
+  let catalogRows = CatalogLocks()
+  private let storage: StorageTransaction
+
+  init(_ storage: StorageTransaction) { self.storage = storage }
+
+  /// Whether a table outside the catalog's shard has been locked by its schema key.
+  var includeDetachedTable: Bool { descriptors.usesSchemaKeys }
+
+  /// Locks a table as `catalog` defines it, or arranges for the next request to do so. Throws `StaleCatalog`.
+  @inline(__always) func lock(
+    _ table: TableDescriptor, _ mode: LockMode, at location: CatalogLocation, as catalog: StoredCatalog
+  ) throws {
+    if location.directory.hasDetachedTables, !catalogRows.isUsed,
+      let id = location.directory.detachedTable(named: table.storage)
+    {
+      try descriptors.lock(table.oid, mode, bySchemaKeyOf: id, in: location.table, as: catalog, storage)
+    } else {
+      descriptors.lock(table.oid, mode, in: location.table, as: catalog, storage)
+    }
+  }
+
+  /// Whether the descriptor of each object that a plan names is locked, or will be by the plan.
+  func coverAllObjects(of plan: StatementPlan, in catalog: StoredCatalog) -> Bool {
+    // A plan without `scannedTables` can reach partitions that it does not name.
+    plan.scannedTables != nil
+      && plan.namedObjects.allSatisfy { oid in
+        plan.lockedTables.contains { $0.table.oid == oid && $0.table.native == nil }
+          || descriptors.isLocked(oid, in: catalog)
+      }
+  }
+
+  /// Notes that the arranged locks have been taken, or cancels them if no request has succeeded since.
+  func settlePending() { descriptors.settlePending(areTaken: !storage.hasPreconditions) }
+
+  /// Makes the commit upgrade the lock on a written descriptor, without holding up newer writers behind older ones.
+  package func upgradeAtCommit(_ oid: OID, to mode: LockMode) { catalogRows.deferUpgrade(of: oid, to: mode) }
+
+  func rolledBackToSavepoint() {
+    descriptors.forgetLocks()
+    catalogRows.forgetLocks()
+  }
+
+  @inline(__always) func transactionEnded() {
+    descriptors.forgetLocks()
+    catalogRows.transactionEnded()
+  }
+}
