@@ -20,7 +20,7 @@ extension StorageTransaction {
   /// Locks an advisory key after an internal savepoint, and then reads its queue. Unless the outcome is `unavailable`,
   /// `settleTentativeLock` must follow. The transaction must have no preconditions.
   package func lockTentatively(_ lock: AdvisoryLock, waits: Bool) throws -> TentativeLock {
-    mustCommit = true
+    state.mustCommit = true
     do {
       let results = try execute([
         .savepoint(Self.tentativeSavepoint), .lock([lock.key], SessionLock(lock.mode, waits: waits)),

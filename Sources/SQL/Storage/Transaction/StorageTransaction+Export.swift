@@ -13,7 +13,7 @@ extension StorageTransaction {
     if hasLocalSnapshot { beginStatement() }
     try takeSnapshot()
     guard let snapshot, let beginTimestamp else { preconditionFailure("the transaction has begun") }
-    hasExportedSnapshot = true
+    state.hasExportedSnapshot = true
     return (snapshot, beginTimestamp)
   }
 
@@ -21,7 +21,7 @@ extension StorageTransaction {
   package func importSnapshot(_ timestamp: Timestamp, exporter: Timestamp) throws -> Bool {
     do { try execute([.importSnapshot(timestamp, exporter: exporter)]) } catch is StaleCatalog { return false }
     fixedSnapshot = timestamp
-    snapshot = timestamp
+    state.snapshot = timestamp
     return true
   }
 }

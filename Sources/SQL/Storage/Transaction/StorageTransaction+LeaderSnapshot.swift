@@ -38,7 +38,7 @@ extension StorageTransaction {
 
   /// Only the first read can try the leader.
   private func takeLeaderScope() -> ReadScope? {
-    guard let scope = leaderScope.take(), needsSnapshot else { return nil }
+    guard let scope = leaderScope.take(), state.needsSnapshot else { return nil }
     return scope
   }
 

@@ -76,21 +76,23 @@ extension StorageTransaction {
   package func suspend() throws -> SuspendedReads {
     try awaitRuns()
     let reads = SuspendedReads(
-      snapshot: snapshot, needsSnapshot: needsSnapshot, readsNewSnapshots: readsNewSnapshots,
+      snapshot: snapshot, needsSnapshot: state.needsSnapshot, readsNewSnapshots: readsNewSnapshots,
       localSnapshot: localSnapshot,
       command: boundaries.command, isSnapshotShared: boundaries.isSnapshotShared, enclosing: boundaries.suspended,
       duplicates: takeDuplicates())
     if hasCommand { boundaries.suspended = boundaries.live }
-    if exchange(&readsNewSnapshots, with: false), let first = fixedSnapshot ?? beginTimestamp { use(snapshot: first) }
+    if exchange(&state.readsNewSnapshots, with: false), let first = fixedSnapshot ?? beginTimestamp {
+      use(snapshot: first)
+    }
     return reads
   }
 
   package func resume(_ reads: SuspendedReads) {
-    readsNewSnapshots = reads.readsNewSnapshots
+    state.readsNewSnapshots = reads.readsNewSnapshots
     beginStatement()
     localSnapshot = reads.localSnapshot
     if reads.localSnapshot != nil {
-      needsSnapshot = false
+      state.needsSnapshot = false
     } else if !reads.needsSnapshot, let earlier = reads.snapshot {
       use(snapshot: earlier)
     }
@@ -107,16 +109,16 @@ extension StorageTransaction {
     defer { resume(reads) }
     beginStatement()
     // The reads have a snapshot of their own, and a failure to get it fails only the statement.
-    needsSnapshot = false
-    if case .snapshot(let timestamp) = try execute([.takeSnapshot])[0] { snapshot = timestamp }
+    state.needsSnapshot = false
+    if case .snapshot(let timestamp) = try execute([.takeSnapshot])[0] { state.snapshot = timestamp }
     return try body()
   }
 
   /// Returns to an earlier snapshot of the transaction.
   func use(snapshot timestamp: Timestamp) {
-    needsSnapshot = false
+    state.needsSnapshot = false
     guard snapshot != timestamp else { return }
-    snapshot = timestamp
+    state.snapshot = timestamp
     applyOrDefer(.useSnapshot(timestamp))
   }
 

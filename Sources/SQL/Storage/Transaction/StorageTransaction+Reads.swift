@@ -27,7 +27,7 @@ extension StorageTransaction {
   /// The timestamp at which the statement reads. Nil if it has none yet.
   @inline(__always) package var statementSnapshot: Timestamp? {
     if let timestamp = localSnapshot?.timestamp { return timestamp }
-    return needsSnapshot || beginTimestamp == nil ? nil : snapshot
+    return state.needsSnapshot || beginTimestamp == nil ? nil : snapshot
   }
 
   // MARK: - Local snapshots
@@ -37,7 +37,7 @@ extension StorageTransaction {
     #if PLANTED_BUGS
       if PlantedBug.localSnapshotAtRepeatableRead.isPlanted, isolation == .repeatableRead { return outer == nil }
     #endif
-    return needsSnapshot && isolation == .readCommitted && outer == nil
+    return state.needsSnapshot && isolation == .readCommitted && outer == nil
   }
 
   /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise the
@@ -57,8 +57,8 @@ extension StorageTransaction {
   /// Makes the statement read at a snapshot that the slot now holds.
   func adopt(_ snapshot: LocalSnapshot) {
     localSnapshot = snapshot
-    needsSnapshot = false
-    holdsSnapshot = true
+    state.needsSnapshot = false
+    state.holdsSnapshot = true
   }
 
   package var hasLocalSnapshot: Bool { localSnapshot != nil }

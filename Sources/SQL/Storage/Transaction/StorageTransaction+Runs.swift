@@ -41,7 +41,7 @@ extension StorageTransaction {
     let first = runs.nextNumber
     runs.nextNumber += new.count
     runs.isUsed = true
-    mustCommit = true
+    state.mustCommit = true
     prefetched = []
     writeCount += 1
     for run in new where !run.isEmpty && !writtenTables.contains(run.table) { writtenTables.append(run.table) }

@@ -45,7 +45,7 @@ extension StorageTransaction {
 
   /// Locks a row and returns its latest version.
   package func lock(key: [UInt8], _ lock: SessionLock) throws -> [UInt8]? {
-    mustCommit = true
+    state.mustCommit = true
     session.charge(work: Self.rowWork)
     locksByRequest = false
     if let local = beginDirectLocks(), case .locked(let row) = local.lock(key, lock, in: slot) { return row }
@@ -69,7 +69,7 @@ extension StorageTransaction {
   )
     throws
   {
-    mustCommit = true
+    state.mustCommit = true
     guard !keys.isEmpty else { return }
     session.charge(work: Self.rowWork * keys.count)
     locksByRequest = false
@@ -111,7 +111,7 @@ extension StorageTransaction {
   /// Locks a row of the catalog, which must be unchanged. Returns true if that is done. Otherwise the next request takes the
   /// lock, and may throw `StaleCatalog`.
   package func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?) -> Bool {
-    mustCommit = true
+    state.mustCommit = true
     if mode == .keyShare, prefetched.contains(where: { $0.isDescriptor && $0.key == key && $0.row == row }) {
       return true
     }
@@ -122,7 +122,7 @@ extension StorageTransaction {
 
   /// Locks a table's schema key for a schema change. Throws 55P03.
   package func lockSchemaKey(of table: TableID, _ lock: SessionLock) throws {
-    mustCommit = true
+    state.mustCommit = true
     try execute([.lockSchemaKey(table, lock)])
   }
 
@@ -130,7 +130,7 @@ extension StorageTransaction {
 
   package func prefetch(_ wanted: Prefetch) throws {
     guard !wanted.isEmpty else { return }
-    mustCommit = true
+    state.mustCommit = true
     _ = try execute([], prefetching: wanted)
   }
 

@@ -42,62 +42,71 @@ package protocol StorageSession: WorkCounter {
 ///
 /// Invariant: if a deferred call fails, the transaction can only be rolled back.
 package final class StorageTransaction {
-  private enum State {
+  fileprivate enum Status {
     case usable
     case rolledBack
     /// A deferred call has failed.
     indirect case failed(SQLError)
   }
 
+  /// The values of one transaction, which `reset` replaces. It has no methods, so no access to it lasts while the session waits.
+  struct State {
+    let isolation: Isolation
+    /// Whether the next read takes a new snapshot.
+    var needsSnapshot = false
+    /// Whether the node protects a local snapshot for this slot, which it does until the slot is rolled back.
+    var holdsSnapshot = false
+    var readsNewSnapshots = false
+    var hasExportedSnapshot = false
+    var mustCommit = false
+    var snapshot: Timestamp?
+    fileprivate var fixedSnapshot: Timestamp?
+    fileprivate var beginTimestamp: Timestamp?
+    fileprivate var commitTimestamp: Timestamp?
+    fileprivate var deferredBytes = 0
+    fileprivate var status = Status.usable
+  }
+
   package unowned(unsafe) let session: any StorageSession
   package let slot: SessionRequest.Slot
-  package private(set) var isolation: Isolation
-  /// Set once the node's transaction has begun. It is unique in the cluster. If a read committed transaction has begun with a
-  /// lock, it is only an ID, and may be older than commits that preceded the transaction.
-  package private(set) var beginTimestamp: Timestamp?
+  /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
+  package let outer: TransactionID?
+  var state: State
+
+  // The buffers of the transaction. Even replacing an empty one costs a call, so `reset` empties only those that were used.
+
   /// Writes and savepoints of statements that have already succeeded.
   private var deferred: [SessionCall] = []
-  private var deferredBytes = 0
-  /// Calls that must precede the current statement's next read.
+  var boundaries = WriteBoundaries()
+  var runs = StagedRuns()
+  /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
+  var writtenTables: [TableID] = []
+  /// The stored tables that a serializable transaction has read. Iterated only if followed by a sort.
+  package internal(set) var validatedTables: Set<TableID> = []
+
+  // The state of the current statement, which `forgetStatement` clears.
+
+  /// Calls that must precede the statement's next read.
   private var preconditions: [SessionCall] = []
-  var needsSnapshot = false
-  /// Set if the current statement reads at a local snapshot.
+  /// Set if the statement reads at a local snapshot.
   var localSnapshot: LocalSnapshot?
   /// Set until the first read, if that may get a local snapshot from the shard's leader.
   var leaderScope: ReadScope?
   /// The rows at the local snapshot that the leader has sent together with their index entries. Never iterated.
   var indexedRows: [[UInt8]: [UInt8]] = [:]
-  /// Whether the node protects a local snapshot for this slot, which it does until the slot is rolled back.
-  var holdsSnapshot = false
-  /// Whether the transaction may have locks or writes.
-  package internal(set) var mustCommit = false
-  /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
-  package let outer: TransactionID?
-  /// The timestamp of all reads, if the client has chosen one.
-  package var fixedSnapshot: Timestamp?
-  /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
-  package internal(set) var readsNewSnapshots = false
-  var hasExportedSnapshot = false
-  var boundaries = WriteBoundaries()
-  package private(set) var commitTimestamp: Timestamp?
-  private var state = State.usable
-  /// The timestamp of the last read, as of the last reply.
-  package internal(set) var snapshot: Timestamp?
-  /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
-  var writtenTables: [TableID] = []
-  /// The stored tables that a serializable transaction has read. Iterated only if followed by a sort.
-  package internal(set) var validatedTables: Set<TableID> = []
+  /// The rows that the statement has locked or read before it needs them.
+  var prefetched: [PrefetchedRow] = []
+  /// Notes the statement's reads.
+  package var footprint: ReadFootprint?
+
+  // These outlast a transaction.
+
   /// Increases with each call that can make the node store the transaction's buffer.
   var writeCount = 0
-  /// Numbers the entries of the `KeyChangeLog`. Only their order matters, so it is never reset.
+  /// Numbers the entries of the `KeyChangeLog`. Only their order matters.
   var keyChangeCount: UInt64 = 0
-  var runs = StagedRuns()
-  /// The rows that the current statement has locked or read before it needs them.
-  var prefetched: [PrefetchedRow] = []
   /// Whether the last row lock has needed a request, so that the next one probably will.
   package internal(set) var locksByRequest = false
-  /// Notes the reads of the current statement.
-  package var footprint: ReadFootprint?
 
   /// No client can use this name.
   private static let outerSavepoint = String(repeating: "s", count: TableLimits.nameBytesMax + 1)
@@ -109,7 +118,7 @@ package final class StorageTransaction {
     _ slot: SessionRequest.Slot, isolation: Isolation, within outer: TransactionID? = nil, _ session: any StorageSession
   ) {
     self.slot = slot
-    self.isolation = isolation
+    state = State(isolation: isolation)
     self.outer = outer
     self.session = session
   }
@@ -118,31 +127,36 @@ package final class StorageTransaction {
   package func reset(isolation: Isolation) {
     precondition(isResettable, "only a transaction of its own that has ended is reset")
     if self.isolation == .serializable { validatedTables = [] }
-    self.isolation = isolation
     if !deferred.isEmpty { deferred = [] }
-    deferredBytes = 0
-    if !preconditions.isEmpty { preconditions = [] }
-    needsSnapshot = false
-    forgetLocalSnapshot()
-    holdsSnapshot = false
-    mustCommit = false
-    fixedSnapshot = nil
-    readsNewSnapshots = false
-    hasExportedSnapshot = false
     if boundaries.lastCommand != 0 { boundaries = WriteBoundaries() }
-    commitTimestamp = nil
-    state = .usable
-    if !prefetched.isEmpty { prefetched = [] }
-    snapshot = nil
     if runs.isUsed { runs = StagedRuns() }
     if !writtenTables.isEmpty { writtenTables.removeAll(keepingCapacity: writtenTables.count <= Self.reusedTablesMax) }
-    footprint = nil
+    forgetStatement()
+    state = State(isolation: isolation)
   }
 
-  private var isUsable: Bool { if case .usable = state { true } else { false } }
+  package var isolation: Isolation { state.isolation }
+  /// Set once the node's transaction has begun. It is unique in the cluster. If a read committed transaction has begun with a
+  /// lock, it is only an ID, and may be older than commits that preceded the transaction.
+  package var beginTimestamp: Timestamp? { state.beginTimestamp }
+  package var commitTimestamp: Timestamp? { state.commitTimestamp }
+  /// The timestamp of the last read, as of the last reply.
+  package var snapshot: Timestamp? { state.snapshot }
+  /// Whether the transaction may have locks or writes.
+  package var mustCommit: Bool { state.mustCommit }
+  /// Whether each statement takes a new snapshot, although the transaction's level keeps the first.
+  package var readsNewSnapshots: Bool { state.readsNewSnapshots }
+
+  /// The timestamp of all reads, if the client has chosen one.
+  package var fixedSnapshot: Timestamp? {
+    get { state.fixedSnapshot }
+    set { state.fixedSnapshot = newValue }
+  }
+
+  private var isUsable: Bool { if case .usable = state.status { true } else { false } }
 
   private func checkUsable() throws {
-    switch state {
+    switch state.status {
     case .usable: break
     case .rolledBack: throw SQLError(.inFailedTransaction, "the transaction has been rolled back")
     case .failed(let error): throw error
@@ -172,8 +186,12 @@ package final class StorageTransaction {
 
   /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
   package func beginStatement() {
-    needsSnapshot = isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots
+    state.needsSnapshot = isolation == .readCommitted && fixedSnapshot == nil || readsNewSnapshots
     if boundaries.command != 0 { boundaries.endCommand() }
+    forgetStatement()
+  }
+
+  @inline(__always) private func forgetStatement() {
     if !preconditions.isEmpty { preconditions = [] }
     forgetLocalSnapshot()
     if !prefetched.isEmpty { prefetched = [] }
@@ -182,12 +200,13 @@ package final class StorageTransaction {
 
   /// At read committed, lets garbage collection pass the snapshots so far. The next read takes a new one.
   package func releaseSnapshot() {
-    guard beginTimestamp != nil || holdsSnapshot, isolation == .readCommitted, outer == nil, fixedSnapshot == nil else {
+    guard beginTimestamp != nil || state.holdsSnapshot, isolation == .readCommitted, outer == nil, fixedSnapshot == nil
+    else {
       return
     }
-    needsSnapshot = true
+    state.needsSnapshot = true
     forgetLocalSnapshot()
-    guard !hasExportedSnapshot else { return }
+    guard !state.hasExportedSnapshot else { return }
     if let local = session.local { return local.releaseSnapshot(in: slot) }
     _ = session.send(SessionRequest(slot, [.releaseSnapshot]))
   }
@@ -200,7 +219,7 @@ package final class StorageTransaction {
 
   /// Takes the statement's snapshot now, unless a read already has.
   package func takeSnapshot() throws {
-    guard exchange(&needsSnapshot, with: false) else { return }
+    guard exchange(&state.needsSnapshot, with: false) else { return }
     deferred.append(.takeSnapshot)
     try execute([])
   }
@@ -208,9 +227,9 @@ package final class StorageTransaction {
   /// Makes the statements in `body` see everything that has committed, at any isolation level.
   package func withNewSnapshots<Result>(_ body: () throws -> Result) rethrows -> Result {
     guard isolation != .readCommitted, let beginTimestamp else { return try body() }
-    readsNewSnapshots = true
+    state.readsNewSnapshots = true
     defer {
-      readsNewSnapshots = false
+      state.readsNewSnapshots = false
       use(snapshot: fixedSnapshot ?? beginTimestamp)
     }
     return try body()
@@ -221,7 +240,7 @@ package final class StorageTransaction {
   package func expect(_ key: [UInt8], row: [UInt8]?, _ read: SessionRead) {
     if hasRow(key, equalTo: row, read) { return }
     preconditions.append(.expect(key, row: row, read))
-    if case .locked = read { mustCommit = true }
+    if case .locked = read { state.mustCommit = true }
   }
 
   /// The handle for direct writes. Nil if the session is not on the lane, or deferred calls have to come first.
@@ -246,14 +265,14 @@ package final class StorageTransaction {
   }
 
   private func noteBeginWithoutSnapshot(_ id: Timestamp) {
-    beginTimestamp = id
-    if localSnapshot == nil { needsSnapshot = true }
+    state.beginTimestamp = id
+    if localSnapshot == nil { state.needsSnapshot = true }
   }
 
   package func addDeferred(_ call: SessionCall, bytes: Int = 256) throws {
     deferred.append(call)
-    deferredBytes += bytes
-    if deferredBytes > Self.deferredBytesMax { try execute([]) }
+    state.deferredBytes += bytes
+    if state.deferredBytes > Self.deferredBytesMax { try execute([]) }
   }
 
   /// Executes a call that `LocalWrites.apply` accepts, now or with the next request.
@@ -299,7 +318,7 @@ package final class StorageTransaction {
     // A transaction's first snapshot comes with its begin.
     let isFresh = beginTimestamp == nil && outer == nil
     let refreshes =
-      needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
+      state.needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
     let prefix = essential + (refreshes && !isFresh ? [.takeSnapshot] : []) + preconditions
     var request = SessionRequest(slot, prefix + calls)
     request.command = boundaries.command
@@ -308,24 +327,24 @@ package final class StorageTransaction {
       switch (call, result) {
       case (.beginWithoutSnapshot, .began(let id)): noteBeginWithoutSnapshot(id)
       case (_, .began(let timestamp)):
-        beginTimestamp = timestamp
-        snapshot = timestamp
-      case (_, .snapshot(let timestamp)), (.useSnapshot(let timestamp), _): snapshot = timestamp
+        state.beginTimestamp = timestamp
+        state.snapshot = timestamp
+      case (_, .snapshot(let timestamp)), (.useSnapshot(let timestamp), _): state.snapshot = timestamp
       default: break
       }
     }
     footprint?.add(calls, at: snapshot)
     if let localSnapshot, !calls.isEmpty { footprint?.add(localSnapshot) }
     deferred = []
-    deferredBytes = 0
+    state.deferredBytes = 0
     if reply.results.count >= prefix.count {
-      if refreshes { needsSnapshot = false }
+      if refreshes { state.needsSnapshot = false }
       preconditions = []
       if isolation == .serializable { noteValidatedReads(calls) }
     }
     guard let cause = reply.failure else { return Array(reply.results.dropFirst(prefix.count)) }
     let error = session.error(for: cause)
-    if reply.results.count < essential.count { state = .failed(SQLError(error)) }
+    if reply.results.count < essential.count { state.status = .failed(SQLError(error)) }
     throw error
   }
 
@@ -342,7 +361,7 @@ package final class StorageTransaction {
   }
 
   package func inspect(_ keys: [[UInt8]], _ read: SessionRead) throws -> [RowState] {
-    if case .locked = read { mustCommit = true }
+    if case .locked = read { state.mustCommit = true }
     return try divided(keys, { .inspect($0, read) }) { $0.states }
   }
 
@@ -374,7 +393,7 @@ package final class StorageTransaction {
   /// Makes `commit` merely release the locks, which needs no Raft command. The transaction must not have written.
   package func abandonLocks() {
     precondition(!hasWritten, "a transaction that abandons its locks has no writes")
-    mustCommit = false
+    state.mustCommit = false
   }
 
   /// Throws 40003 if the outcome is unknown. After any other error, the transaction was rolled back.
@@ -394,8 +413,8 @@ package final class StorageTransaction {
       if let failure = reply.failure { throw session.error(for: failure) }
       results = reply.results
     }
-    if case .committed(let timestamp) = results[0] { commitTimestamp = timestamp }
-    beginTimestamp = nil
+    if case .committed(let timestamp) = results[0] { state.commitTimestamp = timestamp }
+    state.beginTimestamp = nil
   }
 
   /// Ends the transaction as `SessionCall.commitOnce` does. `setAnchor` must have been called.
@@ -405,23 +424,23 @@ package final class StorageTransaction {
     guard case .recorded(let recorded) = try execute([.commitOnce(write, result)])[0] else {
       preconditionFailure("the call returns the recorded result")
     }
-    if case .batch = result { beginTimestamp = nil } else { rollBack() }
+    if case .batch = result { state.beginTimestamp = nil } else { rollBack() }
     return recorded
   }
 
   package func rollBack() {
-    if beginTimestamp.take() != nil {
+    if state.beginTimestamp.take() != nil {
       if outer != nil {
         let name = Self.outerSavepoint
         _ = session.send(SessionRequest(slot, [.rollBackTo(savepoint: name), .release(savepoint: name)]))
       }
       session.rollBack(slot)
-    } else if holdsSnapshot {
+    } else if state.holdsSnapshot {
       session.rollBack(slot)
     }
-    holdsSnapshot = false
+    state.holdsSnapshot = false
     forgetLocalSnapshot()
-    if isUsable { state = .rolledBack }
+    if isUsable { state.status = .rolledBack }
   }
 }
 
