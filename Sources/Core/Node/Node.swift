@@ -82,6 +82,8 @@ package final class Node {
   let liveness: Liveness
   let renderer: ReplyRenderer
   let router: RequestRouter
+  let rerouter: Rerouter
+  let terminator: RequestTerminator
   let raftDriver: RaftDriver
   let lockDrain: LockDrain
   let leadership: LeadershipTransfer
@@ -146,6 +148,8 @@ package final class Node {
     liveness = Liveness(lane: lane, peerSet: peerSet)
     renderer = ReplyRenderer(lane: lane, replicaSet: replicaSet, peerSet: peerSet)
     router = RequestRouter(lane: lane, replicaSet: replicaSet, peerSet: peerSet, renderer: renderer)
+    rerouter = Rerouter(lane: lane, peerSet: peerSet, router: router)
+    terminator = RequestTerminator(lane: lane, replicaSet: replicaSet, renderer: renderer, router: router)
     raftDriver = RaftDriver(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet,
       catalogCommitted: opened.shards.catalogCommitted)
@@ -235,13 +239,14 @@ package final class Node {
       placementAdvisor: placementAdvisor)
     sharedShards = SharedShards(lane: lane, replicaSet: replicaSet, router: router, raftDriver: raftDriver)
     lifecycle = ShardLifecycle(
-      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, raftDriver: raftDriver,
-      applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer, spaceManager: spaceManager,
-      repair: repair, jobRunner: jobRunner, sharedShards: sharedShards, logs: opened.shards.logs)
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, rerouter: rerouter,
+      raftDriver: raftDriver, applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer,
+      spaceManager: spaceManager, repair: repair, jobRunner: jobRunner, sharedShards: sharedShards,
+      logs: opened.shards.logs)
     tableDropper = TableDropper(lane: lane, renderer: renderer, router: router, proposer: proposer)
     reporter = ShardReporter(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
-      peerSet: peerSet, router: router, leadership: leadership, lifecycle: lifecycle,
+      peerSet: peerSet, router: router, rerouter: rerouter, leadership: leadership, lifecycle: lifecycle,
       detachPolicy: DetachPolicy(
         lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity, peerSet: peerSet))
     membership = Membership(
@@ -267,11 +272,11 @@ package final class Node {
         participant: transactions.participant, lockDrain: lockDrain))
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
-      raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,
-      salvager: salvager, snapshotReceiver: snapshotReceiver, consistencyChecker: consistencyChecker,
-      upgrades: upgrades,
-      lifecycle: lifecycle, reporter: reporter, quorumRecovery: quorumRecovery, statusCollector: statusCollector,
-      diagnostics: diagnostics, transactions: transactions, changeSurvey: feeds.survey, linkWorkers: linkRunner.workers)
+      rerouter: rerouter, raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender,
+      checkpointer: checkpointer, salvager: salvager, snapshotReceiver: snapshotReceiver,
+      consistencyChecker: consistencyChecker, upgrades: upgrades, lifecycle: lifecycle, reporter: reporter,
+      quorumRecovery: quorumRecovery, statusCollector: statusCollector, diagnostics: diagnostics,
+      transactions: transactions, changeSurvey: feeds.survey, linkWorkers: linkRunner.workers)
     lane.connect(self)
   }
 
@@ -389,7 +394,7 @@ package final class Node {
 
   private func tick() {
     if lane.now >= diagnostics.dueAt { diagnostics.expire() }
-    router.expireRequests(isStaging: proposer.isStaging)
+    terminator.expireRequests(isStaging: proposer.isStaging)
     statusCollector.expireStatusRounds()
     guard lane.fault == nil else { return }
     if lane.now >= lane.journal.nextDeadline { raftDriver.journalStep(.tick) }
@@ -495,7 +500,7 @@ package final class Node {
   private func close() {
     guard !lane.isClosing else { return }
     lane.beginClosing()
-    router.finishAllAtClose()
+    terminator.finishAllAtClose()
     sessions.finishAll()
     fencing.writeSoon()
     raftDriver.journalStep(.shutdown)
@@ -578,7 +583,7 @@ package final class Node {
 
 extension Node: NodeHooks {
   func failed(_ text: String) {
-    router.finishAllAfterFault(text)
+    terminator.finishAllAfterFault(text)
     sessions.finishAll()
     peerSet.clearOutboxes()
   }
@@ -728,7 +733,7 @@ extension Node: NodeHooks {
       lane.effects.notices.append(.leaderChanged(replica.shard, leader?.node, term))
       if leader != nil { router.tableGotLeader(replica) }
       if let leader {
-        router.leaderChanged(replica, to: leader.node)
+        rerouter.leaderChanged(replica, to: leader.node)
       } else if replica.isRemovedWithoutLeader {
         router.leaderUnknownAfterRemoval(replica)
       }
@@ -751,7 +756,7 @@ extension Node: NodeHooks {
     transactions.participant.lostLeadership(replica)
     lockDrain.cancel(replica)
     proposer.rerouteBatched(of: replica)
-    router.rerouteStuck(at: replica)
+    rerouter.rerouteStuck(at: replica)
   }
 
   /// Handles the outcome of an internal command.

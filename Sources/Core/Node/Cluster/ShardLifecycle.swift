@@ -33,6 +33,7 @@ final class ShardLifecycle {
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
   private let router: RequestRouter
+  private let rerouter: Rerouter
   private let raftDriver: RaftDriver
   private let applier: Applier
   private let snapshotSender: SnapshotSender
@@ -52,9 +53,10 @@ final class ShardLifecycle {
   private var shardsSeen: UInt64 = 0
 
   init(
-    lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, router: RequestRouter, raftDriver: RaftDriver,
-    applier: Applier, snapshotSender: SnapshotSender, checkpointer: Checkpointer, spaceManager: SpaceManager,
-    repair: ReplicaRepair, jobRunner: JobRunner, sharedShards: SharedShards, logs: [ShardID: RecoveredShard]
+    lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, router: RequestRouter, rerouter: Rerouter,
+    raftDriver: RaftDriver, applier: Applier, snapshotSender: SnapshotSender, checkpointer: Checkpointer,
+    spaceManager: SpaceManager, repair: ReplicaRepair, jobRunner: JobRunner, sharedShards: SharedShards,
+    logs: [ShardID: RecoveredShard]
   ) {
     self.lane = lane
     store = lane.store
@@ -62,6 +64,7 @@ final class ShardLifecycle {
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.router = router
+    self.rerouter = rerouter
     self.raftDriver = raftDriver
     self.applier = applier
     self.snapshotSender = snapshotSender
@@ -163,7 +166,7 @@ final class ShardLifecycle {
     checkpointer.noteGone(replica.shard)
     let why = "The shard was dropped or merged after the request had reached its leader."
     for handle in router.requests.handles(where: { $0.shard == replica.shard }) {
-      guard let request = router.requests[handle], !router.maybeResend(handle, request) else { continue }
+      guard let request = router.requests[handle], !rerouter.maybeResend(handle, request) else { continue }
       if case .gathering = request.stage { continue }
       if request.stage.mayHaveExecuted(write: request.operation.isWrite) {
         router.finish(handle, Reply(.outcomeUnknown(why)))

@@ -29,6 +29,7 @@ final class ShardReporter {
   private let activity: ShardActivity
   private let peerSet: PeerSet
   private let router: RequestRouter
+  private let rerouter: Rerouter
   private let leadership: LeadershipTransfer
   private let lifecycle: ShardLifecycle
   private let detachPolicy: DetachPolicy
@@ -37,8 +38,8 @@ final class ShardReporter {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity,
-    peerSet: PeerSet, router: RequestRouter, leadership: LeadershipTransfer, lifecycle: ShardLifecycle,
-    detachPolicy: DetachPolicy
+    peerSet: PeerSet, router: RequestRouter, rerouter: Rerouter, leadership: LeadershipTransfer,
+    lifecycle: ShardLifecycle, detachPolicy: DetachPolicy
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -47,6 +48,7 @@ final class ShardReporter {
     self.activity = activity
     self.peerSet = peerSet
     self.router = router
+    self.rerouter = rerouter
     self.leadership = leadership
     self.lifecycle = lifecycle
     self.detachPolicy = detachPolicy
@@ -156,7 +158,7 @@ final class ShardReporter {
       })
     for replica in led where wanted.contains(replica.shard) {
       router.tableGotLeader(replica)
-      router.leaderChanged(replica, to: node)
+      rerouter.leaderChanged(replica, to: node)
     }
   }
 

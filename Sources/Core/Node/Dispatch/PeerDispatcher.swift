@@ -13,6 +13,7 @@ final class PeerDispatcher {
   private let peerSet: PeerSet
   private let fencing: DiskFencing
   private let router: RequestRouter
+  private let rerouter: Rerouter
   let forwardAudit: ForwardAudit
   private let raftDriver: RaftDriver
   private let timestamps: TimestampClient
@@ -33,12 +34,11 @@ final class PeerDispatcher {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, fencing: DiskFencing,
-    router: RequestRouter, raftDriver: RaftDriver, timestamps: TimestampClient, snapshotSender: SnapshotSender,
-    checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
+    router: RequestRouter, rerouter: Rerouter, raftDriver: RaftDriver, timestamps: TimestampClient,
+    snapshotSender: SnapshotSender, checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
     consistencyChecker: ConsistencyChecker, upgrades: UpgradeService, lifecycle: ShardLifecycle,
-    reporter: ShardReporter,
-    quorumRecovery: QuorumRecovery, statusCollector: StatusCollector, diagnostics: DiagnosticRelay,
-    transactions: Transactions, changeSurvey: ChangeSurvey, linkWorkers: LinkWorkers
+    reporter: ShardReporter, quorumRecovery: QuorumRecovery, statusCollector: StatusCollector,
+    diagnostics: DiagnosticRelay, transactions: Transactions, changeSurvey: ChangeSurvey, linkWorkers: LinkWorkers
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -46,7 +46,8 @@ final class PeerDispatcher {
     self.peerSet = peerSet
     self.fencing = fencing
     self.router = router
-    forwardAudit = ForwardAudit(lane: lane, peerSet: peerSet, router: router)
+    self.rerouter = rerouter
+    forwardAudit = ForwardAudit(lane: lane, peerSet: peerSet, router: router, rerouter: rerouter)
     self.raftDriver = raftDriver
     self.timestamps = timestamps
     self.snapshotSender = snapshotSender
@@ -77,7 +78,7 @@ final class PeerDispatcher {
   func linkClosed(_ node: NodeID) {
     guard peerSet.markClosed(node) else { return }
     checkpointer.peerLost(node)
-    router.abandonForwards(to: node)
+    rerouter.abandonForwards(to: node)
     statusCollector.statusPeerLost(node)
     diagnostics.peerLost(node)
     raftDriver.notifyGroups(of: node) { .unreachable($0) }
@@ -209,7 +210,8 @@ final class PeerDispatcher {
   ) {
     let origin = Origin.peer(node, id: id)
     guard let replica = replicaSet.replica(shard),
-      replica.isLeader || lane.fault != nil || operation.isTransactionCall || router.relays(operation, of: node)
+      replica.isLeader || lane.fault != nil || operation.isTransactionCall
+        || router.oracleRoute.relays(operation, of: node)
     else {
       return peerSet.send(.forwardReply(id: id, .notLeader(replicaSet.replica(shard)?.leader)), to: node)
     }

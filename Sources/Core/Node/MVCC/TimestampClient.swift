@@ -182,7 +182,7 @@ final class TimestampClient {
   /// Resends an overdue request through another peer. Called once per heartbeat interval. Any of the replies is valid,
   /// because all were produced after the request was first sent.
   func retryThroughPeer() {
-    router.expireDetour()
+    router.oracleRoute.expireDetour()
     guard pending.isInFlight, !system.isLeader, lane.now - pending.sentAt >= lane.settings.raft.electionTimeoutMin
     else {
       return

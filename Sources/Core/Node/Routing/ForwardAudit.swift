@@ -19,6 +19,7 @@ final class ForwardAudit {
   private let lane: Lane
   private let peerSet: PeerSet
   private let router: RequestRouter
+  private let rerouter: Rerouter
 
   /// The requests that were forwarded at the time of the last round, and have had no reply since. Never iterated.
   private var watched: [RequestHandle: (target: NodeID, state: State)] = [:]
@@ -26,10 +27,11 @@ final class ForwardAudit {
 
   private static let interval = Nanoseconds.milliseconds(500)
 
-  init(lane: Lane, peerSet: PeerSet, router: RequestRouter) {
+  init(lane: Lane, peerSet: PeerSet, router: RequestRouter, rerouter: Rerouter) {
     self.lane = lane
     self.peerSet = peerSet
     self.router = router
+    self.rerouter = rerouter
   }
 
   /// Runs a round if one is due. Call it with the node heartbeats, so that it needs no timer.
@@ -48,7 +50,7 @@ final class ForwardAudit {
         questions[target, default: []].append(handle.rawValue)
       case .missing:
         lane.statistics.forwardsLost += 1
-        router.abandonForwards(to: target, only: [handle])
+        rerouter.abandonForwards(to: target, only: [handle])
       }
     }
     for peer in peerSet.peers {

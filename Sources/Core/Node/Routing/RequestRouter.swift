@@ -6,7 +6,8 @@ import FSTables
 
 // Requests are accepted, routed and finished here. A request is in the table exactly while its reply is awaited.
 
-/// Holds every pending request, sends it to its shard's leader, and delivers its reply.
+/// Holds every pending request, sends it to its shard's leader, and delivers its reply. `Rerouter` and `RequestTerminator`
+/// handle the requests that cannot complete in this way.
 ///
 /// Invariants:
 /// - A request is in the table exactly until it gets its one reply.
@@ -19,17 +20,13 @@ final class RequestRouter {
   private let peerSet: PeerSet
   private let renderer: ReplyRenderer
   private let tracer: Tracer
+  let oracleRoute: OracleRoute
 
   private(set) var requests: RequestTable
   private(set) var wheel: DeadlineWheel
   private(set) var routing = Routing()
   /// The size of this turn's replies.
   private(set) var replyBytes = 0
-  /// The peer that relays timestamp requests, and when the direct route is tried again.
-  private var detour: NodeID?
-  private var directAt = Instant.zero
-  /// The number of detours so far, for rotating through the peers.
-  private var detours = 0
 
   init(lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, renderer: ReplyRenderer) {
     self.lane = lane
@@ -38,6 +35,7 @@ final class RequestRouter {
     self.replicaSet = replicaSet
     self.peerSet = peerSet
     self.renderer = renderer
+    oracleRoute = OracleRoute(lane: lane, peerSet: peerSet)
     // A node with a new data directory counts its boots from 1 again but may still receive replies to earlier requests,
     // so the incarnation is mixed in.
     requests = RequestTable(
@@ -52,7 +50,8 @@ final class RequestRouter {
     requests.setStage(stage, of: handle)
     if tracer.isActive { traceStage(of: handle) }
   }
-  func setPrepared(_ handle: RequestHandle) { requests.setPrepared(handle) }
+  func setPrepared(_ handle: RequestHandle, _ isPrepared: Bool = true) { requests.setPrepared(handle, isPrepared) }
+  func setResent(_ handle: RequestHandle) { requests.setResent(handle) }
   func setPartial(_ partial: PartialRead, of handle: RequestHandle) { requests.setPartial(partial, of: handle) }
   func takePartial(of handle: RequestHandle) -> PartialRead? { requests.takePartial(of: handle) }
 
@@ -69,17 +68,6 @@ final class RequestRouter {
 
   /// Restores the budget for reply bytes for the next turn.
   func resetReplyBytes() { replyBytes = 0 }
-
-  /// Ends every request, because the node has failed.
-  func finishAllAfterFault(_ text: String) {
-    for handle in requests.handles(where: { _ in true }) { finishAfterFault(handle, text) }
-  }
-
-  private func finishAfterFault(_ handle: RequestHandle, _ text: String) {
-    guard let request = requests[handle] else { return }
-    let executed = request.stage.mayHaveExecuted(write: request.operation.isWrite)
-    finish(handle, Reply(executed ? .outcomeUnknown("The node failed: \(text).") : .failed(text)))
-  }
 
   // MARK: - Routing
 
@@ -228,7 +216,7 @@ final class RequestRouter {
       return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
     }
     if system.isRemovedWithoutLeader, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
-    let relay = if case .timestamps = request.origin { oracleRelay } else { NodeID?.none }
+    let relay = if case .timestamps = request.origin { oracleRoute.relay } else { NodeID?.none }
     guard let leader = relay ?? replica.leader, leader != lane.settings.me.node, peerSet.isLinkOpen(leader) else {
       return setStage(.waitingForLeader, of: handle)
     }
@@ -338,36 +326,14 @@ final class RequestRouter {
   /// When a request may expire next. The wheel keeps the handles of finished requests, which need no wake-up.
   var nextDeadline: Instant { requests.count == 0 ? .never : wheel.nextDeadline }
 
-  /// Ends the requests whose deadline has passed. `isStaging` says whether a request has proposed only staged parts.
-  func expireRequests(isStaging: (RequestHandle, Replica?) -> Bool) {
-    for handle in wheel.expire(at: lane.now) {
-      guard let request = requests[handle] else { continue }
-      guard request.deadline <= lane.now else {
-        wheel.add(handle, deadline: request.deadline)
-        continue
-      }
-      // The table exists, although it has no leader yet.
-      if case .waitingForTable(let table) = request.stage {
-        finish(handle, renderer.created(table))
-        continue
-      }
-      lane.statistics.deadlinesMissed += 1
-      // A batched command is still proposed at the end of the turn.
-      let executed = request.stage == .batched || request.stage.mayHaveExecuted(write: request.operation.isWrite)
-      finish(
-        handle, Reply(expired(request, executed: executed && !isStaging(handle, replicaSet.replica(request.shard)))))
-    }
-  }
+  /// Returns the requests whose deadline may have passed. The caller finishes each, or calls `watchDeadline`.
+  @inline(__always) func takeDue() -> [RequestHandle] { wheel.expire(at: lane.now) }
 
-  private func expired(_ request: PendingRequest, executed: Bool) -> Problem {
-    if request.stage == .waitingForLeader { return .noQuorum }
-    if request.stage == .waitingForLock {
-      return Problem(
-        .deadlineExceeded,
-        "The request waited for a row that a transaction has locked, and was not executed. Retry it, or run "
-          + "`fscluster transactions` to find that transaction.")
-    }
-    return .deadlinePassed(executed: executed)
+  func watchDeadline(_ deadline: Instant, of handle: RequestHandle) { wheel.add(handle, deadline: deadline) }
+
+  func shortenDeadline(of handle: RequestHandle, to limit: Instant) {
+    requests.shorten(handle, to: limit)
+    watchDeadline(limit, of: handle)
   }
 
   func receivedForwardReply(id: UInt64, _ outcome: ForwardOutcome, from node: NodeID) {
@@ -381,52 +347,9 @@ final class RequestRouter {
     case .notLeader:
       guard target == node else { return }
       setStage(.waitingForLeader, of: handle)
-      if case .timestamps = request.origin, detour == node { detour = nil }
+      if case .timestamps = request.origin { oracleRoute.refused(by: node) }
       // Retry now if another leader is known, and otherwise when one becomes known.
       if let leader = replicaSet.replica(request.shard)?.leader, leader != node { route(handle) }
-    }
-  }
-
-  /// Handles the forwarded requests after a link has closed, or those that were `lost`. Reads and idempotent writes are
-  /// resent; other writes fail with an unknown outcome.
-  func abandonForwards(to node: NodeID, only lost: [RequestHandle]? = nil) {
-    for handle in lost ?? requests.handles(where: { $0.stage == .forwarded(node) }) {
-      guard let request = requests[handle], !maybeResend(handle, request) else { continue }
-      if request.operation.isWrite {
-        finish(handle, Reply(.outcomeUnknown("The connection to \(node) broke after the request was sent to it.")))
-      } else {
-        setStage(.waitingForLeader, of: handle)
-        route(handle)
-      }
-    }
-  }
-
-  /// Handles a change of leader. Reads are rerouted, and writes wait briefly for the old leader's reply. They do not
-  /// wait if the old leader has been silent for an election timeout, because it is then partitioned or paused.
-  func leaderChanged(_ replica: Replica, to leader: NodeID) {
-    if replica === system { detour = nil }
-    guard requests.count > 0 else { return }
-    routeWaiting(replica)
-    let handles = requests.handles { request in
-      if request.operation.isTransactionCall { return false }
-      if request.shard == replica.shard, case .forwarded(let node) = request.stage { return node != leader }
-      return false
-    }
-    for handle in handles {
-      guard let request = requests[handle], case .forwarded(let old) = request.stage, !maybeResend(handle, request)
-      else { continue }
-      guard request.operation.isWrite else {
-        route(handle)
-        continue
-      }
-      guard peerSet.isHeard(old) else {
-        let why = "\(old) stopped responding after the request was sent to it, and \(leader) is now the leader."
-        finish(handle, Reply(.outcomeUnknown(why)))
-        continue
-      }
-      let limit = lane.now + lane.settings.limits.forwardGrace
-      requests.shorten(handle, to: limit)
-      wheel.add(handle, deadline: limit)
     }
   }
 
@@ -530,73 +453,10 @@ final class RequestRouter {
 
   // MARK: - Changes of leader and detours to the oracle
 
-  /// Reroutes the requests that were waiting at a replica that no longer leads.
-  func rerouteStuck(at replica: Replica) {
-    guard requests.count > 0 else { return }
-    let stuck = requests.handles { request in
-      guard request.shard == replica.shard else { return false }
-      return switch request.stage {
-      case .waitingForRead, .waitingForApply, .waitingForPage, .waitingForTimestamp, .waitingForParts, .transferring,
-        .waitingForLock, .waitingForTurn:
-        true
-      default: false
-      }
-    }
-    for handle in stuck {
-      // The next leader has to redo the preparation.
-      requests.setPrepared(handle, false)
-      route(handle)
-    }
-  }
-
-  /// Resends a forwarded request whose reply may never arrive. Returns false if it has no idempotency key.
-  func maybeResend(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
-    guard case .idempotent = request.operation else { return false }
-    requests.setResent(handle)
-    setStage(.waitingForLeader, of: handle)
-    route(handle)
-    return true
-  }
-
-  /// Sends timestamp requests directly to the oracle again once a detour has lasted long enough.
-  func expireDetour() { if lane.now >= directAt, system.leader != nil { detour = nil } }
-
   /// Sends the pending timestamp request again through the next peer.
   func tryNextDetour() {
-    let candidates = peerSet.peers.map(\.node).filter { peerSet.isHeard($0) && $0 != detour ?? system.leader }
-    detours += 1
-    detour = candidates.isEmpty ? nil : candidates[detours % candidates.count]
-    directAt = lane.now + .seconds(10)
+    oracleRoute.takeNextDetour()
     for handle in requests.handles(where: { if case .timestamps = $0.origin { true } else { false } }) { route(handle) }
-  }
-
-  /// The peer that relays timestamp requests, or nil to send them directly. A node that has left the system shard no
-  /// longer learns its leader and needs a relay.
-  private var oracleRelay: NodeID? {
-    guard detour == nil, system.isRemovedWithoutLeader else { return detour }
-    return system.raft.successors.map(\.node).first(where: peerSet.isHeard)
-  }
-
-  /// Returns whether to relay a peer's request to the oracle. Relaying cannot loop, because a former leader only knows
-  /// of later leaders.
-  func relays(_ operation: Operation, of node: NodeID) -> Bool {
-    guard case .takeTimestamps = operation, let leader = system.leader else { return false }
-    return leader != node
-  }
-
-  /// Ends every request that needs a shard, because the node is closing.
-  func finishAllAtClose() {
-    for handle in requests.handles(where: { !$0.operation.isNodeLevel }) { finishAtClose(handle) }
-  }
-
-  private func finishAtClose(_ handle: RequestHandle) {
-    guard let request = requests[handle] else { return }
-    let executed = request.stage.mayHaveExecuted(write: request.operation.isWrite)
-    finish(
-      handle,
-      Reply(
-        executed
-          ? .outcomeUnknown("The node stopped.") : .draining(leader: replicaSet.replica(request.shard)?.leaderName)))
   }
 
   /// Finishes the requests that created a table in the shard, which is writable now that it has a leader.
