@@ -49,8 +49,8 @@ final class Lane {
   let budget: TurnBudget
   let tracer: Tracer
 
-  /// Not retained: the owner holds the lane and outlives every call into a component.
-  private unowned(unsafe) var owner: (any NodeHooks)?
+  /// Not retained: the receiver holds the lane and outlives every call into a component.
+  private unowned(unsafe) var receiver: (any NodeHooks)?
 
   init(_ opened: OpenedLane, boot: UInt64, now: Instant) {
     (settings, store, journal) = (opened.settings, opened.store, opened.journal)
@@ -62,11 +62,11 @@ final class Lane {
   }
 
   /// Sets the receiver of upward calls. Must be called once, before the first step.
-  func connect(_ owner: any NodeHooks) { self.owner = owner }
+  func connect(_ receiver: any NodeHooks) { self.receiver = receiver }
 
   @inline(__always) var hooks: any NodeHooks {
-    guard let owner else { preconditionFailure("the lane is connected before its first step") }
-    return owner
+    guard let receiver else { preconditionFailure("the lane is connected before its first step") }
+    return receiver
   }
 
   /// The system catalog, as of this node's applied state.

@@ -7,7 +7,7 @@ import FSTables
 
 /// The only way for a component to call a component above it.
 ///
-/// Every call is synchronous and may re-enter the caller. The owner of the components implements the protocol, and
+/// Every call is synchronous and may re-enter the caller. `HookDispatcher` implements the protocol, and
 /// `Lane.hooks` refers to it without retaining it.
 protocol NodeHooks: AnyObject {
   // MARK: From Lane and Liveness
