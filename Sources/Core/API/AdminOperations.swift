@@ -57,7 +57,7 @@ package struct ShardLayout: Equatable, Sendable {
   package var span: ShardSpan
   /// See `TableTotals.lastChild`.
   package var lastChild: ShardID?
-  /// Nil unless the shard has a tally, which requires cluster version 2.
+  /// Nil unless the shard has a tally.
   package var tally: TallyState?
 
   package init(_ machine: ShardMachine) {

@@ -37,7 +37,7 @@ package struct AdvisoryRequest: Sendable {
   }
 }
 
-/// A call about the replicated advisory locks of a session. It needs cluster version 2, but no transaction.
+/// A call about the replicated advisory locks of a session. It needs no transaction.
 package enum AdvisoryCall: Sendable {
   /// Takes a lock that the session does not hold. After a failure, the session still does not hold it.
   case acquire(AdvisoryRequest)

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSTables
 
-/// An operator's change of the settings for a failover (Docs/Decisions/0118). It needs cluster version 2.
+/// An operator's change of the settings for a failover (Docs/Decisions/0118).
 package enum FailoverChange: Equatable, Sendable {
   case enable(FailoverRecord)
   /// With `force`, a primary does not wait until its standby can no longer promote itself.

@@ -38,7 +38,7 @@ package struct LinkRequest: Equatable, Sendable {
     case after(Timestamp)
     /// Continues a round that did not fit into one response.
     case next(FeedCursor)
-    /// Asks for the size of the changes after `applied`. The primary must be at cluster version 2.
+    /// Asks for the size of the changes after `applied`.
     case backlog
   }
 

@@ -74,7 +74,7 @@ package enum Operation: Equatable, Sendable {
   indirect case linkCommand(LinkCommand, Term?)
   /// Asks the system shard's leader for the progress of a copy, and for the link's problem.
   case linkActivity
-  /// A request about the primary's lease. It needs cluster version 2.
+  /// A request about the primary's lease.
   indirect case lease(LeaseCall)
   /// A call about the cluster version.
   indirect case upgrade(UpgradeCall)

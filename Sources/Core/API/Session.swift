@@ -28,7 +28,7 @@ package enum SessionCall: Sendable {
   /// Makes later reads see everything that has committed by now. The result is `snapshot`.
   case takeSnapshot
   /// Asks a shard's leader for a local snapshot, which the slot then holds as in `LocalReads.takeLocalSnapshot`. It needs
-  /// cluster version 2, but no transaction. The result is `leaderSnapshot`, or `done` if that is not possible.
+  /// no transaction. The result is `leaderSnapshot`, or `done` if that is not possible.
   indirect case takeLeaderSnapshot(SnapshotRead)
   /// Makes later reads use this timestamp.
   case useSnapshot(Timestamp)
@@ -65,7 +65,7 @@ package enum SessionCall: Sendable {
   /// Stores the buffered writes as intents. The first of them chooses the shard that decides the commit.
   case storeWrites
   /// Queues runs, which the node then stores as intents without locks. They are numbered from `firstNumber` on, and have the
-  /// effect of writes at the time of the call. Later locks and reads of their tables wait for them. It requires cluster version 2.
+  /// effect of writes at the time of the call. Later locks and reads of their tables wait for them.
   indirect case stage([SortedRun], firstNumber: Int)
   /// Waits until all runs are finished, or else until the queue has space for more. The result is `runs`. A commit fails unless
   /// this call has reported the end of all runs.
@@ -73,13 +73,13 @@ package enum SessionCall: Sendable {
   /// Stops all other writers of a table, and drops the table if the transaction commits. A rollback to a savepoint cancels
   /// the drop, but keeps the lock.
   case lockTable(TableID)
-  /// Waits until no lane has a lease on a catalog's version, which the transaction has locked for update. It needs cluster
-  /// version 2, and must then precede every write of that row.
+  /// Waits until no lane has a lease on a catalog's version, which the transaction has locked for update. It must
+  /// precede every write of that row.
   case revokeLeases([UInt8])
   /// Locks a table's schema key, unless its shard has been lost. See `SchemaEpoch`.
   case lockSchemaKey(TableID, SessionLock)
   /// Waits until the transactions whose locks on a key now conflict with a mode have released them. It takes no lock, and delays no
-  /// other request. It requires cluster version 2.
+  /// other request.
   case awaitHolders([UInt8], LockMode)
   /// Raises the schema epoch in all shards of a table, after `lockSchemaKey`.
   case raiseSchemaEpoch(TableID)
@@ -100,7 +100,7 @@ package enum SessionCall: Sendable {
   case dropTable(String)
   /// Waits until the reply's directory has every change that was acknowledged before the call.
   case refreshDirectory
-  /// Takes or reads values of the sequence whose counter has this key. It requires cluster version 2. The result is `sequence`.
+  /// Takes or reads values of the sequence whose counter has this key. The result is `sequence`.
   indirect case sequence([UInt8], SequenceOperation)
   indirect case advisory(AdvisoryCall)
   /// Runs an operation of the API on the stored tables. The result is `reply`.
@@ -176,7 +176,7 @@ package struct SessionLock: Sendable {
   package var ignoresSnapshot: Bool
   /// If true, a row that exists is returned once its writer has ended, but may be left unlocked.
   package var skipsExisting = false
-  /// If set, the call fails with `locked` after this time in a row's queue. It requires cluster version 2.
+  /// If set, the call fails with `locked` after this time in a row's queue.
   package var timeoutMilliseconds: UInt16?
 
   package init(_ mode: LockMode, waits: Bool = true, ignoresSnapshot: Bool = false) {
@@ -195,8 +195,6 @@ package struct SessionRequest: Sendable {
     case main
     /// Commits independently of the main one, as sequences require.
     case autonomous
-    /// Holds one advisory lock that the session has acquired before cluster version 2.
-    case advisory(Int)
   }
 
   package var slot: Slot

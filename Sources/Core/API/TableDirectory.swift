@@ -14,7 +14,7 @@ package final class TableDirectory: Sendable {
   package let clusterVersion: ClusterVersion
   private let index: TableIndex
   private let retainedIDs: [TableID]
-  /// The tables that have left their colocation group's shard. Empty at cluster version 1. Never iterated.
+  /// The tables that have left their colocation group's shard. Never iterated.
   private let detached: Set<TableID>
 
   /// The lowest name after all those that start with `KeyValueTable.namePrefix`.
@@ -26,11 +26,11 @@ package final class TableDirectory: Sendable {
     clusterVersion = catalog.clusterVersion
     index = catalog.tableIndex
     retainedIDs = catalog.dropping + catalog.retained
-    detached = catalog.clusterVersion >= .second ? catalog.detachedTables : []
+    detached = catalog.detachedTables
   }
 
   /// Creates a directory without a node's catalog.
-  package init(generation: UInt64, tables: [Table], isStandby: Bool, clusterVersion: ClusterVersion = .first) {
+  package init(generation: UInt64, tables: [Table], isStandby: Bool, clusterVersion: ClusterVersion = .second) {
     self.generation = generation
     self.isStandby = isStandby
     self.clusterVersion = clusterVersion

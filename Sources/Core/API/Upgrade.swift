@@ -26,8 +26,11 @@ package struct VersionClaim: Equatable, Sendable {
   /// version was raised, so the higher one counts.
   package func conflict(withPeer peer: VersionClaim) -> String? {
     let version = max(finalized, peer.finalized)
+    // Neither binary starts in so old a cluster, so both nodes are new and have yet to learn the version.
+    if version < min(supported.oldest, peer.supported.oldest) { return nil }
     for (name, range) in [("the peer", peer.supported), ("this node", supported)] where !range.contains(version) {
-      return "the cluster is at version \(version), but the binary of \(name) supports \(range)"
+      let advice = version < range.oldest ? ". " + VersionRange.finalizeFirstAdvice : ""
+      return "the cluster is at version \(version), but the binary of \(name) supports \(range)\(advice)"
     }
     return nil
   }
@@ -35,12 +38,14 @@ package struct VersionClaim: Equatable, Sendable {
   /// Returns why the standby that makes this claim cannot follow a primary at `version`, or nil if it can.
   package func conflict(withPrimaryAt version: ClusterVersion) -> String? {
     if finalized < version {
-      return "The primary is at cluster version \(version), but the standby is at version \(finalized). "
-        + "Upgrade the standby's nodes, and run `fscluster upgrade finalize` there."
+      let advice =
+        finalized < VersionRange.release.oldest
+        ? VersionRange.finalizeFirstAdvice : "Upgrade the standby's nodes, and run `fscluster upgrade finalize` there"
+      return "The primary is at cluster version \(version), but the standby is at version \(finalized). \(advice)."
     }
     guard version < supported.oldest else { return nil }
     return "The primary is at cluster version \(version), but the standby's binary supports \(supported). "
-      + "Upgrade the primary, and run `fscluster upgrade finalize` there."
+      + "\(VersionRange.finalizeFirstAdvice)."
   }
 
   package func encode(into writer: inout ByteWriter) {

@@ -288,9 +288,6 @@ extension Node {
   /// Whether a call of a row API transaction is pending. A stopping node accepts them even after it has reported `drained`.
   package var hasTransactionCalls: Bool { !router.requests.handles { $0.operation.isTransactionCall }.isEmpty }
 
-  /// The cluster version. Unlike the catalog's, it does not fall back while the node replays its log.
-  package var finalizedVersion: ClusterVersion { versionGuard.claim.finalized }
-
   /// Whether this node and the nodes that it hears are a majority of the system shard's voters.
   package var hearsQuorum: Bool {
     let voters = lane.system.raft.configuration.voters

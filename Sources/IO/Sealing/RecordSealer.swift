@@ -11,9 +11,8 @@ package struct RecordSealer: Sendable {
   private static let idBytes = 4
   private static let headerBytes = idBytes + FileKey.saltBytes
 
-  /// Unless it `seals`, the result only opens records.
-  package init(_ keyring: Keyring, seals: Bool) {
-    active = seals ? keyring.active : nil
+  package init(_ keyring: Keyring) {
+    active = keyring.active
     keys = Dictionary(zip(keyring.table.keys.map(\.id), keyring.secrets)) { _, last in last }
   }
 

@@ -85,9 +85,8 @@ struct Traits {
   var idempotencyTime = Nanoseconds.seconds(3600)
   /// Whether one machine's memory corrupts received data.
   var hasBadMemory = false
-  /// From this time on, a node that opens a link learns that the cluster is at `finalVersion`. Until then it is at version 1.
+  /// From this time on, a node that opens a link learns that the cluster is at version 3. Until then it is at version 2.
   var finalizedAt = Instant.zero
-  var finalVersion = ClusterVersion.third
 
   /// Returns whether the client routes its own requests, as the Swift client does.
   func routesItself(_ client: Int) -> Bool { hasIdempotencyKeys && client == 3 }
@@ -131,7 +130,6 @@ struct Traits {
     if hasPlacement, seed % 29 < 8 { keys = 150 }
     if !options.standby, seed % 83 % 8 == 3 { finalizedAt = .never }
     if !options.standby, seed % 83 % 8 == 6 { finalizedAt = .zero + .seconds(5) }
-    if !options.standby, seed % 83 % 8 == 5 { finalVersion = .second }
     // The standby is compared with the primary's past.
     if options.standby { historyRetention = .seconds(30) }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }

@@ -31,23 +31,20 @@ extension Cluster {
     guard VersionRange.installed.contains(version) else {
       throw .usage(
         "the cluster is at version \(version), but this release supports \(VersionRange.installed)",
-        next: "Install the release that the cluster's nodes run.")
+        next: version < VersionRange.installed.oldest
+          ? "\(VersionRange.finalizeFirstAdvice)." : "Install the release that the cluster's nodes run.")
     }
     return version
   }
 
-  /// Throws unless both this program and the cluster can hold the data of a backup that was taken at `version`.
+  /// Throws unless both this program and the cluster can hold the data of a backup that was taken at `version`. Backups of all
+  /// earlier versions remain readable.
   package func checkRestore(from version: ClusterVersion) throws(CommandError) {
     let current = try supportedClusterVersion()
     guard version <= current else {
       throw .usage(
         "the backup was taken at cluster version \(version), but the cluster is at version \(current)",
         next: "Upgrade the cluster, and run `fscluster upgrade finalize`.")
-    }
-    guard version >= VersionRange.installed.oldest else {
-      throw .usage(
-        "the backup was taken at cluster version \(version), but this release supports \(VersionRange.installed)",
-        next: "Restore it with an earlier release, and then upgrade that cluster.")
     }
   }
 }

@@ -25,7 +25,7 @@ package enum NewDataDirectory {
     try FileSystem.replace(path + "/LOCK", with: [])
     try DirectoryVolume(path).addLane(LaneID(0), pages: pages)
     // The first leader copies the version to the catalog. A node that joins learns it from its peers.
-    if initialVoters.isKnown, VersionRange.installed.newest > .first {
+    if initialVoters.isKnown {
       try FileSystem.replace(path + "/peers", with: PeerMemory.initialFile(at: VersionRange.installed.newest))
     }
   }

@@ -22,6 +22,7 @@ final class Machine {
       clusterName: "budgets", clusterID: Trio.clusterID, node: identity.node,
       addresses: initialVoters.voters.map { (node: $0.node, address: "\($0.node):7100") }, version: "0",
       seed: UInt64(identity.node.rawValue))
+    settings.supportedVersions = .readable
     settings.historyRetention = retention
     node = mustSucceed("a fresh lane opens") { () throws(OpenError) in
       try Node.open(

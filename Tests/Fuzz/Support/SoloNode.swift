@@ -30,6 +30,7 @@ final class SoloNode {
     limits.memory = FramePool.memory
     var settings = NodeSettings(
       clusterName: "fuzz", clusterID: "00", node: NodeID(1), addresses: SoloNode.addresses, version: "0", seed: 1)
+    settings.supportedVersions = .readable
     settings.placement.minimizeLoadThresholds()
     settings.placement.splitBytes = 1
     do throws(OpenError) {

@@ -74,11 +74,6 @@ import Testing
     for name in ["cluster_version", "clients_authority"] { fields[name] = nil }
     fields["token"] = try witness.token()
     fields["max_data_loss"] = "1h"
-    for cluster in clusters.reversed() {
-      let client = try await Observed(
-        .init(endpoints: cluster.endpoints, authority: cluster.authority, identity: .token(try cluster.token())))
-      _ = try await client.store.send("finalize", ClientRequest(.post, "/v1/upgrade/finalize", isSafeToRetry: true))
-    }
     for cluster in clusters { try await call(.post, "/witness", Array(JSONEncoder().encode(fields)), at: cluster) }
     for cluster in clusters {
       try await eventually {

@@ -90,7 +90,6 @@ import Testing
   }
 
   @Test func expiredAuditRecordsArePrunedExceptForTheLast() throws {
-    #expect(MemoryNode(isFinalized: false).run("alter system set audit_retention = '2d'") == ["ERROR 55000"])
     #expect(node.run("alter system set audit_retention = 90") == ["ERROR 22023"])
     node.run(["alter system set audit_log = on", "create role ann"])
     try prune(afterDays: 1_000)

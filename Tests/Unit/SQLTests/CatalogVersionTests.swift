@@ -144,8 +144,8 @@ import Testing
     #expect(try load(from: known.stored, node).tables.map(\.name) == ["b", "c"])
   }
 
-  @Test(arguments: [true, false]) func theLogWaitsForClusterVersion2(isFinalized: Bool) throws {
-    let node = MemoryNode(isFinalized: isFinalized)
+  @Test func theLogListsTheRowsThatAVersionHasChanged() throws {
+    let node = MemoryNode()
     node.run("create table t (); analyze t")
     let table = try #require(CatalogTable(.standard, in: node.directory))
     let version = CatalogVersion(row: try load(from: .empty, node).stored.version)
@@ -154,7 +154,7 @@ import Testing
     }
     let escaped = version.text.map { $0 == "/" ? #"\/"# : String($0) }.joined()
     let entry = #"{"from":"","objects":[16384],"statistics":[16384],"to":"\#(escaped)"}"#
-    #expect(version.number == (isFinalized ? 1 : nil))
-    #expect(log == (isFinalized ? [entry] : []))
+    #expect(version.number == 1)
+    #expect(log == [entry])
   }
 }

@@ -16,22 +16,8 @@ import Testing
     #expect(node.run(statement).last == "ERROR 0A000")
   }
 
-  @Test(arguments: [
-    "create table n (a text default unistr('a'))", "create table n (a numeric check (gcd(a, 2) = 1))",
-    "create index on t (unistr(a))", "create view n as select textcat(a, a) from t",
-    "create view n as select word from pg_get_keywords()",
-  ])
-  func aFunctionThatThePreviousReleaseLacksWaitsForClusterVersion2(statement: String) {
-    for isFinalized in [false, true] {
-      let node = MemoryNode(isFinalized: isFinalized)
-      node.run("create table t (a text default lower('A'))")
-      #expect((node.run(statement).last == "ERROR 55000") != isFinalized)
-    }
-  }
-
   @Test func nullIfKeepsItsOldTypeInDefinitionsBeforeClusterVersion3() {
     let node = MemoryNode(isFinalized: false)
-    node.raiseClusterVersion(to: .second)
     node.run("create table t (a smallint check (100 / nullif(a, 0) > 0)); create index on t (nullif(a, 0))")
     node.run("create view old as select nullif(a, 0) n from t; insert into t values (1)")
     node.raiseClusterVersion(to: .third)
@@ -46,7 +32,6 @@ import Testing
   ])
   func aConstructThatThePreviousReleaseBindsDifferentlyWaitsForClusterVersion3(statement: String) {
     let node = MemoryNode(isFinalized: false)
-    node.raiseClusterVersion(to: .second)
     node.run("create type pair as (a smallint, b text); create table t of pair")
     #expect(node.run(statement).last == "ERROR 55000")
     #expect(node.run("create index on t (nullif(a::int, 0), (b || a))") == ["CREATE INDEX"])

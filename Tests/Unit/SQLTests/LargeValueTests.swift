@@ -186,14 +186,6 @@ import Testing
     #expect((1..<100).contains(chunkKeys(in: node).count))
   }
 
-  @Test func aLargeRowNeedsTheSecondClusterVersion() {
-    let node = MemoryNode(isFinalized: false)
-    node.run("create table t (body text)")
-    #expect(node.run("insert into t values (repeat('x', 500000))") == ["INSERT 0 1"])
-    #expect(node.run("insert into t values (repeat('x', 1100000))") == ["ERROR 55000"])
-    #expect(chunkKeys(in: node).isEmpty)
-  }
-
   @Test func anIndexEntryCannotIncludeAValueOverItsLimit() {
     let node = MemoryNode()
     node.run("create table t (k integer, body text); create index on t (k) include (body)")

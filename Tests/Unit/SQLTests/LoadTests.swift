@@ -11,13 +11,13 @@ import Testing
 @Suite struct LoadTests {
   /// The routes that the entries of a load can take.
   enum Route: CaseIterable {
-    case memory, temporaryFile, overlappingRuns, clusterVersion1
+    case memory, temporaryFile, overlappingRuns
 
     func makeNode() -> MemoryNode {
       let small = LoadSettings(rowsMin: 2, runBytes: 2 << 10, bufferBytesMax: 16 << 10)
       return MemoryNode(
         spillDirectory: self == .temporaryFile ? FileManager.default.temporaryDirectory.path : nil,
-        isFinalized: self != .clusterVersion1, loads: self == .memory ? LoadSettings(rowsMin: 2) : small)
+        loads: self == .memory ? LoadSettings(rowsMin: 2) : small)
     }
   }
 

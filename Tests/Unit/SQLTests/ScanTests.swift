@@ -71,9 +71,8 @@ import Testing
     "select c_text, c_uuid, count(*) from n where c_bytes = '\\x01' group by 1, 2 order by 1, 2",
   ]
 
-  /// Before the upgrade is finalized, no shard may be sent a program for such a table.
-  @Test(arguments: [true, false]) func programsAndTypedColumnsChangeNoResult(isFinalized: Bool) throws {
-    let node = MemoryNode(isFinalized: isFinalized)
+  @Test func programsAndTypedColumnsChangeNoResult() throws {
+    let node = MemoryNode()
     let columns = ["bool", "float64", "decimal", "text", "bytes", "timestamp", "uuid", "json"].map {
       #",{"name":"c_\#($0)","type":"\#($0)","nullable":true}"#
     }

@@ -62,10 +62,10 @@ import Testing
     let masters = try MasterKeys(Array(String(repeating: "ab", count: 32).utf8), mode: 0o600, path: "master")
     let keyring = try Keyring(nil, masters: masters, directory: 1, path: "keys", keyFile: "master")
     let queue = AuditQueue(directory: directory.path)
-    // Plaintext before the upgrade, then the first key, then the second.
+    // Plaintext before encryption is on, then the first key, then the second.
     for number in 1...3 {
       if number == 3 { try keyring.rotate(masters) { _ in } }
-      queue.use(RecordSealer(keyring, seals: number > 1))
+      if number > 1 { queue.use(RecordSealer(keyring)) }
       #expect(queue.hasOldKeys == (number > 1))
       queue.repair()
       queue.add(record(number))
@@ -78,7 +78,7 @@ import Testing
     bytes[100] = bytes[100] == 0x30 ? 0x31 : 0x30
     try bytes.write(to: file)
     let restarted = AuditQueue(directory: directory.path)
-    restarted.use(RecordSealer(keyring, seals: true))
+    restarted.use(RecordSealer(keyring))
     #expect(drained(restarted).map(\.object) == ["2", "3"], "only the record that was altered is lost")
     #expect(restarted.statistics.discarded == 1)
   }

@@ -59,7 +59,7 @@ import Testing
     native.colocation = nil
     let stored = storage("sql.t", id: 101)
     let unfinalized = TableCapacity(stored: 10_000, inDatabases: 9_999, clusterVersion: .first)
-    #expect(!unfinalized.hasSpace(for: [stored]) && unfinalized.warning?.contains("upgrade finalize") == true)
+    #expect(!unfinalized.hasSpace(for: [stored]) && unfinalized.warning?.contains("10000 of at most 10000") == true)
     var capacity = TableCapacity(stored: 101_000, inDatabases: 100_999, clusterVersion: .second)
     #expect(capacity.hasSpace(for: [stored, native]) && capacity.warning == nil)
     capacity.inDatabases = 91_000

@@ -111,11 +111,9 @@ import Testing
       .evaluate(descending, program, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "01", "0103000200",
       "0101010105", "01020001",
       "01", "0100", "010302", "05", Golden.seven)
-    #expect(program.clusterVersion == .first)
     var matching = ScanProgram(.nativeRows, columns: [.init(id: 3, missing: .init(.bytes, cell: nil))])
     matching.constants = [.init(.bytes, cell: [0x25])]
     matching.instructions = [.init(.like, 0, 1)]
-    #expect(matching.clusterVersion == .second)
     try expect(
       .evaluate(descending, matching, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "02", "0103000400",
       "0104010125", "01100001", "00", "05", Golden.seven)

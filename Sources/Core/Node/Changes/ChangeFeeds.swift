@@ -117,9 +117,6 @@ final class ChangeFeeds {
   }
 
   private func resubscribe(_ name: String, to table: String, _ run: FeedRun) {
-    do throws(Rejection) {
-      try lane.catalog.require(.second, for: "Using a subscription again after its table was replaced")
-    } catch { return run.fail(Problem(error, of: .describeTable(table))) }
     let id: TableID
     do throws(Problem) { id = try findTable(table) } catch { return run.fail(error) }
     run.cursor.table = id
@@ -267,15 +264,12 @@ final class ChangeFeeds {
   private func surveyShards(_ run: FeedRun, then done: @escaping (ChangeMap?) -> Void) {
     // Polling a shared shard visits each of its tables, so a feed of all tables always takes the survey.
     let isCheaperToPoll = run.cursor.table.map { lane.catalog.servingShards(of: $0).count < survey.requestCount }
-    guard lane.catalog.clusterVersion >= .second, isCheaperToPoll != true else { return done(nil) }
+    guard isCheaperToPoll != true else { return done(nil) }
     survey.take { if run.isWanted { done($0) } }
   }
 
   /// Estimates the bytes of all tables' changes after a timestamp.
   func measureBacklog(after timestamp: Timestamp, _ run: FeedRun, then done: @escaping (UInt64) -> Void) {
-    do throws(Rejection) { try lane.catalog.require(.second, for: "Measuring a standby's lag in bytes") } catch {
-      return run.fail(Problem(error, of: .linkActivity))
-    }
     surveyShards(run) { [self] map in
       var bytes: UInt64 = 0
       run.cover(currentScope().spans(changedAfter: timestamp, in: map), with: { .measure(after: timestamp) }) {
@@ -376,7 +370,7 @@ final class ChangeFeeds {
   }
 
   /// Returns the least pause after an empty round that has polled this much. It bounds an idle feed's share of the lane's time.
-  static func pause(forShards shards: Int, tables: Int) -> Nanoseconds {
+  private static func pause(forShards shards: Int, tables: Int) -> Nanoseconds {
     Nanoseconds(idlePausePerShard.rawValue * UInt64(shards) + idlePausePerTable.rawValue * UInt64(tables))
   }
 

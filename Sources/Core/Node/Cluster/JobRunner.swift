@@ -278,7 +278,7 @@ final class JobRunner {
 
   /// Returns the next step of the tally, or nil if the split can be applied.
   private func tallyStep(of job: Job, _ progress: JobProgress) -> SplitMergeCommand.Step? {
-    guard lane.catalog.clusterVersion >= .second, case .reading(let bytes) = progress.tally,
+    guard case .reading(let bytes) = progress.tally,
       let table = lane.catalog.shard(job.shard)?.table
     else { return nil }
     let start = job.kind == .detach ? job.key : StateKey.rowPrefix(table) + job.key

@@ -75,7 +75,7 @@ final class ShardReporter {
     let shards = changed.filter { $0.isLeader && !$0.isGone }.map(report)
     var own = NodeReport(
       labels: lane.settings.labels, isDegraded: leadership.isDegraded, disk: spaceBudget.diskUse, shards: shards)
-    own.hasSpareCapacity = activity.utilization.hasSpareCapacity && lane.catalog.clusterVersion >= .second
+    own.hasSpareCapacity = activity.utilization.hasSpareCapacity
     for peer in peerSet.peers { peerSet.send(.report(own), to: peer.node) }
     reported(own, by: lane.settings.me.node)
   }
@@ -88,7 +88,7 @@ final class ShardReporter {
       isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: size.rows,
       load: UInt64(replica.place.load), retainedBytes: size.rest,
       epoch: replica.machine.span.epoch)
-    report.hasLongTransaction = lane.now < replica.place.longTransactionUntil && lane.catalog.clusterVersion >= .second
+    report.hasLongTransaction = lane.now < replica.place.longTransactionUntil
     guard !replica.lacksState, let table = replica.machine.catalog.ownTable, table.description.autoSplits
     else { return report }
     let bytes = divisibleBytes(of: replica, atMost: report.bytes)

@@ -10,8 +10,6 @@ final class BacklogProbe {
 
   /// Nil if the last request has failed.
   private(set) var bytes: UInt64?
-  /// A primary at version 1 does not know the request.
-  private var primaryVersion = ClusterVersion.first
   /// `never` while a request is in flight.
   private var dueAt = Instant.zero
 
@@ -22,13 +20,10 @@ final class BacklogProbe {
     self.remote = remote
   }
 
-  func notePrimaryVersion(_ version: ClusterVersion) { primaryVersion = version }
   func forget() { bytes = nil }
 
   func measureWhenDue(_ record: LinkRecord, at position: Timestamp) {
-    guard lane.now >= dueAt, min(primaryVersion, lane.catalog.clusterVersion) >= .second, let peer = record.peer else {
-      return
-    }
+    guard lane.now >= dueAt, let peer = record.peer else { return }
     dueAt = .never
     var request = LinkRequest(clusterID: lane.settings.clusterID, record: record, pull: .backlog)
     request.applied = position

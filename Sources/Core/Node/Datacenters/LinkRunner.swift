@@ -100,10 +100,7 @@ final class LinkRunner {
 
   // MARK: - Reports from the session
 
-  func noteResponse(_ response: LinkResponse) {
-    activity.problem = nil
-    backlog.notePrimaryVersion(response.clusterVersion)
-  }
+  func noteResponse() { activity.problem = nil }
 
   func noteSuccess() { failures = 0 }
   func notePosition(_ position: TimeMark?, mayLackRows: Bool) {

@@ -63,8 +63,8 @@ final class LinkService {
     }
   }
 
-  /// Replies to `linkActivity`: the number of copied rows plus one, or zero, as a varint, and then the sized problem. At
-  /// cluster version 2, the backlog's bytes follow as a varint if they are known.
+  /// Replies to `linkActivity`: the number of copied rows plus one, or zero, as a varint, and then the sized problem. The
+  /// backlog's bytes follow as a varint if they are known.
   func reportActivity(_ handle: RequestHandle) {
     var writer = ByteWriter()
     writer.writeVarint(runner.activity.copiedRows.map { $0 + 1 } ?? 0)
@@ -101,7 +101,9 @@ final class LinkService {
     try check(peer)
     guard record.phase == .primary else { throw .wrongPhase("This cluster is not the primary.") }
     let standby = VersionClaim(supported: lane.settings.supportedVersions, finalized: version)
-    if let conflict = standby.conflict(withPrimaryAt: lane.catalog.clusterVersion) { throw .wrongPhase(conflict) }
+    // A new cluster may not have recorded its version yet.
+    let own = max(lane.catalog.clusterVersion, standby.supported.oldest)
+    if let conflict = standby.conflict(withPrimaryAt: own) { throw .wrongPhase(conflict) }
     var next = record
     if next.peer == nil { next.peerEpoch = 0 }
     next.peer = peer
@@ -114,9 +116,6 @@ final class LinkService {
 
   private func configure(_ wanted: FailoverChange, _ run: FeedRun) throws(Problem) {
     let next = try record.applying(wanted, in: lane.settings.clusterID)
-    do throws(Rejection) {
-      if next != record { try lane.catalog.require(.second, for: "A witness or a sequence margin") }
-    } catch { throw Problem(error, of: .link(.failover(wanted))) }
     change(to: next, run) { self.reportStatus(at: nil, run) }
   }
 

@@ -134,7 +134,7 @@ final class LinkSession {
     guard !isPull || response.checkpoint != nil || response.next != nil else {
       return fail(Problem(.conflict, "The other cluster is not the primary. Its state is `\(response.record.phase)`."))
     }
-    runner.noteResponse(response)
+    runner.noteResponse()
     revoke(response.revocations, then: done)
   }
 

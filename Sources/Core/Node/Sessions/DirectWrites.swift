@@ -89,10 +89,9 @@ final class DirectWrites {
   }
 
   private func acquire(
-    _ key: [UInt8], _ wanted: LockMode, _ found: LockableRow, _ held: WriteBuffer.LockState, at replica: Replica,
+    _ key: [UInt8], _ mode: LockMode, _ found: LockableRow, _ held: WriteBuffer.LockState, at replica: Replica,
     in transaction: Transaction
   ) -> Bool {
-    let mode = transaction.hasAllLockModes ? wanted : wanted.inFirstVersion
     let gap: WriteBuffer.Gap? = if case .unlocked(let gap) = held { gap } else { nil }
     let row = LockRequest.Row(key: key, isHeld: gap == nil)
     let generation = transaction.buffer.generation

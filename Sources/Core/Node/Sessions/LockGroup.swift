@@ -3,7 +3,7 @@ import FSPrimitives
 import FSTables
 
 /// Consecutive calls of a session that lock rows of one shard or read their latest versions, as one request to that shard
-/// (Docs/Decisions/0092). It requires cluster version 2.
+/// (Docs/Decisions/0092).
 ///
 /// The shard grants the locks in the order of the calls, and then reads all rows. The results are those of separate calls, except
 /// that the locks after an `expect` that fails may already have been taken.

@@ -5,8 +5,6 @@ import FSTables
 
 extension NodeSession: LocalWrites {
   func beginWithoutSnapshot(in name: SessionRequest.Slot, user: String) -> Timestamp? {
-    // The slot of an advisory lock is created and removed by requests.
-    if case .advisory = name { return nil }
     let slot = slot(name)
     guard slot.transaction == nil, components.lane.fault == nil, !components.lane.isClosing else { return nil }
     return components.calls.beginWithoutSnapshot(in: slot, user: user)

@@ -48,8 +48,6 @@ final class NodeSession: LocalSession {
   let components: Components
   private let main = TransactionSlot()
   private let autonomous = TransactionSlot()
-  /// Iterated only if followed by a sort.
-  private var advisory: [Int: TransactionSlot] = [:]
   private var current: Run?
   /// The generation of the last directory that `takeNewDirectory` has returned.
   private var takenGeneration: UInt64 = 0
@@ -63,31 +61,20 @@ final class NodeSession: LocalSession {
 
   // MARK: - Transactions
 
-  /// Returns a slot, which may be empty. The slot of an advisory lock exists from its first use until it is rolled back.
+  /// Returns a slot, which may be empty.
   @inline(__always) func slot(_ name: SessionRequest.Slot) -> TransactionSlot {
     switch name {
     case .main: main
     case .autonomous: autonomous
-    case .advisory(let number): advisorySlot(number)
     }
   }
 
-  private func advisorySlot(_ number: Int) -> TransactionSlot {
-    if let slot = advisory[number] { return slot }
-    let slot = TransactionSlot()
-    advisory[number] = slot
-    return slot
-  }
-
-  private var slots: [TransactionSlot] { [main, autonomous] + advisory.sorted { $0.key < $1.key }.map(\.value) }
+  private var slots: [TransactionSlot] { [main, autonomous] }
   var ownedTransactions: [Transaction] {
     (slots.map(\.owned) + [components.advisoryLocks.transaction(of: id)]).compactMap { $0 }
   }
 
-  func rollBack(_ name: SessionRequest.Slot) {
-    rollBack(slot(name))
-    if case .advisory(let number) = name { advisory[number] = nil }
-  }
+  func rollBack(_ name: SessionRequest.Slot) { rollBack(slot(name)) }
 
   private func rollBack(_ slot: TransactionSlot) {
     slot.hold.release()
@@ -174,7 +161,7 @@ final class NodeSession: LocalSession {
       guard components.monitor.hasTransaction(begunAt: exporter) else { return finish(run, .mismatch) }
     default: slot.command = run.request.command
     }
-    if run.request.freesSpace, lane.catalog.clusterVersion >= .second { slot.owned?.freesSpace = true }
+    if run.request.freesSpace { slot.owned?.freesSpace = true }
     if case .commit = call {
       return components.calls.commit(in: slot) { [self] end in
         complete(run, SessionCalls.result(of: end), commits: true)
@@ -252,8 +239,6 @@ final class NodeSession: LocalSession {
 
   private func finish(_ run: Run, _ failure: SessionFailure?) {
     current = nil
-    // A session that could not begin the transaction of an advisory lock does not roll it back.
-    if case .advisory(let number) = run.request.slot, advisory[number]?.transaction == nil { advisory[number] = nil }
     components.directories.refresh()
     var reply = SessionReply(
       results: run.results, failure: failure, directory: components.directories.directory, oldestSnapshot: nil)

@@ -399,7 +399,7 @@ final class SessionCalls {
     _ calls: ArraySlice<SessionCall>, in slot: TransactionSlot, _ limits: Limits,
     then done: @escaping ([SessionResult], SessionFailure?) -> Void
   ) -> Bool {
-    guard !coordinator.isOverMemory, let transaction = slot.transaction, transaction.hasAllLockModes,
+    guard !coordinator.isOverMemory, let transaction = slot.transaction,
       let group = LockGroup(calls, in: transaction, client)
     else { return false }
     waitForLocks(in: transaction, limits) { [coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in

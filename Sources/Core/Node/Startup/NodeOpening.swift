@@ -42,8 +42,8 @@ package enum OpenError: Error, Sendable, CustomStringConvertible {
       "the cluster \(isFinalized ? "was" : "is being") finalized at version \(required), but this binary supports "
         + "\(supported). Install a release that supports version \(required); a finalized upgrade cannot be rolled back"
     case .binaryTooNew(let found, let supported):
-      "the cluster is at version \(found), but this binary supports \(supported). Upgrade to an earlier release "
-        + "first, and run `fscluster upgrade finalize`"
+      "the cluster is at version \(found), but this binary supports \(supported). "
+        + VersionRange.finalizeFirstAdvice
     case .outdated(let node, let me):
       "\(node.host) has seen a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the "
         + "node, move its data directory away, and rejoin it as a learner with `fscluster join --name \(me.host)`"

@@ -24,7 +24,7 @@ import FSTables
 ///          …    24  transaction totals: participants, records, bytes
 ///          …    16  `TableTotals`
 ///          …    25  `ChangeTotals`
-///          …     …  a `SplitTally`, only at cluster version 2
+///          …     …  a `SplitTally`, if the shard has one
 ///          …    16  idempotency key totals: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex

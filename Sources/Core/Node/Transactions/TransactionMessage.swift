@@ -8,10 +8,10 @@ package enum TransactionMessage: Equatable, Sendable {
   case report(TransactionReport)
   /// Releases the locks that a transaction acquired in these generations, or with nil all of them.
   case unlock(ShardID, TransactionID, generations: Range<UInt32>?)
-  /// Revokes a lease on a catalog's version, and confirms that. Both require cluster version 2.
+  /// Revokes a lease on a catalog's version, and confirms that.
   case revokeLease(LeaseRevocation)
   case leaseRevoked(LeaseRevocation)
-  /// Asks the system shard's leader to propose a renewal. It requires cluster version 2.
+  /// Asks the system shard's leader to propose a renewal.
   case laneLease(LaneLeaseCommand)
 }
 
@@ -52,7 +52,7 @@ package struct TransactionReport: Equatable, Sendable {
   var active: [Timestamp] = []
   /// The waits in the shards that the node leads, and those for advisory locks.
   var waits: [Wait] = []
-  /// The oldest snapshot in use, or `noSnapshot`. With nil, it is the first of `active`. It requires cluster version 2.
+  /// The oldest snapshot in use, or `noSnapshot`. With nil, it is the first of `active`.
   var oldestSnapshot: Timestamp?
 
   static let countMax = 1 << 16

@@ -71,7 +71,7 @@ final class TransactionMonitor {
     }
     let advisoryWaits = advisoryLocks.edges(besides: own.waits + remoteWaits, olderThan: Self.interval)
     own.waits += advisoryWaits.prefix(TransactionReport.countMax - own.waits.count)
-    if lane.catalog.clusterVersion >= .second, !own.isEmpty {
+    if !own.isEmpty {
       own.oldestSnapshot = ownOldestSnapshot ?? TransactionReport.noSnapshot
     }
     if !own.isEmpty || hasReported {

@@ -30,10 +30,15 @@ final class VersionGuard {
   func checkAtStartup() throws(OpenError) {
     let version = claim.finalized
     if version > supported.newest { throw .binaryTooOld(required: version, isFinalized: true, supported: supported) }
-    // A node that is about to join does not know the version yet.
-    if version < supported.oldest, lane.system.raft.configuration.isKnown {
-      throw .binaryTooNew(found: version, supported: supported)
-    }
+    if version < supported.oldest, knowsVersion { throw .binaryTooNew(found: version, supported: supported) }
+  }
+
+  /// False if the version may only be missing, because a joining node or an added lane has yet to learn it. Lane 0 starts first, and
+  /// decides for the others. A node learns the version from a peer's hello, and so before it records that peer or becomes a voter.
+  private var knowsVersion: Bool {
+    let configuration = lane.system.raft.configuration
+    guard lane.settings.me.node.isHost, configuration.isKnown else { return false }
+    return configuration.isVoter(lane.settings.me) || fencing.state.memory.generation > 0
   }
 
   /// Starts to make the promise durable if the binary supports the version, and returns this node's report.

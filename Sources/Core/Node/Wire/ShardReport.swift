@@ -25,7 +25,7 @@ package struct ShardReport: Equatable, Sendable {
   /// The key at which the shard should be split; empty if it should not be. For a shared shard, this is the row prefix of
   /// the table that should be detached.
   var splitKey: [UInt8] = []
-  /// Whether a transaction holds locks for long, or recently did. It is set only at cluster version 2.
+  /// Whether a transaction holds locks for long, or recently did.
   var hasLongTransaction = false
 
   /// Whether the configuration is committed and no membership change is in progress.
@@ -39,7 +39,7 @@ package struct NodeReport: Equatable, Sendable {
   var isDegraded: Bool
   var disk: DiskUse?
   var shards: [ShardReport]
-  /// Whether the lane could take load from a saturated one. It is set only at cluster version 2.
+  /// Whether the lane could take load from a saturated one.
   var hasSpareCapacity = false
 }
 

@@ -36,7 +36,6 @@ package struct TableCapacity: Sendable {
         + "row API; drop those that are unused"
     }
     guard stored * 100 >= storedMax * Self.warningPercent else { return nil }
-    let upgrade = clusterVersion >= .second ? "" : ", or raise the limit with `fscluster upgrade finalize`"
-    return "the cluster has \(stored) of at most \(storedMax) tables and indexes; drop those that are unused\(upgrade)"
+    return "the cluster has \(stored) of at most \(storedMax) tables and indexes; drop those that are unused"
   }
 }

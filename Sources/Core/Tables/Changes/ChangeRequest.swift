@@ -49,7 +49,7 @@ package struct ChangeRequest: Equatable, Sendable {
     case read(after: Timestamp, through: Timestamp, from: [UInt8])
     /// Reads the first rows of the span, as of a timestamp. The span has one table.
     case scan(at: Timestamp)
-    /// Estimates the size of the whole shard's changes after a timestamp. It needs cluster version 2.
+    /// Estimates the size of the whole shard's changes after a timestamp.
     case measure(after: Timestamp)
   }
 

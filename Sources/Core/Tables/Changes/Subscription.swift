@@ -7,7 +7,7 @@ import FSSchema
 /// *temporary* subscription for their table, which they renew, and whose cursor follows them at a distance.
 ///
 /// The subscription of a replication slot covers the tables of one SQL database, which is part of its name
-/// (Docs/Decisions/0151). It requires cluster version 2.
+/// (Docs/Decisions/0151).
 package struct Subscription: Hashable, Sendable {
   package var name: String
   /// Nil stands for all tables, including future ones.
@@ -102,7 +102,7 @@ package enum SubscriptionCommand: Equatable, Sendable {
   /// Moves the cursor forward. An older cursor has no effect.
   case acknowledge(name: String, Timestamp)
   case drop(name: String)
-  /// Starts a named subscription again on another table, like `create`. It requires cluster version 2.
+  /// Starts a named subscription again on another table, like `create`.
   case move(name: String, to: TableID)
   /// Completes the drop of a table whose shards are all closed, and keeps its changes.
   case retain(TableID)

@@ -106,8 +106,7 @@ package enum Condition: Hashable, Sendable {
   case ifMatch(Timestamp)
   /// The row does not exist.
   case ifNoneMatch
-  /// The row does not exist, or is a row of SQL without values outside of it, which would have to be deleted with it. It needs
-  /// cluster version 2.
+  /// The row does not exist, or is a row of SQL without values outside of it, which would have to be deleted with it.
   case ifInline
 
   /// Parses an etag, which is a decimal version with or without quotes. Returns nil for any other input.

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSSchema
 
-/// This cluster's part in automatic failover (Docs/Decisions/0118). It is a part of the `LinkRecord`, needs cluster version 2,
+/// This cluster's part in automatic failover (Docs/Decisions/0118). It is a part of the `LinkRecord`,
 /// and is never sent to the other cluster.
 package struct FailoverRecord: Hashable, Sendable {
   /// The cluster at the third site.

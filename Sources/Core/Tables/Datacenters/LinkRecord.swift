@@ -72,7 +72,7 @@ package struct LinkRecord: Hashable, Sendable {
   package var isPaused = false
   /// The limit on what the standby receives; zero for none.
   package var bytesPerSecond: UInt64 = 0
-  /// The values that each sequence skips when this cluster is promoted. Changing it needs cluster version 2.
+  /// The values that each sequence skips when this cluster is promoted.
   package var sequenceMargin = LinkRecord.standardSequenceMargin
   /// Nil unless automatic failover is on. Like `sequenceMargin`, it is encoded only together with `peer`.
   package var failover: FailoverRecord?

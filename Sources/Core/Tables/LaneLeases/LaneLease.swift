@@ -47,7 +47,7 @@ extension LaneLease {
   }
 }
 
-/// A command of the system shard. It requires cluster version 2.
+/// A command of the system shard.
 ///
 ///     action 1 | node 4 | boot 8 | started at 8 | renewed at 8
 package struct LaneLeaseCommand: Equatable, Sendable {

@@ -108,11 +108,6 @@ package struct ScanProgram: Equatable, Sendable {
 
   package var registerCount: Int { columns.count + constants.count + instructions.count }
 
-  /// The program may be sent to a shard only at this version or later.
-  package var clusterVersion: ClusterVersion {
-    source == .nativeRows || instructions.contains { $0.opcode == .like } ? .second : .first
-  }
-
   /// Returns the pattern of a `like`. Returns nil for any other instruction, and if the pattern is null or not a constant.
   func pattern(of instruction: Instruction) -> [UInt8]? {
     let position = instruction.right - columns.count

@@ -15,7 +15,7 @@ import FSPrimitives
 ///     7 exclusive                                 EXCLUSIVE                  2 3 4 5 6 7 8
 ///     8 update                 FOR UPDATE         ACCESS EXCLUSIVE         1 2 3 4 5 6 7 8
 ///
-/// All modes but `share` and `update` require cluster version 2. From version 3, FOR UPDATE takes `exclusive`, so that only the removal
+/// From cluster version 3, FOR UPDATE takes `exclusive`, so that only the removal
 /// of a key takes `update` (Docs/Decisions/0165).
 package enum LockMode: UInt8, CaseIterable, Sendable {
   case share = 1
@@ -66,9 +66,6 @@ package enum LockMode: UInt8, CaseIterable, Sendable {
   /// Whether a commit confirms only that the lock is still held, because the row may change meanwhile. With the other modes, it
   /// also confirms the row's version.
   package var isValidatedByHolder: Bool { !covers(.share) }
-
-  /// The weakest mode of cluster version 1 that covers this one.
-  package var inFirstVersion: LockMode { LockMode.share.covers(self) ? .share : .update }
 
   /// Decodes a raw value, of which 0 stands for no mode.
   static func decode(_ code: UInt8) throws(DecodeError) -> LockMode? {

@@ -3,7 +3,7 @@ import FSSchema
 import FSStore
 
 /// Writes the row locks that a transaction has moved from the leader's memory into the shard (Docs/Decisions/0114).
-/// TransactionEntries.swift has their layout. They require cluster version 2.
+/// TransactionEntries.swift has their layout.
 ///
 /// A row has one entry for each holder. The entries count among the intents of the holder's `Participant`, so they are removed when
 /// it is resolved, and splits, merges and detaches wait for them. Unlike intents, they never delay a read.

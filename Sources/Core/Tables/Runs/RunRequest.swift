@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSSchema
 
-/// Asks a shard to store a part of a `SortedRun` as intents. It requires cluster version 2.
+/// Asks a shard to store a part of a `SortedRun` as intents.
 ///
 ///     generation 4 | attempt 4 | anchor: sized | entries: sized
 package struct RunRequest: Equatable, Sendable {

@@ -1,6 +1,6 @@
 import FSPrimitives
 
-/// What a session asks of the leader of a counter's shard. It requires cluster version 2. The result is `SequenceValues`.
+/// What a session asks of the leader of a counter's shard. The result is `SequenceValues`.
 package enum SequenceOperation: Hashable, Sendable {
   /// Takes this many values, or all that are left. The count is between 1 and `countMax`.
   case take(SequenceRule, count: Int)

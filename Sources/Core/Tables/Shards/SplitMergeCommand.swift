@@ -18,7 +18,6 @@ package struct SplitMergeCommand: Equatable, Sendable {
     /// Absorbs a `MergeChunk` from the right neighbour.
     case absorb([UInt8])
     /// Prepares the split or detach of the rows from this state key on, until `SplitTally.progress` reaches `goal`.
-    /// Requires cluster version 2.
     case tally(from: [UInt8], goal: Int64)
   }
 

@@ -4,7 +4,7 @@ import FSSchema
 import FSStore
 
 /// The totals of the rows that a split or a detach is going to move, computed while the shard keeps serving
-/// (Docs/Decisions/0097). It exists only at cluster version 2.
+/// (Docs/Decisions/0097).
 ///
 ///     from             next                        end of the table
 ///      ├── counted ─────┼───────── unread ──────────┤

@@ -28,7 +28,7 @@ package struct ShardRequest: Equatable, Sendable {
     /// Takes or reads values of the sequence whose counter has this key. The request's transaction is ignored. It is not a
     /// write, because repeating it at most skips values.
     indirect case sequence([UInt8], SequenceOperation)
-    /// Takes a local snapshot and reads at it, or is declined. It requires cluster version 2, like the next two.
+    /// Takes a local snapshot and reads at it, or is declined.
     indirect case takeSnapshot(SnapshotRead)
     /// Returns a catalog's version with a lease for the transaction's coordinator, or is declined.
     case leaseVersion([UInt8])
@@ -37,7 +37,7 @@ package struct ShardRequest: Equatable, Sendable {
 
     /// Stores writes as intents.
     case write(WriteRequest)
-    /// Stores the first entries of a run as intents, without locks. It requires cluster version 2.
+    /// Stores the first entries of a run as intents, without locks.
     indirect case stage(RunRequest)
     /// Commits a transaction whose rows are all in one shard, with a single command.
     case commit([RowWrite], [RowCheck])
@@ -53,7 +53,7 @@ package struct ShardRequest: Equatable, Sendable {
     case lockTable([UInt8], anchor: [UInt8], generation: UInt32)
     /// Tells a shard that the catalog has recorded the drop of its sealed table.
     case releaseTable([UInt8])
-    /// Raises the `SchemaEpoch` of the key's shard, unless it is already that high. It requires cluster version 2.
+    /// Raises the `SchemaEpoch` of the key's shard, unless it is already that high.
     case raiseSchemaEpoch([UInt8], to: Timestamp)
   }
 
@@ -64,7 +64,7 @@ package struct ShardRequest: Equatable, Sendable {
   /// The number of intents that the command may resolve. The leader lowers it when disk space is short.
   package var intentsMax = TransactionLimits.resolvedIntentsMax
   /// Whether the transaction drops or truncates something, so that a full disk admits its writes of SQL's metadata. It is
-  /// sent to the leader, but not logged. It requires cluster version 2.
+  /// sent to the leader, but not logged.
   package var freesSpace = false
 
   package init(_ transaction: TransactionID, _ action: Action, discarded: [Range<UInt32>] = []) {
@@ -151,7 +151,7 @@ package struct ShardRequest: Equatable, Sendable {
 
 package struct LockRequest: Equatable, Sendable {
   package struct Row: Equatable, Sendable {
-    /// How a row differs from the others of its request. They require cluster version 2.
+    /// How a row differs from the others of its request.
     package struct Options: OptionSet, Sendable {
       package let rawValue: UInt8
 
@@ -169,7 +169,7 @@ package struct LockRequest: Equatable, Sendable {
     /// Whether the transaction locked the row before. The request fails if that lock has been lost.
     package var isHeld: Bool
     package var options: Options
-    /// Replaces the request's mode. It requires cluster version 2, like `upgradedMode`.
+    /// Replaces the request's mode.
     package var mode: LockMode?
     /// Set for an upgrade: the mode that is held. The lock returns to it while the request waits for an intent or a stored lock.
     package var upgradedMode: LockMode?
@@ -193,7 +193,7 @@ package struct LockRequest: Equatable, Sendable {
     }
   }
 
-  /// How a request waits for the holders of conflicting locks. The last two require cluster version 2 (Docs/Decisions/0115).
+  /// How a request waits for the holders of conflicting locks. (Docs/Decisions/0115).
   package enum Queueing: Equatable, Sendable {
     case untilGranted
     /// It leaves a row's queue after this time, and the row is then a conflict.
@@ -267,7 +267,7 @@ package struct WriteRequest: Equatable, Sendable {
   package var prepares: Bool
   /// Whether the rows are `ReplicatedRow`s. They need no locks, and only the anchor's version is checked.
   package var isReplicated = false
-  /// Whether the rows are not written, and only their locks are stored (`StoredLocks`). It requires cluster version 2.
+  /// Whether the rows are not written, and only their locks are stored (`StoredLocks`).
   package var storesLocks = false
 
   package init(key: [UInt8], rows: [RowWrite], anchor: [UInt8], prepares: Bool) {

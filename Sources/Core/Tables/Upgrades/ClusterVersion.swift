@@ -15,7 +15,7 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
     self.init(number)
   }
 
-  /// The version of a catalog that records none.
+  /// The version of a catalog that records none: that of release 1.0, or one whose version has yet to be applied.
   package static let first = ClusterVersion(1)
   /// The version of release 1.1.
   package static let second = ClusterVersion(2)
@@ -43,11 +43,18 @@ package struct VersionRange: Hashable, Sendable, CustomStringConvertible {
   package init(_ range: ClosedRange<ClusterVersion>) { (oldest, newest) = (range.lowerBound, range.upperBound) }
 
   /// The range of this release.
-  package static let release = VersionRange(ClusterVersion.first...ClusterVersion.third)
+  package static let release = VersionRange(ClusterVersion.second...ClusterVersion.third)
+  /// The versions whose data this release can read, as in a backup. Tests and benchmarks also open nodes with this range if they
+  /// record no version.
+  package static let readable = VersionRange(ClusterVersion.first...release.newest)
   /// The range with which this release plays the part of the next one in tests.
   package static let nextRelease = VersionRange(release.oldest...ClusterVersion.testNote)
   /// The environment variable that selects `nextRelease` if it is `on`.
   package static let testVariable = "FS_TEST_NEXT_RELEASE"
+
+  /// Tells the operator of a cluster that is older than `release` what to do.
+  package static let finalizeFirstAdvice =
+    "First run release 1.1 on all nodes of that cluster, and finalize it with `fscluster upgrade finalize`"
 
   package func contains(_ version: ClusterVersion) -> Bool { oldest <= version && version <= newest }
 

@@ -4,6 +4,8 @@ import FSTransport
 import FileStoreClient
 import Glibc
 
+import struct FSTables.VersionRange
+
 /// `fscluster dc link`: makes an empty cluster, or a primary that was replaced, the standby of another.
 struct LinkClusters: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -56,6 +58,13 @@ struct LinkClusters: ParsableCommand {
       throw .usage(
         "the primary is at cluster version \(version), but this cluster is at version \(own)",
         next: "Upgrade this cluster's nodes, and run `fscluster upgrade finalize` here.")
+    }
+    if let version = identity["cluster_version"].flatMap({ UInt16($0) }),
+      version < VersionRange.installed.oldest.rawValue
+    {
+      throw .usage(
+        "the primary is at cluster version \(version), but this release supports \(VersionRange.installed)",
+        next: "\(VersionRange.finalizeFirstAdvice).")
     }
     identity["bandwidth"] = bandwidth
     let follower = try status.peer != nil && token != nil ? asOwner(of: site) : site

@@ -170,9 +170,12 @@ struct TokenJoiner {
     do throws(ClientError) {
       let response = try cluster.client.send(Self.post("", fields.compactMapValues { $0 }))
       guard let problem = response.problem else { return }
+      // Release 1.1 does not know that finalizing would help.
+      let isTooOld = problem.detail.hasPrefix("The cluster is at version 1,")
+      let advice = isTooOld ? "The cluster is at version 1. \(VersionRange.finalizeFirstAdvice)." : problem.detail
       failure =
         problem.retry == .never && !response.mayHaveExecutedBefore
-        ? .usage("\(via) rejected the node (\(problem.code))", next: problem.detail) : Cluster.error(problem)
+        ? .usage("\(via) rejected the node (\(problem.code))", next: advice) : Cluster.error(problem)
     } catch {
       failure =
         switch error {

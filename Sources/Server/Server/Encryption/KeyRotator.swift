@@ -34,10 +34,9 @@ final class KeyRotator {
     beginPassIfNeeded()
   }
 
-  /// Release 1.0.0 would skip encrypted audit records, so they wait for cluster version 2.
   private func shareKeys() {
     guard let encryption else { return }
-    auditQueue?.use(RecordSealer(encryption.sealer.keyring, seals: node.finalizedVersion >= .second))
+    auditQueue?.use(RecordSealer(encryption.sealer.keyring))
   }
 
   private var table: KeyTable? { encryption?.sealer.keyring.table }

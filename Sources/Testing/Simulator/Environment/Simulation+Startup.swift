@@ -77,7 +77,7 @@ extension Simulation {
       Machine.pagesName,
       formatLane(identity: identity, initialVoters: isInitialVoter ? cluster.initialVoters : .unknown))
     machine.disk.install(Simulation.bootsName, Boots(directory: identity.directory).encoded())
-    machine.disk.create(Machine.peersName, bytes: PeerMemory.fileBytes)
+    machine.disk.install(Machine.peersName, PeerMemory.initialFile(at: .second))
     machine.hasDamagedDisk = false
   }
 

@@ -64,7 +64,6 @@ final class AccessWorkload {
   }
 
   private func checkPolicies(of role: String, _ reader: SQLConnection, administrator: SQLConnection) throws(SQLError) {
-    guard administrator.engine.directory.clusterVersion >= .second else { return }
     var hasPolicies = log.hasPolicies
     // The promotion of a standby may have lost them.
     if hasPolicies, world.site != nil {

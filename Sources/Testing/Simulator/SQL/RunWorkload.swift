@@ -94,11 +94,9 @@ final class RunWorkload {
   private var world: Simulation { clients.world }
   private func below(_ limit: UInt64) -> UInt64 { clients.random.below(limit) }
 
-  /// Returns the table if the connection's node knows it, and may use runs.
+  /// Returns the table if the connection's node knows it.
   private func table(of connection: SQLConnection) -> Table? {
-    guard !connection.isLost, let node = connection.machine.node, node.catalog.clusterVersion >= .second else {
-      return nil
-    }
+    guard !connection.isLost, let node = connection.machine.node else { return nil }
     return node.table(named: Self.table)
   }
 

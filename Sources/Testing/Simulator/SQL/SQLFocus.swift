@@ -79,8 +79,8 @@ extension Traits {
     compactsOften = false
     checkpointLogBytes = 192 << 10
     hasLeases = true
-    // Advisory locks change their protocol with the cluster version, so some of their runs are finalized while locks are held.
-    finalizedAt = focus == .advisory && finalizedAt != .zero ? .zero + Nanoseconds(duration.rawValue / 2) : .zero
+    // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
+    if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.
     lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
     changesCores = false

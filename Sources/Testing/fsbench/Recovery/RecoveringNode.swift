@@ -50,6 +50,7 @@ final class RecoveringNode {
     var settings = NodeSettings(
       clusterName: "fsbench", clusterID: KilledNode.clusterID, node: KilledNode.node,
       addresses: [(KilledNode.node, "127.0.0.1:1")], version: Boot.version, seed: 1)
+    settings.supportedVersions = .readable
     // The benchmark measures the log as it was left. Compaction would checkpoint it and delete segments.
     settings.limits.compaction.interval = .seconds(365 * 86400)
     do throws(OpenError) {

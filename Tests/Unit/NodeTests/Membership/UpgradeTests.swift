@@ -75,9 +75,9 @@ import struct FSTables.VersionRange
   @Test func anOldNodeBlocksFinalizingAndTheOthersCanStillRollBack() throws {
     let world = try makeWorld(upgraded: [1, 2])
     let problem = try execute(.upgrade(.finalize), on: world.machines[2], world).problem
-    #expect(problem?.detail.contains("n3 supports versions 1 to 3") == true)
+    #expect(problem?.detail.contains("n3 supports versions 2 to 3") == true)
     try restart(world.machines[0], with: .release, world)
-    #expect(versions(world) == [.first, .first, .first])
+    #expect(versions(world) == [.second, .second, .second])
   }
 
   @Test func aNodeThatIsDownOrHasYetToJoinBlocksFinalizing() throws {
@@ -104,7 +104,7 @@ import struct FSTables.VersionRange
     try restart(follower, with: .release, world)
     world.interceptor = nil
     #expect(try wait(for: request, world).problem?.detail.contains("\(follower.identity.node) did not record") == true)
-    #expect(versions(world) == [.first, .first, .first] && follower.node.failure == nil)
+    #expect(versions(world) == [.second, .second, .second] && follower.node.failure == nil)
     #expect(startupError(leader, with: .release, world).contains("is being finalized at version 4"))
     try restart(follower, with: .nextRelease, world)
     _ = try world.elect()
@@ -114,11 +114,11 @@ import struct FSTables.VersionRange
   @Test func aPromiseCountsOnlyOnceItIsDurable() throws {
     let world = try makeWorld()
     let machine = world.machines[0]
-    #expect(machine.node.versionGuard.report(promising: next).promised == .first)
+    #expect(machine.node.versionGuard.report(promising: next).promised == .second)
     world.deliver(machine, .turnEnded)
     machine.effects.peerMemory = nil
     world.deliver(machine, .peerMemoryWritten(isDurable: false))
-    #expect(machine.node.versionGuard.report(promising: next).promised == .first)
+    #expect(machine.node.versionGuard.report(promising: next).promised == .second)
     world.pass(.milliseconds(1200))
     #expect(machine.node.versionGuard.report(promising: next).promised == next)
   }
@@ -131,10 +131,10 @@ import struct FSTables.VersionRange
     filter(world) { to, message in if case .raft = message { to == away.identity.node } else { false } }
     #expect(try execute(.upgrade(.finalize), on: leader, world).problem == nil)
     (world.isolated, world.interceptor) = ([away.identity.node.rawValue], nil)
-    #expect(startupError(away, with: .release, world).contains("but this binary supports versions 1 to 3"))
+    #expect(startupError(away, with: .release, world).contains("but this binary supports versions 2 to 3"))
     for number in 0..<100 { world.request(leader, .upgradeCommand(.setTestNote("\(number)"))) }
     world.pass(.seconds(1))
-    #expect(away.node.catalog.clusterVersion == .first)
+    #expect(away.node.catalog.clusterVersion == .second)
     world.isolated = []
     try restart(away, with: .nextRelease, world)
     for _ in 0..<100 where away.node.catalog.clusterVersion < next { world.pass(.milliseconds(100)) }
@@ -154,9 +154,55 @@ import struct FSTables.VersionRange
     #expect(startupError(follower, with: .release, world).contains("was finalized at version 4"))
   }
 
+  /// Returns three nodes at cluster version 1, with the range of release 1.1.
+  private func makeUnfinalizedWorld() throws -> Harness {
+    var resources = Harness.Resources()
+    resources.versions = { _ in VersionRange(ClusterVersion.first...ClusterVersion.second) }
+    let world = try Harness(3, resources: resources)
+    world.request(try world.elect(), Harness.createTable)
+    world.pass(.milliseconds(200))
+    return world
+  }
+
   @Test func aBinaryThatHasDroppedTheClusterVersionDoesNotStart() throws {
-    let world = try makeWorld()
-    #expect(startupError(world.machines[0], with: VersionRange(next...next), world).contains("earlier release first"))
+    let world = try makeUnfinalizedWorld()
+    let error = startupError(world.machines[0], with: .release, world)
+    #expect(error.contains("is at version 1, but this binary supports versions 2 to 3. First run release 1.1"))
+  }
+
+  @Test(arguments: [true, false]) func aClusterThatWasFinalizedAtTheOldestVersionStarts(hasPeersFile: Bool) throws {
+    let world = try makeUnfinalizedWorld()
+    let (leader, follower) = try leaderAndFollower(world)
+    #expect(try execute(.upgrade(.finalize), on: leader, world).problem == nil)
+    world.pass(.milliseconds(300))
+    if !hasPeersFile {
+      follower.node.checkpointer.requestCheckpoints(2)
+      world.pass(.seconds(2))
+      follower.files.peers = [UInt8](repeating: 0, count: PeerMemory.fileBytes)
+    }
+    try restart(follower, with: .release, world)
+    #expect(follower.node.versionClaim.finalized == .second)
+  }
+
+  @Test func aJoiningNodeStartsBeforeItKnowsTheVersion() throws {
+    let world = try makeWorld(upgraded: [])
+    let machine = try world.join(4)
+    try restart(machine, with: .release, world)
+    #expect(machine.node.versionClaim.finalized == .first)
+    #expect(machine.node.versionClaim.conflict(withPeer: VersionClaim()) == nil)
+    #expect(machine.node.versionClaim.conflict(withPeer: world.machines[0].node.versionClaim) == nil)
+  }
+
+  @Test func aPeerOrALinkedClusterAtADroppedVersionIsToldToFinalize() {
+    var previous = VersionClaim(supported: VersionRange(ClusterVersion.first...ClusterVersion.second))
+    let current = VersionClaim(finalized: .second)
+    let conflicts = [
+      VersionClaim().conflict(withPeer: previous), current.conflict(withPrimaryAt: .first),
+      previous.conflict(withPrimaryAt: .second),
+    ]
+    for conflict in conflicts { #expect(conflict?.contains("First run release 1.1") == true) }
+    previous.finalized = .second
+    #expect(VersionClaim().conflict(withPeer: previous) == nil && previous.conflict(withPrimaryAt: .second) == nil)
   }
 
   @Test func anOldNodeStopsWhenAPeerTellsItTheVersion() throws {
@@ -192,22 +238,22 @@ import struct FSTables.VersionRange
     let lost = world.machines.filter { $0 !== survivor }.map(\.identity.node)
     (world.isolated, world.interceptor) = (Set(lost.map(\.rawValue)), nil)
     world.pass(.seconds(2))
-    #expect(survivor.node.catalog.clusterVersion == .first)
+    #expect(survivor.node.catalog.clusterVersion == .second)
     #expect(try execute(.recover(lost: lost), on: survivor, world).problem == nil)
     world.pass(.seconds(3))
     #expect(survivor.node.catalog.clusterVersion == next)
   }
 
   @Test func peersNeedRangesThatContainTheHigherVersion() {
-    let (old, new) = (VersionClaim(), VersionClaim(supported: .nextRelease))
+    let (old, new) = (VersionClaim(finalized: .second), VersionClaim(supported: .nextRelease, finalized: .second))
     let finalized = VersionClaim(supported: .nextRelease, finalized: next)
     let later = VersionClaim(supported: VersionRange(next...ClusterVersion(9)), finalized: next)
     for (a, b, isCompatible) in [(old, new, true), (new, finalized, true), (new, later, true), (old, finalized, false)]
     {
       #expect((a.conflict(withPeer: b) == nil) == isCompatible && (b.conflict(withPeer: a) == nil) == isCompatible)
     }
-    #expect(new.conflict(withPrimaryAt: next) != nil && later.conflict(withPrimaryAt: .first) != nil)
-    #expect(finalized.conflict(withPrimaryAt: .first) == nil && finalized.conflict(withPrimaryAt: next) == nil)
+    #expect(new.conflict(withPrimaryAt: next) != nil && later.conflict(withPrimaryAt: .second) != nil)
+    #expect(finalized.conflict(withPrimaryAt: .second) == nil && finalized.conflict(withPrimaryAt: next) == nil)
   }
 
   @Test func versionMessagesHaveTheirGoldenBytes() throws {

@@ -97,13 +97,4 @@ import Testing
     #expect(!world.isLeased(1))
   }
 
-  @Test func thereAreNoLeasesAtClusterVersion1() throws {
-    let reads = try DirectReadTests.World()
-    let key = StateKey.rowPrefix(reads.a) + reads.tables[0].key([.bytes(Array("version".utf8))])
-    try reads.write([(key, [1])])
-    for _ in 0..<3 {
-      #expect(!reads.direct(at: 1) { $0.hasRow(key, equalTo: KeyValueTable.row([1]), at: nil) })
-      reads.harness.pass(.milliseconds(50))
-    }
-  }
 }

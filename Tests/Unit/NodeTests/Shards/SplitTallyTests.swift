@@ -11,11 +11,11 @@ import Testing
   private typealias World = ShardTests.World
   private let shared = ShardID(100)
 
-  private func world(rows: Int, isFinalized: Bool = true) throws -> World {
+  private func world(rows: Int) throws -> World {
     var limits = NodeLimits()
     limits.tallyStepBytes = 2000
     let world = try World(more: #","colocation":"g""#, limits: limits)
-    if isFinalized { world.harness.finalize() }
+    world.harness.finalize()
     try world.fill(rows, bytes: 100)
     return world
   }
@@ -51,12 +51,6 @@ import Testing
     #expect(rowsReadWhileBlocked(world) == [0, 0, 0])
     #expect(try world.keys() == Array(0..<rows))
     expectExactTotals(world)
-  }
-
-  @Test func beforeTheUpgradeIsFinalizedTheDetachReadsItsRows() throws {
-    let world = try world(rows: 50, isFinalized: false)
-    #expect(try world.run(.detach(shared, table: "t")) == .done)
-    #expect(rowsReadWhileBlocked(world) == [50, 50, 50])
   }
 
   @Test func aTallyFollowsWritesAndSurvivesACrash() throws {

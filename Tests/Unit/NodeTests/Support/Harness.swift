@@ -133,8 +133,9 @@ final class Harness {
     var waitingBytesMax = JournalSettings().waitingBytesMax
     var placement = PlacementSettings()
     var changes = ChangeSettings()
-    /// Maps a node number to the cluster versions that its binary supports.
-    var versions: (UInt32) -> VersionRange = { _ in .release }
+    /// Maps a node number to the cluster versions that its binary supports. A cluster starts at the oldest one. By default it
+    /// therefore records no version, and its log has only the test's commands.
+    var versions: (UInt32) -> VersionRange = { _ in .readable }
     /// Maps a node number to the size limit of its page file, in pages.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
   }
@@ -194,6 +195,8 @@ final class Harness {
     for number in 1...UInt32(count) {
       let identity = Harness.identity(number)
       let files = MemoryFiles(pages: formatLane(identity: identity, initialVoters: Harness.initialVoters(count)))
+      let version = resources.versions(number).oldest
+      if version > .first { files.peers = PeerMemory.initialFile(at: version) }
       boots += 1
       let node = try Harness.open(files, identity, of: count, nonce: boots, now: now, limits, resources, retention)
       machines.append(Machine(identity: identity, files: files, node: node))
@@ -410,7 +413,7 @@ final class Harness {
     }
   }
 
-  /// Raises the cluster version, which starts at 1, to this release's newest. The system shard needs a leader.
+  /// Raises the cluster version to this release's newest. The system shard needs a leader.
   func finalize() {
     for machine in machines { deliver(machine, .clusterVersionHeard(VersionRange.release.newest)) }
     pass(.milliseconds(200))

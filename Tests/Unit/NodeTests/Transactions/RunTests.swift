@@ -14,9 +14,9 @@ import Testing
     let table: Table
     var harness: Harness { shards.harness }
 
-    init(isFinalized: Bool = true) throws {
+    init() throws {
       shards = try ShardTests.World(retention: .seconds(10))
-      if isFinalized { shards.harness.finalize() }
+      shards.harness.finalize()
       try shards.fill(3)
       try shards.split(at: 100)
       table = try #require(shards.catalog.table(named: "t"))
@@ -167,11 +167,6 @@ import Testing
     let world = try World()
     #expect(problem(world.run([begin, world.stage([2, 3]), .commit], by: 1))?.code == .internalError)
     #expect(world.settledRows() == 3)
-  }
-
-  @Test func runsRequireClusterVersionTwo() throws {
-    let world = try World(isFinalized: false)
-    #expect(problem(world.run([begin, world.stage([5])], by: 1))?.code == .notSupported)
   }
 
   @Test func onlyASuccessionOfLoadsHoldsBackNewOnes() {

@@ -69,11 +69,13 @@ package final class SoloNode {
     limits.checkpointLogBytes = 70_000
     limits.checkpointPagesAtOnce = 1
     limits.checkpointTimeMax = .milliseconds(100)
-    return NodeSettings(
+    var settings = NodeSettings(
       clusterName: "solo", clusterID: "00", node: NodeID(1),
       addresses: [(node: NodeID(1), address: "n1")],
       version: "0",
       limits: limits, seed: 1)
+    settings.supportedVersions = .readable
+    return settings
   }
 
   private static var storeLimits: StoreLimits {

@@ -54,6 +54,7 @@ package final class TestCluster {
     )
     let pages = formatLane(identity: identity, initialVoters: Configuration(voters: initialVoters))
     try FileSystem.replace(path + "/data/lane-0/pages", with: pages)
+    try FileSystem.replace(path + "/data/peers", with: PeerMemory.initialFile(at: .third))
     try nodeAuthority.issueNode(cluster: id, id: member.node).write(
       certificateFile: path + "/node.pem", keyFile: path + "/node.key")
   }

@@ -34,7 +34,7 @@ final class MemoryNode {
     largeValues: LargeValueSettings = LargeValueSettings(), loads: LoadSettings = LoadSettings()
   ) {
     directory = TableDirectory(
-      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .third : .first)
+      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .third : .second)
     engine = SQLEngine(
       version: "test", builtIns: SystemCatalog(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
@@ -82,7 +82,6 @@ final class MemoryNode {
     guard let table = directory.tables.first(where: { $0.id == StateKey.table(of: range.lower) }),
       let cells = CellLocator(program.source, columns: program.columns, in: table)
     else { preconditionFailure("the program fits its table") }
-    precondition(program.clusterVersion <= directory.clusterVersion, "all shards know the program's instructions")
     let block = RowBlock(keepsKeys: true)
     for row in rest.prefix(40) { withBytes(row.key, row.row) { block.append(key: $0, row: $1) } }
     let runner = ScanRunner(program, cells: cells, limit: limit, seed: 0)
@@ -210,7 +209,6 @@ final class MemoryHost: SessionHost {
       precondition(changes.allSatisfy { transaction.locks.contains($0.key) }, "a row is locked before it is written")
       for (key, row) in changes { transaction.writes[key] = .some(row) }
     case .stage(let runs, let firstNumber):
-      precondition(node.directory.clusterVersion >= .second, "runs require cluster version 2")
       for (offset, run) in runs.enumerated() { stage(run, number: firstNumber + offset, &transaction) }
     case .awaitRuns: return .runs(RunProgress(duplicates: exchange(&transaction.duplicates, with: [])))
     case .savepoint(let name): transaction.savepoints.append((name, transaction.writes, transaction.lockedTables))

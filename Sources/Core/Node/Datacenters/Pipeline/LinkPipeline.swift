@@ -90,11 +90,6 @@ final class LinkPipeline {
     }
     guard page.rowCount == 0 else { return sentAt + Self.busyInterval }
     let interval = lane.settings.changes.pollInterval
-    guard response.clusterVersion >= .second else {
-      // Such a primary polls all its shards in each round.
-      let pause = ChangeFeeds.pause(forShards: lane.catalog.shardOwners.count, tables: lane.catalog.capacity.stored)
-      return lane.now + max(interval, pause)
-    }
     return lane.now - changedAt < Self.quietTime ? sentAt + interval : lane.now + max(interval, Self.quietPause)
   }
 

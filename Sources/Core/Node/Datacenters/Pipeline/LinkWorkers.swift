@@ -81,7 +81,6 @@ final class LinkWorkers {
 
   /// Returns nil if it is this node's turn.
   private func nextWorker() -> NodeID? {
-    guard lane.catalog.clusterVersion >= .second else { return nil }
     suspended.removeAll { $0.until <= lane.now }
     let nodes = peerSet.peers.map(\.node).filter { node in
       node.isHost && peerSet.isHeard(node) && !suspended.contains { $0.node == node }

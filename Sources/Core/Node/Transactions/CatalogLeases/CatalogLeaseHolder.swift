@@ -43,7 +43,7 @@ final class CatalogLeaseHolder {
   /// - Parameter snapshot: Nil for the latest version. It must have been taken already, because a change that commits after
   ///   this call gets a later timestamp only then.
   func confirm(_ key: [UInt8], hasRow row: [UInt8]?, at snapshot: Timestamp?) -> Bool {
-    guard row != nil, lane.catalog.clusterVersion >= .second else { return false }
+    guard row != nil else { return false }
     let lease = lease(on: StateKey.table(of: key))
     if lane.now >= lease.renewAt { renew(lease, on: key) }
     guard lane.now < lease.expiry, lease.row == row else { return false }

@@ -17,8 +17,6 @@ final class LockSpiller {
   private let coordinator: TransactionCoordinator
   private let committer: TransactionCommitter
 
-  /// The rows that one transaction may have locked while the cluster is at version 1.
-  private static let firstVersionLocksMax = 100_000
   /// It does not depend on `lock_timeout`, because a failure aborts the transaction.
   private static let stepTime = Nanoseconds.seconds(30)
 
@@ -31,13 +29,6 @@ final class LockSpiller {
 
   /// Stores the locks on the rows that the transaction has not written. After a success, `mustSpillLocks` is false.
   func spill(_ transaction: Transaction, then done: @escaping ShardClient.Completion) {
-    guard lane.catalog.clusterVersion >= .second else {
-      transaction.lockSpillThreshold = Self.firstVersionLocksMax
-      let advice = "Lock fewer, or run `fscluster upgrade finalize`."
-      let problem = Problem(
-        .tooLarge, "A transaction can lock \(Self.firstVersionLocksMax) rows without writing them. \(advice)")
-      return done(transaction.mustSpillLocks ? problem : nil)
-    }
     spill(transaction, from: [], generation: transaction.buffer.generation, then: done)
   }
 

@@ -135,7 +135,7 @@ final class StatementRunner {
       return !entry.isWritten || !entry.mode.covers(request.mode)
     }
     collect(keys, in: transaction, then: done) {
-      lock(needed, transaction.supported(request), in: transaction, into: $0, until: deadline, then: $1)
+      lock(needed, request, in: transaction, into: $0, until: deadline, then: $1)
     }
   }
 
@@ -143,7 +143,7 @@ final class StatementRunner {
   func relock(
     _ keys: [[UInt8]], in transaction: Transaction, until deadline: Instant, then done: @escaping ShardClient.Completion
   ) {
-    let request = transaction.supported(SessionLock(.noKeyUpdate, ignoresSnapshot: true))
+    let request = SessionLock(.noKeyUpdate, ignoresSnapshot: true)
     lock(sorted(keys), request, in: transaction, into: nil, until: deadline, then: done)
   }
 
@@ -172,7 +172,7 @@ final class StatementRunner {
     guard let entry = transaction.buffer[wanted.key] else { return wanted }
     var row = wanted
     row.isHeld = true
-    guard transaction.hasAllLockModes, let mode = row.mode(in: mode), !entry.mode.covers(mode) else { return row }
+    guard let mode = row.mode(in: mode), !entry.mode.covers(mode) else { return row }
     row.upgradedMode = entry.mode
     if entry.isWritten { row.options.insert(.ignoresSnapshot) }
     return row

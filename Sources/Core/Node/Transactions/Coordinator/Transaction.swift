@@ -45,8 +45,6 @@ final class Transaction {
   var freesSpace = false
   /// `Catalog.linkEpoch` when the transaction began.
   var linkEpoch: UInt64 = 0
-  /// Whether the transaction began at cluster version 2, and so may use all modes and options of locks.
-  var hasAllLockModes = false
   /// The number of rows in `buffer` at which `LockSpiller` stores the locks in their shards.
   var lockSpillThreshold = Int.max
   /// Whether a row that is missing from `buffer` may have a stored lock.
@@ -125,15 +123,6 @@ final class Transaction {
   }
 
   var mustSpillLocks: Bool { buffer.count >= lockSpillThreshold }
-
-  /// Returns a lock that covers the wanted one, and that all nodes understand.
-  func supported(_ wanted: SessionLock) -> SessionLock {
-    guard !hasAllLockModes else { return wanted }
-    var lock = wanted
-    lock.mode = wanted.mode.inFirstVersion
-    lock.skipsExisting = false
-    return lock
-  }
 
   func noteLocks(in shard: ShardID) { if !lockedShards.contains(shard) { lockedShards.append(shard) } }
 

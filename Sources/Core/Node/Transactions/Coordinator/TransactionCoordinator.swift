@@ -94,7 +94,6 @@ final class TransactionCoordinator {
       id: id, user: user, isolation: isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable, now: lane.now,
       seed: lane.settings.seed)
     transaction.linkEpoch = lane.catalog.linkEpoch
-    transaction.hasAllLockModes = lane.catalog.clusterVersion >= .second
     transaction.lockSpillThreshold = settings.lockSpillCount
     active[TransactionKey(id)] = transaction
     lane.hooks.startTransactionTimer()

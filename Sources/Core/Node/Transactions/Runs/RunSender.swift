@@ -43,9 +43,6 @@ final class RunSender {
     until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
-    guard lane.catalog.clusterVersion >= .second else {
-      return done(Problem(.notSupported, "A bulk load requires cluster version 2. Run `fscluster upgrade finalize`."))
-    }
     // A shard has to see the transaction's earlier writes to tell whether a row exists.
     guard !runs.contains(where: { !$0.isEmpty && transaction.buffer.hasWrites(in: $0.range) }) else {
       return coordinator.storeBuffer(of: transaction, until: deadline) { [self] problem in

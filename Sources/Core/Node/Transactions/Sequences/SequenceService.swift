@@ -12,7 +12,7 @@ import FSTables
 ///        └─► queue ─► read the row ─► from the reserve, or else lock the row, write it and commit ─► from the new reserve
 ///
 /// A reserve belongs to one version of the row, and only the node that committed that version has it. Any other source of
-/// values writes the row first: a later leader, `setval`, or a node that does not know of cluster version 2 yet. A
+/// values writes the row first: a later leader, or `setval`. A
 /// reserve is therefore used only for requests that arrived while its version was the latest, which makes them
 /// linearizable.
 ///
