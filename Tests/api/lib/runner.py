@@ -208,6 +208,7 @@ def parse_arguments():
     parser.add_argument("-k", dest="patterns", action="append", help="run only the tests whose full names contain this; may be repeated")
     parser.add_argument("--jobs", type=int, default=os.environ.get("FS_JOBS") or min(2 * len(os.sched_getaffinity(0)), 8),
                         help="the number of processes (default: FS_JOBS, or two per core and at most 8)")
+    parser.add_argument("--no-skips", action="store_true", help="fail if a test is skipped")
     parser.add_argument("--times", type=pathlib.Path, required=True, help="the file that keeps the tests' times between runs")
     options = parser.parse_args()
     if options.jobs < 1:
@@ -235,6 +236,8 @@ def main():
             total.skipped += outcome.skipped
             total.failures += outcome.failures
             total.seconds_by_test |= outcome.seconds_by_test
+    if options.no_skips and total.skipped:
+        total.failures.append("tests were skipped")
     options.times.parent.mkdir(exist_ok=True)
     options.times.write_text(json.dumps(recorded | total.seconds_by_test))
     print_summary(total, time.monotonic() - began)

@@ -1,4 +1,4 @@
-"""The whole upgrade of an installation of release 1.0.0, whose two programs are in the directory FS_PREVIOUS_RELEASE."""
+"""The whole upgrade of an installation of release 1.1.0, whose two programs are in the directory FS_PREVIOUS_RELEASE."""
 
 import concurrent.futures
 import contextlib
@@ -23,7 +23,12 @@ SCHEMA = """
     create table total (orders int); insert into total values (0);
     create role clerk; grant select on orders to clerk"""
 CONTENTS = "select array(select id from orders order by id), orders from total"
-# Each of these needs cluster version 2.
+# Each of these needs cluster version 3.
+GATED = (
+    "create view first_order as select id from orders where (id, tenant) = (select 0, 'clerk'::text)",
+    "create function first_lsn() returns pg_lsn return pg_lsn('0/1')",
+)
+# These are added to the old tables after the upgrade.
 FEATURES = (
     """create function upper_label() returns trigger language plpgsql as 'begin new.label := upper(new.label); return new; end';
        create trigger upper_label before update on orders for each row execute function upper_label()""",
@@ -136,10 +141,10 @@ class WholeUpgradeFromPreviousRelease(Case):
                 for place in (old_backup, chain):
                     self.command(east, "backup", "create", place, "--incremental")
             restart_all(newest_version=3)
-            for feature in FEATURES:
+            for feature in GATED:
                 self.assertRaises(errors.ObjectNotInPrerequisiteState, self.execute, east, 1, feature)
             with self.previous_release():
-                restart_all(newest_version=1)
+                restart_all(newest_version=2)
             restart_all(newest_version=3)
             for site in (west, east):
                 self.assertIn("cluster version 3", self.command(site, "upgrade", "finalize", "--yes"))
@@ -183,14 +188,15 @@ class WholeUpgradeFromPreviousRelease(Case):
         return self.contents(site)
 
     def use_new_features(self, site, count):
-        """Uses orders 0 and 1, which release 1.0.0 has written."""
-        for feature in FEATURES:
+        """Uses orders 0 and 1, which release 1.1.0 has written."""
+        for feature in GATED + FEATURES:
             self.execute(site, 1, feature)
         with postgres.connect(site.cluster, 2) as session:
             def value(statement):
                 return session.execute(statement).fetchone()[0]
 
             self.assertEqual([value(f'select label from orders order by label collate "{name}" limit 1') for name in ("C", "en-x-icu")], ["B", "a"])
+            self.assertEqual(value("select id || ' ' || first_lsn()::text from first_order"), "0 0/1")
             self.assertRaises(errors.ExclusionViolation, session.execute, "update orders set tenant = 'clerk' where id = 1")
             with session.transaction(force_rollback=True):
                 self.assertEqual(value("update history set id = -1 where id = 1 returning tableoid::regclass::text"), "archive")

@@ -1,8 +1,8 @@
 """Tests rolling upgrades. With NEW in its environment, a program plays the next release: it supports cluster version 4,
 which adds the command behind `PUT /v1/upgrade/test-note`.
 
-If FS_PREVIOUS_RELEASE names a directory with the `filestored` and `fscluster` of release 1.0.0, the upgrade from that release is
-tested too.
+If FS_PREVIOUS_RELEASE names a directory with the `filestored` and `fscluster` of release 1.1.0, the upgrade from that release is
+tested too. Tests/upgrade/run provides them.
 """
 
 import contextlib
@@ -21,12 +21,17 @@ import psycopg
 
 import postgres
 from client import A, B, C, CUTS, NODES, Database, Problem, retrying
-from cluster import FILESTORED, FSCLUSTER, free_ports
+from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
 
 OLD, NEW = {}, {"FS_TEST_NEXT_RELEASE": "on", "FILESTORED_FAULTS": "on"}
-TOO_OLD = "the cluster was finalized at version 4, but this binary supports versions 1 to 3"
+TOO_OLD = "the cluster was finalized at version 4, but this binary supports versions 2 to 3"
+FINALIZE_FIRST = "First run release 1.1 on all nodes of that cluster, and finalize it"
 # The rows that are moved between, and the first key of the receipts.
 ACCOUNTS, RECEIPTS = {A: 100, B: 100, C: 100}, 1000
+
+
+def digests(directory):
+    return {path: hashlib.sha256(path.read_bytes()).digest() for path in directory.rglob("*") if path.is_file()}
 
 
 class Transfers:
@@ -159,6 +164,10 @@ class Case(unittest.TestCase):
     def finalize(self, site):
         self.assertIn("cluster version 4", self.fscluster(0, "upgrade", "finalize", "--yes", site=site))
 
+    def link(self, code, primary, standby):
+        token = self.fscluster(0, "dc", "token", site=primary).strip()
+        return self.fscluster(code, "dc", "link", "--primary", f"127.0.0.1:{primary.cluster.ports[0]}", "--token", token, site=standby)
+
     def status(self, site):
         return retrying(site.client.call, "GET", "/v1/upgrade").json
 
@@ -175,11 +184,7 @@ class Case(unittest.TestCase):
     def assert_old_binary_declines(self, site, node):
         site.cluster.stop(node)
         home = pathlib.Path(site.cluster.path, f"n{node}")
-
-        def contents():
-            return {path: hashlib.sha256(path.read_bytes()).digest() for path in (home / "data").rglob("*") if path.is_file()}
-
-        before = contents()
+        before = digests(home / "data")
         # The test flag has no effect without the setting `faults`.
         for more in ([], ["--check"]):
             done = subprocess.run(
@@ -188,7 +193,7 @@ class Case(unittest.TestCase):
             self.assertEqual(done.returncode, 1)
             self.assertIn(TOO_OLD, done.stderr)
         self.assertIn("requires cluster version 4, but", self.fscluster(2, "inspect", "--data", home / "data", release=OLD))
-        self.assertEqual(contents(), before)
+        self.assertEqual(digests(home / "data"), before)
         self.restart(site, NEW, node)
 
 
@@ -199,7 +204,7 @@ class Upgrade(Case):
         with Transfers(table) as load:
             self.assertEqual(self.status(site)["state"], "finalized")
             self.restart(site, NEW, 1, 2, load=load)
-            self.assert_blocked(site, "n3 supports versions 1 to 3")
+            self.assert_blocked(site, "n3 supports versions 2 to 3")
             self.assertIn("not-found", self.rejection(site, *note, node=3))
             site.cluster.stop(3)
             self.assertIn("n3 is not responding", self.rejection(site, "POST", "/v1/upgrade/finalize"))
@@ -215,7 +220,7 @@ class Upgrade(Case):
             for node in NODES:
                 retrying(site.client.via(node).call, *note)
             self.assertEqual(site.client.call("GET", "/v1/tables/fs_settings/rows/test_note").json["value"], note[2])
-            self.assertEqual(site.metrics("cluster_version", "oldest_supported_version", "newest_supported_version"), [12, 3, 12])
+            self.assertEqual(site.metrics("cluster_version", "oldest_supported_version", "newest_supported_version"), [12, 6, 12])
             self.assert_old_binary_declines(site, 2)
             load.advance()
         self.assertEqual(dict(retrying(table.scan)), load.rows)
@@ -228,22 +233,22 @@ class Upgrade(Case):
         token = self.fscluster(0, "token", "--join", site=site).splitlines()[0]
         address = f"127.0.0.1:{free_ports(1)[0]}"
         via = "--via", f"127.0.0.1:{cluster.ports[0]}", "--token", token, "--data", f"{cluster.directory}/far"
-        self.assertIn("the node's binary supports versions 1 to 3", self.fscluster(2, "join", *via, "--address", address, release=OLD))
-        self.assertIn("this release supports versions 1 to 3", self.fscluster(2, "join", "--address", address, site=site, release=OLD))
+        self.assertIn("the node's binary supports versions 2 to 3", self.fscluster(2, "join", *via, "--address", address, release=OLD))
+        self.assertIn("this release supports versions 2 to 3", self.fscluster(2, "join", "--address", address, site=site, release=OLD))
         self.assertEqual(len(self.status(site)["nodes"]), 3)
 
         with unittest.mock.patch.dict(os.environ, NEW):
             node = cluster.prepare()
         cluster.start(node)
         cluster.wait(lambda: TOO_OLD in cluster.log_end(node, 100), "the old node learns why it cannot join")
-        cluster.wait(lambda: "the binary of the peer supports versions 1 to 3" in cluster.log_end(1, 100), "n1 rejects it")
+        cluster.wait(lambda: "the binary of the peer supports versions 2 to 3" in cluster.log_end(1, 100), "n1 rejects it")
         self.assertEqual(self.status(site)["nodes"][3]["state"], "down")
 
     def test_a_backup_is_restored_only_at_its_version_or_later(self):
         source, target = self.site(NEW), self.site()
         source.create("accounts").write(ACCOUNTS)
         backups = f"{source.cluster.directory}/backups"
-        self.assertIn("this release supports versions 1 to 3", self.fscluster(2, "backup", "create", backups, site=source, release=OLD))
+        self.assertIn("this release supports versions 2 to 3", self.fscluster(2, "backup", "create", backups, site=source, release=OLD))
         self.fscluster(0, "backup", "create", backups, site=source)
         self.assertIn("the backup was taken at cluster version 4", self.fscluster(2, "restore", backups, site=target))
         self.assertEqual(target.stored_tables(), set())
@@ -264,7 +269,7 @@ class UpgradeFromPreviousRelease(Case):
         create view shelf as select name, mood, count(book.id) as books from author left join book on author = author.id group by 1, 2;
         create view tables as select relname, relkind from pg_class where relname in ('author', 'book');
         create role reader login; grant select on shelf to reader"""
-    GATED = "create database ascii locale 'C' template template0"
+    GATED = "create view gated as select (id, id) = (select 1, 2) from author"
 
     def work(self, site, step):
         """Changes rows and the schema through each node, and reads the result through the next one."""
@@ -283,18 +288,6 @@ class UpgradeFromPreviousRelease(Case):
             self.assertEqual(self.execute(site, other, "select * from tables order by 1"), [("author", "r"), ("book", "r")])
             self.execute(site, other, f"drop table {name}_renamed")
 
-    def test_views_keep_their_results_although_the_rules_for_new_queries_have_changed(self):
-        queries = ["""select c collate "C" < 'b' collate "POSIX" from letter""", "select text(letter) from letter",
-                   "with recursive first as (select * from letter), letter as (select 1) select * from first"]
-        with self.previous_release():
-            site = self.site()
-        self.execute(site, 1, "create table letter (c text); insert into letter values ('a')")
-        for number, query in enumerate(queries):
-            self.execute(site, 1, f"create view view_{number} as {query}")
-        self.restart(site, OLD, 1)
-        self.assertEqual(self.execute(site, 1, "select * from view_0, view_1, view_2"), [(True, "(a)", "a")])
-        self.assertRaises(psycopg.errors.CollationMismatch, self.execute, site, 1, f"create view rejected as {queries[0]}")
-
     def test_sql_works_throughout_an_upgrade_with_a_rollback(self):
         with self.previous_release():
             site = self.site()
@@ -311,30 +304,6 @@ class UpgradeFromPreviousRelease(Case):
         self.work(site, "finalized")
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
-
-    def test_a_text_search_index_keeps_its_parser(self):
-        with self.previous_release():
-            site = self.site()
-        self.execute(site, 1, """create table page (id int primary key, body text); insert into page values (1, 'a.org');
-                                 create index on page using gin (to_tsvector('simple', body))""")
-
-        def search(node, words):
-            return self.execute(site, node, f"select id from page where to_tsvector('simple', body) @@ plainto_tsquery('simple', '{words}') order by 1")
-
-        self.restart(site, OLD, 1)
-        self.execute(site, 1, "insert into page values (2, 'b.org'); create index on page using gin (to_tsvector('simple', body || ''))")
-        self.execute(site, 2, "insert into page values (3, 'c.org')")
-        self.assertEqual([search(node, "org") for node in (1, 2)], [[(1,), (2,), (3,)]] * 2)
-        for gated in ("create extension citext", 'create collation copied from "C"', "select txid_current()",
-                      """create view ordered as select 'a' < 'B' collate "en_US" """,
-                      "alter table page add ip inet", "create index on page ((id::bit(4)))",
-                      "create view clock as select current_time::text",
-                      "alter table page add v tsvector", "create index on page using gin (to_tsvector('english', body))"):
-            self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, self.execute, site, 1, gated)
-        self.restart(site, OLD)
-        self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
-        self.execute(site, 1, "create extension citext")
-        self.assertEqual((search(1, "a.org"), search(1, "org")), ([(1,)], []))
 
     def test_an_advisory_lock_from_before_the_finalization_excludes_later_ones(self):
         with self.previous_release():
@@ -361,6 +330,19 @@ class UpgradeFromPreviousRelease(Case):
                 self.assertRaises(psycopg.errors.LockNotAvailable, late.execute, statement)
             early.execute("commit")
 
+    def test_references_and_deletions_exclude_each_other_between_the_releases(self):
+        with self.previous_release():
+            site = self.site()
+        self.restart(site, OLD, 1)
+        self.execute(site, 1, "create table p (id int primary key); create table c (p int references p); insert into p values (1), (2)")
+        with postgres.connect(site.cluster, 1) as new, postgres.connect(site.cluster, 2) as old:
+            for holder, waiter in ((new, old), (old, new)):
+                holder.execute("reset lock_timeout; begin; insert into c values (1); delete from p where id = 2")
+                waiter.execute("set lock_timeout = '500ms'")
+                for statement in ("delete from p where id = 1", "insert into c values (2)"):
+                    self.assertRaises(psycopg.errors.LockNotAvailable, waiter.execute, statement)
+                holder.execute("rollback")
+
     def test_a_link_works_in_both_directions_between_the_releases(self):
         with self.previous_release():
             old, new = self.site(), self.site()
@@ -384,47 +366,90 @@ class UpgradeFromPreviousRelease(Case):
         new, old = (self.enterContext(postgres.connect(site.cluster, node)) for node in (1, 2))
         examples = {'"any"': "text", "anyelement": "text", "anynonarray": "text", "anycompatible": "text", "anyarray": "text[]",
                     "anycompatiblearray": "text[]", "anyenum": "mood"}
-        gated = []
         for name, types in new.execute("select proname, oidvectortypes(proargtypes) from pg_proc where prokind <> 'w'").fetchall():
             arguments = ", ".join(f"null::{examples.get(type, type)}" for type in types.split(", ") if type)
             query = f'select "{name}"({arguments}) is null'
             in_old, in_new = (node.pgconn.prepare(b"", query.encode()).status == psycopg.pq.ExecStatus.COMMAND_OK for node in (old, new))
             if in_new and not in_old:
-                gated.append(name)
                 with self.subTest(query), new.transaction(force_rollback=True):
                     self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create view probe as {query}")
-        self.assertIn("unistr", gated)
         for (name,) in new.execute("select oid::regtype::text from pg_type where typtype in ('b', 'r', 'm')").fetchall():
             if old.pgconn.prepare(b"", f"select null::{name}".encode()).status != psycopg.pq.ExecStatus.COMMAND_OK:
                 with self.subTest(name), new.transaction(force_rollback=True):
                     self.assertRaises(psycopg.Error, new.execute, f"create table probe (a {name})")
-        for definition in ("a text default unistr('a')", "a text check (unistr(a) <> '')"):
-            self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, f"create table probe ({definition})")
-        for statement in ("create domain d as int", "create type c as ()", "select '{{1}}'::int[]", "select array[[1]]",
-                          "create table g (a refcursor)", "create view h as select 'a'::refcursor::text",
-                          "create table g (a int); create view h as select x.a from g, unnest(array[g]) x",
-                          "create table g (a int generated always as (1) stored)",
-                          "create table g (a int); create view h as select a from g with check option",
-                          "create materialized view g as select 1", "create table g (); create view h as select 'g'::regtype::text",
-                          "create view g as select 1 a; alter view g alter a set default 1",
-                          "create table g (k int) partition by hash (k)",
-                          "create table g (); create policy h on g", "create table g (); alter table g enable row level security",
-                          "create table g (a int); grant select (a) on g to public", "create role g bypassrls",
-                          "create role g in role pg_read_all_stats",
-                          "create table g (); alter table g owner to pg_read_all_stats", "set role pg_read_all_settings",
-                          "create table g (); create view h as select tableoid from g", "create view g as select mood('sad')",
-                          "create view g as select 'now'::regproc", "create view g as select 1::regconfig::text",
-                          "create table g (a text default 'trigger'::regtype)",
-                          "create table g (k int primary key, up int references g on delete set null (up))",
-                          "create table g (); create trigger h before update on g execute function suppress_redundant_updates_trigger()"):
+        new.execute("create type pair as (a smallint, b text); create table t of pair")
+        for statement in ("create policy n on t using ((a, a) > (select 1, 2))", "create view n as select t::pair from t",
+                          "create function n() returns pg_lsn return pg_lsn('0/1')"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
 
 
-class UpgradeWithStandby(Case):
-    def link(self, code, primary, standby):
-        token = self.fscluster(0, "dc", "token", site=primary).strip()
-        return self.fscluster(code, "dc", "link", "--primary", f"127.0.0.1:{primary.cluster.ports[0]}", "--token", token, site=standby)
+class ClusterAtVersion1(Cluster):
+    """Without the files in which `fscluster init` records the version, release 1.1 keeps to the formats of release 1.0."""
 
+    def __init__(self, name):
+        super().__init__(name)
+        for node in NODES:
+            os.remove(f"{self.path}/n{node}/data/peers")
+
+
+@unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
+class UnfinalizedClusterFromPreviousRelease(Case):
+    def setUp(self):
+        with self.previous_release(), unittest.mock.patch("client.Cluster", ClusterAtVersion1):
+            self.old = self.site()
+        self.assertEqual(self.status(self.old)["cluster_version"], 1)
+        self.execute(self.old, 1, """create table page (id serial primary key, body text); insert into page (body) values ('a.org');
+                                     create index on page using gin (to_tsvector('simple', body))""")
+
+    def assert_usable(self, site):
+        """The index keeps the parser of release 1.0, which finds the word "org", so queries must not use it."""
+        self.execute(site, 1, "insert into page (body) values ('b.org')")
+        for words, rows in (("a.org", [("a.org",)]), ("b.org", [("b.org",)]), ("org", [])):
+            query = f"select body from page where to_tsvector('simple', body) @@ plainto_tsquery('simple', '{words}')"
+            self.assertEqual(self.execute(site, 2, query), rows)
+
+    def test_a_node_starts_only_after_the_finalization(self):
+        self.old.cluster.stop(1)
+        home = pathlib.Path(self.old.cluster.path, "n1")
+        before = digests(home / "data")
+        done = subprocess.run([FILESTORED, "--config", "config.yaml"], cwd=home, capture_output=True, text=True, timeout=60)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn(FINALIZE_FIRST, done.stderr)
+        self.assertEqual(digests(home / "data"), before)
+
+        with self.previous_release():
+            self.restart(self.old, OLD, 1)
+            self.assertIn("cluster version 2", self.fscluster(0, "upgrade", "finalize", "--yes", site=self.old, release=OLD))
+        self.old.wait(lambda: self.old.metrics("cluster_version") == [6], "all nodes know the version")
+        self.restart(self.old, OLD)
+        self.assert_usable(self.old)
+        self.old.cluster.wait_equal(1)
+
+    def test_no_node_joins_it_and_no_cluster_is_linked_to_it(self):
+        cluster = self.old.cluster
+        token = self.fscluster(0, "token", "--join", site=self.old).splitlines()[0]
+        join = "join", "--address", f"127.0.0.1:{free_ports(1)[0]}"
+        via = "--via", f"127.0.0.1:{cluster.ports[0]}", "--token", token, "--data", f"{cluster.directory}/far"
+        self.assertIn(FINALIZE_FIRST, self.fscluster(2, *join, *via, release=OLD))
+        self.assertIn(FINALIZE_FIRST, self.fscluster(2, *join, site=self.old, release=OLD))
+        self.assertEqual(len(self.status(self.old)["nodes"]), 3)
+
+        new = self.site()
+        self.assertIn(FINALIZE_FIRST, self.link(2, self.old, new))
+        linking = new.client.using({"authorization": "Bearer " + self.fscluster(0, "dc", "token", site=new).strip()})
+        with self.assertRaisesRegex(Problem, FINALIZE_FIRST):
+            linking.call("POST", "/v1/replication/standby", self.old.client.call("GET", "/v1/replication/identity").json)
+
+    def test_its_backup_is_restored(self):
+        backups = f"{self.old.cluster.directory}/backups"
+        with self.previous_release():
+            self.fscluster(0, "backup", "create", backups, site=self.old, release=OLD)
+        new = self.site()
+        self.fscluster(0, "restore", backups, site=new, release=OLD)
+        self.assert_usable(new)
+
+
+class UpgradeWithStandby(Case):
     def wait_for_copy(self, standby, rows):
         standby.cluster.wait(lambda: dict(standby.client.on("accounts").scan()) == rows, "the standby has all rows", 120)
 
