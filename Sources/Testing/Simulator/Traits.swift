@@ -128,8 +128,8 @@ struct Traits {
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }
     if hasTransactions || options.sql, historyRetention == .zero { historyRetention = .seconds(1) }
     if hasPlacement, seed % 29 < 8 { keys = 150 }
-    if !options.standby, seed % 83 % 8 == 3 { finalizedAt = .never }
-    if !options.standby, seed % 83 % 8 == 6 { finalizedAt = .zero + .seconds(5) }
+    if !options.standby, seed % 83 % 8 == 5 { finalizedAt = .never }
+    if !options.standby, [3, 6].contains(seed % 83 % 8) { finalizedAt = .zero + .seconds(5) }
     // The standby is compared with the primary's past.
     if options.standby { historyRetention = .seconds(30) }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
