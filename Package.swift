@@ -43,7 +43,7 @@ let layers = [
   "Core": ["Raft", "Journal", "Store", "Vectors", "Tables", "API", "Placement", "Node"],
   "SQL": ["PGWire"],
   "IO": ["Ring", "Fiber", "Volume", "Transport", "Sealing"],
-  "Server": ["Server", "Findings"],
+  "Server": ["Server", "ServerSQL", "Findings"],
   "Clients": ["FileStoreClient", "PGClient"],
   "Tools": ["Admin", "Backup", "Import", "Inspect", "Migration"],
   "Programs": ["filestored", "fscluster"],
@@ -219,14 +219,10 @@ let package = Package(
       "FSServer",
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
-        "FSRing",
-        "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", "FSCConsole",
-        "FSCCurl", deque,
-        "FSCProfiler", "FSVolume", "FSFiber", heap,
-        "FSYAML", "FSFindings", "FSSQLSubscriber",
-        logging,
-      ], hot
-    ),
+        "FSRing", "FSTransport", "FSSealing", "FileStoreClient", "FSSQLCatalog", "FSCZlib", "FSCZstd", "FSCConsole",
+        "FSCCurl", "FSCProfiler", "FSVolume", "FSYAML", "FSFindings", deque, heap, logging,
+      ], hot),
+    target("FSServerSQL", ["FSServer", "FSSQL", "FSPGWire", "FSSQLSubscriber", "FSFiber", deque, logging], hot),
     target("FileStoreClient", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRing", "FSTransport"]),
     target(
       "FSSimulator",
@@ -254,7 +250,7 @@ let package = Package(
       ], cold),
 
     // Programs
-    program("filestored", ["FSServer", argumentParser]),
+    program("filestored", ["FSServerSQL", argumentParser]),
     program(
       "fscluster",
       [
@@ -286,7 +282,7 @@ let package = Package(
       [
         "FSServer", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
         "FSTransport", "FSPrimitives", "FSCLinux", "FSSQL", "FSFiber",
-        "BudgetMeter", argumentParser, logging,
+        "FSServerSQL", "BudgetMeter", argumentParser, logging,
       ], path: "Tests/Budgets/Program"),
 
     // Tests
@@ -298,7 +294,7 @@ let package = Package(
       "TestNodes",
       [
         "FSServer", "FileStoreClient", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSRing", "FSTransport",
-        "FSEncoding", "FSPrimitives", logging,
+        "FSEncoding", "FSPrimitives", "FSServerSQL", logging,
       ],
       path: "Tests/Unit/Support/TestNodes"),
     tests("PrimitivesTests", ["FSPrimitives"]),

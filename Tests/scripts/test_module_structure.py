@@ -59,7 +59,7 @@ def repeated_names(files):
 def standard_mutexes(files):
     """Returns the files of SQL that use `Mutex`, which is unsafe in a function that can move to another thread."""
     return sorted(path for path, text in files.items()
-                  if path.startswith(("SQL", "Server/SQL/", "Server/Audit/")) and re.search(r"\bMutex[<(]", text))
+                  if path.startswith(("SQL", "ServerSQL/", "Server/Audit/")) and re.search(r"\bMutex[<(]", text))
 
 
 def overview_errors(files):
@@ -105,6 +105,10 @@ class ModuleStructure(unittest.TestCase):
 
     def test_names_on_the_path_of_a_statement_have_one_meaning(self):
         self.assertEqual(repeated_names(self.files), {})
+
+    def test_the_server_does_not_wait_for_the_engine_of_sql(self):
+        imported = Modules(self.files).imported_modules("Server")
+        self.assertEqual({name for name in imported if re.search("SQL|PGWire", name)}, {"SQLTypes", "SQLCatalog"})
 
     def test_sessions_use_a_mutex_that_is_safe_on_fibers(self):
         # No function that locks one of the first two, or into which that is inlined, may move.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSServer
+import FSServerSQL
 import Glibc
 import Logging
 
@@ -75,7 +76,7 @@ struct Filestored: ParsableCommand {
   var idleSessionTimeout: String?
 
   func run() throws {
-    let code = runNode(config: config, flags: flags, checkOnly: check)
+    let code = runNode(config: config, flags: flags, checkOnly: check, sql: SharedSessionState.self)
     if code != 0 { throw ExitCode(code) }
   }
 

@@ -8,7 +8,7 @@ package final class Inbox {
 
   package var isEmpty: Bool { events.isEmpty }
 
-  func put(_ event: consuming NodeEvent) { events.append(event) }
+  package func put(_ event: consuming NodeEvent) { events.append(event) }
 
   /// Moves all events into `other`, in arrival order.
   package func take(into other: inout [NodeEvent]) {

@@ -3,7 +3,7 @@ import FSNode
 extension Server {
   /// Returns this lane's metrics. Those of the whole process come from lane 0.
   func metrics() -> Exposition {
-    let nodeMetrics = NodeMetrics(node: node, sql: sql)
+    let nodeMetrics = NodeMetrics(node: node, auditQueue: lanes.group.auditQueue)
     let health = HealthMetrics(
       host: configuration.node, node: node, links: links, diskSpace: diskSpace,
       undecidedDivergences: notices.undecidedDivergences, now: ring.now())
@@ -16,6 +16,7 @@ extension Server {
       turns: turns, startedAt: startedAt)
     var page = Exposition()
     nodeMetrics.addNode(&page)
+    sql.reports.addLaneMetrics(to: &page)
     nodeMetrics.addTransactions(&page)
     nodeMetrics.addDatacenters(&page)
     let replicas = node.ownStatus().replicas.filter { lanes.isFirst || $0.shard != Node.systemShard }
@@ -23,14 +24,13 @@ extension Server {
     nodeMetrics.addReplica(&page, replicas: replicas)
     storage.addStorage(&page)
     network.addEdge(&page)
-    clients.scheduler.addMetrics(to: &page, sessionDelays: sql.scheduler.queue.delays)
+    clients.scheduler.addMetrics(to: &page, sessionDelays: sql.reports.sessionDelays)
     stalls.addMetrics(to: &page)
     network.addLinks(&page)
     process.addLoop(&page)
     if lanes.isFirst {
       nodeMetrics.addAudit(&page)
-      SubscriptionMonitor(service: sql.subscriptions).addMetrics(to: &page)
-      sql.shared.traps.addMetrics(to: &page)
+      sql.reports.addProcessMetrics(to: &page)
       VersionMetrics(node: node).addVersions(&page)
       process.addProcess(&page)
       certificates.addMetrics(to: &page)

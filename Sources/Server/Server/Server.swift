@@ -69,7 +69,6 @@ import FSJournal
 import FSNode
 import FSPrimitives
 import FSRing
-import FSSQLCatalog
 import FSSchema
 import FSStore
 import FSTransport
@@ -86,7 +85,7 @@ package final class Server {
   let node: Node
   private let memory: ResidentMemory
   let inbox: Inbox
-  let clients: Clients
+  package let clients: Clients
   let links: LinkTable
   private let publisher: AddressPublisher
   /// Nil in all lanes but lane 0.
@@ -98,8 +97,7 @@ package final class Server {
   let pageFile: PageFile
   private let peersFile: PeersFile
   private let responder: Responder
-  let sql: SQLSessions
-  private let fibers: FiberScheduler
+  package let sql: LaneSQL
   /// Nil unless the setting `otlp-endpoint` is given.
   let tracing: Tracing?
   /// Nil unless the setting `faults` is on.
@@ -159,7 +157,7 @@ package final class Server {
     limitMonitor = LimitMonitor(limits: parts.clients.limits)
     links = parts.links
     lifecycle = Lifecycle(
-      node: parts.node, inbox: parts.inbox, clients: parts.clients, sql: parts.sql, links: parts.links,
+      node: parts.node, inbox: parts.inbox, clients: parts.clients, sql: parts.sql.sessions, links: parts.links,
       lanes: parts.lanes, log: parts.log)
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
@@ -170,16 +168,15 @@ package final class Server {
     peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
     responder = parts.responder
     sql = parts.sql
-    fibers = parts.sql.scheduler
     tracing = parts.tracing
     faults = parts.faults
     diskSpace = DiskSpace(directory: parts.directory, node: parts.node, laneCount: parts.lanes.count)
     reporter = DiagnosticReporter(
-      node: parts.node, inbox: parts.inbox, lanes: parts.lanes, sql: parts.sql, log: parts.log.recording(nil))
+      node: parts.node, inbox: parts.inbox, lanes: parts.lanes, sql: parts.sql.reports, clients: parts.clients)
     directory = parts.directory
     encryption = parts.encryption
     keys = KeyRotator(
-      parts.encryption, auditQueue: parts.lanes.isFirst ? parts.sql.auditQueue : nil, node: parts.node,
+      parts.encryption, auditQueue: parts.lanes.isFirst ? parts.lanes.group.auditQueue : nil, node: parts.node,
       ring: parts.ring, log: parts.log)
     certificates = parts.certificates
     stalls = StallMonitor(log: parts.log.recording(.stall))
@@ -201,13 +198,14 @@ package final class Server {
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
-      let due = inbox.isEmpty && !clients.hasQueuedInput && fibers.queue.isEmpty ? nextDeadline : .zero
+      let due = inbox.isEmpty && !clients.hasQueuedInput && !sql.work.hasReadyFibers ? nextDeadline : .zero
       stalls.endTurn()
       let completions = ring.wait(until: due, polling: polling)
       now = ring.now()
       stalls.beginTurn(at: now, due: due)
       clients.beginTurn(now)
-      fibers.queue.advance(to: now)
+      sql.work.now = now
+      if now >= sql.work.nextDeadline { sql.sessions.wakeDue() }
       for completion in completions {
         if let kind = Token.kind(of: completion.token) { stalls.enter(.completion(kind)) }
         complete(completion)
@@ -220,11 +218,11 @@ package final class Server {
       }
       if let startupError { throw startupError }
     }
-    fibers.stop()
+    sql.sessions.stopWorkers()
     tracing?.exporter.stop()
     guard let process else { return 0 }
     process.threads.waitForEnd(atMost: .seconds(6))
-    reporter.logSlowStatements()
+    sql.reports.logSlowStatements()
     log.info("stopped")
     return 0
   }
@@ -232,7 +230,7 @@ package final class Server {
   private var nextDeadline: Instant {
     if hasNodeWork { return .zero }
     var earliest = min(node.nextDeadline, clients.nextDeadline, memory.preparesAt)
-    earliest = min(earliest, fibers.queue.nextDeadline)
+    earliest = min(earliest, sql.work.nextDeadline)
     // An idle node must still notice changed certificate files. The delay lets the check share a turn with other work.
     earliest = min(earliest, nextMeasurement + .seconds(1))
     if let serviceManager { earliest = min(earliest, serviceManager.nextDeadline) }
@@ -262,18 +260,18 @@ package final class Server {
     }
     serve(.clientInput, while: clients.hasQueuedInput) { _ in clients.handleQueuedInput() }
     runSessions()
-    let hasBacklog = !fibers.queue.isEmpty
+    let hasBacklog = sql.work.hasReadyFibers
     endTurn()
     // The end of the turn has delivered the node's replies. Sessions that waited for them need not wait for the next turn.
-    guard !hasBacklog, !fibers.queue.isEmpty else { return }
+    guard !hasBacklog, sql.work.hasReadyFibers else { return }
     runSessions()
     endTurn()
   }
 
   /// Each slice gets the current time, because its direct reads check leases.
   private func runSessions() {
-    serve(.sqlSessions, while: !fibers.queue.isEmpty) { time in
-      node.runLocalSessions(at: time, into: &effects) { fibers.runNext(at: time) }
+    serve(.sqlSessions, while: sql.work.hasReadyFibers) { time in
+      node.runLocalSessions(at: time, into: &effects) { sql.sessions.runNext(at: time) }
       busyUntil = time + Self.busyTime
     }
   }
@@ -371,13 +369,13 @@ package final class Server {
     if let free = diskSpace.freeBytes { step(.fileSystemMeasured(freeBytes: free)) }
     if let percent = utilizationMeter.measure(at: now, cpuTime: threadCPUTime(), polled: ring.polled) {
       step(.utilizationMeasured(percent: percent))
-      if lanes.count > 1 { clients.sessionMover.runRound(utilizationPercent: percent, at: now) }
+      if lanes.count > 1 { clients.sql.moveSessions(utilizationPercent: percent, at: now) }
     }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
     checkOtherLanes()
-    clients.tableCalls.releaseIdleWorkers()
-    fibers.releaseUnused(at: now)
+    clients.sql.releaseIdleWorkers()
+    sql.sessions.releaseUnused(at: now)
     if phase != .opening {
       clients.access.auditor.tick(
         at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.isFenced)
@@ -406,11 +404,8 @@ package final class Server {
   /// Does the periodic work that concerns all lanes.
   private func maintainProcess() {
     certificates.check()
-    reporter.logSlowStatements()
-    if phase == .serving { sql.launchSubscriptions() }
-    if phase == .serving, node.isLeader, node.catalog.table(named: StorageName.catalog) != nil {
-      sql.sweepIfDue(at: now)
-    }
+    sql.reports.logSlowStatements()
+    if phase == .serving { sql.sessions.startBackgroundWork(at: now) }
     try? lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
       diagnostics.observe($0, at: now)
     }
@@ -498,7 +493,7 @@ package final class Server {
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
     case .profile:
       if let done = diagnostics.profiler.taskFinished(result) { lanes.respond(done.reply, to: done.request) }
-    case .sessions: fibers.complete(result, at: now)
+    case .sessions: sql.sessions.workersCompleted(result, at: now)
     case .lanes: lanes.receive(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
@@ -578,10 +573,10 @@ package final class Server {
     if !effects.failoverSends.isEmpty { effects.failoverSends.forEach(perform) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
-    for (id, reply) in effects.sessionReplies { sql.deliver(reply, to: id) }
+    for (id, reply) in effects.sessionReplies { sql.sessions.deliver(reply, to: id) }
     if !effects.sqlTableRequests.isEmpty { passTableCalls() }
     for query in effects.diagnosticQueries { reporter.answer(query) }
-    if !effects.spans.isEmpty { tracing?.export(ofTurn: effects.spans, namedBy: sql.engine) }
+    if !effects.spans.isEmpty { tracing?.export(ofTurn: effects.spans, namedBy: sql.names) }
     for notice in effects.notices { report(notice) }
     if let failure = effects.failed {
       lanes.runInOthers { $0.inbox.put(.siblingFailed(failure)) }
@@ -598,7 +593,7 @@ package final class Server {
       do throws(SystemError) { try LaneDirectories.record(count, in: configuration.data) } catch {
         return log.error("could not update the `lanes` file", metadata: ["reason": "\(error)"])
       }
-    case .advisoryLocksLost(let sessions): sql.terminate(sessions)
+    case .advisoryLocksLost(let sessions): sql.sessions.terminate(sessions)
     // Lane 0 reports these too.
     case .leaderChanged(Node.systemShard, _, _), .clusterVersionRaised, .recoveryBegan:
       guard lanes.isFirst else { return }

@@ -3,6 +3,7 @@ import FSPrimitives
 import FSRing
 import FSSQLCatalog
 import FSServer
+import FSServerSQL
 import FSTransport
 import Logging
 
@@ -32,7 +33,8 @@ final class Edge {
       try Clients(
         ring: ring, node: node, inbox: inbox, log: log, context: context,
         responder: Responder(prefix: "n1-1", addresses: []),
-        authenticator: Authenticator(verifier, node: node), hello: hello, policy: Self.policy)
+        authenticator: Authenticator(verifier, node: node), hello: hello, policy: Self.policy,
+        sql: SharedSessionState.self)
     }
   }
 

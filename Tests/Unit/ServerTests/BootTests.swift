@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSRing
+import FSServerSQL
 import FSTransport
 import Foundation
 import TestNodes
@@ -162,10 +163,11 @@ import Testing
     #expect(try contents() == before)
     let yaml = cluster.path(1, "config.yaml")
     try FileSystem.replace(yaml, with: Array(try cluster.configuration(1).text.utf8))
-    #expect(runNode(config: yaml, flags: [], checkOnly: true) == 0)
-    #expect(runNode(config: yaml, flags: [(.data, "/nowhere")], checkOnly: true) == 1)
-    #expect(runNode(config: yaml, flags: [(.cores, "0")], checkOnly: true) == 2)
-    #expect(runNode(config: cluster.path(1, "none.yaml"), flags: [], checkOnly: true) == 2)
+    #expect(runNode(config: yaml, flags: [], checkOnly: true, sql: SharedSessionState.self) == 0)
+    #expect(runNode(config: yaml, flags: [(.data, "/nowhere")], checkOnly: true, sql: SharedSessionState.self) == 1)
+    #expect(runNode(config: yaml, flags: [(.cores, "0")], checkOnly: true, sql: SharedSessionState.self) == 2)
+    #expect(
+      runNode(config: cluster.path(1, "none.yaml"), flags: [], checkOnly: true, sql: SharedSessionState.self) == 2)
     #expect(try contents() == before)
   }
 }

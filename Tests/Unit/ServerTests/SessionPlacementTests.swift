@@ -1,7 +1,7 @@
 import FSPrimitives
 import Testing
 
-@testable import FSServer
+@testable import FSServerSQL
 
 @Suite struct SessionPlacementTests {
   /// Returns the lanes to which sessions of lane 0 move in one round.

@@ -9,13 +9,12 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLSession
 import FSSchema
 import FSTables
 import FSTransport
 
 /// Decides whether an authenticated request may proceed, and holds the requests that wait for that decision.
-final class AccessControl {
+package final class AccessControl {
   enum Decision {
     /// The request proceeds in this scope.
     case allowed(TableScope?)
@@ -31,9 +30,9 @@ final class AccessControl {
     case continuation(() -> Void)
   }
 
-  let lease: PolicyLease
-  let passwords: Passwords
-  let auditor: Auditor
+  package let lease: PolicyLease
+  package let passwords: Passwords
+  package let auditor: Auditor
   private let node: Node
   private var waiting: [Waiter] = []
   /// When the waiting requests are processed again, so that they notice their deadlines.
@@ -45,11 +44,11 @@ final class AccessControl {
 
   private static let waitingMax = 10_000
 
-  init(node: Node, sessions: SQLSessions, clock: TurnClock) {
+  init(node: Node, tasks: any AccessTasks, group: LaneGroup, clock: TurnClock) {
     self.node = node
-    lease = PolicyLease(sessions: sessions, clock: clock)
-    passwords = Passwords(sessions: sessions, lease: lease)
-    auditor = Auditor(queue: sessions.auditQueue, sessions: sessions, node: "\(node.settings.me.node.host)")
+    lease = PolicyLease(tasks: tasks, clock: clock)
+    passwords = Passwords(tasks: tasks, logins: group.logins, lease: lease)
+    auditor = Auditor(queue: group.auditQueue, tasks: tasks, node: "\(node.settings.me.node.host)")
     let retrySoon: () -> Void = { [unowned self] in nextRetry = .zero }
     (lease.finished, passwords.finished, auditor.flushed) = (retrySoon, retrySoon, retrySoon)
   }
@@ -61,18 +60,18 @@ final class AccessControl {
   }
 
   /// Whether events are recorded. A node that has never read the policy cannot know, and records them.
-  var isAuditing: Bool { lease.isAuditing || lease.isStored && lease.readAt == nil }
+  package var isAuditing: Bool { lease.isAuditing || lease.isStored && lease.readAt == nil }
 
   /// Whether a user's logins and operations are rejected if they cannot be recorded. The administrator is exempt, in order to
   /// repair the node or change the parameter.
-  func failsClosed(for user: String) -> Bool {
+  package func failsClosed(for user: String) -> Bool {
     lease.isAuditing && user != Role.administratorName && lease.policy.auditOptions.failsClosed
   }
 
   // MARK: - Waiting
 
   /// Like `wait(_:at:)`, for a continuation.
-  func wait(at now: Instant, _ retry: @escaping () -> Void) -> Bool { wait(.continuation(retry), at: now) }
+  package func wait(at now: Instant, _ retry: @escaping () -> Void) -> Bool { wait(.continuation(retry), at: now) }
 
   /// Keeps `waiter` until something has changed, or for 50 ms. Returns false if too many requests are waiting.
   func wait(_ waiter: Waiter, at now: Instant) -> Bool {
@@ -99,7 +98,7 @@ final class AccessControl {
   }
 
   /// An access list can outlive its table, and must not then apply to a table of SQL with the same name.
-  func isNative(_ table: String) -> Bool {
+  package func isNative(_ table: String) -> Bool {
     if let known = lastNative, known.generation == catalogGeneration, known.name == Name(table) { return true }
     guard node.table(named: table) != nil else { return false }
     lastNative = (Name(table), catalogGeneration)
@@ -169,8 +168,8 @@ final class AccessControl {
 }
 
 /// The user of an authenticated request.
-struct Caller {
-  let user: String
+package struct Caller {
+  package let user: String
   /// Whether this is the built-in superuser with credentials from the client CA, which do not depend on the policy.
   let isAdministrator: Bool
 }

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSSQL
 
 /// Routes for `/v1/identity`, `/v1/tokens` and `/v1/audit`.
 enum AccessRoutes {

@@ -5,7 +5,7 @@ import FSSQLTypes
 import FSTransport
 
 /// Checks the credentials of a request or a session against the CA and the access policy, and tells who its user is.
-final class CredentialChecker {
+package final class CredentialChecker {
   private let clock: TurnClock
   private let limits: EdgeLimits
   private let authenticator: Authenticator
@@ -21,7 +21,7 @@ final class CredentialChecker {
   private var now: Instant { clock.now }
 
   /// Checks the credentials of a request that began at `start`.
-  @inline(__always) func problem(
+  @inline(__always) package func problem(
     _ header: UnsafeRawBufferPointer?, _ connection: Connection, since start: Instant
   ) -> Problem? {
     authenticator.rejection(
@@ -33,7 +33,7 @@ final class CredentialChecker {
   }
 
   /// Returns why a request's credentials are not valid, or nil.
-  func problem(_ view: RequestView, _ connection: Connection) -> Problem? {
+  package func problem(_ view: RequestView, _ connection: Connection) -> Problem? {
     let header = view.header(.authorization)
     // A browser presents its certificate also for the requests that other sites make.
     if header == nil, let site = view.header(.secFetchSite), !site.equals("same-origin"), !site.equals("none") {
@@ -48,23 +48,23 @@ final class CredentialChecker {
   }
 
   /// The name of the user of the request that was authenticated last on this connection.
-  @inline(__always) func user(_ view: RequestView, _ connection: Connection) -> String {
+  @inline(__always) package func user(_ view: RequestView, _ connection: Connection) -> String {
     user(view.header(.authorization), connection)
   }
 
   /// The same, for the `authorization` header that was checked last.
-  @inline(__always) func user(_ header: UnsafeRawBufferPointer?, _ connection: Connection) -> String {
+  @inline(__always) package func user(_ header: UnsafeRawBufferPointer?, _ connection: Connection) -> String {
     authenticator.user(header, connection.transport.identity, connection.cachedToken)
   }
 
   /// The user of the request that was authenticated last on this connection.
-  func caller(_ view: RequestView, _ connection: Connection) -> Caller {
+  package func caller(_ view: RequestView, _ connection: Connection) -> Caller {
     Caller(user: user(view, connection), isAdministrator: connection.cachedToken.isAdministrator)
   }
 
   /// Whether the user of an authenticated request is a superuser, as far as the node knows. This decides only who gets
   /// reserved capacity, and grants no right.
-  func isSuperuser(_ view: RequestView, _ connection: Connection) -> Bool {
+  package func isSuperuser(_ view: RequestView, _ connection: Connection) -> Bool {
     let caller = caller(view, connection)
     return caller.isAdministrator || access.lease.policy.role(named: caller.user)?.isSuperuser == true
   }

@@ -4,8 +4,8 @@ import FSSQLCatalog
 import FSTransport
 
 /// Checks passwords against the policy, and throttles failures. Hashing runs on other threads.
-final class Passwords {
-  enum Outcome {
+package final class Passwords {
+  package enum Outcome {
     case accepted, rejected
     /// The password was not checked, because there have been too many failures.
     case throttled
@@ -13,9 +13,9 @@ final class Passwords {
     case pending
   }
 
-  private let sessions: SQLSessions
+  private let tasks: any AccessTasks
   private let lease: PolicyLease
-  private var logins: SharedLogins { sessions.shared.logins }
+  private let logins: SharedLogins
   private var secret: [UInt8] { logins.secret }
   /// The results by a digest of the user and the password. Never iterated.
   private var results: [[UInt8]: (verifier: ScramVerifier, matches: Bool)] = [:]
@@ -26,10 +26,14 @@ final class Passwords {
   private static let threadsMax = 2
   private static let resultsMax = 4_096
 
-  init(sessions: SQLSessions, lease: PolicyLease) { (self.sessions, self.lease) = (sessions, lease) }
+  init(tasks: any AccessTasks, logins: SharedLogins, lease: PolicyLease) {
+    self.tasks = tasks
+    self.logins = logins
+    self.lease = lease
+  }
 
   /// Returns a verifier even if the user has none that is valid. `now` is in seconds since 1970.
-  func verifier(of user: String, now: UInt64) -> ScramVerifier {
+  package func verifier(of user: String, now: UInt64) -> ScramVerifier {
     lease.policy.role(named: user).flatMap { $0.hasPasswordExpired(at: now) ? nil : $0.password }
       ?? ScramVerifier(forMissingUser: user, secret: secret)
   }
@@ -46,9 +50,8 @@ final class Passwords {
       return conclude(result.matches, user, from: address, at: now)
     }
     guard running.count < Self.threadsMax, !running.contains(key) else { return .pending }
-    let hasStarted = sessions.runInBackground("passwords") { fiber, _ in
-      fiber.leaveLane()
-      return verifier.matches(password)
+    let hasStarted = tasks.runOnWorker("passwords") {
+      verifier.matches(password)
     } then: { [unowned self] matches in
       if results.count >= Self.resultsMax { results = [:] }
       (_, results[key]) = (running.remove(key), (verifier, matches))
@@ -59,7 +62,7 @@ final class Passwords {
   }
 
   /// Counts an attempt whose password is known to be right or wrong. A throttled attempt does not reveal which.
-  func conclude(_ matches: Bool, _ user: String, from address: String, at now: Instant) -> Outcome {
+  package func conclude(_ matches: Bool, _ user: String, from address: String, at now: Instant) -> Outcome {
     logins.withThrottle { throttle in
       guard !throttle.isBlocked(user: user, address: address, at: now) else { return .throttled }
       if matches {

@@ -1,19 +1,17 @@
 import FSPrimitives
-import FSSQL
 import FSSQLCatalog
-import FSSQLSession
 import FSSchema
 
 /// The access policy of the node's thread. It is read again in the background when a request needs that, so an idle node does
 /// no work.
-final class PolicyLease {
-  private let sessions: SQLSessions
+package final class PolicyLease {
+  private let tasks: any AccessTasks
   private let clock: TurnClock
-  private(set) var policy = AccessPolicy()
+  package private(set) var policy = AccessPolicy()
   /// Increases whenever `policy` changes.
   private(set) var generation: UInt64 = 0
   /// Whether the cluster has stored a policy, as far as this node's catalog shows.
-  var isStored = false
+  package var isStored = false
   /// A copy of `policy.isAuditing`.
   private(set) var isAuditing = false
   /// When the last successful read began. Nil before the first.
@@ -35,13 +33,13 @@ final class PolicyLease {
   private static let retryInterval = Nanoseconds.milliseconds(100)
   private static let principalsMax = 10_000
 
-  init(sessions: SQLSessions, clock: TurnClock) {
-    self.sessions = sessions
+  init(tasks: any AccessTasks, clock: TurnClock) {
+    self.tasks = tasks
     self.clock = clock
   }
 
   /// Returns whether the lease is valid, and renews it if that is due.
-  @inline(__always) func isValid(at now: Instant) -> Bool { now < renewsAt || renew(at: now) }
+  @inline(__always) package func isValid(at now: Instant) -> Bool { now < renewsAt || renew(at: now) }
 
   @inline(never) private func renew(at now: Instant) -> Bool {
     read(at: now)
@@ -49,14 +47,14 @@ final class PolicyLease {
   }
 
   /// Whether a read has just failed.
-  func isCutOff(at now: Instant) -> Bool { failedAt.map { now < $0 + .seconds(2) } ?? false }
+  package func isCutOff(at now: Instant) -> Bool { failedAt.map { now < $0 + .seconds(2) } ?? false }
 
   func isInGracePeriod(at now: Instant) -> Bool {
     isCutOff(at: now) && readAt.map { now < $0 + Self.gracePeriod } ?? false
   }
 
   /// Returns whether the policy has every change that was acknowledged before `time`. If not, reads it.
-  func isConfirmed(since time: Instant, at now: Instant) -> Bool {
+  package func isConfirmed(since time: Instant, at now: Instant) -> Bool {
     if readAt.map({ $0 >= time }) == true { return true }
     read(at: now)
     return false
@@ -72,11 +70,10 @@ final class PolicyLease {
 
   private func read(at now: Instant) {
     guard !isReading, failedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return }
-    isReading = sessions.runInBackground("access policy") { fiber, engine in
-      (try? AccessService(engine: engine, host: fiber, timeout: Self.readTime).refreshPolicy()) != nil
-    } then: { [unowned self] hasSucceeded in
-      (isReading, failedAt) = (false, hasSucceeded ? nil : clock.now)
-      if hasSucceeded { adopt(sessions.engine.policy, readAt: now) }
+    isReading = tasks.readPolicy(timeout: Self.readTime) { [unowned self] latest in
+      isReading = false
+      failedAt = latest == nil ? clock.now : nil
+      if let latest { adopt(latest, readAt: now) }
       finished()
     }
     if !isReading { failedAt = now }

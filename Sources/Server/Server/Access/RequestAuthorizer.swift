@@ -1,7 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQLSession
+import FSSQLCatalog
 import FSSQLTypes
 import FSTables
 import FSTransport

@@ -74,6 +74,6 @@ struct StoredCredentials {
 extension Problem {
   /// The request waits instead, unless too many do.
   static let awaitsPolicy = Problem(.notReady, "The credentials have not been checked yet.")
-  static let throttledLogin = Problem(
+  package static let throttledLogin = Problem(
     .unauthenticated, "Too many logins have failed. Wait up to a minute, and try again.")
 }

@@ -20,7 +20,7 @@ import FSPrimitives
 /// **Invariants.** Each submitted request ends exactly once: `complete` returns true for it, or `cancel`, `expire` or
 /// `close` drops it. A small read never waits for a large one. Only the connections that use more than their share of
 /// a limit are rejected before the limit is exhausted.
-final class AdmissionController {
+package final class AdmissionController {
   /// The resources that one connection uses.
   private struct Account {
     /// Incremented when the connection closes, because the slot is reused.
@@ -116,7 +116,7 @@ final class AdmissionController {
   ///
   /// An essential request, such as a commit, may use the reserve of requests even if its connection has used up its
   /// share.
-  func rejection(_ kind: RequestKind, bytes: Int = 0, isEssential: Bool = false, slot: Int) -> Problem? {
+  package func rejection(_ kind: RequestKind, bytes: Int = 0, isEssential: Bool = false, slot: Int) -> Problem? {
     let account = accounts[slot]
     let held = isEssential ? 0 : account.requests
     guard limits.requests.admits(1, held: held, used: requests, connectionsMax: connectionsMax) else {
@@ -299,7 +299,7 @@ final class AdmissionController {
 
 extension Problem {
   /// A 429 that names the limit of this node that was reached.
-  static func overloaded(_ reason: String) -> Problem {
+  package static func overloaded(_ reason: String) -> Problem {
     Problem(.overloaded, "The node is overloaded: \(reason). Retry after the time given in retry-after.")
   }
 }

@@ -2,7 +2,7 @@ import FSPrimitives
 
 /// Why a request was rejected before it reached the node. The raw value is the label of the metric
 /// `requests_shed_total`.
-enum ShedReason: String, CaseIterable {
+package enum ShedReason: String, CaseIterable {
   case deadline
   case standingQueue = "standing-queue"
 }
@@ -25,8 +25,8 @@ enum ShedReason: String, CaseIterable {
 /// **Invariants.** Essential requests are never shed. The first request of an input is shed only for its deadline.
 /// Shedding for a standing queue takes a bounded share of the time, so that clients which retry at once cannot destroy
 /// the throughput.
-final class InputScheduler {
-  enum Verdict: Equatable {
+package final class InputScheduler {
+  package enum Verdict: Equatable {
     /// The request has this much time left.
     case admitted(Nanoseconds)
     case shed(ShedReason)
@@ -95,7 +95,9 @@ final class InputScheduler {
   /// A request that is resumed outside `begin` and `end`, such as one that has waited for the access policy, has no
   /// delay.
   @inline(__always)
-  func admit(_ cost: RequestCost, timeout: Nanoseconds, isEssential: Bool = false, furtherDelay: Nanoseconds = .zero)
+  package func admit(
+    _ cost: RequestCost, timeout: Nanoseconds, isEssential: Bool = false, furtherDelay: Nanoseconds = .zero
+  )
     -> Verdict
   {
     longestTimeout = max(longestTimeout, timeout)

@@ -4,7 +4,7 @@ import FSPrimitives
 ///
 /// The constants describe a release build on a fast processor, and are not calibrated at run time. A slow or busy
 /// machine therefore makes requests wait longer, but never makes them look more expensive.
-struct RequestCost: Equatable {
+package struct RequestCost: Equatable {
   /// The time to receive, execute and answer the request.
   let serving: Nanoseconds
   /// The time that is wasted if the request is rejected.
@@ -20,7 +20,7 @@ struct RequestCost: Equatable {
   static var get: Self { Self(nanoseconds: 0, bytes: 0) }
   static func read(rows: Int, bytes: Int) -> Self { Self(nanoseconds: rows * nanosecondsPerRowRead, bytes: bytes) }
   static func write(rows: Int, bytes: Int) -> Self { Self(nanoseconds: rows * nanosecondsPerRowWritten, bytes: bytes) }
-  static func statement(bytes: Int) -> Self { Self(nanoseconds: nanosecondsPerStatement, bytes: bytes) }
+  package static func statement(bytes: Int) -> Self { Self(nanoseconds: nanosecondsPerStatement, bytes: bytes) }
 
   /// Returns the time to receive or copy this many bytes.
   static func time(ofBytes bytes: Int) -> Nanoseconds { Nanoseconds(UInt64(bytes)) }

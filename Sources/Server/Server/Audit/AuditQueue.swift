@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLSession
 import FSSQLTypes
 import FSSealing
 
@@ -10,8 +9,8 @@ import FSSealing
 /// writes the whole file again. These two and `drain` block, and so never run on the node's thread.
 ///
 /// Invariant: the records of one origin are in the order of their numbers.
-final class AuditQueue: Sendable {
-  enum Durability {
+package final class AuditQueue: Sendable {
+  package enum Durability {
     case pending
     case durable
     /// The record is only in memory, because the file cannot be written.
@@ -68,10 +67,10 @@ final class AuditQueue: Sendable {
   var hasOldKeys: Bool { state.withLock { $0.hasOldKeys } }
   var isEmpty: Bool { state.withLock { $0.records.isEmpty } }
   /// Whether a record of any kind can be expected to become durable.
-  var isHealthy: Bool { state.withLock { !$0.hasFailed && $0.bytes < Self.bytesMax / 2 } }
+  package var isHealthy: Bool { state.withLock { !$0.hasFailed && $0.bytes < Self.bytesMax / 2 } }
 
   /// `number` is a result of `add`.
-  func durability(of number: UInt64?) -> Durability {
+  package func durability(of number: UInt64?) -> Durability {
     guard let number else { return .failed }
     return state.withLock { number <= $0.durableNumber ? .durable : $0.hasFailed ? .failed : .pending }
   }
@@ -86,7 +85,7 @@ final class AuditQueue: Sendable {
 
   /// Adds a record in memory, and returns its number, or nil if the queue is full. Logins and denials, which any client can
   /// cause, may fill only half of the queue.
-  @discardableResult func add(_ record: AuditRecord) -> UInt64? {
+  @discardableResult package func add(_ record: AuditRecord) -> UInt64? {
     let limit = record.event == .clusterOperation || record.event == .tableAccess ? Self.bytesMax : Self.bytesMax / 2
     let number: UInt64? = state.withLock { state in
       guard state.bytes < limit else { return nil }
@@ -115,7 +114,7 @@ final class AuditQueue: Sendable {
   }
 
   /// Makes the records so far durable, unless the file awaits a repair. Concurrent callers share one write.
-  func flush() {
+  package func flush() {
     file.withLock { file in
       guard needsFlush, load(&file) else { return }
       let (lines, number, sealer) = state.withLock { state in
@@ -146,7 +145,7 @@ final class AuditQueue: Sendable {
   }
 
   /// Passes the records to `append` in batches, and removes those that it has taken. It must ignore repeated records.
-  func drain(_ append: ([QueuedAuditRecord]) throws -> Void) rethrows {
+  package func drain(_ append: ([QueuedAuditRecord]) throws -> Void) rethrows {
     _ = file.withLock { load(&$0) }
     while case let batch = state.withLock({ $0.records.prefix(Self.batchRecords).map(\.queued) }), !batch.isEmpty {
       try append(batch)

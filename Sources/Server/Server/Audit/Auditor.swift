@@ -1,13 +1,11 @@
 import FSPrimitives
 import FSRing
-import FSSQL
 import FSSQLCatalog
-import FSSQLSession
 
 /// Records the events that the node's thread sees, and moves the node's queue to the cluster's log in the background.
-final class Auditor {
-  let queue: AuditQueue
-  private let sessions: SQLSessions
+package final class Auditor {
+  package let queue: AuditQueue
+  private let tasks: any AccessTasks
   private let node: String
   private var isFlushing = false
   private var isRepairDue = false
@@ -24,13 +22,17 @@ final class Auditor {
   private static let rejectionsPerSecond = 100
   private static let recentMax = 10_000
 
-  init(queue: AuditQueue, sessions: SQLSessions, node: String) {
-    (self.queue, self.sessions, self.node) = (queue, sessions, node)
+  init(queue: AuditQueue, tasks: any AccessTasks, node: String) {
+    self.queue = queue
+    self.tasks = tasks
+    self.node = node
   }
 
   /// Returns the record's number in the queue, or nil if it was discarded.
   @discardableResult
-  func record(_ event: AuditRecord.Event, _ action: String, user: String, address: String, statement: String? = nil)
+  package func record(
+    _ event: AuditRecord.Event, _ action: String, user: String, address: String, statement: String? = nil
+  )
     -> UInt64?
   {
     if event == .denied || event == .loginFailed {
@@ -55,8 +57,7 @@ final class Auditor {
   private func flush() {
     guard !isFlushing, queue.needsFlush || isRepairDue else { return }
     let repairs = exchange(&isRepairDue, with: false)
-    isFlushing = sessions.runInBackground("audit queue") { [queue] fiber, _ in
-      fiber.leaveLane()
+    isFlushing = tasks.runOnWorker("audit queue") { [queue] in
       if repairs { queue.repair() }
       queue.flush()
       return true
@@ -74,13 +75,7 @@ final class Auditor {
     isRepairDue = isFirstLane && queue.needsRepair
     flush()
     guard isFirstLane, isWritable, !isDraining, now >= nextDrain, !queue.isEmpty else { return }
-    isDraining = sessions.runInBackground("audit log") { [queue] fiber, engine in
-      fiber.leaveLane()
-      let drained: Void? = try? queue.drain {
-        try AccessService(engine: engine, host: fiber, timeout: .seconds(10)).appendToAuditLog($0)
-      }
-      return drained != nil
-    } then: { [unowned self] hasSucceeded in
+    isDraining = tasks.drain(queue) { [unowned self] hasSucceeded in
       (isDraining, nextDrain) = (false, hasSucceeded ? .zero : now + .seconds(2))
     }
   }

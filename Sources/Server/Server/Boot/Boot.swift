@@ -3,7 +3,6 @@ import FSNode
 import FSPrimitives
 import FSRaft
 import FSRing
-import FSSQLSession
 import FSStore
 import FSTransport
 import FSVolume
@@ -27,7 +26,7 @@ struct ServerParts {
   let logFiles: LogFiles
   let pageFile: PageFile
   let responder: Responder
-  let sql: SQLSessions
+  let sql: LaneSQL
   let tracing: Tracing?
   let faults: InjectedFaults?
   let directory: DataDirectory
@@ -71,7 +70,7 @@ package enum Boot {
   package static let version = releaseVersion
 
   package static func start(
-    _ configuration: ServerConfiguration, log: Logger, limits: EdgeLimits? = nil
+    _ configuration: ServerConfiguration, sql: any SQLProvider.Type, log: Logger, limits: EdgeLimits? = nil
   ) throws(StartupError) -> Server {
     let eventLog = EventLog()
     let log = eventLog.attach(to: log)
@@ -88,7 +87,7 @@ package enum Boot {
       ])
     warn(configuration, first.ring, log)
     let count = max(configuration.cores, directories.count)
-    let plan = try plan(configuration, first, laneCount: count, limits, eventLog, log)
+    let plan = try plan(configuration, first, laneCount: count, limits, sql, eventLog, log)
     let server = try recover(first, plan, process, log)
     try reading { () throws(SystemError) in
       try directories.prepare(atLeast: count) { emptyLane($0, like: first.identity) }
@@ -157,8 +156,7 @@ package enum Boot {
 
   private static func plan(
     _ configuration: ServerConfiguration, _ first: AcquiredLane, laneCount: Int, _ limits: EdgeLimits?,
-    _ eventLog: EventLog,
-    _ log: Logger
+    _ provider: any SQLProvider.Type, _ eventLog: EventLog, _ log: Logger
   ) throws(StartupError) -> LanePlan {
     let budget = MemoryBudget(configuration, lanes: laneCount)
     log.info("memory budget", metadata: budget.metadata)
@@ -174,15 +172,16 @@ package enum Boot {
       cluster: first.identity.cluster, node: configuration.node, to: configuration.node,
       incarnation: first.identity.incarnation, boot: first.start.boot.number, nonce: first.start.boot.nonce)
     (hello.address, hello.laneCount) = (configuration.advertise, laneCount)
-    let sessions = SharedSessionState(
-      sqlBytes: edge.sqlBytesMax, catalogBudget: CatalogBudget(bytes: Int(budget.catalogs), lanes: laneCount),
-      directory: configuration.data, autoAnalyze: configuration.autoAnalyze,
-      subscriptionFiles: configuration.subscriptionFiles, allowsFaults: configuration.faults)
     let systemIdentifier: UInt64 = first.identity.cluster.withUnsafeBytes { stableHash($0) } >> 1
-    sessions.monitor.node = (Int64(FSRing.wallTime() / 1_000), edge.connectionsMax, systemIdentifier)
-    sessions.monitor.setSlowThreshold(configuration.slowStatement)
+    let settings = SQLSettings(
+      limits: edge, catalogBytes: Int(budget.catalogs), systemIdentifier: systemIdentifier,
+      autoAnalyze: configuration.autoAnalyze, subscriptionFiles: configuration.subscriptionFiles,
+      slowStatement: configuration.slowStatement, faults: configuration.faults)
+    let auditQueue = AuditQueue(directory: configuration.data)
+    let sql = provider.init(settings, auditQueue: auditQueue)
     let group = try reading { () throws(SystemError) in
-      try LaneGroup(count: laneCount, activeCount: configuration.cores, eventLog: eventLog, sessions: sessions)
+      try LaneGroup(
+        count: laneCount, activeCount: configuration.cores, eventLog: eventLog, auditQueue: auditQueue, sql: sql)
     }
     return LanePlan(configuration: configuration, group: group, limits: edge, hello: hello)
   }
@@ -355,9 +354,8 @@ package enum Boot {
     let credentials = certificates.current
     let tracing = try Tracing(configuration, log: log)
     let faults = configuration.faults ? InjectedFaults() : nil
-    let sql = SQLSessions(
-      ring: ring, inbox: inbox, node: node, shared: plan.group.sessions, limits: limits,
-      tracing: tracing, log: log.recording(nil))
+    let sql = plan.group.sql.makeLane(
+      ring: ring, inbox: inbox, node: node, lanes: lanes, tracing: tracing, log: log.recording(nil))
     let clients = Clients(
       ClientParts(
         ring: ring, node: node, inbox: inbox, lanes: lanes, log: log.recording(nil), limits: limits,

@@ -8,11 +8,13 @@ import struct FSTables.VersionRange
 
 /// Runs `filestored` after its arguments have been parsed. Returns the exit code: 0 on success, 1 if the node could not
 /// start or failed, 2 if the configuration is invalid.
-package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
-  SignalStack.provide { configureAndRun(config: config, flags: flags, checkOnly: checkOnly) }
+package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool, sql: any SQLProvider.Type) -> Int32 {
+  SignalStack.provide { configureAndRun(config: config, flags: flags, checkOnly: checkOnly, sql: sql) }
 }
 
-private func configureAndRun(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
+private func configureAndRun(config: String?, flags: [(Setting, String)], checkOnly: Bool, sql: any SQLProvider.Type)
+  -> Int32
+{
   Signals.prepareIfFirstProcess()
   Allocator.configure()
   let configuration: ServerConfiguration
@@ -27,7 +29,7 @@ private func configureAndRun(config: String?, flags: [(Setting, String)], checkO
       print(configuration.text, terminator: "")
       return 0
     }
-    try run(configuration)
+    try run(configuration, sql: sql)
   } catch {
     // If the log goes to standard error, the reason has already been printed there.
     if checkOnly || configuration.log.file != nil { printErrors([error.description]) }
@@ -54,12 +56,12 @@ private func readConfiguration(
   return configuration
 }
 
-private func run(_ configuration: ServerConfiguration) throws(StartupError) -> Never {
+private func run(_ configuration: ServerConfiguration, sql: any SQLProvider.Type) throws(StartupError) -> Never {
   let output: LogOutput
   do throws(SystemError) { output = try LogOutput(file: configuration.log.file) } catch {
     throw StartupError("log: \(error)")
   }
-  ContainedTrap.enable()
+  sql.containTraps()
   fs_crash_report_install(output.descriptor, configuration.logFormat == .json ? 1 : 0)
   let (level, recentLog) = (configuration.log.level.level, RecentLog())
   let log = Logger(label: "filestored") { _ in
@@ -71,7 +73,7 @@ private func run(_ configuration: ServerConfiguration) throws(StartupError) -> N
   let serviceManager = ServiceManager(environment: environmentVariables(), log: log)
   serviceManager?.report(status: "Recovering")
   let server: Server
-  do throws(StartupError) { server = try Boot.start(configuration, log: log) } catch {
+  do throws(StartupError) { server = try Boot.start(configuration, sql: sql, log: log) } catch {
     log.error("failed to start", metadata: ["reason": "\(error)"])
     throw error
   }

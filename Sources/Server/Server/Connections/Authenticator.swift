@@ -2,7 +2,6 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLSession
 import FSTransport
 import Glibc
 
@@ -35,7 +34,7 @@ package final class Authenticator {
   }
 
   /// A connection's last valid token and its claims.
-  struct CachedToken {
+  package struct CachedToken {
     fileprivate var token: [UInt8] = []
     fileprivate var claims: TokenClaims?
     /// Set if the policy holds the credentials, with the policy's generation and the second of their last check.
@@ -44,7 +43,7 @@ package final class Authenticator {
     fileprivate var isStored = false
     fileprivate var isAdministratorToken = false
     /// See `Caller.isAdministrator`. It describes the last request that was authenticated.
-    fileprivate(set) var isAdministrator = false
+    package fileprivate(set) var isAdministrator = false
     /// The token's role, if it can log in, and the generation of its policy.
     var principal: Principal?
     var principalGeneration: UInt64 = 0
@@ -53,8 +52,10 @@ package final class Authenticator {
     init() {}
 
     /// These describe the last request that was authenticated.
-    func hasPassword(_ view: RequestView) -> Bool { view.header(.authorization) != nil && isStored && proof != .token }
-    func credential(_ view: RequestView) -> LoginCredential {
+    package func hasPassword(_ view: RequestView) -> Bool {
+      view.header(.authorization) != nil && isStored && proof != .token
+    }
+    package func credential(_ view: RequestView) -> LoginCredential {
       view.header(.authorization) == nil ? .certificate : hasPassword(view) ? .password : .token
     }
     func method(_ view: RequestView) -> String {

@@ -1,7 +1,6 @@
 import FSNode
 import FSRing
 import FSSQLCatalog
-import FSSQLSession
 import FSTransport
 import Logging
 
@@ -20,7 +19,7 @@ struct ClientParts {
   let authenticator: Authenticator
   /// This node's reply to the hello of a peer.
   let hello: Hello
-  let sql: SQLSessions
+  let sql: LaneSQL
   /// The directory given by the setting `ca`.
   let authorities: String
   /// Nil in benchmarks, which have no certificate files.
@@ -35,14 +34,16 @@ extension Clients {
   /// For benchmarks: the connections of a node with one lane and no `Server`. No SQL session runs, so `policy` applies for ever.
   package convenience init(
     ring: Ring, node: Node, inbox: Inbox, log: Logger, context: TLSContext?, responder: Responder,
-    authenticator: Authenticator, hello: Hello, policy: AccessPolicy
+    authenticator: Authenticator, hello: Hello, policy: AccessPolicy, sql provider: any SQLProvider.Type
   ) throws(SystemError) {
     let limits = EdgeLimits()
     let me = node.settings.me.node
-    let group = try LaneGroup(count: 1, activeCount: 1, eventLog: EventLog(), sessions: SharedSessionState())
+    let auditQueue = AuditQueue(directory: nil)
+    let group = try LaneGroup(
+      count: 1, activeCount: 1, eventLog: EventLog(), auditQueue: auditQueue,
+      sql: provider.init(SQLSettings(limits: limits), auditQueue: auditQueue))
     let lanes = Lanes(me.lane, in: group, ring: ring, inbox: inbox, queuedBytesMax: 0)
-    let sql = SQLSessions(
-      ring: ring, inbox: inbox, node: node, shared: group.sessions, limits: limits, tracing: nil, log: log)
+    let sql = group.sql.makeLane(ring: ring, inbox: inbox, node: node, lanes: lanes, tracing: nil, log: log)
     self.init(
       ClientParts(
         ring: ring, node: node, inbox: inbox, lanes: lanes, log: log, limits: limits, context: context,

@@ -8,7 +8,7 @@ import Logging
 /// Does the I/O of a lane's accepted connections, from accept to close, and passes their input to the handler of their protocol.
 ///
 ///     accept ─► handshake ─┬─► HTTPHandler: requests and gRPC calls
-///                          ├─► PostgreSQLHandler: logins and sessions
+///                          ├─► SQLHandlers: logins and sessions of PostgreSQL's protocol
 ///                          └─► PeerArrivals: hello, then payloads to the inbox
 ///
 /// The handlers do not know this class. They share the components below it, such as `ConnectionTable` and `TurnClock`, and the
@@ -21,7 +21,8 @@ package final class Clients {
   let ring: Ring
   let lanes: Lanes
   let limits: EdgeLimits
-  private let sql: SQLSessions
+  private let sessions: any SessionRunner
+  private let sqlWork: PendingSQLWork
 
   // What the handlers share.
   let clock: TurnClock
@@ -32,16 +33,14 @@ package final class Clients {
   let scheduler = InputScheduler(defaultTimeout: .milliseconds(Router.timeoutDefault))
   let connections: ConnectionTable
   let trust: ClientTrust
-  let access: AccessControl
+  package let access: AccessControl
   let submitter: RequestSubmitter
 
   // The handlers.
   let http: HTTPHandler
-  private let postgreSQL: PostgreSQLHandler
+  let sql: any SQLHandlers
   let arrivals: PeerArrivals
-  let sessionMover: SessionMover
   let tableCalls: SQLTableDispatcher
-  private let directCalls: DirectTableCalls
 
   private var wakeUps = WakeUps()
   private var nextSweep = Instant.zero
@@ -52,7 +51,8 @@ package final class Clients {
     ring = parts.ring
     lanes = parts.lanes
     limits = parts.limits
-    sql = parts.sql
+    sessions = parts.sql.sessions
+    sqlWork = parts.sql.work
     clock = TurnClock(faults: parts.faults)
     log = ThrottledLog(parts.log)
     availability = Availability(node: parts.node, lanes: lanes)
@@ -61,20 +61,25 @@ package final class Clients {
       ring: ring, lanes: lanes, clock: clock, limits: limits, counters: counters, admission: admission,
       scheduler: scheduler, scratch: parts.scratch)
     trust = ClientTrust(log: log, connections: connections, authenticator: parts.authenticator, context: parts.context)
-    access = AccessControl(node: parts.node, sessions: sql, clock: clock)
+    access = AccessControl(node: parts.node, tasks: parts.sql.access, group: lanes.group, clock: clock)
     let identities = CredentialChecker(clock: clock, limits: limits, authenticator: parts.authenticator, access: access)
-    let replies = ReplyWriter(log: log, counters: counters, engine: sql.engine, http: parts.responder)
+    let replies = ReplyWriter(log: log, counters: counters, names: parts.sql.names, http: parts.responder)
     let authorizer = RequestAuthorizer(
       node: parts.node, clock: clock, availability: availability, connections: connections, access: access,
       identities: identities, replies: replies)
     let laneRequests = LaneRequests(lanes: lanes, clock: clock)
-    directCalls = DirectTableCalls(access: access, inbox: parts.inbox, sessions: sql, availability: availability)
+    sql = sessions.makeHandlers(
+      SQLHandlerParts(
+        lanes: lanes, clock: clock, limits: limits, availability: availability, admission: admission,
+        scheduler: scheduler, connections: connections, access: access, identities: identities, replies: replies,
+        requiresTLS: parts.context != nil))
     submitter = RequestSubmitter(
       inbox: parts.inbox, clock: clock, connections: connections, admission: admission, scheduler: scheduler,
-      tracing: parts.tracing, replies: replies, directCalls: directCalls)
+      tracing: parts.tracing, replies: replies, sql: sql)
 
     let names = NameService(
-      node: parts.node, clock: clock, sql: sql, lanes: lanes, connections: connections, submitter: submitter)
+      node: parts.node, clock: clock, translator: parts.sql.names, lanes: lanes, connections: connections,
+      submitter: submitter)
     let scans = ScanHandler(
       clock: clock, limits: limits, connections: connections, scheduler: scheduler, tracing: parts.tracing,
       access: access, identities: identities, authorizer: authorizer, replies: replies, submitter: submitter)
@@ -84,12 +89,6 @@ package final class Clients {
     let feeds = FeedHandler(
       clock: clock, limits: limits, connections: connections, authorizer: authorizer, replies: replies,
       submitter: submitter)
-    let statements = StatementHandler(
-      clock: clock, limits: limits, availability: availability, connections: connections, scheduler: scheduler,
-      sql: sql, identities: identities, replies: replies, submitter: submitter)
-    let accessCalls = AccessCallHandler(
-      lanes: lanes, availability: availability, sql: sql, identities: identities, replies: replies,
-      statements: statements)
     let joins = JoinHandler(
       node: parts.node, clock: clock, log: log, authenticator: parts.authenticator, replies: replies,
       submitter: submitter, authorities: parts.authorities)
@@ -98,7 +97,6 @@ package final class Clients {
       submitter: submitter, certificates: parts.certificates)
     let certificates = CertificateHandler(replies: replies, laneRequests: laneRequests)
     let doctor = DoctorHandler(limits: limits, replies: replies, laneRequests: laneRequests)
-    let warnings = WarningHandler(node: parts.node, lanes: lanes, clock: clock, sql: sql)
     let encryption = EncryptionHandler(laneRequests: laneRequests, host: parts.node.settings.me.node.host)
     let console = ConsoleHandler(replies: replies, submitter: submitter)
     let probes = ProbeHandler(
@@ -107,9 +105,9 @@ package final class Clients {
     let dispatcher = RouteDispatcher(
       clock: clock, log: log, limits: limits, authenticator: parts.authenticator, access: access,
       identities: identities, authorizer: authorizer, replies: replies, submitter: submitter,
-      laneRequests: laneRequests, scans: scans, watches: watches, feeds: feeds, statements: statements,
-      accessCalls: accessCalls, joins: joins, replication: replication, certificates: certificates, doctor: doctor,
-      encryption: encryption, probes: probes, warnings: warnings, names: names, allowsFaults: parts.faults != nil)
+      laneRequests: laneRequests, scans: scans, watches: watches, feeds: feeds, sql: sql,
+      joins: joins, replication: replication, certificates: certificates, doctor: doctor,
+      encryption: encryption, probes: probes, names: names, allowsFaults: parts.faults != nil)
     let calls = CallHandler(
       node: parts.node, clock: clock, limits: limits, counters: counters, availability: availability,
       connections: connections, authorizer: authorizer, replies: replies, submitter: submitter, dispatcher: dispatcher)
@@ -118,23 +116,18 @@ package final class Clients {
       node: parts.node, clock: clock, limits: limits, counters: counters, connections: connections,
       admission: admission, replies: replies, scans: scans, watches: watches, feeds: feeds, names: names,
       dispatcher: dispatcher,
-      calls: calls, uploads: LargeUploads(access: access, identities: identities, memory: sql.engine.memory))
-    connections.bodies.chargeLargeBody = { [memory = sql.engine.memory] in memory.overdraw($0) }
-    postgreSQL = PostgreSQLHandler(
-      lanes: lanes, clock: clock, limits: limits, availability: availability, connections: connections, sql: sql,
-      access: access, identities: identities, requiresTLS: parts.context != nil)
-    sessionMover = SessionMover(node: parts.node, lanes: lanes, connections: connections, sql: sql)
+      calls: calls, uploads: LargeUploads(access: access, identities: identities, memory: parts.sql.memory))
+    connections.bodies.chargeLargeBody = { [memory = parts.sql.memory] in memory.overdraw($0) }
     arrivals = PeerArrivals(
       hello: parts.hello, node: parts.node, inbox: parts.inbox, lanes: lanes, log: log, connections: connections,
       faults: parts.faults)
-    let workers = SQLTableWorkers(sessions: sql, inbox: parts.inbox, workersMax: limits.sqlRequestsMax)
     tableCalls = SQLTableDispatcher(
-      inbox: parts.inbox, connections: connections, identities: identities, workers: workers)
-    directCalls.deliver = { [unowned http] in http.reply($0, $1) }
+      inbox: parts.inbox, connections: connections, identities: identities, sql: sql)
+    sql.deliverDirectReplies { [unowned http] in http.reply($0, $1) }
     parts.faults?.isPeer = { [weak connections] slot in connections?.slots[slot]?.peer != nil }
   }
 
-  var now: Instant { clock.now }
+  package var now: Instant { clock.now }
 
   package func beginTurn(_ now: Instant) { clock.beginTurn(at: now) }
 
@@ -152,7 +145,7 @@ package final class Clients {
   /// Takes over a connection from another lane.
   func take(_ moved: MovedConnection) {
     let connection = connections.add(moved)
-    if case .session(let state) = moved.content { postgreSQL.adopt(state, connection) }
+    if case .session(let state) = moved.content { sql.adopt(state, connection) }
     guard trust.context.map(connection.transport.adopt) ?? true else { return connections.end(connection) }
     switch moved.content {
     case .peer(let hello): arrivals.greet(hello, connection)
@@ -258,7 +251,7 @@ package final class Clients {
     if !connection.socket.isSending, let bytes = connection.transport.takeOutput() { send(bytes, connection) }
     takeEvents(connection)
     connections.countWaiting(connection)
-    if let state = connection.postgreSQL { postgreSQL.acknowledgeOutput(state, connection) }
+    if let state = connection.postgreSQL { sql.acknowledgeOutput(state, connection) }
     if connection.transport.isFinished || isDrained(connection) { return close(connection) }
     // One pipelined request per turn, and none while the client leaves responses unread.
     if connection.transport.http1?.canResumeInput == true, !connection.socket.isSending {
@@ -287,7 +280,7 @@ package final class Clients {
       case .http(let event):
         if let session = connection.transport.session { http.handle(event, connection, session) }
       case .frames: arrivals.takeFrames(connection)
-      case .bytes: postgreSQL.receive(connection)
+      case .bytes: sql.receive(connection)
       case .failed(let failure): failed(connection, failure)
       case .ended: connections.markDirty(connection)
       }
@@ -300,7 +293,7 @@ package final class Clients {
       connection.isOpened = true
       connection.transport.session?.duplexPrefix = Reflection.pathPrefix
     case .peer: arrivals.opened(connection)
-    case .postgreSQL: postgreSQL.open(connection)
+    case .postgreSQL: sql.open(connection)
     }
   }
 
@@ -313,7 +306,7 @@ package final class Clients {
 
   /// Handles the node's reply to a request.
   package func reply(_ id: RequestID, _ reply: Reply) {
-    if !directCalls.take(reply, to: id) { http.reply(id, reply) }
+    if sqlWork.directPutCount == 0 || !sql.takeDirectReply(reply, to: id) { http.reply(id, reply) }
   }
 
   // MARK: - Closing
@@ -322,14 +315,14 @@ package final class Clients {
   /// notified with their first response.
   func drain() {
     availability.beginDraining()
-    sql.stopAfterTransactions()
+    sessions.stopAfterTransactions()
     http.drain()
   }
 
   /// Takes lane 0's view of the quorum. A node that is cut off closes its SQL sessions.
   func follow(_ quorum: QuorumMonitor.State) {
     availability.quorum = quorum
-    if quorum == .cutOff { postgreSQL.closeSessionsWithoutQuorum() }
+    if quorum == .cutOff { sql.closeSessionsWithoutQuorum() }
   }
 
   /// Closes a connection whose output has all been sent, or lingers first if the client may still be sending.
@@ -389,7 +382,10 @@ package final class Clients {
       case .continuation(let resume): resume()
       }
     }
-    if access.takePolicyChange() { postgreSQL.checkAllCredentials() }
+    guard access.takePolicyChange() else { return }
+    for case let connection? in connections.slots {
+      if let state = connection.postgreSQL { sql.checkCredentials(state, connection) }
+    }
   }
 
   /// While unread responses fill their buffer, no large read can start. Closes the connections that hardly read, largest first.
@@ -425,8 +421,8 @@ package final class Clients {
       log.write(.info, "closed a connection: handshake timed out")
       return connections.end(connection)
     }
-    if let state = connection.postgreSQL, state.fiber != nil {
-      postgreSQL.checkCredentials(state, connection)
+    if let state = connection.postgreSQL, state.hasSession {
+      sql.checkCredentials(state, connection)
       // Its client may pause for any time, as pg_dump does when its output is not read, unless others need the buffer.
       guard admission.isBufferFull else { return }
     }

@@ -6,28 +6,28 @@ import FSTables
 import FSTransport
 
 /// An accepted connection from a client or a peer.
-final class Connection {
-  let slot: Int
+package final class Connection {
+  package let slot: Int
   /// Unique within the process, so that a late reply cannot reach the slot's next connection.
   let number: UInt64
-  let transport: ServerConnection
-  let socket: SocketPump
+  package let transport: ServerConnection
+  package let socket: SocketPump
   let acceptedAt: Instant
-  var isOpened = false
+  package var isOpened = false
   /// Whether any request on this connection has been authenticated.
-  var isAuthenticated = false
+  package var isAuthenticated = false
   /// Whether the connection is authenticated and counts as a client's, so that its requests need no further check.
-  var isAdmitted = false
+  package var isAdmitted = false
   var isInReserve = false
-  var lastReceived: Instant
+  package var lastReceived: Instant
   /// A client's input that waits for its turn; empty at the end of the stream. It is in the socket's receive buffer, so
   /// no receive may start meanwhile.
   var queuedInput: UnsafeRawBufferPointer?
   /// When the last send was submitted. Meaningful only while a send is in flight.
   var sendingSince: Instant = .zero
-  var cachedToken = Authenticator.CachedToken()
+  package var cachedToken = Authenticator.CachedToken()
   /// The client's IP address.
-  private(set) lazy var address = (try? SocketAddress(peerOf: socket.descriptor))?.host ?? ""
+  package private(set) lazy var address = (try? SocketAddress(peerOf: socket.descriptor))?.host ?? ""
   /// The requests that wait for their audit records, by stream handle: the record's number, and when it was made.
   var auditedRequests: [UInt64: (number: UInt64?, since: Instant)] = [:]
   /// The buffered response bytes, as last reported to admission control.
@@ -41,7 +41,7 @@ final class Connection {
   var isDirty = false
   /// Reading is paused until responses have been sent, pipelined requests are served, or the throttle allows it.
   var isPaused = false
-  var isEnding = false
+  package var isEnding = false
   /// Since when input is only discarded, after the last HTTP/1.x response. Nil before that.
   var lingersSince: Instant?
   /// The time of its entry in `WakeUps`.
@@ -58,9 +58,9 @@ final class Connection {
   var healthWatches = HealthWatches()
 
   /// The running SQL statements, by stream.
-  var statements: [UInt64: SQLResponse] = [:]
+  package var statements: [UInt64: any StatementResponse] = [:]
   /// Set if the client speaks PostgreSQL's protocol.
-  var postgreSQL: PostgreSQLConnection?
+  package var postgreSQL: (any PostgreSQLClient)?
 
   // State of peer connections.
   var peer: NodeID?
@@ -85,7 +85,7 @@ final class Connection {
   static func lane(of number: UInt64) -> LaneID { LaneID(UInt16(number >> 56)) }
 
   /// An SQL session counts as one.
-  var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.fiber == nil ? 0 : 1) }
+  var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.hasSession == true ? 1 : 0) }
 }
 
 /// A scan whose pages are fetched as its client reads them.
@@ -134,7 +134,7 @@ struct RowStream {
 }
 
 /// A client request that waits for the node's reply.
-struct PendingRequest: Sendable {
+package struct PendingRequest: Sendable {
   var connection: UInt64
   var slot: Int32
   var kind: RequestKind
@@ -151,7 +151,7 @@ struct PendingRequest: Sendable {
 
 extension PendingRequest {
   /// A request that the server answers by itself, in a later turn.
-  init(_ stream: StreamHandle, of connection: Connection, at time: Instant) {
+  package init(_ stream: StreamHandle, of connection: Connection, at time: Instant) {
     self.init(
       connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: stream,
       startedAt: time)
@@ -159,7 +159,7 @@ extension PendingRequest {
 }
 
 /// The request classes that have separate latency histograms.
-enum RequestKind: UInt8, CaseIterable {
+package enum RequestKind: UInt8, CaseIterable {
   case read, write, scan, batch, other
 
   var name: String {
@@ -232,5 +232,5 @@ struct PendingTable {
 
 extension RequestID {
   /// The request's index in the `PendingTable`.
-  var slot: Int { Int(rawValue & 0xFFFF_FFFF) }
+  package var slot: Int { Int(rawValue & 0xFFFF_FFFF) }
 }

@@ -12,7 +12,7 @@ import FSTransport
 /// While the reserve is full, the node accepts nothing. New connections wait in the kernel's backlog, in order, and
 /// those in the reserve that have had their turn are evicted. Clients that reconnect in a loop can therefore delay a
 /// probe, but cannot displace it. See Docs/Decisions/0045.
-struct ConnectionReserve {
+package struct ConnectionReserve {
   private let capacity: Int
   /// May still contain connections that have turned out to be peers.
   private var connections: [Connection] = []
@@ -35,8 +35,8 @@ struct ConnectionReserve {
   var admitsOperatorRequest: Bool { connections.count(where: \.awaitsReply) <= capacity / 2 }
 
   /// Whether another superuser may start an SQL session, which then stays in the reserve until it ends.
-  var admitsSuperuserSession: Bool {
-    admitsOperatorRequest && connections.count { $0.postgreSQL?.fiber != nil } < Self.superuserSessionsMax
+  package var admitsSuperuserSession: Bool {
+    admitsOperatorRequest && connections.count { $0.postgreSQL?.hasSession == true } < Self.superuserSessionsMax
   }
 
   mutating func add(_ connection: Connection) {

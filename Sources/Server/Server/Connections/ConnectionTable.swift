@@ -9,7 +9,7 @@ import FSTransport
 /// A handler writes its output to a connection's transport and calls `markDirty`; `Clients` does the I/O.
 ///
 /// Invariant: a slot is reused only after its connection's receive and send have completed and its queued input has been handled.
-final class ConnectionTable {
+package final class ConnectionTable {
   private let ring: Ring
   private let lanes: Lanes
   private let clock: TurnClock
@@ -20,13 +20,13 @@ final class ConnectionTable {
   private let scratch: TransportScratch
   let bodies: BodyBudget
   /// Indexed by `Connection.slot`.
-  private(set) var slots: [Connection?] = []
+  package private(set) var slots: [Connection?] = []
   private var freeSlots: [Int] = []
   private var nextNumber: UInt64
   private var dirty: [Connection] = []
   /// The number of the current connection of each peer's lane.
   private(set) var peers: [NodeID: UInt64] = [:]
-  private(set) var reserve: ConnectionReserve
+  package private(set) var reserve: ConnectionReserve
   var pending = PendingTable()
   /// The memory used by all connections, as of the last `measureHeld`.
   private(set) var heldBytes = 0
@@ -62,7 +62,7 @@ final class ConnectionTable {
   var clientCount: Int { count - peers.count - reserve.count }
 
   /// The open connections that are not known to be a peer's.
-  var clientConnections: [Connection] {
+  package var clientConnections: [Connection] {
     slots.compactMap { $0 }.filter { !$0.isEnding && $0.peer == nil }
   }
 
@@ -89,7 +89,7 @@ final class ConnectionTable {
 
   /// Like `move`, for a client. It stays if it is in the reserve, or if the lane does not serve clients.
   @discardableResult
-  func moveClient(_ connection: Connection, to lane: LaneID, as content: MovedConnection.Content) -> Bool {
+  package func moveClient(_ connection: Connection, to lane: LaneID, as content: MovedConnection.Content) -> Bool {
     !connection.isInReserve && lanes.isServing(lane) && move(connection, to: lane, as: content)
   }
 
@@ -123,8 +123,8 @@ final class ConnectionTable {
     if !connection.isEnding {
       connection.isEnding = true
       if connection.move == nil { connection.transport.inputEnded() }
-      connection.postgreSQL?.fiber?.terminate(isDisconnected: true)
-      for response in connection.statements.values { response.fiber?.terminate(isDisconnected: true) }
+      connection.postgreSQL?.disconnect()
+      for response in connection.statements.values { response.disconnect() }
       connection.streams = [:]
       connection.feeds = [:]
       connection.statements = [:]
@@ -158,7 +158,7 @@ final class ConnectionTable {
   // MARK: - Output
 
   /// Schedules a flush of the connection at the end of this turn.
-  func markDirty(_ connection: Connection) {
+  package func markDirty(_ connection: Connection) {
     guard !connection.isDirty else { return }
     connection.isDirty = true
     dirty.append(connection)
@@ -216,7 +216,7 @@ final class ConnectionTable {
   }
 
   /// Counts an authenticated connection as a client's. Returns false if there is no capacity for it.
-  func admit(_ connection: Connection) -> Bool {
+  package func admit(_ connection: Connection) -> Bool {
     connection.isAuthenticated = true
     if connection.isInReserve, let limit = reachedConnectionLimit, limit == .connectionMemory || !evictUnauthenticated()
     {

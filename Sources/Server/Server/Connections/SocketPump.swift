@@ -5,8 +5,8 @@ import FSRing
 /// At most one receive and one send are in flight. The kernel owns the receive buffer during a receive.
 /// With `multishot`, receives come from a `MultishotReceiver` whenever that is possible.
 /// Callers try `sendNow` first, because most sockets accept the data immediately and no completion is needed.
-final class SocketPump {
-  let descriptor: Int32
+package final class SocketPump {
+  package let descriptor: Int32
   private let ring: Ring
   private let receiveToken: UInt64
   private let sendToken: UInt64
@@ -15,7 +15,7 @@ final class SocketPump {
   private let multishot: MultishotReceiver?
   /// Whether a receive into `buffer` is in flight.
   private var isUsingBuffer = false
-  private(set) var isSending = false
+  package private(set) var isSending = false
   var isConnecting = false
   private(set) var isClosing = false
   private var buffer: UnsafeMutableRawBufferPointer

@@ -2,10 +2,10 @@ import FSPrimitives
 import FSRing
 
 /// The time of the event loop's current turn. The clocks are read once per turn, and all handlers of a lane see the same values.
-final class TurnClock {
-  private(set) var now = Instant.zero
+package final class TurnClock {
+  package private(set) var now = Instant.zero
   /// The wall-clock time, in seconds since 1970.
-  private(set) var wallSeconds: UInt64 = 0
+  package private(set) var wallSeconds: UInt64 = 0
   private let faults: InjectedFaults?
 
   init(faults: InjectedFaults?) { self.faults = faults }

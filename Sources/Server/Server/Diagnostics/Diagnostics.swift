@@ -71,13 +71,13 @@ final class Diagnostics {
   }
 
   /// Returns this lane's part of the members from which `GET /v1/warnings` is derived.
-  func workload(_ clients: ClientWorkload) -> [UInt8] {
+  func workload(_ clients: any ClientWorkload) -> [UInt8] {
     var json = startReport(clients)
     node.addWorkload(to: &json, clients)
     return json.finish()
   }
 
-  private func startReport(_ clients: ClientWorkload) -> JSONObjectWriter {
+  private func startReport(_ clients: any ClientWorkload) -> JSONObjectWriter {
     var json = JSONObjectWriter()
     json.add("node", configuration.node.description)
     json.add("disk", json: disk(at: ring.now()))
@@ -88,7 +88,7 @@ final class Diagnostics {
   }
 
   /// Returns this lane's part of the report.
-  func report(_ query: DiagnosticsQuery, _ clients: ClientWorkload) -> [UInt8] {
+  func report(_ query: DiagnosticsQuery, _ clients: any ClientWorkload) -> [UInt8] {
     let now = ring.now()
     var json = startReport(clients)
     json.add("version", node.settings.version)

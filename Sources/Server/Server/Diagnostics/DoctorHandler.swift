@@ -23,7 +23,7 @@ final class DoctorHandler {
       return replies.respond(.overloaded("this connection has too many unread responses"), to: handle, session)
     }
     laneRequests.respond(
-      to: handle, connection, reportsTables: true, gathering: { $0.diagnostics.report(query, ClientWorkload(of: $0)) }
+      to: handle, connection, reportsTables: true, gathering: { $0.diagnostics.report(query, $0.reporter.workload) }
     ) {
       Reply(outcome: .result, body: Diagnostics.merge($0))
     }

@@ -25,9 +25,9 @@ package enum TokenKind: UInt8 {
 }
 
 package struct Token {
-  let rawValue: UInt64
+  package let rawValue: UInt64
 
-  init(_ kind: TokenKind, _ index: Int = 0) { rawValue = UInt64(kind.rawValue) << 56 | UInt64(index) }
+  package init(_ kind: TokenKind, _ index: Int = 0) { rawValue = UInt64(kind.rawValue) << 56 | UInt64(index) }
 
   package static func kind(of rawValue: UInt64) -> TokenKind? { TokenKind(rawValue: UInt8(rawValue >> 56)) }
   package static func index(of rawValue: UInt64) -> Int { Int(rawValue & 0x00FF_FFFF_FFFF_FFFF) }

@@ -5,7 +5,7 @@ import FSTransport
 
 /// gRPC framing on HTTP/2 (grpc/grpc, doc/PROTOCOL-HTTP2.md). Each message is prefixed with a one-byte compression flag
 /// and a four-byte big-endian length.
-enum CallFraming {
+package enum CallFraming {
   static let prefixBytes = 5
 
   /// A message as it was sent, without its prefix.
@@ -45,7 +45,7 @@ enum CallFraming {
     return message
   }
 
-  static func framed(_ message: ProtoWriter) -> [UInt8] {
+  package static func framed(_ message: ProtoWriter) -> [UInt8] {
     var out = ByteWriter(capacity: prefixBytes + message.bytes.count)
     out.write(UInt8(0))
     out.write(UInt32(message.bytes.count).byteSwapped)

@@ -7,7 +7,7 @@ import FSTransport
 
 /// Writes gRPC responses: headers, messages, and the status in trailers. It shares the header blocks and the request IDs of the
 /// lane's `Responder`.
-struct CallResponder {
+package struct CallResponder {
   private let http: Responder
   private var head: HeaderBlock { http.head }
   private var trailers: HeaderBlock { http.trailers }
@@ -15,7 +15,7 @@ struct CallResponder {
   init(_ http: Responder) { self.http = http }
 
   /// Sends the response headers unless they have already been sent.
-  func begin(_ reply: Reply, _ handle: StreamHandle, of session: ServerSession) {
+  package func begin(_ reply: Reply, _ handle: StreamHandle, of session: ServerSession) {
     beginHead()
     http.add(Provenance(reply))
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
@@ -28,7 +28,7 @@ struct CallResponder {
     CallFraming.framed(message).withUnsafeBytes { session.write(handle, $0) } ?? 0
   }
 
-  func end(_ handle: StreamHandle, of session: ServerSession) {
+  package func end(_ handle: StreamHandle, of session: ServerSession) {
     trailers.clear()
     trailers.add("grpc-status", CallStatus.ok.rawValue)
     session.finish(handle, trailers: trailers)

@@ -3,7 +3,7 @@ import FSEncoding
 import FSSchema
 
 /// Converts the message `Value` of Docs/filestore.proto. Each of its field numbers is the raw value of a `ColumnType`.
-enum ProtoValue {
+package enum ProtoValue {
   /// Returns the value for a column. Throws `type-mismatch` if the message has another type or an invalid value.
   static func value(_ message: ProtoMessage, _ type: ColumnType, column: String) throws(Problem) -> Value {
     guard let field = message.which(1...9) else { return .null }
@@ -36,7 +36,7 @@ enum ProtoValue {
     }
   }
 
-  static func message(_ value: Value) -> ProtoWriter {
+  package static func message(_ value: Value) -> ProtoWriter {
     let field = Int(value.type?.rawValue ?? 0)
     var message = ProtoWriter()
     switch value {

@@ -6,7 +6,7 @@ package struct ProtoWriter {
 
   package var bytes: [UInt8] { out.bytes }
 
-  init() {}
+  package init() {}
 
   package init(_ fill: (inout ProtoWriter) -> Void) { fill(&self) }
 
@@ -40,5 +40,5 @@ package struct ProtoWriter {
     out.writeSized(text)
   }
 
-  mutating func add(_ number: Int, _ message: ProtoWriter) { add(number, bytes: message.bytes) }
+  package mutating func add(_ number: Int, _ message: ProtoWriter) { add(number, bytes: message.bytes) }
 }

@@ -93,7 +93,7 @@ package final class Responder {
   }
 
   /// Begins a stream of lines.
-  func beginLines(
+  package func beginLines(
     _ handle: StreamHandle, snapshot: Timestamp?, type: StaticString = "application/x-ndjson", of session: ServerSession
   ) {
     begin(200)
@@ -105,7 +105,7 @@ package final class Responder {
   }
 
   /// Ends a stream of lines successfully. `cursor` says where a scan that reached its limit continues.
-  func endLines(cursor: [UInt8]?, of handle: StreamHandle, in session: ServerSession) {
+  package func endLines(cursor: [UInt8]?, of handle: StreamHandle, in session: ServerSession) {
     trailers.clear()
     if let cursor { cursor.withUnsafeBytes { trailers.add("fs-cursor", $0) } }
     session.finish(handle, trailers: trailers)
@@ -115,7 +115,7 @@ package final class Responder {
   ///
   /// The cause follows the last line as `error: {problem}`. That text is not JSON and has no newline, so that neither a JSON decoder
   /// nor a line reader can take it for a row.
-  func abortLines(
+  package func abortLines(
     _ problem: Problem, cursor: [UInt8]?, sqlState: String? = nil, of handle: StreamHandle, in session: ServerSession
   ) -> String {
     let id = nextRequestID()
@@ -138,7 +138,7 @@ package final class Responder {
 
 /// Whether a response is replayed, stale or from another lane. Problems carry this too, because "row not found" can be
 /// as stale as a row.
-struct Provenance {
+package struct Provenance {
   var isReplayed = false
   var servingLane: LaneID?
   var staleness: Nanoseconds?

@@ -2,7 +2,6 @@ import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
-import FSSQL
 import FSSchema
 import FSTables
 import FSTransport

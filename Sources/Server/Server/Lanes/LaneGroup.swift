@@ -10,11 +10,10 @@ import FSNode
 import FSPrimitives
 import FSRaft
 import FSRing
-import FSSQLTypes
 import Synchronization
 
 /// What the lanes of one node share: their mailboxes, and the state that belongs to the whole process.
-final class LaneGroup: Sendable {
+package final class LaneGroup: Sendable {
   enum Message: Sendable {
     case payload([UInt8], from: NodeID)
     case batch(LaneBatch)
@@ -22,17 +21,17 @@ final class LaneGroup: Sendable {
   }
 
   /// A lane, as the other threads see it.
-  final class Slot: Sendable {
+  package final class Slot: Sendable {
     let mailbox: MessageQueue<Message>.Sender
     /// The size of the payloads and batches in the mailbox.
     let queuedBytes = Atomic(0)
     let takesConnections = Atomic(false)
     /// Whether the lane takes the connections that are meant for it. Unlike `takesConnections`, this lasts through an election.
-    let isServing = Atomic(false)
+    package let isServing = Atomic(false)
     /// A moving average of the share of time in which the lane works.
-    let utilizationPercent = Atomic(0)
+    package let utilizationPercent = Atomic(0)
     /// `PolicyLease.readAt` in nanoseconds, or zero.
-    let policyReadAt = Atomic<UInt64>(0)
+    package let policyReadAt = Atomic<UInt64>(0)
     /// When the lane last called `Lanes.checkOthers`, in nanoseconds of the monotonic clock. Zero until it has started.
     let aliveAt = Atomic<UInt64>(0)
     /// The lane's client connections and their size in bytes, and the connections in its mailbox.
@@ -47,12 +46,20 @@ final class LaneGroup: Sendable {
   let count: Int
   let activeCount: Int
   /// Empty if there is only one lane.
-  let slots: [Slot]
+  package let slots: [Slot]
   let eventLog: EventLog
-  let sessions: SharedSessionState
+  let auditQueue: AuditQueue
+  let logins = SharedLogins()
+  let sql: any SQLProvider
 
-  init(count: Int, activeCount: Int, eventLog: EventLog, sessions: SharedSessionState) throws(SystemError) {
-    (self.count, self.activeCount, self.eventLog, self.sessions) = (count, activeCount, eventLog, sessions)
+  init(count: Int, activeCount: Int, eventLog: EventLog, auditQueue: AuditQueue, sql: any SQLProvider)
+    throws(SystemError)
+  {
+    self.count = count
+    self.activeCount = activeCount
+    self.eventLog = eventLog
+    self.auditQueue = auditQueue
+    self.sql = sql
     slots = try (0..<(count > 1 ? count : 0)).map { (_) throws(SystemError) in try Slot() }
   }
 }

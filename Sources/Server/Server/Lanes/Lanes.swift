@@ -8,7 +8,7 @@ import FSRing
 /// Invariants:
 /// - What one lane sends to another arrives in order. Only payloads and batches may be dropped.
 /// - A lane reads its mailbox only once its node is open.
-final class Lanes {
+package final class Lanes {
   /// Only the thread that waits for the results uses this.
   private final class Gathering<Value>: @unchecked Sendable {
     var values: [Value?]
@@ -24,8 +24,8 @@ final class Lanes {
     }
   }
 
-  let own: LaneID
-  let group: LaneGroup
+  package let own: LaneID
+  package let group: LaneGroup
   /// Set once, by the server that owns this object.
   unowned var server: Server?
   private let queue: MessageQueue<LaneGroup.Message>?
@@ -46,8 +46,8 @@ final class Lanes {
       ? nil : MessageQueue(group.slots[own.index].mailbox, ring: ring, token: Token(.lanes).rawValue)
   }
 
-  var isFirst: Bool { own.rawValue == 0 }
-  var count: Int { group.count }
+  package var isFirst: Bool { own.rawValue == 0 }
+  package var count: Int { group.count }
   var others: [LaneID] { (0..<count).map(LaneID.init(index:)).filter { $0 != own } }
 
   /// Opens the links to the other lanes of `node`.
@@ -116,14 +116,14 @@ final class Lanes {
   // MARK: - Calls
 
   /// Runs `body` in a lane: at once if it is this one, and otherwise in a later turn of that lane.
-  func run(in lane: LaneID, _ body: @escaping @Sendable (Server) -> Void) {
+  package func run(in lane: LaneID, _ body: @escaping @Sendable (Server) -> Void) {
     guard lane == own else { return group.slots[lane.index].mailbox.send(.call(body)) }
     if let server { body(server) }
   }
 
   func runInOthers(_ body: @escaping @Sendable (Server) -> Void) { for lane in others { run(in: lane, body) } }
 
-  func runInAll(_ body: @escaping @Sendable (Server) -> Void) {
+  package func runInAll(_ body: @escaping @Sendable (Server) -> Void) {
     runInOthers(body)
     run(in: own, body)
   }
@@ -131,7 +131,7 @@ final class Lanes {
   /// Runs `body` in every lane, and then calls `done` in this one with the results, in the order of the lanes.
   ///
   /// Throws `hangProblem` without running anything while a lane hangs, so that calls do not accumulate in its mailbox.
-  func gather<Value: Sendable>(
+  package func gather<Value: Sendable>(
     _ body: @escaping @Sendable (Server) -> Value, then done: @escaping ([Value]) -> Void
   ) throws(Problem) {
     if let hangProblem { throw hangProblem }
@@ -143,7 +143,7 @@ final class Lanes {
   }
 
   /// Responds to a request of any lane.
-  func respond(_ reply: Reply, to request: PendingRequest) {
+  package func respond(_ reply: Reply, to request: PendingRequest) {
     run(in: Connection.lane(of: request.connection)) { $0.clients.http.deliver(reply, to: request) }
   }
 

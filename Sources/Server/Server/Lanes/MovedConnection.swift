@@ -7,14 +7,14 @@ import FSTransport
 ///
 /// Invariant: one thread at a time uses `transport` and `content`. To the old lane the connection counts as ended from the first
 /// step, and the lane sends this value only when none of its handlers is running.
-struct MovedConnection: @unchecked Sendable {
-  enum Content {
+package struct MovedConnection: @unchecked Sendable {
+  package enum Content {
     /// A peer that waits for the reply to its hello.
     case peer(Hello)
     /// An HTTP/2 connection whose requests are all still among the transport's events.
     case http
     /// An idle SQL session, whose fiber is suspended.
-    case session(PostgreSQLConnection)
+    case session(any PostgreSQLClient)
   }
 
   let lane: LaneID

@@ -1,13 +1,12 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQLTypes
 import FSTables
 
 /// The metrics of a lane's requests, transactions and replicas, and of the link to another datacenter.
 struct NodeMetrics {
   let node: Node
-  let sql: SQLSessions
+  let auditQueue: AuditQueue
 
   func addNode(_ page: inout Exposition) {
     let statistics = node.statistics
@@ -60,38 +59,6 @@ struct NodeMetrics {
   func addTransactions(_ page: inout Exposition) {
     let statistics = node.statistics
     let gauges = node.transactionGauges
-    page.gauge("sql_worker_threads", "Threads for long SQL statements.", UInt64(sql.scheduler.workerCount))
-    page.counter(
-      "sql_worker_moves_total", "Times that an SQL session moved from the event loop to a worker thread.",
-      sql.scheduler.moveCount)
-    page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(sql.count))
-    page.gauge(
-      "sql_memory_bytes", "Memory that SQL statements hold.", UInt64(sql.engine.reservedBytes), across: .first)
-    let catalogs = sql.engine.catalogBudget
-    page.gauge(
-      "sql_catalog_memory_bytes", "Memory of all loaded catalogs, with their older versions.",
-      UInt64(catalogs.byteCount), across: .first)
-    page.gauge("sql_catalog_memory_limit_bytes", "The setting catalog-memory.", UInt64(catalogs.limit), across: .first)
-    page.gauge(
-      "sql_definitions_bytes", "Memory of the definitions of the largest loaded database.",
-      UInt64(sql.engine.largestCatalogBytes), across: .max)
-    page.gauge(
-      "sql_definitions_limit_bytes", "Limit on the definitions of one database.", UInt64(catalogs.definitionBytesMax),
-      across: .first)
-    page.gauge(
-      "sql_access_policy_bytes", "Memory of roles, privileges, their settings and tokens.",
-      UInt64(sql.engine.policyBytes), across: .max)
-    page.histogram(
-      "sql_statement_seconds", "Duration of SQL statements.", by: "outcome", sql.shared.latencies.byOutcome,
-      across: .first)
-    let cache = sql.engine.resultCacheStatistics
-    page.counter("sql_result_cache_hits_total", "Queries that the result cache answered.", UInt64(cache.hits))
-    page.counter("sql_result_cache_misses_total", "Cacheable queries that had to be executed.", UInt64(cache.misses))
-    page.gauge("sql_result_cache_bytes", "Memory that cached results hold.", UInt64(cache.bytes))
-    let plans = sql.engine.planCacheStatistics
-    page.counter("sql_plan_cache_hits_total", "Times that a statement used a shared plan.", UInt64(plans.hits))
-    page.counter("sql_plan_cache_misses_total", "Times that a statement had to be planned.", UInt64(plans.misses))
-    page.gauge("sql_plan_cache_bytes", "Memory that shared plans hold.", UInt64(plans.bytes))
     page.gauge("transactions_active", "Open transactions that this node coordinates.", UInt64(gauges.active))
     page.gauge(
       "transaction_oldest_age_seconds", "Age of the oldest of them, whose snapshot holds back garbage collection.",
@@ -115,7 +82,7 @@ struct NodeMetrics {
   }
 
   func addAudit(_ page: inout Exposition) {
-    let queue = sql.auditQueue.statistics
+    let queue = auditQueue.statistics
     page.gauge("audit_queued_records", "Audit records of this node that are not in the log yet.", UInt64(queue.waiting))
     page.counter("audit_discarded_records_total", "Audit records that exceeded the queue's limits.", queue.discarded)
     page.counter("audit_write_failures_total", "Failed writes of the audit queue's file.", queue.writeFailures)

@@ -68,7 +68,7 @@ final class HTTPHandler {
       connection.feeds[handle.rawValue] = nil
       connection.healthWatches.remove(handle)
       if !connection.statements.isEmpty {
-        connection.statements.removeValue(forKey: handle.rawValue)?.fiber?.terminate(isDisconnected: true)
+        connection.statements.removeValue(forKey: handle.rawValue)?.disconnect()
       }
     case .asksForLane(let lane): connections.moveClient(connection, to: lane, as: .http)
     case .part(let handle): calls.serve(handle, connection, session)

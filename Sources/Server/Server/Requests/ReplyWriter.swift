@@ -1,38 +1,38 @@
 import FSAPI
 import FSNode
-import FSSQLSession
+import FSSQLCatalog
 import FSTransport
 
 /// Responds to requests over HTTP and gRPC, counts the responses, and logs the errors that an operator must see.
 ///
 /// A problem is written in the protocol of its request. A handler that streams its response uses `http` or `grpc` directly, and calls
 /// `count` once.
-final class ReplyWriter {
+package final class ReplyWriter {
   private let log: ThrottledLog
   private let counters: EdgeCounters
-  private let engine: SQLEngine
-  let http: Responder
-  let grpc: CallResponder
+  private let names: any NameTranslator
+  package let http: Responder
+  package let grpc: CallResponder
   private let shedResponder = ShedResponder()
 
-  init(log: ThrottledLog, counters: EdgeCounters, engine: SQLEngine, http: Responder) {
+  init(log: ThrottledLog, counters: EdgeCounters, names: any NameTranslator, http: Responder) {
     self.log = log
     self.counters = counters
-    self.engine = engine
+    self.names = names
     self.http = http
     grpc = CallResponder(http)
   }
 
   /// Counts a response for `/metrics`.
-  @inline(__always) func count(status: Int) { counters.responses[status / 100] += 1 }
+  @inline(__always) package func count(status: Int) { counters.responses[status / 100] += 1 }
 
-  func respond(_ reply: Reply, to handle: StreamHandle, _ session: ServerSession) {
+  package func respond(_ reply: Reply, to handle: StreamHandle, _ session: ServerSession) {
     if let problem = reply.problem { return respond(problem, Provenance(reply), to: handle, session) }
     count(status: Int(reply.status))
     http.send(reply, to: handle, of: session)
   }
 
-  func respond(
+  package func respond(
     _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, sqlState: String? = nil,
     to handle: StreamHandle, _ session: ServerSession
   ) {
@@ -58,11 +58,11 @@ final class ReplyWriter {
     else {
       return problem
     }
-    return StorageNames(cachedIn: engine).translate(problem)
+    return names.translate(problem)
   }
 
   /// Rejects a request that the scheduler has not admitted.
-  @inline(never) func shed(_ reason: ShedReason, _ handle: StreamHandle, _ session: ServerSession) {
+  @inline(never) package func shed(_ reason: ShedReason, _ handle: StreamHandle, _ session: ServerSession) {
     count(status: 429)
     counters.overloaded += 1
     if let view = session.request(handle), CallFraming.isCall(view) {

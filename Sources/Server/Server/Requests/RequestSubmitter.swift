@@ -14,11 +14,11 @@ final class RequestSubmitter {
   private let scheduler: InputScheduler
   private let tracing: Tracing?
   private let replies: ReplyWriter
-  private let directCalls: DirectTableCalls
+  private let sql: any SQLHandlers
 
   init(
     inbox: Inbox, clock: TurnClock, connections: ConnectionTable, admission: AdmissionController,
-    scheduler: InputScheduler, tracing: Tracing?, replies: ReplyWriter, directCalls: DirectTableCalls
+    scheduler: InputScheduler, tracing: Tracing?, replies: ReplyWriter, sql: any SQLHandlers
   ) {
     self.inbox = inbox
     self.clock = clock
@@ -27,7 +27,7 @@ final class RequestSubmitter {
     self.scheduler = scheduler
     self.tracing = tracing
     self.replies = replies
-    self.directCalls = directCalls
+    self.sql = sql
   }
 
   private var now: Instant { clock.now }
@@ -59,9 +59,15 @@ final class RequestSubmitter {
     var request = Request(
       id: id, deadline: now + timeout, operation: operation, isDirect: head.route != nil, trace: trace)
     guard admission.submit(&request, kind, slot: connection.slot),
-      !directCalls.take(request, isAdministrator: connection.cachedToken.isAdministrator)
+      !isTakenBySQL(request, isAdministrator: connection.cachedToken.isAdministrator)
     else { return }
     inbox.put(.requested(request))
+  }
+
+  /// Offers a request that may be for a table of SQL as a direct call (Docs/Decisions/0096).
+  @inline(__always) private func isTakenBySQL(_ request: Request, isAdministrator: Bool) -> Bool {
+    if case .scoped = request.operation {} else if !isAdministrator { return false }
+    return sql.takeDirectCall(request, isAdministrator: isAdministrator)
   }
 
   /// Passes a request that is in the pending table to the node, now or when admission control lets it run.

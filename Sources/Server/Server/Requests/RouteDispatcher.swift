@@ -24,13 +24,11 @@ final class RouteDispatcher {
   private let scans: ScanHandler
   private let watches: ShardWatchHandler
   private let feeds: FeedHandler
-  private let statements: StatementHandler
-  private let accessCalls: AccessCallHandler
+  private let sql: any SQLHandlers
   private let joins: JoinHandler
   private let replication: ReplicationHandler
   private let certificates: CertificateHandler
   private let doctor: DoctorHandler
-  private let warnings: WarningHandler
   private let encryption: EncryptionHandler
   private let probes: ProbeHandler
   private let names: NameService
@@ -41,9 +39,9 @@ final class RouteDispatcher {
     clock: TurnClock, log: ThrottledLog, limits: EdgeLimits, authenticator: Authenticator, access: AccessControl,
     identities: CredentialChecker, authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter,
     laneRequests: LaneRequests, scans: ScanHandler, watches: ShardWatchHandler, feeds: FeedHandler,
-    statements: StatementHandler, accessCalls: AccessCallHandler, joins: JoinHandler, replication: ReplicationHandler,
+    sql: any SQLHandlers, joins: JoinHandler, replication: ReplicationHandler,
     certificates: CertificateHandler, doctor: DoctorHandler, encryption: EncryptionHandler, probes: ProbeHandler,
-    warnings: WarningHandler, names: NameService, allowsFaults: Bool
+    names: NameService, allowsFaults: Bool
   ) {
     self.clock = clock
     self.log = log
@@ -58,13 +56,11 @@ final class RouteDispatcher {
     self.scans = scans
     self.watches = watches
     self.feeds = feeds
-    self.statements = statements
-    self.accessCalls = accessCalls
+    self.sql = sql
     self.joins = joins
     self.replication = replication
     self.certificates = certificates
     self.doctor = doctor
-    self.warnings = warnings
     self.encryption = encryption
     self.probes = probes
     self.names = names
@@ -197,9 +193,9 @@ final class RouteDispatcher {
     case .feed(var options):
       options.user = identities.user(view, connection)
       feeds.open(options, in: scope, head, handle, connection, session)
-    case .sql(let request): statements.run(request, head, view, handle, connection, session)
-    case .access(let call): accessCalls.serve(call, head, view, handle, connection, session)
-    case .restore(let call): accessCalls.serve(call, head, view, handle, connection, session)
+    case .sql(let request): sql.serve(request, head, view, handle, connection, session)
+    case .access(let call): sql.serve(call, head, view, handle, connection, session)
+    case .restore(let call): sql.serve(call, head, view, handle, connection, session)
     case .restoreStorage(let operation, var key):
       key?.user = identities.user(view, connection)
       let write: Operation = key.map { .idempotent($0, operation) } ?? operation
@@ -210,14 +206,14 @@ final class RouteDispatcher {
     case .certificates: certificates.serve(view, handle, connection, session)
     case .diagnostics(let query): doctor.report(query, handle, connection, session)
     case .profile(let seconds): doctor.startProfile(seconds: seconds, handle, connection)
-    case .warnings(let seconds): warnings.serve(snapshotAgeSeconds: seconds, handle, connection)
+    case .warnings(let seconds): sql.serveWarnings(snapshotAgeSeconds: seconds, handle, connection)
     case .encryption(let request): encryption.serve(request, handle, connection)
     case .faults(let change):
       guard allowsFaults else { return replies.respond(.faultsAreOff, to: handle, session) }
       log.write(.warning, "fault injection changed", change.fields)
       let apply: @Sendable (Server) -> Void = { server in
         server.faults?.apply(change)
-        if server.lanes.isFirst, let trap = change.trap { server.sql.shared.trapInjector?.arm(trap) }
+        if server.lanes.isFirst, let trap = change.trap { server.lanes.group.sql.inject(trap) }
       }
       laneRequests.respond(to: handle, connection, gathering: apply) { _ in Reply(outcome: .done) }
     case .rejected(let problem, let allow): replies.respond(problem, allow: allow, to: handle, session)

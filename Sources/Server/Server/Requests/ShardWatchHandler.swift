@@ -1,7 +1,6 @@
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLSession
 import FSSchema
 import FSTables
 import FSTransport

@@ -1,16 +1,15 @@
 import FSAPI
 import FSEncoding
-import FSSQL
 import FSSchema
 
 /// One statement from `POST /v1/sql` or the gRPC method `SQL/Execute`.
 package struct SQLRequest: Equatable, Sendable {
-  enum Format: Sendable { case json, lines, messages }
+  package enum Format: Sendable { case json, lines, messages }
 
-  var statement: [UInt8] = []
-  var parameters: [UntypedParameter] = []
-  var database: String?
-  var format: Format
+  package var statement: [UInt8] = []
+  package var parameters: [UntypedParameter] = []
+  package var database: String?
+  package var format: Format
 
   /// Routes `/v1/sql`.
   static func route(_ head: RequestHead, _ target: Target) -> Route {

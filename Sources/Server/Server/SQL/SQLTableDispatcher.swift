@@ -10,13 +10,13 @@ final class SQLTableDispatcher {
   private let inbox: Inbox
   private let connections: ConnectionTable
   private let identities: CredentialChecker
-  private let workers: SQLTableWorkers
+  private let sql: any SQLHandlers
 
-  init(inbox: Inbox, connections: ConnectionTable, identities: CredentialChecker, workers: SQLTableWorkers) {
+  init(inbox: Inbox, connections: ConnectionTable, identities: CredentialChecker, sql: any SQLHandlers) {
     self.inbox = inbox
     self.connections = connections
     self.identities = identities
-    self.workers = workers
+    self.sql = sql
   }
 
   /// Passes a call of the row API to SQL, with its user. The user is missing if the call was authorized for a table of
@@ -25,7 +25,7 @@ final class SQLTableDispatcher {
     let call = completed(original)
     guard call.scope.user == nil, let request = call.client.flatMap({ connections.pending[$0] }),
       !request.isUnrestricted
-    else { return workers.run(call, id: id) }
+    else { return sql.run(call, id: id) }
     guard let connection = connections.slots[Int(request.slot)], connection.number == request.connection,
       let view = connection.transport.session?.request(request.stream), identities.problem(view, connection) == nil
     else {
@@ -34,7 +34,7 @@ final class SQLTableDispatcher {
     }
     var checked = call
     checked.scope.user = identities.caller(view, connection).user
-    workers.run(checked, id: id)
+    sql.run(checked, id: id)
   }
 
   /// Adds what does not pass through the node: a large body, and the encoding of a feed's events.
@@ -51,7 +51,4 @@ final class SQLTableDispatcher {
     }
     return call
   }
-
-  /// Call once a second.
-  func releaseIdleWorkers() { workers.releaseIdleWorkers() }
 }

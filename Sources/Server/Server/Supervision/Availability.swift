@@ -2,11 +2,11 @@ import FSAPI
 import FSNode
 
 /// Whether this lane takes new work, as the probes report it.
-final class Availability {
+package final class Availability {
   private let node: Node
   private let lanes: Lanes
-  private(set) var isDraining = false
-  var quorum = QuorumMonitor.State.available
+  package private(set) var isDraining = false
+  package var quorum = QuorumMonitor.State.available
 
   init(node: Node, lanes: Lanes) {
     self.node = node
@@ -17,13 +17,13 @@ final class Availability {
   func beginDraining() { isDraining = true }
 
   /// Why nothing that lasts may begin, such as a watch or a statement. Nil while the node serves.
-  var endOfService: Problem? {
+  package var endOfService: Problem? {
     if let failure = node.failure { return Problem(.notReady, "The node has failed: \(failure.text).") }
     return isDraining ? Problem(.draining, "The node is stopping.") : nil
   }
 
   /// Why a client of PostgreSQL's protocol should connect to another node, or nil.
-  var obstacleToSessions: String? {
+  package var obstacleToSessions: String? {
     if node.failure != nil { return "the node has failed" }
     if isDraining { return "the node is shutting down" }
     // `quorum` is up to a second old.

@@ -37,7 +37,7 @@ final class Lifecycle {
   private let node: Node
   private let inbox: Inbox
   private let clients: Clients
-  private let sql: SQLSessions
+  private let sql: any SessionRunner
   private let links: LinkTable
   private let lanes: Lanes
   private let log: Logger
@@ -46,7 +46,8 @@ final class Lifecycle {
   private var drainedLanes = 0
   private(set) var phase = Phase.opening
 
-  init(node: Node, inbox: Inbox, clients: Clients, sql: SQLSessions, links: LinkTable, lanes: Lanes, log: Logger) {
+  init(node: Node, inbox: Inbox, clients: Clients, sql: any SessionRunner, links: LinkTable, lanes: Lanes, log: Logger)
+  {
     self.lanes = lanes
     self.node = node
     self.inbox = inbox
@@ -137,7 +138,7 @@ final class Lifecycle {
   private func beginClosing(at now: Instant) {
     lanes.runInAll { server in
       server.lifecycle.phase = .closing(until: now + .seconds(5))
-      server.sql.terminateAll()
+      server.sql.sessions.terminateAll()
       server.inbox.put(.closeRequested)
     }
   }

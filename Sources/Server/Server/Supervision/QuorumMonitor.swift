@@ -2,8 +2,8 @@ import FSPrimitives
 import Logging
 
 /// Detects and logs the loss and the return of the system shard's quorum, as this node sees it.
-struct QuorumMonitor {
-  enum State {
+package struct QuorumMonitor {
+  package enum State {
     /// There is a leader, or an ordinary election.
     case available
     /// The node has known no leader for much longer than an election takes.

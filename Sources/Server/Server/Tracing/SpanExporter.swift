@@ -9,7 +9,7 @@ import Logging
 /// Invariants:
 /// - Other threads hold the lock only to append, and nobody holds it during I/O.
 /// - Every span that was added is queued, in the batch being sent, or counted as exported or dropped.
-final class SpanExporter: @unchecked Sendable {
+package final class SpanExporter: @unchecked Sendable {
   struct Counters {
     var exported: UInt64 = 0
     var dropped: UInt64 = 0
@@ -53,7 +53,7 @@ final class SpanExporter: @unchecked Sendable {
   var counters: Counters { condition.withLock { counts } }
 
   /// Queues spans whose instants are from `bootTime`. Those that do not fit are dropped.
-  func add(_ spans: [TraceSpan]) {
+  package func add(_ spans: [TraceSpan]) {
     let wakes = condition.withLock {
       let (before, taken) = (queue.count, spans.prefix(Self.queueMax - queue.count))
       queue.append(contentsOf: taken)

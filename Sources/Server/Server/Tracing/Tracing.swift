@@ -1,14 +1,13 @@
 import FSAPI
 import FSPrimitives
 import FSRing
-import FSSQLSession
 import FSTransport
 import Logging
 
 /// The sampler and the exporter of a node that has an `otlp-endpoint` (Docs/Decisions/0062).
-final class Tracing: Sendable {
-  let sampler: TraceSampler
-  let exporter: SpanExporter
+package final class Tracing: Sendable {
+  package let sampler: TraceSampler
+  package let exporter: SpanExporter
 
   /// Returns nil if tracing is off.
   init?(_ configuration: ServerConfiguration, log: Logger) throws(StartupError) {
@@ -33,17 +32,11 @@ final class Tracing: Sendable {
 
   /// Exports the spans that the node has ended in this turn. The node knows only when the turn began, so the spans of
   /// requests are extended to now, when their replies are sent.
-  func export(ofTurn spans: [TraceSpan], namedBy engine: SQLEngine) {
+  func export(ofTurn spans: [TraceSpan], namedBy names: any NameTranslator) {
     var spans = spans
     let now = bootTime()
     for index in spans.indices where spans[index].kind == .server { spans[index].end = now }
-    let names = StorageNames(cachedIn: engine)
-    for index in spans.indices {
-      guard case .text(let table)? = spans[index].attributes.first(where: { $0.key == .table })?.value,
-        case let name = names.name(of: table), name != table
-      else { continue }
-      spans[index].set(.table, .text(name))
-    }
+    names.translate(&spans)
     exporter.add(spans)
   }
 
@@ -61,5 +54,5 @@ final class Tracing: Sendable {
 
 extension RequestView {
   /// Nil if the header is missing or invalid. W3C Trace Context requires that an invalid one is ignored.
-  var traceParent: TraceParent? { header(.traceparent).flatMap { TraceParent($0) } }
+  package var traceParent: TraceParent? { header(.traceparent).flatMap { TraceParent($0) } }
 }

@@ -3,6 +3,7 @@
 
 import FSRing
 import FSServer
+import FSServerSQL
 import Foundation
 import Logging
 
@@ -46,7 +47,7 @@ package final class RunningNode: Sendable {
   ) -> Result<Int32, StartupError> {
     let logger = Logger(label: "node") { _ in LineLog(descriptor: descriptor, level: .info) }
     do throws(StartupError) {
-      let server = try Boot.start(configuration, log: logger, limits: limits)
+      let server = try Boot.start(configuration, sql: SharedSessionState.self, log: logger, limits: limits)
       let keeper = ServerKeeper(server: server)
       RunningNode.stopped.withLock { $0.append(keeper) }
       server.ignoreMemoryUse()

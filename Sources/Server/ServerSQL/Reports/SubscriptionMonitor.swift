@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLCatalog
 import FSSQLSubscriber
+import FSServer
 
 /// The metrics and the warnings of SQL's subscriptions. Neither has the text of an error, which can contain the values of rows.
 struct SubscriptionMonitor {

@@ -4,6 +4,7 @@ import FSNode
 import FSPrimitives
 import FSSQL
 import FSSQLTypes
+import FSServer
 
 /// Offers the gets and puts of tables of SQL to a `DirectTableService` before the node sees them (Docs/Decisions/0096).
 ///
@@ -15,6 +16,7 @@ final class DirectTableCalls: @unchecked Sendable {
   private let inbox: Inbox
   private let sessions: SQLSessions
   private let availability: Availability
+  private let work: PendingSQLWork
   /// Sends a reply to its client.
   var deliver: (RequestID, Reply) -> Void = { _, _ in }
 
@@ -30,15 +32,11 @@ final class DirectTableCalls: @unchecked Sendable {
     self.inbox = inbox
     self.sessions = sessions
     self.availability = availability
+    work = sessions.scheduler.queue.work
   }
 
-  /// Returns false if the caller must pass the request to the node.
-  @inline(__always) func take(_ request: Request, isAdministrator: Bool) -> Bool {
-    if case .scoped = request.operation {} else if !isAdministrator { return false }
-    return takeIfSuitable(request, isAdministrator: isAdministrator)
-  }
-
-  private func takeIfSuitable(_ request: Request, isAdministrator: Bool) -> Bool {
+  /// The request must have a scope, or be the administrator's. Returns false if the caller must pass it to the node.
+  func take(_ request: Request, isAdministrator: Bool) -> Bool {
     if case .scoped(let scope, let operation) = request.operation {
       guard scope.database == nil, scope != .storage, scope.user != nil || isAdministrator,
         DirectTableService.table(of: operation) != nil
@@ -94,8 +92,10 @@ final class DirectTableCalls: @unchecked Sendable {
     case .declined: inbox.put(.requested(request))
     case .replied(let reply): deliver(request.id, reply)
     case .rewritten(let batch):
-      while rewritten.count <= request.id.slot { rewritten.append(nil) }
-      rewritten[request.id.slot] = request
+      let slot = request.id.slot
+      while rewritten.count <= slot { rewritten.append(nil) }
+      rewritten[slot] = request
+      work.directPutCount += 1
       inbox.put(
         .requested(Request(id: request.id, deadline: request.deadline, operation: .scoped(.storage, .write(batch)))))
     }
@@ -103,16 +103,14 @@ final class DirectTableCalls: @unchecked Sendable {
 
   /// Takes the node's reply if it is for the batch of a put. Returns false if the caller must deliver it.
   @inline(__always) func take(_ reply: Reply, to id: RequestID) -> Bool {
-    guard id.slot < rewritten.count, rewritten[id.slot] != nil else { return false }
-    finishPut(id, after: reply)
-    return true
-  }
-
-  private func finishPut(_ id: RequestID, after reply: Reply) {
-    guard let put = rewritten[id.slot].take() else { return }
-    guard let final = DirectTableService.reply(to: put.operation.unscoped, after: reply) else {
-      return inbox.put(.requested(put))
+    let slot = id.slot
+    guard slot < rewritten.count, let put = rewritten[slot].take() else { return false }
+    work.directPutCount -= 1
+    if let final = DirectTableService.reply(to: put.operation.unscoped, after: reply) {
+      deliver(id, final)
+    } else {
+      inbox.put(.requested(put))
     }
-    deliver(id, final)
+    return true
   }
 }

@@ -3,6 +3,7 @@ import FSPrimitives
 import FSRing
 import FSSQLSession
 import FSSQLTypes
+import FSServer
 
 /// Records the spans of one SQL session. Only the session's fiber uses it.
 final class SessionTracer: StatementTracer {

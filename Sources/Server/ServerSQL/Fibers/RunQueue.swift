@@ -1,5 +1,6 @@
 import DequeModule
 import FSPrimitives
+import FSServer
 
 /// The fibers of a lane that are ready to run, first in, first out, and the deadlines of those that wait.
 ///
@@ -8,28 +9,23 @@ import FSPrimitives
 final class RunQueue {
   private var ready = Deque<(fiber: ScheduledFiber, since: Instant)>()
   private var timers: ContiguousArray<(fiber: ScheduledFiber, deadline: Instant)> = []
-  private var now = Instant.zero
-  /// No deadline is earlier. It may be one that has been removed.
-  private(set) var nextDeadline = Instant.never
+  /// The clock, the length of `ready` and the earliest deadline, which the event loop shares.
+  let work = PendingSQLWork()
   /// The time that each fiber has waited for a slice.
   private(set) var delays = Histogram()
-
-  var isEmpty: Bool { ready.isEmpty }
 
   /// Returns how long the first ready fiber has waited.
   func delay(at now: Instant) -> Nanoseconds { now - (ready.first?.since ?? now) }
 
-  /// Sets the time, and wakes the fibers whose deadlines have passed.
-  func advance(to time: Instant) {
-    now = time
-    if time >= nextDeadline { wakeDue() }
+  func append(_ fiber: ScheduledFiber) {
+    ready.append((fiber, work.now))
+    work.readyCount += 1
   }
-
-  func append(_ fiber: ScheduledFiber) { ready.append((fiber, now)) }
 
   func popFirst(at time: Instant) -> ScheduledFiber? {
     guard let (fiber, since) = ready.popFirst() else { return nil }
-    now = time
+    work.readyCount -= 1
+    work.now = time
     delays.record(time - since)
     return fiber
   }
@@ -38,7 +34,7 @@ final class RunQueue {
     precondition(fiber.timerIndex == nil, "a fiber has one deadline")
     fiber.timerIndex = timers.count
     timers.append((fiber, deadline))
-    nextDeadline = min(nextDeadline, deadline)
+    work.nextDeadline = min(work.nextDeadline, deadline)
   }
 
   func removeTimer(of fiber: ScheduledFiber) {
@@ -49,12 +45,17 @@ final class RunQueue {
     last.fiber.timerIndex = index
   }
 
-  @inline(never) private func wakeDue() {
-    nextDeadline = .never
+  /// Wakes the fibers whose deadlines have passed.
+  func wakeDue() {
+    work.nextDeadline = .never
     // Waking a fiber moves the last timer to its position, and that one has been examined already.
     for index in timers.indices.reversed() {
       let timer = timers[index]
-      if timer.deadline <= now { timer.fiber.wake() } else { nextDeadline = min(nextDeadline, timer.deadline) }
+      if timer.deadline <= work.now {
+        timer.fiber.wake()
+      } else {
+        work.nextDeadline = min(work.nextDeadline, timer.deadline)
+      }
     }
   }
 }

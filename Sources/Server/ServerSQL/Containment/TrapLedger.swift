@@ -3,15 +3,10 @@ import FSEncoding
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
+import FSServer
 import Synchronization
 
-/// Who is charged for what a trap has leaked.
-enum TrapOwner: Hashable, Comparable, Sendable {
-  /// The role that has logged in, or has sent the request.
-  case role(String)
-  /// One kind of the node's background work.
-  case task(String)
-
+extension TrapOwner {
   /// A request of the row API that names no user is the administrator's.
   init(user: String?) { self = .role(user ?? Role.administratorName) }
 

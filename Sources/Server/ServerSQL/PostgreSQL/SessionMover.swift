@@ -1,5 +1,6 @@
 import FSNode
 import FSPrimitives
+import FSServer
 
 /// Moves idle SQL connections to the lane that leads their database, where their reads and locks are direct calls
 /// (Docs/Decisions/0121).
@@ -30,7 +31,7 @@ final class SessionMover {
     let since = exchange(&lastRound, with: now)
     guard sql.count(of: .connection) > 0 else { return }
     // In a fixed order, a session that cannot move would be chosen again in every round.
-    let candidates = connections.clientConnections.filter { $0.postgreSQL?.fiber != nil }.shuffled()
+    let candidates = connections.clientConnections.filter { $0.postgreSQL?.hasSession == true }.shuffled()
     let percents: [Int?] = slots.map {
       $0.isServing.load(ordering: .relaxed) ? $0.utilizationPercent.load(ordering: .relaxed) : nil
     }
@@ -38,7 +39,8 @@ final class SessionMover {
       own: lanes.own, percents: percents, activeCount: candidates.count { $0.lastReceived > since })
     var outdated = Set<LaneID>()
     for connection in candidates {
-      guard let state = connection.postgreSQL, let fiber = state.fiber, let catalog = fiber.catalogName else {
+      guard let state = PostgreSQLConnection.of(connection), let fiber = state.fiber, let catalog = fiber.catalogName
+      else {
         continue
       }
       fiber.withdrawMove()
@@ -60,7 +62,7 @@ final class SessionMover {
 
   /// Returns false if the session has to stay for now.
   private func depart(_ connection: Connection, to lane: LaneID) -> Bool {
-    guard let state = connection.postgreSQL, let fiber = state.fiber,
+    guard let state = PostgreSQLConnection.of(connection), let fiber = state.fiber,
       connections.moveClient(connection, to: lane, as: .session(state))
     else { return false }
     sql.release(fiber)

@@ -5,6 +5,7 @@ import FSNode
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
+import FSServer
 import FSTransport
 
 /// Serves `GET /v1/warnings`: gathers the workload reports of all nodes, and applies `WorkloadRules` to them.

@@ -3,6 +3,7 @@ import FSNode
 import FSPrimitives
 import FSSQL
 import FSSQLSession
+import FSServer
 import FSTransport
 
 /// Serves the requests about the caller, tokens, the audit log and restores. Each runs in an SQL session of its own.
@@ -55,9 +56,7 @@ final class AccessCallHandler {
   ) {
     let user = identities.caller(view, connection).user
     let timeout = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
-    let request = PendingRequest(
-      connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
-      startedAt: view.startedAt)
+    let request = PendingRequest(handle, of: connection, at: view.startedAt)
     if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
     let owner = TrapOwner.role(user)
     guard !sql.shared.traps.refuses(owner) else {

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSRing
+import FSServer
 
 /// The threads on which the fibers of a lane do long work.
 ///

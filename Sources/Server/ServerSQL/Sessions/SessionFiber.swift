@@ -5,6 +5,7 @@ import FSPrimitives
 import FSRing
 import FSSQLSession
 import FSSQLTypes
+import FSServer
 import Synchronization
 
 /// Connects the fiber of one SQL session to its node and its client.

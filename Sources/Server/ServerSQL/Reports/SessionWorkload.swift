@@ -6,20 +6,23 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
+import FSServer
 import FSTables
 
 /// Describes a lane's clients for one report. Names come from the catalogs that sessions have cached, so it needs no quorum.
-struct ClientWorkload: WorkloadContext {
+struct SessionWorkload: ClientWorkload {
   private let catalog: Catalog
   private let sql: SQLSessions
-  private let clients: Clients
+  let usage: [LimitUsage]
+  private let isFirstLane: Bool
   /// The sessions of all lanes, by pid.
   private let states: [Int32: SessionActivity.State]
 
-  init(of server: Server) {
-    catalog = server.node.catalog
-    sql = server.sql
-    clients = server.clients
+  init(catalog: Catalog, sql: SQLSessions, usage: [LimitUsage], isFirstLane: Bool) {
+    self.catalog = catalog
+    self.sql = sql
+    self.usage = usage
+    self.isFirstLane = isFirstLane
     states = Dictionary(sql.engine.monitor.sessionStates.map { ($0.processID, $0.state) }) { _, newer in newer }
   }
 
@@ -28,7 +31,6 @@ struct ClientWorkload: WorkloadContext {
     return (processID, state.user, state.status != nil)
   }
 
-  /// The user who has the most SQL sessions on this node, as a JSON object.
   var mostSessions: [UInt8]? {
     let byUser = Dictionary(grouping: states.values, by: \.user)
     guard let (user, sessions) = byUser.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }) else {
@@ -46,24 +48,7 @@ struct ClientWorkload: WorkloadContext {
   }
 
   /// The ledger is the whole node's, so only the first lane reports it.
-  var containedTraps: [[UInt8]] { clients.lanes.isFirst ? sql.shared.traps.rows : [] }
-
-  var usage: [LimitUsage] {
-    let limits = clients.limits
-    let connections = clients.connections
-    let own = [
-      LimitUsage("feeds", connections.slots.reduce(0) { $0 + ($1?.feeds.count ?? 0) }, of: limits.feedsMax),
-      LimitUsage("watches", clients.http.watches.count, of: limits.watchesMax),
-      LimitUsage("catalog-memory", sql.engine.largestCatalogBytes, of: sql.engine.catalogBudget.definitionBytesMax),
-    ]
-    guard clients.lanes.isFirst else { return own }
-    let others = clients.lanes.otherConnections
-    return own + [
-      LimitUsage("connections", connections.clientCount + others.count, of: limits.connectionsMax),
-      LimitUsage("connection-memory", connections.clientBytes + others.bytes, of: limits.connectionBytesMax),
-      LimitUsage("sql-memory", sql.engine.memory.reservedBytes, of: sql.engine.memory.limit),
-    ]
-  }
+  var containedTraps: [[UInt8]] { isFirstLane ? sql.shared.traps.rows : [] }
 
   // MARK: - Names
 

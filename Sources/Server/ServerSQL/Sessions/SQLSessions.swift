@@ -10,12 +10,13 @@ import FSSQLSession
 import FSSQLSubscriber
 import FSSQLSystemCatalog
 import FSSQLTypes
+import FSServer
 import Logging
 
 /// This lane's SQL sessions, each of which is a fiber. It starts them, routes replies and signals to them, and runs the sweeper.
 ///
 /// Invariant: a session is listed until its fiber has finished, so its requests are answered even after its connection has closed.
-final class SQLSessions {
+final class SQLSessions: SessionRunner {
   enum Kind: Int, CaseIterable {
     /// A client of PostgreSQL's protocol.
     case connection
@@ -49,7 +50,6 @@ final class SQLSessions {
   let engine: SQLEngine
   let shared: SharedSessionState
   let subscriptions: SubscriptionService
-  var auditQueue: AuditQueue { shared.auditQueue }
   private let tracing: Tracing?
   let scheduler: FiberScheduler
   private let helpers: ScanHelpers
@@ -108,7 +108,10 @@ final class SQLSessions {
       autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions)
   }
 
-  /// The number of clients' sessions.
+  func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {
+    ClientHandlers(parts, node: node, inbox: inbox, sql: self)
+  }
+
   var count: Int { count(of: .connection) + count(of: .statement) }
 
   /// The number of sessions, including those whose clients have left.
@@ -200,13 +203,6 @@ final class SQLSessions {
     return fiber != nil
   }
 
-  /// Like `call`, for a task of the node that succeeds or fails.
-  func runInBackground(
-    _ task: String, _ work: @escaping @Sendable (SessionFiber, SQLEngine) -> Bool, then done: @escaping (Bool) -> Void
-  ) -> Bool {
-    call(for: .task(task), { Reply(outcome: work($0, $1) ? .done : .failed) }, then: { done($0.outcome == .done) })
-  }
-
   private func nextProcessID() -> Int32 {
     repeat {
       lastProcessNumber = lastProcessNumber % (processIDCount - 1) + 1
@@ -220,18 +216,19 @@ final class SQLSessions {
 
   func deliver(_ reply: SessionReply, to id: SessionID) { entries[id]?.fiber.deliver(reply) }
 
-  func cancel(_ key: CancelKey) { entries.values.first { $0.key == key }?.fiber.cancel() }
+  func cancel(processID: Int32, secret: UInt32) {
+    let key = CancelKey(processID: processID, secret: secret)
+    entries.values.first { $0.key == key }?.fiber.cancel()
+  }
 
   func processID(of id: SessionID) -> Int32? { entries[id].flatMap { $0.kind == .service ? nil : $0.key.processID } }
 
-  /// Terminates a client's session, or cancels its statement.
   func signal(processID: Int32, terminates: Bool) {
     if terminates { shared.moved.terminate(processID) }
     guard let entry = sessionsByProcessID[processID].flatMap({ entries[$0] }), entry.kind != .service else { return }
     if terminates { entry.fiber.terminate(isDisconnected: false) } else { entry.fiber.cancel() }
   }
 
-  /// Makes the session of each connection end once it is between two transactions.
   func stopAfterTransactions() {
     for entry in entries.values where entry.kind == .connection { entry.fiber.stopAfterTransaction() }
   }
@@ -239,6 +236,19 @@ final class SQLSessions {
   func terminate(_ ids: [SessionID]) { for id in ids { entries[id]?.fiber.terminate(isDisconnected: false) } }
 
   func terminateAll() { for entry in entries.values { entry.fiber.terminate(isDisconnected: false) } }
+
+  // MARK: - The event loop
+
+  func wakeDue() { scheduler.queue.wakeDue() }
+  func runNext(at now: Instant) { scheduler.runNext(at: now) }
+  func workersCompleted(_ result: Int32, at now: Instant) { scheduler.complete(result, at: now) }
+  func releaseUnused(at now: Instant) { scheduler.releaseUnused(at: now) }
+  func stopWorkers() { scheduler.stop() }
+
+  func startBackgroundWork(at now: Instant) {
+    launchSubscriptions()
+    if node.isLeader, node.catalog.table(named: StorageName.catalog) != nil { sweepIfDue(at: now) }
+  }
 
   // MARK: - Traps
 
@@ -281,7 +291,7 @@ final class SQLSessions {
   // MARK: - Subscriptions
 
   /// Called periodically on the first lane. A cluster that has never had a subscription needs no launcher.
-  func launchSubscriptions() {
+  private func launchSubscriptions() {
     guard launcher == nil, node.catalog.table(named: SubscriptionStore.tableName) != nil else { return }
     launcher = try? start(.service, for: .task("subscriptions"), deliver: { _ in }) {
       [subscriptions] fiber, engine, _ in
@@ -292,7 +302,7 @@ final class SQLSessions {
   // MARK: - Sweeping
 
   /// Called periodically on the leader of the system shard, while the cluster has SQL tables.
-  func sweepIfDue(at now: Instant) {
+  private func sweepIfDue(at now: Instant) {
     // A backup can include unused storage, which only a survey finds. So one is due when the restore ends.
     guard node.catalog.table(named: StorageName.restoreMarker) == nil else {
       nextSweep = now

@@ -1,6 +1,7 @@
 import FSPrimitives
 import FSSQLSession
 import FSSQLTypes
+import FSServer
 
 /// The durations of this node's SQL statements, for `filestore_sql_statement_seconds`. The threads of the sessions
 /// record them, and the node's thread reads them.

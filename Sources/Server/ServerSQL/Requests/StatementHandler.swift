@@ -1,12 +1,13 @@
 import FSAPI
 import FSPrimitives
 import FSSQLTypes
+import FSServer
 import FSTransport
 
 /// The state of one statement's response.
-final class SQLResponse {
+final class SQLResponse: StatementResponse {
   fileprivate let format: SQLRequest.Format
-  fileprivate(set) var fiber: SessionFiber?
+  fileprivate var fiber: SessionFiber?
   fileprivate var hasBegun = false
   fileprivate var isComplete = false
   /// The session's output that the client has not read.
@@ -14,7 +15,8 @@ final class SQLResponse {
 
   fileprivate init(_ format: SQLRequest.Format) { self.format = format }
 
-  /// Lets the session produce more output.
+  func disconnect() { fiber?.terminate(isDisconnected: true) }
+
   func drained() { fiber?.acknowledge(bytes: exchange(&unacknowledgedBytes, with: 0)) }
 }
 
@@ -28,12 +30,12 @@ final class StatementHandler {
   private let sql: SQLSessions
   private let identities: CredentialChecker
   private let replies: ReplyWriter
-  private let submitter: RequestSubmitter
+  private let admission: AdmissionController
 
   init(
     clock: TurnClock, limits: EdgeLimits, availability: Availability, connections: ConnectionTable,
     scheduler: InputScheduler, sql: SQLSessions, identities: CredentialChecker, replies: ReplyWriter,
-    submitter: RequestSubmitter
+    admission: AdmissionController
   ) {
     self.clock = clock
     self.limits = limits
@@ -43,7 +45,7 @@ final class StatementHandler {
     self.sql = sql
     self.identities = identities
     self.replies = replies
-    self.submitter = submitter
+    self.admission = admission
   }
 
   private var now: Instant { clock.now }
@@ -53,7 +55,7 @@ final class StatementHandler {
     _ request: SQLRequest, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) {
-    if let problem = availability.endOfService ?? submitter.overload(.scan, connection) {
+    if let problem = availability.endOfService ?? admission.rejection(.scan, slot: connection.slot) {
       return replies.respond(problem, to: handle, session)
     }
     let tooMany = Problem.overloaded("too many SQL statements are running")

@@ -5,6 +5,7 @@ import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
+import FSServer
 
 /// Runs an `SQLRequest` on a session's fiber, and encodes its result.
 ///

@@ -1,5 +1,6 @@
 import FSRing
 import FSSQLSession
+import FSServer
 import Glibc
 import Logging
 

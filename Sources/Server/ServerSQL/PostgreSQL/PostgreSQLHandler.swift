@@ -5,10 +5,11 @@ import FSRing
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLTypes
+import FSServer
 import FSTransport
 
 /// The state of a connection that speaks PostgreSQL's protocol.
-final class PostgreSQLConnection {
+final class PostgreSQLConnection: PostgreSQLClient {
   fileprivate var handshake: Handshake? = Handshake()
   fileprivate(set) var fiber: SessionFiber?
   fileprivate var credentials = Credentials.certificate
@@ -21,8 +22,21 @@ final class PostgreSQLConnection {
   fileprivate var hasMoved = false
   /// The session's output that has not been reported as sent.
   fileprivate var unacknowledgedBytes = 0
-  /// Whether the session has as much unread input as it may have.
   fileprivate(set) var isInputFull = false
+
+  var hasSession: Bool { fiber != nil }
+
+  func disconnect() { fiber?.terminate(isDisconnected: true) }
+
+  /// Only `PostgreSQLHandler` creates clients. A checked cast would cost each statement two calls of the runtime.
+  @inline(__always) static func of(_ client: any PostgreSQLClient) -> PostgreSQLConnection {
+    unsafeDowncast(client, to: PostgreSQLConnection.self)
+  }
+
+  /// Returns nil if the connection speaks another protocol.
+  @inline(__always) static func of(_ connection: Connection) -> PostgreSQLConnection? {
+    connection.postgreSQL.map { of($0) }
+  }
 }
 
 private enum Credentials {
@@ -86,7 +100,7 @@ final class PostgreSQLHandler {
 
   /// Handles the bytes that have arrived on a connection.
   func receive(_ connection: Connection) {
-    guard let state = connection.postgreSQL else { return }
+    guard let state = PostgreSQLConnection.of(connection) else { return }
     if let fiber = state.fiber {
       state.isInputFull = !fiber.deliverInput { connection.transport.moveBytes(to: &$0) }
       return
@@ -188,12 +202,12 @@ final class PostgreSQLHandler {
   private func cancel(_ key: CancelKey, _ state: PostgreSQLConnection, _ connection: Connection) {
     state.handshake = nil
     do throws(Problem) {
-      try lanes.gather({ $0.sql.cancel(key) }) { [unowned self] _ in
+      try lanes.gather({ $0.sql.sessions.cancel(processID: key.processID, secret: key.secret) }) { [unowned self] _ in
         if !connection.isEnding { close(state, connection) }
       }
     } catch {
       // A lane hangs, but the session may be in another one.
-      lanes.runInAll { $0.sql.cancel(key) }
+      lanes.runInAll { $0.sql.sessions.cancel(processID: key.processID, secret: key.secret) }
       close(state, connection)
     }
   }
@@ -420,17 +434,10 @@ final class PostgreSQLHandler {
     var message = MessageWriter()
     message.report(error.with(severity: .fatal))
     for case let connection? in connections.slots where !connection.isEnding {
-      guard let state = connection.postgreSQL, let fiber = state.fiber else { continue }
+      guard let state = PostgreSQLConnection.of(connection), let fiber = state.fiber else { continue }
       fiber.terminate(isDisconnected: true)
       if !fiber.isInsideMessage { connection.transport.send(message.bytes) }
       close(state, connection)
-    }
-  }
-
-  /// Checks all sessions at once. Called after a change of the access policy.
-  func checkAllCredentials() {
-    for case let connection? in connections.slots {
-      if let state = connection.postgreSQL { checkCredentials(state, connection) }
     }
   }
 }

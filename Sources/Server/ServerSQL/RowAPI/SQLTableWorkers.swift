@@ -5,6 +5,7 @@ import FSPrimitives
 import FSRing
 import FSSQL
 import FSSQLTypes
+import FSServer
 
 /// The sessions that serve the row API's calls about tables of SQL. Each runs one call at a time.
 ///

@@ -1,26 +1,7 @@
 import FSSQLSession
 import FSSQLTypes
+import FSServer
 import Synchronization
-
-/// A trap that a test has asked for with `PUT /v1/faults`.
-package struct InjectedTrap: Equatable, Sendable {
-  /// The failed check.
-  enum Kind: String, CaseIterable {
-    case precondition, overflow, index
-    case fatalError = "fatal-error"
-    /// A failed precondition under a `SessionMutex`.
-    case lock
-    /// A failed precondition in the initializer of a static variable.
-    case initializer
-  }
-
-  let site: TrapSite
-  let kind: Kind
-  /// Only this owner's sessions are affected.
-  let owner: TrapOwner
-  /// The number of times that they pass the site first.
-  var passes: Int
-}
 
 /// Makes one session trap, with the same instructions as a bug would. It exists only with the setting `faults: on`. Any thread
 /// may use it.

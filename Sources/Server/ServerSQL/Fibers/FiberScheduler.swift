@@ -3,9 +3,6 @@ import FSPrimitives
 import FSRing
 
 /// Runs the fibers of one lane, one slice at a time, and sends them to workers. `ScheduledFiber` has their states.
-///
-///     scheduler.queue.advance(to: now)                                // in each turn
-///     while !scheduler.queue.isEmpty { scheduler.runNext(at: now) }   // while the turn has time
 final class FiberScheduler {
   let queue = RunQueue()
   private let ring: Ring

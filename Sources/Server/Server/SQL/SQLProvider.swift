@@ -1,0 +1,63 @@
+// What the server needs from SQL. ServerSQL implements it, and the program passes that implementation to `Boot`
+// (Docs/Decisions/0172).
+//
+//     SQLProvider ─► LaneSQL ─► SQLHandlers ─► PostgreSQLClient, StatementResponse
+//     the process    a lane     its clients    a connection, a stream
+//
+// A request for a table of the row API makes no call through these protocols, unless it is the administrator's.
+
+import FSNode
+import FSPrimitives
+import FSRing
+import FSSQLTypes
+import Logging
+
+/// The state that the SQL sessions of all lanes share.
+package protocol SQLProvider: AnyObject, Sendable {
+  /// Makes a trap in a statement end only its session. Call it before `fs_crash_report_install`.
+  static func containTraps()
+
+  init(_ settings: SQLSettings, auditQueue: AuditQueue)
+
+  /// Must run on the lane's thread. `tracing` is nil unless the setting `otlp-endpoint` is given.
+  func makeLane(ring: Ring, inbox: Inbox, node: Node, lanes: Lanes, tracing: Tracing?, log: Logger) -> LaneSQL
+
+  /// Replaces the trap that has not happened yet. Does nothing unless the setting `faults` is on.
+  func inject(_ trap: InjectedTrap?)
+}
+
+/// The part of a node's configuration that concerns SQL.
+package struct SQLSettings {
+  package var limits = EdgeLimits()
+  /// The memory for the catalogs of all lanes, in bytes. Nil selects SQL's default.
+  package var catalogBytes: Int?
+  package var systemIdentifier: UInt64 = 0
+  /// The settings of the same names.
+  package var autoAnalyze = true
+  package var subscriptionFiles: String?
+  package var slowStatement: Nanoseconds?
+  package var faults = false
+}
+
+/// The SQL of one lane. Only that lane's thread may use it.
+package struct LaneSQL {
+  let work: PendingSQLWork
+  /// The memory of the node's statements.
+  let memory: MemoryPool
+  package let sessions: any SessionRunner
+  let access: any AccessTasks
+  let names: any NameTranslator
+  let reports: any SQLReports
+
+  package init(
+    work: PendingSQLWork, memory: MemoryPool, sessions: any SessionRunner, access: any AccessTasks,
+    names: any NameTranslator, reports: any SQLReports
+  ) {
+    self.work = work
+    self.memory = memory
+    self.sessions = sessions
+    self.access = access
+    self.names = names
+    self.reports = reports
+  }
+}

@@ -1,0 +1,61 @@
+import FSNode
+import FSRing
+import FSSQLSession
+import FSSQLTypes
+import FSServer
+import Logging
+
+/// What the sessions of all lanes share. Their worker threads use it too.
+package final class SharedSessionState: SQLProvider {
+  private let limits: EdgeLimits
+  let auditQueue: AuditQueue
+  let latencies = StatementLatencies()
+  let monitor: StatementMonitor
+  let moved = MovedSessions()
+  let statementBudget: StatementBudget
+  let catalogBudget: CatalogBudget
+  let traps: TrapLedger
+  /// Nil unless the setting `faults` is on.
+  let trapInjector: TrapInjector?
+  /// The size of the result caches of all lanes together, in bytes.
+  let resultCacheBytes: Int
+  /// Likewise for the plan caches.
+  let planCacheBytes: Int
+  /// The setting `auto-analyze`.
+  let autoAnalyze: Bool
+  /// The setting `subscription-files`.
+  let subscriptionFiles: String?
+
+  package static func containTraps() { ContainedTrap.enable() }
+
+  package init(_ settings: SQLSettings, auditQueue: AuditQueue) {
+    limits = settings.limits
+    subscriptionFiles = settings.subscriptionFiles
+    autoAnalyze = settings.autoAnalyze
+    catalogBudget =
+      settings.catalogBytes.map { CatalogBudget(bytes: $0, lanes: settings.limits.laneCount) } ?? CatalogBudget()
+    let sqlBytes = limits.sqlBytesMax
+    resultCacheBytes = sqlBytes / 16
+    planCacheBytes = sqlBytes / 16
+    let superuserBytes = sqlBytes / 32
+    statementBudget = StatementBudget(
+      bytes: sqlBytes - resultCacheBytes - planCacheBytes - superuserBytes, superuserBytes: superuserBytes)
+    traps = TrapLedger(statementBudget.memory)
+    trapInjector = settings.faults ? TrapInjector() : nil
+    self.auditQueue = auditQueue
+    monitor = StatementMonitor { [latencies] in latencies.record($0, hasFailed: $1) }
+    monitor.node = (Int64(FSRing.wallTime() / 1_000), limits.connectionsMax, settings.systemIdentifier)
+    monitor.setSlowThreshold(settings.slowStatement)
+  }
+
+  package func makeLane(ring: Ring, inbox: Inbox, node: Node, lanes: Lanes, tracing: Tracing?, log: Logger) -> LaneSQL {
+    let sql = SQLSessions(
+      ring: ring, inbox: inbox, node: node, shared: self, limits: limits, tracing: tracing, log: log)
+    return LaneSQL(
+      work: sql.scheduler.queue.work, memory: sql.engine.memory, sessions: sql, access: AccessTaskRunner(sql: sql),
+      names: CatalogNameTranslator(node: node, sql: sql),
+      reports: SQLReporter(node: node, lanes: lanes, sql: sql, log: log))
+  }
+
+  package func inject(_ trap: InjectedTrap?) { trapInjector?.arm(trap) }
+}
