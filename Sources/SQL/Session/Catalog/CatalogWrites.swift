@@ -28,6 +28,7 @@ struct CatalogWrites {
 
   /// `count` is the number of `keys` at the savepoint.
   mutating func rollBack(toCount count: Int) {
+    precondition(count <= keys.count, "the writes before a savepoint last as long as the savepoint")
     unloaded += keys[count...]
     released += keys[count...].filter { if case .claim = $0 { true } else { false } }
     keys.removeSubrange(count...)

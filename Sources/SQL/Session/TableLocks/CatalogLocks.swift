@@ -30,6 +30,7 @@ final class CatalogLocks {
   func forgetLocks() { if !completed.isEmpty { completed = [:] } }
 
   func transactionEnded() {
+    assert(isUsed || completed.isEmpty, "no lock is remembered after its transaction")
     guard isUsed else { return }
     isUsed = false
     upgrades = []

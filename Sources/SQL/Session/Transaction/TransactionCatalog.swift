@@ -242,6 +242,7 @@ package final class TransactionCatalog {
   var mark: DefinitionChanges.Mark { changes?.mark ?? DefinitionChanges.Mark() }
 
   func rollBack(to mark: DefinitionChanges.Mark, with temporary: TemporarySchema?) {
+    precondition(isChanged || mark.writeCount == 0, "a transaction with catalog writes is marked as changed")
     state.needsReload = isChanged || temporary?.changesCatalog == true
     if isChanged { changes?.writes.rollBack(toCount: mark.writeCount) }
     changes?.restore(mark)

@@ -133,13 +133,19 @@ extension StorageTransaction {
   // MARK: - Savepoints
 
   package func addSavepoint(_ name: String) throws {
-    guard name == Self.subtransaction else { return try addDeferred(.savepoint(name)) }
+    guard name == Self.subtransaction else {
+      precondition(!hasUnsentSavepoint, "a subtransaction contains no statement about savepoints")
+      return try addDeferred(.savepoint(name))
+    }
     boundaries.unsentSavepoints += 1
     boundaries.areUnsent = true
   }
 
   package func release(savepoint name: String) throws {
-    guard name == Self.subtransaction else { return try addDeferred(.release(savepoint: name)) }
+    guard name == Self.subtransaction else {
+      precondition(!hasUnsentSavepoint, "a subtransaction contains no statement about savepoints")
+      return try addDeferred(.release(savepoint: name))
+    }
     if hasUnsentSavepoint { boundaries.unsentSavepoints -= 1 } else { applyOrDefer(.release(savepoint: name)) }
   }
 

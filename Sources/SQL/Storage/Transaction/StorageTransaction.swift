@@ -40,7 +40,12 @@ package protocol StorageSession: WorkCounter {
 /// It calls the node directly where it can. A request costs far more, so other calls whose results are not needed wait for the
 /// next one.
 ///
-/// Invariant: if a deferred call fails, the transaction can only be rolled back.
+/// Invariants:
+///
+/// 1. If a deferred call fails, the transaction can only be rolled back.
+/// 2. The node's transaction begins at most once, and has ended before the handle is reset.
+/// 3. Subtransactions are the innermost savepoints. All have ended before a client's savepoint is added or released, and before a reset.
+/// 4. Only read committed can begin without a snapshot.
 package final class StorageTransaction {
   fileprivate enum Status {
     case usable
@@ -126,6 +131,7 @@ package final class StorageTransaction {
   /// Makes the handle as new, for another transaction. The previous one must have been committed or rolled back.
   package func reset(isolation: Isolation) {
     precondition(isResettable, "only a transaction of its own that has ended is reset")
+    assert(!hasUnsentSavepoint, "no subtransaction outlasts its transaction")
     if self.isolation == .serializable { validatedTables = [] }
     if !deferred.isEmpty { deferred = [] }
     if boundaries.lastCommand != 0 { boundaries = WriteBoundaries() }
@@ -265,6 +271,8 @@ package final class StorageTransaction {
   }
 
   private func noteBeginWithoutSnapshot(_ id: Timestamp) {
+    assert(isolation == .readCommitted, "only read committed begins without a snapshot")
+    assert(beginTimestamp == nil, "the node's transaction begins once")
     state.beginTimestamp = id
     if localSnapshot == nil { state.needsSnapshot = true }
   }
