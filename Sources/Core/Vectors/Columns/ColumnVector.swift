@@ -7,6 +7,8 @@
 /// Invariants:
 /// 1. All allocated marks from `count` on are zero, so appending an ordinary value does not touch them.
 /// 2. Unless `hasMarks`, all allocated marks are zero.
+/// 3. The buffers have space for `count` rows, and an own arena for `arenaCount` bytes.
+/// 4. A column that borrows its arena is not packed.
 @usableFromInline package final class ColumnVector {
   /// A buffer for strings. It is a class so that it lives as long as any column refers to it.
   private final class Arena {
@@ -61,6 +63,19 @@
     return total
   }
 
+  /// It takes linear time, so it runs only when the rows are moved or freed. Release builds omit it.
+  @inline(__always) private func assertInvariants() {
+    assert(count <= capacity, "the buffers hold all rows")
+    assert(areMarksZero(from: hasMarks ? count : 0), "unused marks are zero")
+    assert(isBorrowing || arenaCount <= arenaCapacity, "the arena holds all strings")
+    assert(!isBorrowing || !isPacked, "a borrowed arena may have the strings of other rows")
+  }
+
+  private func areMarksZero(from first: Int) -> Bool {
+    guard let marks else { return true }
+    return (first..<capacity).allSatisfy { marks[$0] == 0 }
+  }
+
   // MARK: Emptying
 
   /// Removes all values and sets the type. The buffers are kept.
@@ -86,6 +101,7 @@
   }
 
   private func freeRows() {
+    assertInvariants()
     if capacity > 0 { words.deallocate() }
     marks?.deallocate()
   }
@@ -223,6 +239,7 @@
 
   /// Sets those rows to null that are null in a view of the same length.
   @usableFromInline package func setNulls(of source: ColumnView) {
+    assert(source.count == count, "a result has as many rows as its operands")
     guard let sourceMarks = source.marks else { return }
     let mask = source.indexMask
     for row in 0..<source.count where sourceMarks[row & mask] == ColumnView.nullMark { setNull(at: row) }
@@ -362,6 +379,7 @@
 
   /// Removes all rows except some, which must be in ascending order.
   package func keep(_ rows: Rows) {
+    assert(rows.areAscending, "rows are kept in their order")
     precondition(rows.count <= count, "the column has the rows")
     Self.copy(rows, of: view, from: UnsafePointer(words), to: words)
     if hasMarks, let marks { Self.copy(rows, of: view, from: UnsafePointer(marks), to: marks) }

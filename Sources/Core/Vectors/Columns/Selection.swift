@@ -30,6 +30,9 @@
   /// Nil for a list of positions.
   @inlinable package var range: Range<Int>? { positions == nil ? start..<start + count : nil }
 
+  /// Whether each position is larger than the previous one. It takes linear time for a list, and is meant for assertions.
+  package var areAscending: Bool { positions == nil || (0..<count).dropFirst().allSatisfy { self[$0 - 1] < self[$0] } }
+
   /// The position in the batch of one of these rows.
   @inlinable @inline(__always) package subscript(index: Int) -> Int {
     precondition(index >= 0 && index < count, "the index lies within the rows")
@@ -45,6 +48,8 @@
 }
 
 /// A list of positions of rows, in a buffer that is reused.
+///
+/// Invariant: the buffer has space for `count` positions.
 @usableFromInline package final class Selection {
   @usableFromInline var base = UnsafeMutablePointer<Int>.allocate(capacity: Selection.retainedCapacity)
   @usableFromInline var capacity = Selection.retainedCapacity
@@ -88,6 +93,7 @@
 
   /// Replaces the positions with those of rows that are not a view of this selection.
   package func assign(_ rows: Rows) {
+    assert(rows.positions != UnsafePointer(base), "a selection is not assigned a view of itself")
     count = 0
     let target = resize(to: rows.count)
     for index in 0..<rows.count { target[index] = rows[index] }
@@ -111,6 +117,7 @@
   }
 
   @usableFromInline @inline(never) func reallocate(capacity: Int) {
+    assert(count <= capacity, "the buffer holds all positions")
     let new = UnsafeMutablePointer<Int>.allocate(capacity: capacity)
     ByteSpan.copy(from: base, to: new, count: count * MemoryLayout<Int>.stride)
     base.deallocate()

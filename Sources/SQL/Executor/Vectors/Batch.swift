@@ -5,6 +5,8 @@ import FSSQLTypes
 ///
 /// Rows enter and leave the executor in this form. Within it, only rows that several readers share are kept as batches; operators
 /// pass rows to each other in `Vector`s.
+///
+/// Invariant: there is one vector for each column, and each has `count` values.
 package struct Batch: Sendable {
   package private(set) var columns: [ColumnID]
   package private(set) var vectors: [[Datum]]
@@ -14,6 +16,8 @@ package struct Batch: Sendable {
   package static let sizeMax = SQLLimits.batchRowsMax
 
   package init(columns: [ColumnID], vectors: [[Datum]], count: Int) {
+    assert(vectors.count == columns.count, "a batch has a vector for each column")
+    assert(vectors.allSatisfy { $0.count == count }, "each vector of a batch has a value for each row")
     self.columns = columns
     self.vectors = vectors
     self.count = count

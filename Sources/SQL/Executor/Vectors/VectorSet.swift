@@ -45,6 +45,9 @@ struct VectorSet {
 
   /// Returns the columns of both sets, which must not share vectors.
   func beside(_ other: VectorSet) -> VectorSet {
+    assert(
+      Set(vectors.map(ObjectIdentifier.init)).isDisjoint(with: other.vectors.map(ObjectIdentifier.init)),
+      "a vector occurs once in a set")
     var set = self
     set.columns += other.columns
     set.positions += other.positions.map { vectors.count + $0 }

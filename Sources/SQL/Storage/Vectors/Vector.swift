@@ -13,6 +13,10 @@ import FSVectors
 ///
 /// Every method works in both states, so only code that wants to be fast asks which one a vector is in (Docs/Decisions/0098). A typed
 /// vector has no string longer than `SQLLimits.typedValueBytesMax`.
+///
+/// Invariants:
+/// 1. A typed vector has a column and no `Datum`s.
+/// 2. The column of any other vector is empty.
 @usableFromInline package final class Vector {
   /// The first `datumCount` elements are initialized. There are none while the vector is typed.
   @usableFromInline var base = UnsafeMutablePointer<Datum>.allocate(capacity: 1)
@@ -39,6 +43,12 @@ import FSVectors
   @inlinable package var column: ColumnVector? { isTyped ? storage : nil }
   /// Nil while the vector holds `Datum`s. Valid until the vector changes.
   @inlinable package var typed: ColumnView? { isTyped ? storage?.view : nil }
+
+  /// Release builds omit it.
+  @inline(__always) private func assertInvariants() {
+    assert(!isTyped || storage != nil && datumCount == 0, "a typed vector has only typed values")
+    assert(isTyped || typedCount == 0, "a vector of Datums has no typed values")
+  }
 
   // MARK: Reading
 
@@ -126,6 +136,7 @@ import FSVectors
 
   /// Removes all values, and returns the column to which typed ones can be appended.
   @discardableResult package func beginTyped(_ type: VectorType, scale: Int = 0) -> ColumnVector {
+    assertInvariants()
     truncateDatums(to: 0)
     let column = storage ?? ColumnVector()
     column.begin(type, scale: scale)
@@ -136,6 +147,7 @@ import FSVectors
 
   /// Converts the values if they all fit. Returns whether the vector has that type afterwards.
   @discardableResult package func makeTyped(_ type: VectorType) -> Bool {
+    assertInvariants()
     if let column { return column.type == type }
     let column = storage ?? ColumnVector()
     storage = column
@@ -154,6 +166,7 @@ import FSVectors
 
   /// Converts typed values to `Datum`s, so that reading them repeatedly is cheap.
   @usableFromInline @inline(never) package func materialize() {
+    assertInvariants()
     guard let column else { return }
     let view = column.view
     isTyped = false
@@ -185,6 +198,7 @@ import FSVectors
   }
 
   @inlinable @inline(__always) func appendDatum(_ value: consuming Datum) {
+    assert(!isTyped, "a typed vector has only typed values")
     reserve(1)
     (base + datumCount).initialize(to: value)
     datumCount += 1
@@ -246,6 +260,7 @@ import FSVectors
 
   /// Moves all values of another vector here, and leaves that one empty. Strings of rows that it has dropped are left behind.
   package func takeAll(from source: Vector) {
+    assert(source !== self, "values move between two vectors")
     guard !isTyped, !source.isTyped else { return takeAllTyped(from: source) }
     guard datumCount > 0 else { return swapDatums(with: source) }
     reserve(source.datumCount)
@@ -286,6 +301,7 @@ import FSVectors
   /// Removes all values except those of some rows, which must be in ascending order.
   package func keep(_ rows: Rows) {
     if let column { return column.keep(rows) }
+    assert(rows.areAscending, "rows are kept in their order")
     for index in 0..<rows.count where rows[index] != index {
       precondition(hasDatum(at: index) && hasDatum(at: rows[index]), "the vector has the row")
       swap(&base[index], &base[rows[index]])
@@ -303,6 +319,7 @@ import FSVectors
   }
 
   @usableFromInline func removeTypedValues() {
+    assertInvariants()
     isTyped = false
     storage?.begin(.integer)
   }
