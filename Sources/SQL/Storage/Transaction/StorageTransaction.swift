@@ -43,7 +43,7 @@ package protocol StorageSession: WorkCounter {
 /// Invariants:
 ///
 /// 1. If a deferred call fails, the transaction can only be rolled back.
-/// 2. The node's transaction begins at most once, and has ended before the handle is reset.
+/// 2. The node's transaction does not begin again while it is open, and has ended before the handle is reset.
 /// 3. Subtransactions are the innermost savepoints. All have ended before a client's savepoint is added or released, and before a reset.
 /// 4. Only read committed can begin without a snapshot.
 package final class StorageTransaction {
