@@ -25,6 +25,8 @@ struct CopyOptions {
     "format", "freeze", "encoding", "delimiter", "null", "header", "quote", "escape", "force_quote", "force_not_null",
     "force_null",
   ]
+  /// The options that PostgreSQL 16 and 17 have added.
+  private static let newerNames = ["default", "log_verbosity", "on_error"]
 
   init(_ options: [Syntax.Option], direction: Syntax.Copy.Direction, clientEncoding: Transcoder? = nil) throws {
     transcoder = clientEncoding
@@ -56,6 +58,9 @@ struct CopyOptions {
   /// FREEZE is accepted and has no effect, because it only tunes PostgreSQL's storage.
   private func checkNames() throws {
     for (position, option) in given.enumerated() {
+      guard !Self.newerNames.contains(option.name) else {
+        throw SQLError.unsupported("the COPY option \(option.name.uppercased())", at: option.location)
+      }
       guard Self.names.contains(option.name) else {
         throw SQLError(.syntaxError, "option \"\(option.name)\" not recognized", at: option.location)
       }

@@ -30,11 +30,16 @@ struct TokenStream {
     "loop", "not", "null", "or", "strict", "then", "to", "using", "when", "while",
   ]
 
-  /// Throws 42601 for text that the scanner rejects.
+  /// Throws 42601 for text that the scanner rejects, and 0A000 for a token that PostgreSQL 15 lacks.
   init(_ source: [UInt8]) throws {
     self.source = source
     let scanned = Tokens(source)
     if let failure = scanned.failure { throw SQLError(.syntaxError, failure) }
+    do { try Version15Lexis.check(scanned, of: source) } catch var error as SQLError {
+      // The location is not one in the client's statement.
+      error.location = nil
+      throw error
+    }
     var line = 1
     var counted = 0
     for (range, code) in scanned.list {

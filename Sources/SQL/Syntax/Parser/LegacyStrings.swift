@@ -2,7 +2,7 @@ import FSSQLTypes
 
 /// Implements `standard_conforming_strings = off`, under which a backslash starts an escape in an ordinary string constant.
 ///
-/// libpg_query has no such mode. The text is therefore rewritten before anything else sees it, so that the plan cache and the
+/// libpg_query's scanner has no such mode. The text is rewritten before anything else sees it, so that the plan cache and the
 /// stored text of a view do not depend on the setting. The tokens must be exactly those of PostgreSQL's lexer, or else a value
 /// that a client has escaped could end its string.
 package struct LegacyStrings {

@@ -32,10 +32,11 @@ extension Parser {
       return .dropRoles(roles(specifiers), ifExists: drop.missing_ok != 0)
     case PG_QUERY__NODE__NODE_GRANT_ROLE_STMT:
       let grant = node.grant_role_stmt.pointee
+      // `NewerSyntax` leaves only ADMIN OPTION. PostgreSQL 15 ignores GRANTED BY in REVOKE.
       return .membership(
         roles: try roleNames(grant.n_granted_roles, grant.granted_roles),
         members: roles(nodes(grant.n_grantee_roles, grant.grantee_roles)), isGrant: grant.is_grant != 0,
-        concernsOption: grant.admin_opt != 0, grantor: grant.grantor.map(role))
+        concernsOption: grant.n_opt > 0, grantor: grant.is_grant != 0 ? grant.grantor.map(role) : nil)
     case PG_QUERY__NODE__NODE_GRANT_STMT:
       return .grant(try grant(node.grant_stmt.pointee, on: target(node.grant_stmt.pointee)))
     case PG_QUERY__NODE__NODE_ALTER_DEFAULT_PRIVILEGES_STMT:

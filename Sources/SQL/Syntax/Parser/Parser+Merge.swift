@@ -13,7 +13,9 @@ extension Parser {
   }
 
   private static func mergeClause(_ when: PgQuery__MergeWhenClause) throws -> Syntax.MergeClause {
-    var clause = Syntax.MergeClause(isMatched: when.matched != 0, condition: try optionalExpression(when.condition))
+    var clause = Syntax.MergeClause(
+      isMatched: when.match_kind == PG_QUERY__MERGE_MATCH_KIND__MERGE_WHEN_MATCHED,
+      condition: try optionalExpression(when.condition))
     switch when.command_type {
     case PG_QUERY__CMD_TYPE__CMD_UPDATE: clause.action = .update(try assignments(when.n_target_list, when.target_list))
     case PG_QUERY__CMD_TYPE__CMD_DELETE: clause.action = .delete

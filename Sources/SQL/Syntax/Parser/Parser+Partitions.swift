@@ -14,10 +14,13 @@ extension Parser {
       result.parent = (parent, try partitionValues(bound.pointee))
     }
     guard let key = create.partspec?.pointee else { return result }
-    let word = string(key.strategy) ?? ""
-    guard let strategy = PartitionStrategy(rawValue: word.asciiLowercased) else {
-      throw SQLError.invalidParameter("unrecognized partitioning strategy \"\(word)\"")
-    }
+    let strategy: PartitionStrategy =
+      switch key.strategy {
+      case PG_QUERY__PARTITION_STRATEGY__PARTITION_STRATEGY_LIST: .list
+      case PG_QUERY__PARTITION_STRATEGY__PARTITION_STRATEGY_RANGE: .range
+      case PG_QUERY__PARTITION_STRATEGY__PARTITION_STRATEGY_HASH: .hash
+      default: throw unsupported("this partitioning strategy")
+      }
     let elements: [Node] = nodes(key.n_part_params, key.part_params)
     result.key = (strategy, try elements.map { try keyColumn($0.pointee.partition_elem.pointee) })
     return result

@@ -94,7 +94,6 @@ extension Parser {
     case "N": change = .setNotNull(false)
     case "O": change = .setNotNull(true)
     case "C":
-      try checkIsOfDomain(alter.def.pointee.constraint.pointee)
       change = .addCheck(try constraint(alter.def.pointee.constraint.pointee, on: nil))
     case "X": change = .dropCheck(string(alter.name) ?? "", ifExists: alter.missing_ok != 0)
     default: change = .validateCheck(string(alter.name) ?? "")

@@ -10,13 +10,11 @@ package enum Parser {
   typealias Node = UnsafeMutablePointer<PgQuery__Node>
   typealias NodeList = UnsafeMutablePointer<Node?>?
 
-  /// The version of the grammar. Other versions number their fields differently.
-  private static let grammarVersion: Int32 = 15
-
   /// The work to count before a text of this length is parsed, which cannot be interrupted (`WorkCounter`).
   package static func work(bytes: Int) -> Int { 8 * bytes }
 
-  /// Returns the statements in valid UTF-8 text. Throws 42601, or 54000 or 54001 if the text is too large or too deeply nested.
+  /// Returns the statements in valid UTF-8 text. Throws 42601, 0A000 for `NewerSyntax`, or 54000 or 54001
+  /// if the text is too large or too deeply nested.
   package static func parse(_ text: [UInt8]) throws -> [Syntax.Statement] {
     try parseWithSources(text).map(\.statement)
   }
@@ -36,27 +34,9 @@ package enum Parser {
     guard estimate?.depth ?? 0 <= SQLLimits.depthMax else { throw SQLError.tooComplex }
     guard estimate?.isSlowToScan != true else { throw SQLError(.statementTooComplex, NestingEstimate.slowScanMessage) }
     try StackGuard.check()
-    ParserThread.initializeIfNeeded()
-    let result = longStrings.withMarkedText { text in CriticalSection.run { pg_query_parse_protobuf(text) } }
-    defer { CriticalSection.run { pg_query_free_protobuf_parse_result(result) } }
-    if let failure = result.error?.pointee {
-      let message = String(cString: failure.message).withBoundedMarks
-      var error = SQLError(state(ofGrammarError: message), message)
-      if failure.cursorpos > 0 { error.location = longStrings.offset(ofCharacter: Int(failure.cursorpos) - 1) }
-      throw error
-    }
-    let bytes = UnsafeRawPointer(result.parse_tree.data)?.assumingMemoryBound(to: UInt8.self)
-    guard let tree = CriticalSection.run({ pg_query__parse_result__unpack(nil, result.parse_tree.len, bytes) }) else {
-      throw SQLError(.internalError, "could not read the parse tree")
-    }
-    defer { CriticalSection.run { pg_query__parse_result__free_unpacked(tree, nil) } }
-    guard tree.pointee.version / 10_000 == grammarVersion else {
-      throw SQLError(
-        .internalError,
-        "FileStore was built with libpg_query \(tree.pointee.version), but needs version \(grammarVersion)")
-    }
-    try longStrings.restore(in: tree)
-    return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee }.map { raw in
+    let tree = try ParseTree.parse(text, longStrings)
+    defer { tree.free() }
+    return try tree.statements.map { raw in
       let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
       if source.count > String.unmeasuredBytesMax { try checkMarks(in: source, of: raw.stmt) }
       do {
@@ -89,22 +69,6 @@ package enum Parser {
       source.withUnsafeBytes { marks.measure($0) }
       if marks.sortSteps > CombiningMarks.stepsMax { throw SQLError.tooManyMarks }
     }
-  }
-
-  /// libpg_query reports no SQLSTATE, so it is derived from the message.
-  private static func state(ofGrammarError message: String) -> SQLState {
-    // These messages quote the client's text, which may contain anything.
-    guard !message.contains(" at or near ") else { return .syntaxError }
-    let phrases: [(text: String, state: SQLState)] = [
-      ("not supported", .featureNotSupported), ("not implemented", .featureNotSupported),
-      ("not yet implemented", .featureNotSupported), ("is no longer ", .featureNotSupported),
-      ("is only supported", .featureNotSupported), ("cannot be marked", .featureNotSupported),
-      ("cannot include schema elements", .featureNotSupported), ("database cannot be changed", .featureNotSupported),
-      ("column number must be", .invalidParameterValue), ("precision for type float", .invalidParameterValue),
-      ("role name ", .reservedName),
-    ]
-    return message.hasPrefix("frame ")
-      ? .windowingError : phrases.first { message.contains($0.text) }?.state ?? .syntaxError
   }
 
   /// Parses one expression, such as a default that is stored in the catalog.

@@ -1,4 +1,3 @@
-import FSCPgQuery
 import FSSQLTypes
 import Glibc
 
@@ -66,8 +65,8 @@ package struct LongStrings {
     return out + text[start...]
   }
 
-  /// Calls `body` with the text for the library, which ends with a zero. The original text must be valid UTF-8.
-  func withMarkedText<Result>(_ body: (UnsafePointer<CChar>) throws -> Result) rethrows -> Result {
+  /// The text for the library, which ends with a zero. The original text must be valid UTF-8.
+  var markedText: [UInt8] {
     var marked: [UInt8] = []
     marked.reserveCapacity(text.count + 1)
     for (number, constant) in constants.enumerated() {
@@ -79,10 +78,7 @@ package struct LongStrings {
     }
     marked += text[marked.count...]
     marked.append(0)
-    return try marked.withUnsafeBytes { bytes in
-      guard let start = bytes.baseAddress else { preconditionFailure("the text has at least its terminator") }
-      return try body(start.assumingMemoryBound(to: CChar.self))
-    }
+    return marked
   }
 
   /// Returns the offset of a character that the library has counted in the marked text. It takes FF for one character.
@@ -101,39 +97,16 @@ package struct LongStrings {
 
   // MARK: - Restoring
 
-  /// Replaces the markers in all strings of an unpacked protobuf tree. Throws 53200 or 54000 if the grammar has repeated the
+  /// Replaces the markers in all strings of a tree. Throws 53200 or 54000 if the grammar has repeated the
   /// constants too often.
-  func restore(in tree: UnsafeMutableRawPointer) throws {
+  func restore(in tree: ParseTree) throws {
     guard !constants.isEmpty else { return }
     var repeatedBytes = -byteCount
-    try restore(in: tree, &repeatedBytes)
-  }
-
-  /// The message's descriptor lists its fields.
-  private func restore(in message: UnsafeMutableRawPointer, _ repeatedBytes: inout Int) throws {
-    try StackGuard.check()
-    guard let descriptor = message.load(as: ProtobufCMessage.self).descriptor?.pointee else { return }
-    for field in UnsafeBufferPointer(start: descriptor.fields, count: Int(descriptor.n_fields))
-    where field.type == PROTOBUF_C_TYPE_STRING || field.type == PROTOBUF_C_TYPE_MESSAGE {
-      let quantifier = message + Int(field.quantifier_offset)
-      if field.flags & PROTOBUF_C_FIELD_FLAG_ONEOF.rawValue != 0, quantifier.load(as: UInt32.self) != field.id {
-        continue
-      }
-      let isRepeated = field.label == PROTOBUF_C_LABEL_REPEATED
-      let place = message + Int(field.offset)
-      let items = UnsafeMutableBufferPointer(
-        start: (isRepeated ? place.load(as: UnsafeMutableRawPointer?.self) : place)?
-          .assumingMemoryBound(to: UnsafeMutableRawPointer?.self),
-        count: isRepeated ? quantifier.load(as: Int.self) : 1)
-      for case (let index, let item?) in items.enumerated() {
-        if field.type == PROTOBUF_C_TYPE_MESSAGE {
-          try restore(in: item, &repeatedBytes)
-        } else if let restored = try restored(item.assumingMemoryBound(to: CChar.self), &repeatedBytes) {
-          free(item)
-          items[index] = restored
-        }
-      }
-    }
+    try tree.walk(strings: { string in
+      guard let restored = try restored(string, &repeatedBytes) else { return }
+      free(string)
+      string = restored.assumingMemoryBound(to: CChar.self)
+    })
   }
 
   /// Returns a string from `malloc`, or nil if there is no marker. A constant that continues on another line has several parts.
