@@ -396,7 +396,7 @@ package final class SQLTransaction {
 
   // MARK: - Nested statements
 
-  @inline(never) private func prepareForRoutines(of plan: StatementPlan) throws {
+  @inline(never) func prepareForRoutines(of plan: StatementPlan) throws {
     session.statement.tablesInUse = plan.routineCalls.tablesInUse
     guard plan.routineCalls.needCommand, plan.needsSnapshot else { return }
     try storage.beginCommand(sharesSnapshot: plan.routineCalls.includeStable)
