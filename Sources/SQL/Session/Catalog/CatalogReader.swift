@@ -170,20 +170,3 @@ package struct CatalogReader {
     return row
   }
 }
-
-extension SessionState: CatalogSource {
-  @inline(__always) func catalogLocation(of database: DatabaseDescriptor) throws -> CatalogLocation? {
-    let directory = directory
-    if let known = catalogLocation, known.directory === directory, known.database == database { return known }
-    let location = CatalogLocation(database, in: directory)
-    guard location != nil || database == .standard else { throw SQLError.dropped(database) }
-    catalogLocation = location
-    return location
-  }
-
-  func catalogReader(_ table: CatalogTable, in storage: StorageTransaction) -> CatalogReader {
-    CatalogReader(table, in: storage, self)
-  }
-
-  func catalogGrowth(of database: DatabaseDescriptor) -> CatalogGrowth { CatalogGrowth(of: database, self) }
-}
