@@ -4,13 +4,14 @@ extension Server {
   /// Returns this lane's metrics. Those of the whole process come from lane 0.
   func metrics() -> Exposition {
     let nodeMetrics = NodeMetrics(node: node, auditQueue: lanes.group.auditQueue)
-    let health = HealthMetrics(
+    let healthMetrics = HealthMetrics(
       host: configuration.node, node: node, links: links, diskSpace: diskSpace,
       undecidedDivergences: notices.undecidedDivergences, now: ring.now())
     let storage = StorageMetrics(
-      node: node, lane: lanes.own, logFiles: logFiles, pageFile: pageFile, encryption: encryption, keys: keys,
+      node: node, lane: lanes.own, logFiles: files.logFiles, pageFile: files.pageFile, encryption: encryption,
+      keys: keys,
       checkpoints: notices.checkpoints, startedAt: startedAt)
-    let network = NetworkMetrics(clients: clients, links: links, limitMonitor: limitMonitor)
+    let network = NetworkMetrics(clients: clients, links: links, limitMonitor: health.limitMonitor)
     let process = ProcessMetrics(
       node: node, ring: ring, lanes: lanes, budget: memoryMonitor.budget, clientCount: clients.connections.clientCount,
       turns: turns, startedAt: startedAt)
@@ -20,7 +21,7 @@ extension Server {
     nodeMetrics.addTransactions(&page)
     nodeMetrics.addDatacenters(&page)
     let replicas = node.ownStatus().replicas.filter { lanes.isFirst || $0.shard != Node.systemShard }
-    health.addHealth(&page, replicas: replicas)
+    healthMetrics.addHealth(&page, replicas: replicas)
     nodeMetrics.addReplica(&page, replicas: replicas)
     storage.addStorage(&page)
     network.addEdge(&page)

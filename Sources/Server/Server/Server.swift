@@ -18,13 +18,15 @@
 //
 // # Components
 //
+// `Server` is the event loop. It decides the order of a turn, and passes each completion and effect to a component.
+//
 // - Configuration/: settings from the file, the environment and flags. Errors include their location.
 // - Boot/: startup, including io_uring, the data directory, recovery and certificates.
 // - Lanes/: the threads of the other lanes, their directories, and the messages between lanes.
 // - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.
 // - Encryption/: key rotation, and the destruction of old keys.
 // - Memory/: the division of the memory budget, and the measurement that enforces it.
-// - Files/: the log segments and the page file.
+// - Files/: the log segments and the page file. `DiskDriver` performs the node's effects on them.
 // - Connections/: the table of accepted connections, their I/O, and the verification of tokens.
 // - Requests/: the path of an HTTP request from its session to the node and back, row streams, watches and probes.
 // - Join/: the requests of a node that joins the cluster.
@@ -34,8 +36,7 @@
 // - Stalls/: the detection of turns that take too long, and the measurement of the thread's utilization.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
-// - SQL/: PostgreSQL connections, and their sessions.
-// - Fibers/: the scheduling of those sessions on the lane and on worker threads.
+// - SQL/: the protocols through which the server uses SQL, and the requests that it passes on. ServerSQL implements them.
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
@@ -47,7 +48,6 @@
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 // - Changes/: the routes and the output of change feeds.
 // - Console/: serves the files of the web console.
-// - Containment/: ends only the session when a statement traps.
 // - Failover/: the requests of automatic failover.
 // - Restore/: the routes that `fscluster restore` calls.
 //
@@ -65,15 +65,12 @@
 // in `listen` is resolved once, at startup, and only its first address is used. A removed node logs an error and keeps
 // running, and the other nodes ignore it.
 
-import FSJournal
 import FSNode
 import FSPrimitives
 import FSRing
 import FSSchema
-import FSStore
 import FSTransport
 import FSVolume
-import Glibc
 import Logging
 
 /// One lane of a running node, and its event loop. Lane 0 also does the work that concerns the whole process.
@@ -89,13 +86,10 @@ package final class Server {
   let links: LinkTable
   private let publisher: AddressPublisher
   /// Nil in all lanes but lane 0.
-  let process: ProcessParts?
+  let process: ProcessControl?
   /// Why another lane has failed to start.
   var startupError: StartupError?
-  private let storage: any LaneStorage
-  let logFiles: LogFiles
-  let pageFile: PageFile
-  private let peersFile: PeersFile
+  let files: DiskDriver
   private let responder: Responder
   package let sql: LaneSQL
   /// Nil unless the setting `otlp-endpoint` is given.
@@ -111,13 +105,7 @@ package final class Server {
   let certificates: Certificates
   let diagnostics: Diagnostics
   let stalls: StallMonitor
-  /// Nil until this node first sends a request to a linked cluster.
-  private var linkTransport: LinkTransport?
-  private var failoverTransport: FailoverTransport?
-  /// The epoch of the link's record that the connections follow.
-  private var linkEpoch: UInt64 = 0
-  /// Whether this node's removal has been logged.
-  private var hasLoggedRemoval = false
+  private let remoteSites: RemoteSites
   var effects = NodeEffects()
   private var events: [NodeEvent] = []
   private var now: Instant
@@ -137,11 +125,7 @@ package final class Server {
   private var utilizationMeter = UtilizationMeter()
   var turns: UInt64 = 0
   private(set) var notices: NoticeLog
-  private(set) var limitMonitor: LimitMonitor
-  private var quorumMonitor = QuorumMonitor()
-  /// Both are nil unless the server is the whole process.
-  var logOutput: LogOutput?
-  var serviceManager: ServiceManager?
+  let health: HealthMonitor
 
   init(_ parts: ServerParts) {
     configuration = parts.configuration
@@ -154,18 +138,13 @@ package final class Server {
     memory = parts.memory
     inbox = parts.inbox
     clients = parts.clients
-    limitMonitor = LimitMonitor(limits: parts.clients.limits)
     links = parts.links
     lifecycle = Lifecycle(
       node: parts.node, inbox: parts.inbox, clients: parts.clients, sql: parts.sql.sessions, links: parts.links,
       lanes: parts.lanes, log: parts.log)
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
-    process = parts.process
-    storage = parts.storage
-    logFiles = parts.logFiles
-    pageFile = parts.pageFile
-    peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
+    files = parts.files
     responder = parts.responder
     sql = parts.sql
     tracing = parts.tracing
@@ -181,8 +160,17 @@ package final class Server {
     certificates = parts.certificates
     stalls = StallMonitor(log: parts.log.recording(.stall))
     diagnostics = Diagnostics(
-      parts.configuration, node: parts.node, ring: parts.ring, logFiles: parts.logFiles,
+      parts.configuration, node: parts.node, ring: parts.ring, logFiles: files.logFiles,
       certificates: parts.certificates, stalls: stalls, diskSpace: diskSpace)
+    remoteSites = RemoteSites(
+      configuration: configuration, ring: ring, node: node, lanes: lanes, trust: clients.trust,
+      certificates: certificates, faults: faults, log: log)
+    health = HealthMonitor(node: node, lanes: lanes, clients: clients, links: links, lifecycle: lifecycle, log: log)
+    process = parts.process.map { [lifecycle, health] in
+      ProcessControl(
+        parts: $0, configuration: parts.configuration, ring: parts.ring, lanes: parts.lanes, clients: parts.clients,
+        certificates: parts.certificates, lifecycle: lifecycle, health: health, log: parts.log)
+    }
     now = parts.ring.now()
     startedAt = now
     lanes.server = self
@@ -191,7 +179,7 @@ package final class Server {
 
   /// Runs until a signal stops the node, and returns the exit code.
   package func run() throws(StartupError) -> Int32 {
-    process?.signals.poll(ring)
+    process?.pollSignals()
     stalls.start()
     defer { stalls.stop() }
     stalls.beginTurn(at: ring.now(), due: .never)
@@ -221,7 +209,7 @@ package final class Server {
     sql.sessions.stopWorkers()
     tracing?.exporter.stop()
     guard let process else { return 0 }
-    process.threads.waitForEnd(atMost: .seconds(6))
+    process.waitForOtherLanes()
     sql.reports.logSlowStatements()
     log.info("stopped")
     return 0
@@ -233,7 +221,7 @@ package final class Server {
     earliest = min(earliest, sql.work.nextDeadline)
     // An idle node must still notice changed certificate files. The delay lets the check share a turn with other work.
     earliest = min(earliest, nextMeasurement + .seconds(1))
-    if let serviceManager { earliest = min(earliest, serviceManager.nextDeadline) }
+    if let serviceManager = process?.serviceManager { earliest = min(earliest, serviceManager.nextDeadline) }
     if phase != .opening { earliest = min(earliest, links.nextDeadline, publisher.nextDeadline) }
     return min(earliest, lifecycle.nextDeadline)
   }
@@ -246,7 +234,7 @@ package final class Server {
     if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
     monitorMemory()
     if now >= nextMeasurement { measureResources() }
-    if let serviceManager, now >= serviceManager.nextDeadline {
+    if let serviceManager = process?.serviceManager, now >= serviceManager.nextDeadline {
       serviceManager.tick(at: now, isAlive: lanes.hung == nil)
     }
     if now >= memory.preparesAt { memory.prepare(at: now) }
@@ -317,7 +305,7 @@ package final class Server {
   private func endTurn() {
     turns += 1
     if hasNodeWork { endNodeTurn() }
-    lifecycle.advance(isQuorumLost: quorumMonitor.isLost, at: now)
+    lifecycle.advance(isQuorumLost: health.isQuorumLost, at: now)
     stalls.enter(.phase(.output))
     // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
@@ -336,7 +324,7 @@ package final class Server {
       perform()
     }
     if node.directoryGeneration != links.generation { followDirectory() }
-    if node.linkEpoch != linkEpoch { followLink() }
+    if node.linkEpoch != remoteSites.linkEpoch { remoteSites.followLink() }
     clients.followNode()
   }
 
@@ -373,16 +361,17 @@ package final class Server {
     }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()
-    checkOtherLanes()
+    health.checkOtherLanes(at: now)
     clients.sql.releaseIdleWorkers()
     sql.sessions.releaseUnused(at: now)
     if phase != .opening {
       clients.access.auditor.tick(
         at: now, isFirstLane: lanes.isFirst, isWritable: node.isReady && !node.isFenced)
     }
-    observeHealth()
-    let problems =
-      lanes.isFirst ? links.problems + limitMonitor.problems + memoryMonitor.problems : limitMonitor.problems
+    health.observe(at: now)
+    if phase != .opening { process?.reportStatus() }
+    let reached = health.limitMonitor.problems
+    let problems = lanes.isFirst ? links.problems + reached + memoryMonitor.problems : reached
     step(.problemsObserved((lanes.isFirst ? certificates.problems : []) + problems))
     diagnostics.observe(problems: problems)
     if lanes.isFirst { maintainProcess() }
@@ -394,13 +383,6 @@ package final class Server {
     if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
   }
 
-  private func checkOtherLanes() {
-    let wasHung = lanes.hung
-    lanes.checkOthers(at: now)
-    guard lanes.isFirst, let hung = lanes.hung, hung != wasHung else { return }
-    log.error("a lane does not respond; restart the node if this lasts", metadata: ["hung-lane": "\(hung.rawValue)"])
-  }
-
   /// Does the periodic work that concerns all lanes.
   private func maintainProcess() {
     certificates.check()
@@ -409,29 +391,6 @@ package final class Server {
     try? lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
       diagnostics.observe($0, at: now)
     }
-  }
-
-  private func observeHealth() {
-    let rejections: [Limit: UInt64] = [
-      .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(lanes.dropped) { $0 + $1.dropped },
-      .cpu: ShedReason.allCases.reduce(0) { $0 + clients.scheduler.shedCount($1) },
-    ]
-    limitMonitor.observe(
-      reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
-    guard phase != .opening, lanes.isFirst else { return }
-    if node.failure == nil, !hasLoggedRemoval {
-      quorumMonitor.observe(leader: node.leader, hearsQuorum: node.hearsQuorum, at: now, log: log.recording(.quorum))
-      let state = quorumMonitor.state
-      if state != clients.availability.quorum { lanes.runInAll { $0.clients.follow(state) } }
-    }
-    serviceManager?.report(status: serviceStatus)
-  }
-
-  private var serviceStatus: String {
-    if phase != .serving { return "Stopping" }
-    if let failure = node.failure { return "Failed: \(failure.text)" }
-    if hasLoggedRemoval { return "Removed from the cluster" }
-    return node.isReady ? (["Serving"] + limitMonitor.problems).joined(separator: "; ") : "Waiting for a quorum"
   }
 
   /// Applies the node directory in the first turn and whenever nodes join, move or are removed. This happens before the
@@ -445,22 +404,7 @@ package final class Server {
     guard lanes.isFirst else { return }
     publisher.check(at: now)
     lanes.runInOthers { $0.inbox.put(.directoryChanged(directory)) }
-    guard directory.isSelfRemoved, !hasLoggedRemoval else { return }
-    hasLoggedRemoval = true
-    log.error(
-      "this node was removed from the cluster and the other nodes ignore it; shut it down",
-      metadata: ["node": "\(configuration.node)"])
-  }
-
-  private func followLink() {
-    linkEpoch = node.linkEpoch
-    if case let peer = node.catalog.link?.peer, peer != clients.trust.linkedCluster {
-      clients.trust.link(peer, credentials: certificates.current)
-    }
-    guard lanes.isFirst else { return }
-    log.recording(.replication).info(
-      "the link to the other datacenter has a new state",
-      metadata: ["epoch": "\(linkEpoch)", "accepts_writes": "\(!node.catalog.isFenced)"])
+    if directory.isSelfRemoved { health.noteRemoval(of: configuration.node) }
   }
 
   func step(_ event: NodeEvent) { node.step(event, at: now, into: &effects) }
@@ -478,69 +422,19 @@ package final class Server {
     case .linkSend: links.link(at: index).sent(result, now)
     case .connect: links.link(at: index).connected(result, now)
     case .lookup: links.lookupsFinished(result, now)
-    case .logWrite: handleLogOutcome(logFiles.writeCompleted(index, result, at: now))
-    case .logRead: handleLogOutcome(logFiles.readCompleted(index, result))
-    case .segment, .pageGrow, .manifest: storage.completed(completion).forEach(handleStorageEvent)
-    case .pageRead: handlePageOutcome(pageFile.readCompleted(index, result))
-    case .pageWrite: handlePageOutcome(pageFile.writeCompleted(index, result))
-    case .superblockWrite: handlePageOutcome(pageFile.superblockCompleted(result))
-    case .pageSync: handlePageOutcome(pageFile.synchronizeCompleted(result))
-    case .pageScrub: scrubbed(pageFile.scrubCompleted(index, result))
-    case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
-    case .peersWrite: handlePeersWrite(peersFile.writeCompleted(result))
+    case .logWrite, .logRead, .segment, .pageGrow, .manifest, .pageRead, .pageWrite, .superblockWrite, .pageSync,
+      .pageScrub, .logScrub, .peersWrite:
+      files.complete(completion, at: now, into: &effects)
     case .certificates: handleCertificateTask(certificates.taskFinished(result))
-    case .failover: for event in failoverTransport?.complete(result) ?? [] { step(event) }
-    case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
+    case .failover: for event in remoteSites.failoverCompleted(result) { step(event) }
+    case .datacenter: for event in remoteSites.linkCompleted(result) { step(event) }
     case .profile:
       if let done = diagnostics.profiler.taskFinished(result) { lanes.respond(done.reply, to: done.request) }
     case .sessions: sql.sessions.workersCompleted(result, at: now)
     case .lanes: lanes.receive(result)
-    case .signal: handleSignal(result)
+    case .signal: process?.handleSignal(result, at: now)
     case nil: preconditionFailure("a completion carries a known token")
     }
-  }
-
-  private func handleStorageEvent(_ event: StorageEvent) {
-    switch event {
-    case .pagesGrown(let errno): handlePageOutcome(pageFile.growCompleted(errno: errno))
-    case .segmentCreated(let errno): handleLogOutcome(logFiles.preparationCompleted(errno: errno))
-    }
-  }
-
-  private func handleLogOutcome(_ outcome: LogFiles.Outcome) {
-    switch outcome {
-    case .inProgress: break
-    case .event(let event): step(.journal(event))
-    case .bytes(let id, let buffer, let count):
-      let bytes = UnsafeRawBufferPointer(rebasing: buffer.memory.readOnly[..<count])
-      node.logRead(id, bytes: bytes, at: now, into: &effects)
-    }
-  }
-
-  private func handlePageOutcome(_ outcome: PageFile.Outcome) {
-    switch outcome {
-    case .inProgress: break
-    case .event(let event): step(.checkpoint(event))
-    case .page(let request, var frame):
-      node.pageLoaded(request, in: &frame, at: now, into: &effects)
-      pageFile.recycle(frame)
-    case .readFailed(let request, let errno): step(.pageReadFailed(request, errno: errno))
-    }
-  }
-
-  private func scrubbed(_ outcome: ScrubReads.Outcome) {
-    switch outcome {
-    case .inProgress: break
-    case .bytes(let read, let buffer): node.scrubbed(read, bytes: buffer.memory.readOnly, at: now, into: &effects)
-    case .failed(let read, let errno): step(.scrubReadFailed(read, errno: errno))
-    }
-  }
-
-  private func handlePeersWrite(_ outcome: Transfer.Outcome) {
-    if case .failed(let errno) = outcome {
-      log.warning("could not write the `peers` file", metadata: ["reason": "\(systemText(errno))"])
-    }
-    if outcome != .inProgress { inbox.put(.peerMemoryWritten(isDurable: outcome == .complete)) }
   }
 
   private func handleCertificateTask(_ task: Certificates.Effects) {
@@ -549,7 +443,7 @@ package final class Server {
       adopt(credentials)
       lanes.runInOthers { [files = credentials.files] in $0.certificates.follow(files).map($0.adopt) }
     }
-    if task.hasFinishedReloading, phase == .serving { serviceManager?.reportReady() }
+    if task.hasFinishedReloading { process?.reloadFinished() }
   }
 
   private func adopt(_ credentials: NodeCredentials) {
@@ -562,15 +456,15 @@ package final class Server {
   /// Performs the node's effects. Immediate failures go to the inbox for the next turn.
   private func perform() {
     if !effects.journal.isEmpty || !effects.replies.isEmpty { busyUntil = now + Self.busyTime }
-    for effect in effects.journal { perform(effect) }
-    for effect in effects.checkpoint { perform(effect) }
-    for request in effects.pageReads { pageFile.read(request) }
-    for read in effects.scrubReads { perform(read) }
-    if let request = effects.peerMemory { handlePeersWrite(peersFile.write(request)) }
+    for effect in effects.journal { files.perform(effect, at: now) }
+    for effect in effects.checkpoint { files.perform(effect) }
+    for request in effects.pageReads { files.pageFile.read(request) }
+    for read in effects.scrubReads { files.perform(read) }
+    if let request = effects.peerMemory { files.perform(request) }
     for (peer, payload) in effects.sends { links.link(to: peer.host)?.send(payload, to: peer.lane) }
     for batch in effects.laneSends { lanes.send(batch) }
-    for send in effects.linkSends { perform(send) }
-    if !effects.failoverSends.isEmpty { effects.failoverSends.forEach(perform) }
+    for send in effects.linkSends { remoteSites.perform(send) }
+    if !effects.failoverSends.isEmpty { effects.failoverSends.forEach(remoteSites.perform) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for (id, reply) in effects.sessionReplies { sql.sessions.deliver(reply, to: id) }
@@ -602,135 +496,13 @@ package final class Server {
     notices.report(notice, at: now)
   }
 
-  private func perform(_ effect: JournalEffect) {
-    var failure: JournalEvent?
-    switch effect {
-    case .remove(let file): remove(file)
-    case .write(let write): failure = logFiles.write(write, node.bytes(of: write), at: now)
-    case .read(let read): failure = logFiles.read(read)
-    case .prepare(let request): failure = logFiles.prepare(request)
-    case .persisted, .loaded, .loadFailed, .opened, .closed, .failed:
-      preconditionFailure("the node handles journal notifications itself")
-    }
-    if let failure { inbox.put(.journal(failure)) }
-  }
-
-  /// If no descriptor is free, the request is lost, and the node repeats it.
-  private func perform(_ send: LinkSend) {
-    guard faults?.isDatacenterCut != true else { return }
-    if linkTransport == nil { linkTransport = try? LinkTransport(configuration, ring: ring) }
-    linkTransport?.send(send, injectedDelay: faults?.datacenterDelay ?? .zero)
-  }
-
-  private func perform(_ send: FailoverSend) {
-    if failoverTransport == nil { failoverTransport = try? FailoverTransport(configuration, ring: ring) }
-    failoverTransport?.send(send, isLinkCut: faults?.isDatacenterCut == true)
-  }
-
-  private func perform(_ read: ScrubRead) {
-    switch read {
-    case .page(let request): pageFile.scrub(request)
-    case .log(let request):
-      if let errno = logFiles.scrub(request) { inbox.put(.scrubReadFailed(read, errno: errno)) }
-    }
-  }
-
-  private func remove(_ file: UInt32) {
-    do throws(SystemError) { try logFiles.remove(file) } catch {
-      log.warning("could not remove a free log segment", metadata: ["reason": "\(error)"])
-    }
-  }
-
-  private func perform(_ effect: CheckpointEffect) {
-    switch effect {
-    case .grow(let bytes): pageFile.grow(to: bytes)
-    case .shrink(let bytes): shrink(to: bytes)
-    case .writePage(let page, let offset): pageFile.write(page, node.bytes(of: page), at: offset)
-    case .sync: pageFile.synchronize()
-    case .writeSuperblock(let page, let offset): pageFile.writeSuperblock(page, node.bytes(of: page), at: offset)
-    case .awaitDiskSpace, .awaitLog, .finished, .failed:
-      preconditionFailure("the node handles checkpoint notifications itself")
-    }
-  }
-
-  /// Truncates the page file. A failure is harmless; the file only stays larger than necessary.
-  private func shrink(to bytes: UInt64) {
-    do throws(SystemError) { try pageFile.shrink(to: bytes) } catch {
-      log.warning("could not truncate the page file", metadata: ["reason": "\(error)"])
-    }
-    inbox.put(.checkpoint(.shrunk))
-  }
-
-  // MARK: - Starting and stopping
+  // MARK: - Starting
 
   private func beginServing() throws(StartupError) {
     stalls.enter(.phase(.housekeeping))
     if let start = node.openedStart { try directory.noteOpened(start) }
     lanes.open(as: configuration.node)
     lifecycle.beginServing()
-    guard let address = process?.listenAddress else { return }
-    do throws(SystemError) { clients.listen(try ListenerBox(address)) } catch {
-      throw StartupError(error.isAddressInUse ? "\(configuration.listen) is in use\(holder(of: address))" : "\(error)")
-    }
-    serviceManager?.report(status: serviceStatus)
-    serviceManager?.reportReady()
-    log.info(
-      "listening",
-      metadata: [
-        "address": "\(configuration.listen)", "advertise": "\(configuration.advertise)",
-        "node": "\(configuration.node)",
-      ])
-  }
-
-  private func holder(of address: SocketAddress) -> String {
-    guard let holder = PortHolder.find(port: address.port) else { return " by another process" }
-    return " by \(holder)"
-  }
-
-  private func handleSignal(_ result: Int32) {
-    let number = process?.signals.take(result)
-    process?.signals.poll(ring)
-    guard let number else { return }
-    if number == Signals.reload { return reload() }
-    lifecycle.stop(signal: number, at: now)
-    guard case .draining = phase else { return }
-    serviceManager?.reportStopping()
-    serviceManager?.report(status: serviceStatus)
-  }
-
-  /// Handles SIGHUP. The reload ends when the certificates have been loaded in the background.
-  private func reload() {
-    if phase == .serving { serviceManager?.reportReloading() }
-    var isLogRotation = false
-    do throws(SystemError) { isLogRotation = try logOutput?.reopen() ?? false } catch {
-      log.error("could not reopen the log", metadata: ["reason": "\(error)"])
-    }
-    log.info(isLogRotation ? "reloading; reopened the log" : "reloading")
-    certificates.reload()
-    // Each key rotation rewrites all data, so a daily log rotation must not cause one. A failure has been logged.
-    lanes.runInAll { [isLogRotation] in try? $0.keys.rotate(onlyIfChanged: isLogRotation) }
-  }
-}
-
-extension NodeEffects {
-  /// Removes all effects but keeps the arrays' capacity.
-  mutating func clear() {
-    if !sends.isEmpty { sends.removeAll(keepingCapacity: true) }
-    if !laneSends.isEmpty { laneSends.removeAll(keepingCapacity: true) }
-    if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
-    if !sessionReplies.isEmpty { sessionReplies.removeAll(keepingCapacity: true) }
-    if !sqlTableRequests.isEmpty { sqlTableRequests.removeAll(keepingCapacity: true) }
-    if !linkSends.isEmpty { linkSends = [] }
-    if !failoverSends.isEmpty { failoverSends = [] }
-    if !diagnosticQueries.isEmpty { diagnosticQueries = [] }
-    if !spans.isEmpty { spans = [] }
-    if !journal.isEmpty { journal.removeAll(keepingCapacity: true) }
-    if !checkpoint.isEmpty { checkpoint.removeAll(keepingCapacity: true) }
-    if !pageReads.isEmpty { pageReads.removeAll(keepingCapacity: true) }
-    if !scrubReads.isEmpty { scrubReads.removeAll(keepingCapacity: true) }
-    if !notices.isEmpty { notices.removeAll(keepingCapacity: true) }
-    peerMemory = nil
-    failed = nil
-    drained = false
+    try process?.listen()
   }
 }

@@ -22,9 +22,7 @@ struct ServerParts {
   let links: LinkTable
   let lanes: Lanes
   let process: ProcessParts?
-  let storage: any LaneStorage
-  let logFiles: LogFiles
-  let pageFile: PageFile
+  let files: DiskDriver
   let responder: Responder
   let sql: LaneSQL
   let tracing: Tracing?
@@ -383,10 +381,13 @@ package enum Boot {
       try PageFile(storage: storage, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
     }
     if lane.id.isHost { IOPath.report(storage.features, ring: ring, to: log) }
+    let files = DiskDriver(
+      storage: storage, logFiles: logFiles, pageFile: pageFile,
+      peersFile: PeersFile(path: directory.peersPath, ring: ring), node: node, inbox: inbox, log: log)
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, lanes: lanes, process: process, storage: storage, logFiles: logFiles, pageFile: pageFile,
+        links: links, lanes: lanes, process: process, files: files,
         responder: responder, sql: sql, tracing: tracing, faults: faults, directory: directory, encryption: encryption,
         certificates: certificates))
   }

@@ -77,7 +77,8 @@ private func run(_ configuration: ServerConfiguration, sql: any SQLProvider.Type
     log.error("failed to start", metadata: ["reason": "\(error)"])
     throw error
   }
-  (server.logOutput, server.serviceManager) = (output, serviceManager)
+  server.process?.logOutput = output
+  server.process?.serviceManager = serviceManager
   server.diagnostics.recentLog = recentLog
   let code = serve(server, configuration, log)
   // The kernel may still use the buffers of sockets that did not close in time, so nothing is freed before exit.

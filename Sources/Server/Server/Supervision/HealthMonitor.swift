@@ -1,0 +1,70 @@
+import FSNode
+import FSPrimitives
+import Logging
+
+/// Watches what keeps a lane from serving: exhausted limits, hung lanes, the loss of the quorum and the node's removal.
+final class HealthMonitor {
+  private let node: Node
+  private let lanes: Lanes
+  private let clients: Clients
+  private let links: LinkTable
+  private let lifecycle: Lifecycle
+  private let log: Logger
+  /// Whether this node's removal has been logged.
+  private var hasLoggedRemoval = false
+  private(set) var limitMonitor: LimitMonitor
+  private var quorumMonitor = QuorumMonitor()
+
+  init(node: Node, lanes: Lanes, clients: Clients, links: LinkTable, lifecycle: Lifecycle, log: Logger) {
+    self.node = node
+    self.lanes = lanes
+    self.clients = clients
+    self.links = links
+    self.lifecycle = lifecycle
+    self.log = log
+    limitMonitor = LimitMonitor(limits: clients.limits)
+  }
+
+  var isQuorumLost: Bool { quorumMonitor.isLost }
+
+  /// Logs a lane that has begun to hang. Call it once a second.
+  func checkOtherLanes(at now: Instant) {
+    let wasHung = lanes.hung
+    lanes.checkOthers(at: now)
+    guard lanes.isFirst, let hung = lanes.hung, hung != wasHung else { return }
+    log.error("a lane does not respond; restart the node if this lasts", metadata: ["hung-lane": "\(hung.rawValue)"])
+  }
+
+  /// Checks the limits, and in lane 0 also the quorum. Call it once a second.
+  func observe(at now: Instant) {
+    let rejections: [Limit: UInt64] = [
+      .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(lanes.dropped) { $0 + $1.dropped },
+      .cpu: ShedReason.allCases.reduce(0) { $0 + clients.scheduler.shedCount($1) },
+    ]
+    limitMonitor.observe(
+      reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
+    guard lifecycle.phase != .opening, lanes.isFirst else { return }
+    if node.failure == nil, !hasLoggedRemoval {
+      quorumMonitor.observe(leader: node.leader, hearsQuorum: node.hearsQuorum, at: now, log: log.recording(.quorum))
+      let state = quorumMonitor.state
+      if state != clients.availability.quorum { lanes.runInAll { $0.clients.follow(state) } }
+    }
+  }
+
+  /// The line that the service manager shows.
+  var serviceStatus: String {
+    if lifecycle.phase != .serving { return "Stopping" }
+    if let failure = node.failure { return "Failed: \(failure.text)" }
+    if hasLoggedRemoval { return "Removed from the cluster" }
+    return node.isReady ? (["Serving"] + limitMonitor.problems).joined(separator: "; ") : "Waiting for a quorum"
+  }
+
+  /// Logs once that this node is no longer a member.
+  func noteRemoval(of host: NodeID) {
+    guard !hasLoggedRemoval else { return }
+    hasLoggedRemoval = true
+    log.error(
+      "this node was removed from the cluster and the other nodes ignore it; shut it down",
+      metadata: ["node": "\(host)"])
+  }
+}
