@@ -42,6 +42,7 @@ PROBES = {
     "routine": Probe("regproc", "'marker'::regproc", ("'common.marker'", "'shadow.marker'"), "="),
     "configuration": Probe("regconfig", "'words'::regconfig", ("'common.words'", "'shadow.words'"), "="),
     "function": Probe("int", "pick(1)", ("0", "1", "2")),
+    "newer keyword": Probe("int", "json_value(1, 0)", ("0", "1", "2")),
     "built-in function": Probe("numeric", "round(1, 0)", ("0", "1", "2")),
     "operator": Probe("int", "(1 ### 1)", ("1", "2", "3")),
     "built-in operator": Probe("numeric", "(1 + 0.5)", ("1", "2", "3")),
@@ -61,6 +62,7 @@ COMMON = """
     create function common.marker() returns int return 1; create function shadow.marker() returns int return 2;
     create text search configuration common.words (copy = simple); create text search configuration shadow.words (copy = english);
     create function common.pick(bigint) returns int immutable return 1; create function shadow.pick(bigint) returns int immutable return 2;
+    create function common.json_value(system_user int, json int) returns int immutable return system_user + json;
     create function common.plus(bigint, bigint) returns int immutable return 2;
     create operator common.### (leftarg = bigint, rightarg = bigint, function = common.plus);
     create collation common.ordering from "C"; create collation shadow.ordering (provider = icu, locale = 'en');
