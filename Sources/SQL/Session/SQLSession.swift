@@ -3,13 +3,24 @@
 // # Four lifetimes
 //
 //     SQLEngine              a lane         the cached catalogs and policy, plans, results, memory
-//     └ SessionState         a connection   the user, settings, cursors, advisory locks, sequences' last values
+//     └ SessionState         a connection   the components below, and sequences' last values
 //       ├ SQLTransaction     a transaction  its catalog, its locks on descriptors, savepoints, deferred checks
 //       └ StatementContext   a statement    how it reads, the role as which it acts, its counters
 //
 // Statements nest: the action of a foreign key is a statement inside the one that deleted the row. Their contexts are therefore
 // on a `StatementStack`. A context is also all that functions, the planner and the executor get, each by its own protocol.
 // Only the system functions also get the session. Services without a `Session`, such as the row API, use the bottom context.
+//
+// # The components of a session
+//
+//     NodeClient             requests, retries, the directory and autonomous transactions
+//     SessionIdentity        the users, the database and the process ID
+//     SessionSettings        the values of parameters
+//     SessionAccess          the checks of privileges
+//     Notices                the notices for the client
+//
+// `Cursors`, `AdvisoryLocks`, `TemporaryObjects`, `SessionNotifications` and `SessionMonitoring` also follow commits, rollbacks
+// and savepoints, each as a `TransactionParticipant`. A function takes the components that it uses (Docs/Decisions/0170).
 //
 // # Keeping plans valid without extra requests
 //
@@ -18,7 +29,7 @@
 // either has changed, the request fails with `StaleCatalog` before it has any effect. The catalog is then loaded, and the
 // statement is planned again.
 //
-// - State/: the engine, the session, settings and cursors.
+// - State/: the engine, the session with its identity and its client of the node, settings, notices and cursors.
 // - Transaction/: the transaction, with its catalog, its table locks and its savepoints.
 // - AdvisoryLocks/: the advisory locks of a session and of its transaction.
 // - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper.

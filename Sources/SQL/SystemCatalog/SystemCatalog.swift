@@ -21,13 +21,13 @@ package struct SystemCatalog: BuiltInCatalog {
   package func oid(named name: String, as type: SQLType, using names: NameResolver?, _ session: SessionState) throws
     -> OID
   {
-    try ObjectAliases(session, names: names).oid(named: name, as: type)
+    try ObjectAliases(session.access, session.statement, names: names).oid(named: name, as: type)
   }
 
   package func name(of oid: OID, as type: SQLType, using names: NameResolver?, _ session: SessionState) throws
     -> String?
   {
-    try ObjectAliases(session, names: names).name(of: oid, as: type)
+    try ObjectAliases(session.access, session.statement, names: names).name(of: oid, as: type)
   }
 }
 

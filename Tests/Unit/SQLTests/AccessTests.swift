@@ -19,7 +19,7 @@ import Testing
     try onSessionThread { [node] in
       Result {
         let host = MemoryHost(node)
-        let session = SessionState(engine: node.engine, host: host, user: Role.administratorName, processID: 0)
+        let session = host.makeSession(user: Role.administratorName)
         defer { withExtendedLifetime(host) {} }
         try AuditLog(session).append()
         return try AuditLog(session).read(after: 0, limit: 100).records.map {
@@ -80,7 +80,7 @@ import Testing
     try onSessionThread { [node] in
       Result {
         let host = MemoryHost(node)
-        let session = SessionState(engine: node.engine, host: host, user: Role.administratorName, processID: 0)
+        let session = host.makeSession(user: Role.administratorName)
         defer { withExtendedLifetime(host) {} }
         host.wallTime += days * 86_400_000_000
         try AuditLog(session).append()

@@ -40,8 +40,10 @@ import Testing
     let table = try #require(CatalogTable(.standard, in: node.directory))
     let host = MemoryHost(node)
     defer { withExtendedLifetime(host) {} }
-    let session = SessionState(engine: node.engine, host: host, user: node.user, processID: 0)
-    let stored = try session.autonomously { try CatalogReader(table, in: $0, session).load(.standard, from: known) }
+    let session = host.makeSession(user: node.user)
+    let stored = try session.node.autonomously {
+      try CatalogReader(table, in: $0, session.node).load(.standard, from: known)
+    }
     return CatalogSnapshot(stored: stored, directory: nil, hidden: [], context: session)
   }
 

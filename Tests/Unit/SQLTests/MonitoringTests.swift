@@ -9,7 +9,7 @@ import Testing
     let node = MemoryNode()
     return onSessionThread {
       let host = MemoryHost(node)
-      let session = SessionState(engine: node.engine, host: host, user: "u", processID: 1)
+      let session = host.makeSession(user: "u", processID: 1)
       return withExtendedLifetime(host) {
         (try? PreparedStatement.parse(Array(text.utf8), session))?.map { $0.normalizedText() } ?? []
       }

@@ -17,7 +17,7 @@ import Testing
       Result {
         let host = MemoryHost(node)
         defer { withExtendedLifetime(host) {} }
-        let session = SessionState(engine: node.engine, host: host, user: node.user, processID: 0)
+        let session = host.makeSession(user: node.user)
         let names = try session.names()
         let json = String(utf8: names.catalog.relation(named: "v", in: .publicSchema)?.definingView?.json ?? [])
         let view = try ViewDescriptor(json: Array(json.replacingOccurrences(of: old, with: new).utf8))

@@ -16,14 +16,18 @@ import FSTables
 /// 3. If not, a later transaction has deleted it. That change is after the feed's cursor, so the index still has it. It is found by
 ///    reading the index onwards, which takes time in proportion to the changes during the value's remaining life.
 package final class FeedValues {
-  private let session: SessionState
+  private let node: NodeClient
+  private let statement: StatementContext
   private let reader = LargeValueReader()
   /// The size of the large values that have been returned.
   package private(set) var byteCount = 0
 
   private static let retryPause = Nanoseconds.milliseconds(50)
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ node: NodeClient, _ statement: StatementContext) {
+    self.node = node
+    self.statement = statement
+  }
 
   /// Returns the rows before and after a change. `snapshot` is set for a row of a snapshot. Throws `cursor-too-old` or 53200.
   package func rows(of change: RowChange, in layout: TableLayout, snapshot: Timestamp?) throws -> [[Datum]?] {
@@ -41,7 +45,7 @@ package final class FeedValues {
           continue
         }
         var changedAt = isKept || snapshot != nil ? nil : change.timestamp
-        rows[side]?[position] = try reader.values([pointer], of: layout, session.statement) { keys in
+        rows[side]?[position] = try reader.values([pointer], of: layout, statement) { keys in
           try chunks(keys, changedAt: &changedAt, orAfter: snapshot ?? change.timestamp)
         }[0]
       }
@@ -68,9 +72,9 @@ package final class FeedValues {
 
   /// Returns the chunks for as many of the first keys as the table has.
   private func stored(_ keys: [[UInt8]]) throws -> [[UInt8]] {
-    try session.retrying {
+    try node.retrying {
       do {
-        return try session.perform(.getLatest(keys)).rows.prefix { $0 != nil }.compactMap { $0 }
+        return try node.perform(.getLatest(keys)).rows.prefix { $0 != nil }.compactMap { $0 }
       } catch let error as SQLError where error.cause?.code == .tableNotFound { return [] }
     }
   }
@@ -86,13 +90,13 @@ package final class FeedValues {
   /// Searches the change index for the deletion of a chunk that is no longer in its table.
   private func nextChange(of key: [UInt8], after start: Timestamp) throws -> (chunk: [UInt8], timestamp: Timestamp) {
     let span = ChangeSpan(rows: [key])
-    let end = try session.takeTimestamp()
+    let end = try node.takeTimestamp()
     var after = start
     while after < end {
       let resolved = try send(ChangeRequest(span, .resolve(after: after, through: end))).resolved
       guard resolved > after else {
         // A prepared transaction holds the shard back.
-        try session.timer.sleep(Self.retryPause)
+        try node.timer.sleep(Self.retryPause)
         continue
       }
       var next: [UInt8]? = []
@@ -109,15 +113,15 @@ package final class FeedValues {
   /// Repeats a request through elections, until the call's deadline.
   private func send(_ request: ChangeRequest) throws -> ChangeResponse {
     while true {
-      try session.checkInterrupt()
-      let reply = try session.passToNode(.changes(request))
+      try node.checkInterrupt()
+      let reply = try node.passToNode(.changes(request))
       guard let problem = reply.problem else {
         let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ChangeResponse(from: &reader) }
         guard let response else { throw Problem(.internalError, "A shard's changes could not be decoded.") }
         return response
       }
       guard problem.retry != .never, problem.code != .draining else { throw problem }
-      try session.timer.sleep(Self.retryPause)
+      try node.timer.sleep(Self.retryPause)
     }
   }
 }

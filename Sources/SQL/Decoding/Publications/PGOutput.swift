@@ -12,7 +12,9 @@ import FSSQLTypes
 package final class PGOutput {
   package typealias Emit = (LogSequenceNumber, [UInt8]) throws -> Void
 
-  private let session: SessionState
+  private let access: SessionAccess
+  private let settings: SessionSettings
+  private let statement: StatementContext
   private let publicationNames: [String]
   private let writer: PGOutputWriter
   /// The current or the last transaction.
@@ -28,11 +30,16 @@ package final class PGOutput {
   private static let columnWork = 16
 
   /// Throws the errors of `PGOutputOptions`.
-  package init(options: [(name: String, value: String?)], _ session: SessionState) throws {
+  package init(
+    options: [(name: String, value: String?)], _ access: SessionAccess, _ settings: SessionSettings,
+    _ statement: StatementContext
+  ) throws {
     let parsed = try PGOutputOptions(options)
-    self.session = session
+    self.access = access
+    self.settings = settings
+    self.statement = statement
     publicationNames = parsed.publications
-    writer = PGOutputWriter(session: session, isBinary: parsed.isBinary)
+    writer = PGOutputWriter(settings: settings, statement: statement, isBinary: parsed.isBinary)
   }
 
   /// Whether a message is Relation or Type. These share the LSN of the next change.
@@ -65,8 +72,8 @@ package final class PGOutput {
     guard let table = try published(change.table), table.publishes(event) else { return }
     // An update that crosses the filter becomes an insert or a delete.
     let rows = try change.rows()
-    let old = try table.visible(rows.old, for: event, session)
-    let new = try table.visible(rows.new, for: event, session)
+    let old = try table.visible(rows.old, for: event, statement)
+    let new = try table.visible(rows.new, for: event, statement)
     guard old != nil || new != nil else { return }
     // A writer can overlap the creation of a publication, and a root can lack its partitions' key. The whole row then serves as one.
     let identity: ReplicaIdentity.Kind = old != nil && !table.hasKey ? .full : table.identity.kind
@@ -106,13 +113,13 @@ package final class PGOutput {
 
   private func published(_ table: TableDescriptor) throws -> PublishedTable? {
     if let known = tables[table.oid] { return known }
-    session.charge(work: Self.columnWork * publicationNames.count * table.columns.count)
-    let found = try PublishedTable(table, by: publicationNames.map(publication), in: current.catalog, session)
+    statement.charge(work: Self.columnWork * publicationNames.count * table.columns.count)
+    let found = try PublishedTable(table, by: publicationNames.map(publication), in: current.catalog, statement)
     if let found {
       let read: [Requirement] = [table, found.shown].map {
-        Requirement(object: Securable(Relation.table($0), in: session.database), privileges: .select)
+        Requirement(object: Securable(Relation.table($0), in: access.identity.database), privileges: .select)
       }
-      try session.access.recordAccess(read, statement: "logical replication")
+      try access.recordAccess(read, statement: "logical replication")
     }
     if tables.count >= Self.tablesMax { tables = [:] }
     tables[table.oid] = .some(found)

@@ -5,7 +5,8 @@ import FSSQLTypes
 
 /// Encodes the messages of `pgoutput` (PostgreSQL's manual, section 55.9). Values follow the session's settings.
 struct PGOutputWriter {
-  let session: SessionState
+  let settings: SessionSettings
+  let statement: StatementContext
   let isBinary: Bool
 
   /// A consumer knows the types below this OID.
@@ -84,7 +85,7 @@ struct PGOutputWriter {
   private func append(_ marker: Unicode.Scalar, _ row: [Datum], of table: PublishedTable, to out: inout [UInt8]) throws
   {
     let columns = table.shown.columns
-    let transcoder = session.settings.current.transcoder
+    let transcoder = settings.current.transcoder
     out.append(UInt8(ascii: marker))
     out.appendBigEndian(UInt16(table.positions.count))
     let first = out.count
@@ -100,9 +101,9 @@ struct PGOutputWriter {
       if isBinary {
         try BinaryFormat.append(row[position], as: type, to: &out)
       } else {
-        try TextFormat.append(row[position], as: type, to: &out, session)
+        try TextFormat.append(row[position], as: type, to: &out, statement)
       }
-      session.charge(work: 4 + (out.count - start) / 4)
+      statement.charge(work: 4 + (out.count - start) / 4)
       if let transcoder {
         let converted = try transcoder.convert(binary: Array(out[start...]), of: isBinary ? type : .text, .encoding)
         out.replaceSubrange(start..., with: converted)
@@ -123,7 +124,7 @@ struct PGOutputWriter {
 
   private func append(name: String, to out: inout [UInt8]) throws {
     let text = Array(name.utf8)
-    out += try session.settings.current.transcoder?.convert(text, .encoding) ?? text
+    out += try settings.current.transcoder?.convert(text, .encoding) ?? text
     out.append(0)
   }
 }

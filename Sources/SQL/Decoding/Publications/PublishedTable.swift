@@ -25,9 +25,9 @@ final class PublishedTable {
   private let sourcePositions: [Int]?
 
   /// Returns nil if no publication includes the table. Throws 0A000 if the column lists differ.
-  init?(_ table: TableDescriptor, by publications: [Publication], in catalog: CatalogSnapshot, _ session: SessionState)
-    throws
-  {
+  init?(
+    _ table: TableDescriptor, by publications: [Publication], in catalog: CatalogSnapshot, _ statement: StatementContext
+  ) throws {
     var routes: [(events: [TriggerEvent], route: Publication.Route)] = []
     for publication in publications where publication.usesPartitionRoot || !table.isPartitioned {
       if let route = publication.route(of: table, in: catalog.stored) { routes.append((publication.events, route)) }
@@ -35,7 +35,7 @@ final class PublishedTable {
     guard let top = routes.max(by: { $0.route.height < $1.route.height })?.route else { return nil }
     let shown = top.table
     let positions = Self.positions(on: top)
-    let binder = Binder(session.statement, names: NameResolver(catalog, database: session.databaseName, searchPath: []))
+    let binder = Binder(statement, names: NameResolver(catalog, database: statement.database.name, searchPath: []))
     var filters: [(events: [TriggerEvent], predicate: RowPredicate?)] = []
     for (events, route) in routes where route.height == top.height {
       guard Self.positions(on: route) == positions else {
@@ -43,7 +43,7 @@ final class PublishedTable {
       }
       let predicate = try route.membership?.filter.map { (filter: StoredExpression) -> RowPredicate in
         let ids = binder.scope(for: shown).columns
-        return try RowPredicate(binder.condition(filter, in: shown, columns: ids), columns: ids, session.statement)
+        return try RowPredicate(binder.condition(filter, in: shown, columns: ids), columns: ids, statement)
       }
       filters.append((events, predicate))
     }
@@ -68,12 +68,12 @@ final class PublishedTable {
   func publishes(_ event: TriggerEvent) -> Bool { events.contains(event) }
 
   /// Converts a row of the changed table to one of `shown`. Returns nil if the filters for the event exclude it.
-  func visible(_ source: [Datum]?, for event: TriggerEvent, _ session: SessionState) throws -> [Datum]? {
+  func visible(_ source: [Datum]?, for event: TriggerEvent, _ statement: StatementContext) throws -> [Datum]? {
     guard let source else { return nil }
     let row: [Datum] = sourcePositions?.map { source[$0] } ?? source
     var isFiltered = false
     for filter in filters where filter.events.contains(event) {
-      if try filter.predicate?.holds(for: row, session.statement) != false { return row }
+      if try filter.predicate?.holds(for: row, statement) != false { return row }
       isFiltered = true
     }
     return isFiltered ? nil : row

@@ -25,22 +25,24 @@ final class CatalogHistory {
 
   private(set) var stored: StoredCatalog
   private(set) var generation = 0
-  private let session: SessionState
+  private let node: NodeClient
+  private let statement: StatementContext
   /// Nil for a stored table whose rows are not decoded. Never iterated.
   private var layouts: [TableID: TableLayout?] = [:]
 
   /// Starts at the restart position of a slot in the session's database. Throws `SlotLoss`.
-  init(of slot: SlotRecord, _ session: SessionState) throws {
-    self.session = session
-    let database = session.database
-    guard let table = CatalogTable(database, in: session.directory) else { throw SQLError.dropped(database) }
+  init(of slot: SlotRecord, _ node: NodeClient, _ statement: StatementContext) throws {
+    self.node = node
+    self.statement = statement
+    let database = node.identity.database
+    guard let table = CatalogTable(database, in: node.directory) else { throw SQLError.dropped(database) }
     let versionKey = table.key(.version)
-    let (latest, changedAt): (StoredCatalog, Timestamp) = try session.autonomously { storage in
-      let catalog = try CatalogReader(table, in: storage, session).loadCommitted(database)
+    let (latest, changedAt): (StoredCatalog, Timestamp) = try node.autonomously { storage in
+      let catalog = try CatalogReader(table, in: storage, node).loadCommitted(database)
       return (catalog, try storage.inspect([versionKey], .snapshot)[0].version ?? .zero)
     }
     var reached = slot.restart.timestamp
-    var feed = SlotFeed(slot, of: database, after: reached, table: StateKey.table(of: versionKey), session)
+    var feed = SlotFeed(slot, of: database, after: reached, table: StateKey.table(of: versionKey), node)
     var seen: Set<CatalogKey> = []
     var undone: [StoredCatalog.RowUpdate] = []
     while reached < changedAt {
@@ -55,7 +57,8 @@ final class CatalogHistory {
 
   var snapshot: CatalogSnapshot {
     CatalogSnapshot(
-      stored: stored, directory: session.database == .standard ? session.directory : nil, hidden: [], context: session)
+      stored: stored, directory: node.identity.database == .standard ? node.directory : nil, hidden: [],
+      context: statement)
   }
 
   /// Returns nil for an index, a materialized view, and storage that no table has now.
@@ -74,7 +77,7 @@ final class CatalogHistory {
     var updates: [StoredCatalog.RowUpdate] = []
     var copies = StorageCopies.Sources()
     while let change = try round.takeChange(of: commit, through: .catalog) {
-      session.leaveLane()
+      node.leaveLane()
       if let key = CatalogKey(encoded: change.key[...]) {
         updates.append((key, change.after))
       } else if let row = change.after {

@@ -34,7 +34,7 @@ final class ChangeRound {
   }
 
   private let catalog: StoredCatalog
-  private let session: SessionState
+  private let statement: StatementContext
   private let spool: SortedSpool
   private let memory: MemoryReservation
   /// The dictionaries are never iterated.
@@ -51,11 +51,11 @@ final class ChangeRound {
   private static let entryBytes = 96
 
   /// `catalog` is the one at the round's start.
-  init(catalog: StoredCatalog, _ session: SessionState) {
+  init(catalog: StoredCatalog, _ statement: StatementContext) {
     self.catalog = catalog
-    self.session = session
-    spool = SortedSpool(width: RowChange.spooledWidth, session.statement)
-    memory = MemoryReservation(session.memory)
+    self.statement = statement
+    spool = SortedSpool(width: RowChange.spooledWidth, statement)
+    memory = MemoryReservation(statement.memory)
   }
 
   // MARK: - Collecting
@@ -87,7 +87,7 @@ final class ChangeRound {
   /// Sorts the changes, and returns the number of LSNs that they take.
   func finish() throws -> UInt64 {
     guard !commits.isEmpty else { return 0 }
-    session.charge(work: 4 * commits.count)
+    statement.charge(work: 4 * commits.count)
     commits.sort { $0.timestamp > $1.timestamp }
     try spool.finish()
     try advance()
@@ -109,7 +109,7 @@ final class ChangeRound {
   }
 
   private func advance() throws {
-    try session.checkInterrupt()
+    try statement.checkInterrupt()
     upcoming = try spool.next().map { (RowChange(spooled: $0), $0[0].bytes[RowChange.phaseOffset]) }
   }
 

@@ -44,16 +44,17 @@ package struct DecodedChange {
   let stored: RowChange
   let layout: TableLayout
   let slot: String
-  let session: SessionState
+  let node: NodeClient
+  let statement: StatementContext
 
   /// Never a partitioned table or a materialized view.
   package var table: TableDescriptor { layout.table }
 
   /// Decodes the rows, with a value for each of the table's columns. Throws 53200, or 55000 if a large value is gone.
   package func rows() throws -> (old: [Datum]?, new: [Datum]?) {
-    session.noteValue(bytes: max(stored.before?.count ?? 0, stored.after?.count ?? 0))
+    node.noteValue(bytes: max(stored.before?.count ?? 0, stored.after?.count ?? 0))
     do {
-      let rows = try FeedValues(session).rows(of: stored, in: layout, snapshot: nil)
+      let rows = try FeedValues(node, statement).rows(of: stored, in: layout, snapshot: nil)
       return (kind == .insert ? nil : rows[0], kind == .delete ? nil : rows[1])
     } catch let problem as Problem {
       throw problem.code == .cursorTooOld ? SlotLoss().error(for: slot) : SQLError(problem)

@@ -17,7 +17,6 @@ struct LogNumbering {
   let database: DatabaseDescriptor
   let store: SlotStore
 
-  private var session: SessionState { store.session }
   private var group: String { database.colocationGroup }
 
   private static let lsnsPerMicrosecond: UInt64 = 8
@@ -40,8 +39,8 @@ struct LogNumbering {
 
   /// Returns the position at a timestamp, or by default at the present. Its LSN is durable. Throws `SlotLoss`.
   func count(from start: LogPosition, through end: Timestamp? = nil, for slot: SlotRecord) throws -> LogPosition {
-    let end = try end ?? session.takeTimestamp()
-    var feed = SlotFeed(slot, of: database, after: start.timestamp, session)
+    let end = try end ?? store.node.takeTimestamp()
+    var feed = SlotFeed(slot, of: database, after: start.timestamp, store.node)
     var position = start
     var commits: Set<Timestamp> = []
     var changes = 0
@@ -101,8 +100,8 @@ struct LogNumbering {
   /// A promotion or a restore may have lost the latest heads. The clock keeps the new LSNs above those too, so that a consumer that
   /// has kept its old position skips nothing in a new slot.
   private func startEpoch() throws -> LogHead {
-    let now = try session.takeTimestamp()
-    let floor = LogSequenceNumber(position: UInt64(clamping: session.clockTime) &* Self.lsnsPerMicrosecond)
+    let now = try store.node.takeTimestamp()
+    let floor = LogSequenceNumber(position: UInt64(clamping: store.node.clockTime) &* Self.lsnsPerMicrosecond)
     return try store.updateHead(of: group) { head in
       head.epoch += 1
       head.position = LogPosition(now, max(floor, head.position.lsn + 1))
@@ -115,7 +114,7 @@ struct LogNumbering {
     guard try store.subscriptions().contains(slot.subscription) else { return false }
     do {
       guard try store.head(of: group).epoch == slot.epoch else { throw SlotLoss() }
-      var feed = SlotFeed(slot, of: database, after: slot.restart.timestamp, session)
+      var feed = SlotFeed(slot, of: database, after: slot.restart.timestamp, store.node)
       _ = try feed.readPage { _, _, _ in }
       return true
     } catch is SlotLoss {

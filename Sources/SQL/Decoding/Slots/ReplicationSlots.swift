@@ -32,14 +32,14 @@ package struct ReplicationSlots {
     guard try !isStandby() else {
       throw SQLError(.objectNotInPrerequisiteState, "recovery is in progress", hint: "Connect to the primary.")
     }
-    guard let store = try SlotStore(session) else { return LogHead().position.lsn }
-    let head = try LogNumbering(database: session.database, store: store).catchUp()
-    return try (head ?? store.head(of: session.database.colocationGroup)).position.lsn
+    guard let store = try SlotStore(session.node, session.advisoryLocks) else { return LogHead().position.lsn }
+    let head = try LogNumbering(database: session.identity.database, store: store).catchUp()
+    return try (head ?? store.head(of: session.identity.database.colocationGroup)).position.lsn
   }
 
   /// Returns the slots of all databases by name. Without `checksRetention`, which asks the shards, none is reported as lost.
   package func list(checksRetention: Bool) throws -> [SlotStatus] {
-    guard let store = try SlotStore(session) else { return [] }
+    guard let store = try SlotStore(session.node, session.advisoryLocks) else { return [] }
     return try store.slots().compactMap { slot -> SlotStatus? in
       let isActive = try SlotLock(slot.name, in: store).isTaken()
       guard isActive || !slot.isTemporary, let database = try store.database(of: slot) else { return nil }
@@ -71,10 +71,10 @@ package struct ReplicationSlots {
     }
     let lock = SlotLock(name, in: store)
     guard !lock.isHeld, try lock.acquire(waits: false) else { throw SQLError.slotExists(name) }
-    let group = session.database.colocationGroup
+    let group = session.identity.database.colocationGroup
     var slot = SlotRecord(
-      name: name, group: group, subscription: Subscription.slotName(id: session.host.random(), group: group),
-      processID: session.processID)
+      name: name, group: group, subscription: Subscription.slotName(id: session.node.host.random(), group: group),
+      processID: session.identity.processID)
     do {
       _ = try SlotSweeper.removingIfAbandoned(name, in: store)
       try store.insert(slot)
@@ -84,7 +84,7 @@ package struct ReplicationSlots {
       try store.update(slot)
     } catch {
       lock.release()
-      session.host.requestSweep()
+      session.node.host.requestSweep()
       throw (error as? SlotLoss)?.error(for: name) ?? error
     }
     lock.release()
@@ -100,7 +100,7 @@ package struct ReplicationSlots {
     guard plugin == Self.plugin else {
       throw SQLError.unsupported("the output plugin \"\(plugin.prefix(100))\"", hint: "Use pgoutput.")
     }
-    guard session.hasClient || !isTemporary else {
+    guard session.identity.hasClient || !isTemporary else {
       throw SQLError.unsupported("a temporary slot in a call of the row API")
     }
     guard session.currentTransaction?.storage.hasWritten != true else {
@@ -113,7 +113,7 @@ package struct ReplicationSlots {
   }
 
   private func checkTransactionIsUnused() throws {
-    guard session.transaction.canRestartSnapshot else {
+    guard session.openTransaction().canRestartSnapshot else {
       throw SQLError(
         .activeTransaction, "a slot's snapshot requires a REPEATABLE READ transaction that has run no query")
     }
@@ -121,12 +121,12 @@ package struct ReplicationSlots {
 
   /// Starts retaining changes, and finds the consistent point.
   private func establish(_ slot: inout SlotRecord, atTransactionSnapshot: Bool, in store: SlotStore) throws {
-    let numbering = LogNumbering(database: session.database, store: store)
+    let numbering = LogNumbering(database: session.identity.database, store: store)
     try store.subscribe(slot)
     try numbering.join(&slot)
     guard atTransactionSnapshot else { return }
     // The node's transaction may have begun before the shards were capturing.
-    let snapshot = try session.transaction.restartSnapshot()
+    let snapshot = try session.openTransaction().restartSnapshot()
     let point = try numbering.count(from: slot.restart, through: snapshot, for: slot)
     try numbering.start(&slot, at: point)
   }
@@ -187,14 +187,15 @@ package struct ReplicationSlots {
     let store = try prepare()
     var slot = try acquire(name, waits: false, in: store)
     do {
-      guard slot.group == session.database.colocationGroup else {
+      guard slot.group == session.identity.database.colocationGroup else {
         throw SQLError(.objectNotInPrerequisiteState, "replication slot \"\(name)\" was not created in this database")
       }
-      if slot.processID != session.processID {
-        slot.processID = session.processID
+      if slot.processID != session.identity.processID {
+        slot.processID = session.identity.processID
         try store.update(slot)
       }
-      return try SlotReader(slot, from: start, LogNumbering(database: session.database, store: store))
+      return try SlotReader(
+        slot, from: start, LogNumbering(database: session.identity.database, store: store), session.statement)
     } catch {
       SlotLock(name, in: store).release()
       throw (error as? SlotLoss)?.error(for: name) ?? error
@@ -205,8 +206,8 @@ package struct ReplicationSlots {
 
   private func isStandby() throws -> Bool {
     // The cluster may have been promoted since the last request.
-    if session.isStandby { try session.perform(.refreshDirectory) }
-    return session.isStandby
+    if session.node.isStandby { try session.node.perform(.refreshDirectory) }
+    return session.node.isStandby
   }
 
   /// Throws 42501, or 0A000 on a standby.
@@ -218,9 +219,9 @@ package struct ReplicationSlots {
     // A statement that has changed a slot must not be planned or run again.
     try session.currentTransaction?.checkPreconditions()
     session.advisoryLocks.noteSlotChange()
-    if let store = try SlotStore(session) { return store }
-    try session.requireCatalog(of: .standard)
-    guard let store = try SlotStore(session) else { throw SQLError.invalidCatalog }
+    if let store = try SlotStore(session.node, session.advisoryLocks) { return store }
+    try session.node.requireCatalog(of: .standard)
+    guard let store = try SlotStore(session.node, session.advisoryLocks) else { throw SQLError.invalidCatalog }
     return store
   }
 

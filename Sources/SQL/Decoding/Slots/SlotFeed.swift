@@ -27,7 +27,7 @@ struct SlotLoss: Error {
 /// Whether a change counts depends only on its key and its stored table's name, so all readers agree without consulting a catalog.
 /// **This choice is a stored format:** another one would renumber the transactions that slots have yet to confirm.
 struct SlotFeed {
-  private let session: SessionState
+  private let node: NodeClient
   private let catalogName: String
   private var cursor = FeedCursor()
   /// Whether everything has been returned that was committed before the first page.
@@ -38,9 +38,9 @@ struct SlotFeed {
   /// With `table`, the feed has only that stored table.
   init(
     _ slot: SlotRecord, of database: DatabaseDescriptor, after start: Timestamp, table: TableID? = nil,
-    _ session: SessionState
+    _ node: NodeClient
   ) {
-    self.session = session
+    self.node = node
     catalogName = database.catalogName
     cursor.subscription = slot.subscription
     cursor.table = table
@@ -51,16 +51,16 @@ struct SlotFeed {
 
   /// Visits the next changes, which are in order only for each row. Returns the checkpoint if they end a round. Throws `SlotLoss`.
   mutating func readPage(_ visit: (RowChange, Table, DateTime) throws -> Void) throws -> Timestamp? {
-    try session.checkInterrupt()
-    let reply = try session.passToNode(.feed(.next(cursor)))
+    try node.checkInterrupt()
+    let reply = try node.passToNode(.feed(.next(cursor)))
     if let problem = reply.problem {
       if problem.code == .cursorTooOld || problem.code == .subscriptionNotFound { throw SlotLoss() }
-      throw session.error(for: .problem(problem))
+      throw node.error(for: .problem(problem))
     }
     guard let page = reply.page else { preconditionFailure("the call returns a page") }
     var last: (table: TableID, kind: Kind)?
     for case .change(let change, let table, let time) in page.events {
-      session.charge(work: 8)
+      node.charge(work: 8)
       if last?.table != table.id { last = (table.id, kind(of: table)) }
       if let last, Self.counts(change.key, in: last.kind) { try visit(change, table, time) }
     }

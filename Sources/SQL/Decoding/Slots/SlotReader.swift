@@ -21,7 +21,8 @@ package final class SlotReader {
   /// As it was last stored.
   private var slot: SlotRecord
   private let numbering: LogNumbering
-  private let session: SessionState
+  private let node: NodeClient
+  private let statement: StatementContext
   private let catalog: CatalogHistory
   private var feed: SlotFeed
   private var state = State.collecting(nil)
@@ -43,21 +44,24 @@ package final class SlotReader {
   private static let idleSaveInterval = Nanoseconds.seconds(10)
 
   /// Throws `SlotLoss`.
-  init(_ slot: SlotRecord, from requested: LogSequenceNumber, _ numbering: LogNumbering) throws {
+  init(_ slot: SlotRecord, from requested: LogSequenceNumber, _ numbering: LogNumbering, _ statement: StatementContext)
+    throws
+  {
     self.slot = slot
     self.numbering = numbering
-    session = numbering.store.session
+    node = numbering.store.node
+    self.statement = statement
     let stored = try numbering.store.head(of: slot.group)
     guard stored.epoch == slot.epoch, try numbering.store.subscriptions().contains(slot.subscription) else {
       throw SlotLoss()
     }
     head = stored.position
-    catalog = try CatalogHistory(of: slot, session)
-    feed = SlotFeed(slot, of: numbering.database, after: slot.restart.timestamp, session)
+    catalog = try CatalogHistory(of: slot, node, statement)
+    feed = SlotFeed(slot, of: numbering.database, after: slot.restart.timestamp, node)
     start = max(requested, slot.confirmed)
     decoded = slot.restart
     confirmed = slot.confirmed
-    savedAt = session.host.now
+    savedAt = node.host.now
   }
 
   /// The LSN for keepalives. Every transaction that commits before it has been returned completely, or is not wanted.
@@ -95,7 +99,7 @@ package final class SlotReader {
   /// Reads one page. Returns whether it has completed the round.
   private func collect(into begun: ChangeRound?) throws -> Bool {
     try saveIfDue()
-    let round = begun ?? ChangeRound(catalog: catalog.stored, session)
+    let round = begun ?? ChangeRound(catalog: catalog.stored, statement)
     state = .collecting(round)
     guard let checkpoint = try feed.readPage(round.add) else { return false }
     let end = LogPosition(checkpoint, try decoded.lsn + round.finish())
@@ -108,7 +112,7 @@ package final class SlotReader {
   private func beginTransaction(of round: ChangeRound, checkpoint: Timestamp) throws -> Bool {
     if let commit = round.takeCommit() {
       let decoder = try TransactionDecoder(
-        commit, of: round, after: decoded.lsn, start: start, catalog, slot: slot.name, session)
+        commit, of: round, after: decoded.lsn, start: start, catalog, slot: slot.name, node, statement)
       state = .inTransaction(decoder, round, checkpoint: checkpoint)
       return true
     }
@@ -149,12 +153,12 @@ package final class SlotReader {
 
   private func saveIfDue() throws {
     let interval = confirmed > slot.confirmed ? Self.saveInterval : Self.idleSaveInterval
-    if session.host.now - savedAt >= interval { try save() }
+    if node.host.now - savedAt >= interval { try save() }
   }
 
   /// Moves the head, the slot and its subscription, in that order, so that none of them passes the one before it.
   private func save() throws {
-    savedAt = session.host.now
+    savedAt = node.host.now
     var moved = slot
     moved.confirmed = confirmed
     moved.restart = decoded.lsn <= confirmed ? decoded : checkpoints.last { $0.lsn <= confirmed } ?? slot.restart
@@ -180,7 +184,7 @@ package final class SlotReader {
   /// Like `close`, but it stores nothing.
   func unlock() {
     // The round may have temporary files.
-    session.leaveLane()
+    node.leaveLane()
     state = .closed
     SlotLock(slot.name, in: numbering.store).release()
   }

@@ -50,14 +50,16 @@ struct SlotRecord: Codable {
 ///
 /// Each write commits independently of the session's transaction.
 struct SlotStore {
-  let session: SessionState
+  let node: NodeClient
+  let advisoryLocks: AdvisoryLocks
   let table: ServiceTable
 
   /// Returns nil if the cluster has no catalog yet.
-  init?(_ session: SessionState) throws {
-    if ServiceTable(StorageName.catalog, session) == nil { try session.perform(.refreshDirectory) }
-    guard let table = ServiceTable(StorageName.catalog, session) else { return nil }
-    self.session = session
+  init?(_ node: NodeClient, _ advisoryLocks: AdvisoryLocks) throws {
+    if ServiceTable(StorageName.catalog, node) == nil { try node.perform(.refreshDirectory) }
+    guard let table = ServiceTable(StorageName.catalog, node) else { return nil }
+    self.node = node
+    self.advisoryLocks = advisoryLocks
     self.table = table
   }
 
@@ -67,7 +69,7 @@ struct SlotStore {
   // MARK: - Reading
 
   private func value(_ key: String) throws -> [UInt8]? {
-    let row = try session.retrying { try session.perform(.getLatest([table.key(key)])).rows[0] }
+    let row = try node.retrying { try node.perform(.getLatest([table.key(key)])).rows[0] }
     return row.map { Array(KeyValueTable.value(in: $0)) }
   }
 
@@ -79,10 +81,10 @@ struct SlotStore {
 
   /// Sorted by name.
   func slots() throws -> [SlotRecord] {
-    try session.autonomously { storage in
+    try node.autonomously { storage in
       var slots: [SlotRecord] = []
       try storage.scan(table.range(Self.key(slot: "")), .never) { rows in
-        session.charge(work: 64 * rows.count)
+        node.charge(work: 64 * rows.count)
         slots += try rows.map { try SlotRecord(json: table.decode($0).value) }
       }
       return slots
@@ -91,12 +93,12 @@ struct SlotStore {
 
   /// The names of the subscriptions of all slots that have not been invalidated.
   func subscriptions() throws -> [String] {
-    try session.retrying { try session.readRetention() }.subscriptions.filter { $0.isForSlot }.map { $0.name }
+    try node.retrying { try node.readRetention() }.subscriptions.filter { $0.isForSlot }.map { $0.name }
   }
 
   func database(of slot: SlotRecord) throws -> DatabaseDescriptor? {
-    if slot.group == session.database.colocationGroup { return session.database }
-    return try session.databases().first { $0.colocationGroup == slot.group }
+    if slot.group == node.identity.database.colocationGroup { return node.identity.database }
+    return try node.databases().first { $0.colocationGroup == slot.group }
   }
 
   // MARK: - Writing
@@ -141,7 +143,7 @@ struct SlotStore {
   }
 
   private func modify(_ key: String, _ change: ([UInt8]?) throws -> [UInt8]?) throws {
-    try session.autonomously { storage in
+    try node.autonomously { storage in
       let value = try change(table.lock([key], in: storage)[0])
       try storage.write([(table.key(key), value.map(KeyValueTable.row))])
     }
@@ -163,9 +165,9 @@ struct SlotStore {
   func unsubscribe(_ subscription: String) throws { try send(.subscription(.drop(name: subscription))) }
 
   private func send(_ operation: Operation) throws {
-    try session.retrying {
-      if let problem = try session.passToNode(operation).problem, problem.code != .subscriptionNotFound {
-        throw session.error(for: .problem(problem))
+    try node.retrying {
+      if let problem = try node.passToNode(operation).problem, problem.code != .subscriptionNotFound {
+        throw node.error(for: .problem(problem))
       }
     }
   }

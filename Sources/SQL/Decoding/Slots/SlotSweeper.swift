@@ -20,17 +20,19 @@ package final class SlotSweeper {
 
   /// After an error, the sweep should be repeated.
   package func sweep() throws {
-    session.startStatementTimer(timeout: Self.timeout)
+    session.node.startStatementTimer(timeout: Self.timeout)
     defer { session.timer.stop() }
     // A slot is stored before it subscribes, so a subscription that is read first and has no slot is left over from a drop.
-    let subscriptions = try session.readRetention().subscriptions.filter { $0.isForSlot }
-    guard !subscriptions.isEmpty, !session.isStandby, let store = try SlotStore(session) else { return }
+    let subscriptions = try session.node.readRetention().subscriptions.filter { $0.isForSlot }
+    guard !subscriptions.isEmpty, !session.node.isStandby,
+      let store = try SlotStore(session.node, session.advisoryLocks)
+    else { return }
     let slots = try store.slots()
     for subscription in subscriptions where !slots.contains(where: { $0.subscription == subscription.name }) {
       try store.unsubscribe(subscription.name)
     }
-    let checksRetention = session.host.now >= nextRetentionCheck
-    if checksRetention { nextRetentionCheck = session.host.now + Self.retentionInterval }
+    let checksRetention = session.node.host.now >= nextRetentionCheck
+    if checksRetention { nextRetentionCheck = session.node.host.now + Self.retentionInterval }
     for slot in slots {
       guard let database = try store.database(of: slot) else {
         // Its name is already free, so taking the lock would make the creation of another slot with that name fail.

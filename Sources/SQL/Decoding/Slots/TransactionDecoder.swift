@@ -38,7 +38,8 @@ final class TransactionDecoder {
   private let effects: CatalogHistory.Effects
   private let transaction: DecodedTransaction
   private let slot: String
-  private let session: SessionState
+  private let node: NodeClient
+  private let statement: StatementContext
   private var state: State
   private var lastLSN: LogSequenceNumber
   private var secondHalves: RowSpool?
@@ -51,13 +52,14 @@ final class TransactionDecoder {
   /// Advances the catalog. The transaction follows the LSN `previous`, and is skipped if it commits before `start`. Throws `SlotLoss`.
   init(
     _ commit: ChangeRound.Commit, of round: ChangeRound, after previous: LogSequenceNumber, start: LogSequenceNumber,
-    _ catalog: CatalogHistory, slot: String, _ session: SessionState
+    _ catalog: CatalogHistory, slot: String, _ node: NodeClient, _ statement: StatementContext
   ) throws {
     self.commit = commit
     self.round = round
     self.catalog = catalog
     self.slot = slot
-    self.session = session
+    self.node = node
+    self.statement = statement
     effects = try catalog.apply(commit, of: round)
     let count = LogNumbering.lsnCount(transactions: 1, changes: commit.changeCount)
     end = LogPosition(commit.timestamp, previous + count)
@@ -94,7 +96,7 @@ final class TransactionDecoder {
       state = .secondHalves(next: 0)
     case .secondHalves(let next):
       if let secondHalves, next < secondHalves.count {
-        try session.checkInterrupt()
+        try node.checkInterrupt()
         state = .secondHalves(next: next + 1)
         return event(.insert, RowChange(spooled: try secondHalves.row(at: next)))
       }
@@ -119,7 +121,9 @@ final class TransactionDecoder {
   private func event(_ kind: DecodedChange.Kind, _ change: RowChange) -> Step {
     guard let layout = layout(of: change), !effects.rewritten.contains(layout.table.oid) else { return .skipped }
     return .event(
-      .change(DecodedChange(lsn: takeLSN(), kind: kind, stored: change, layout: layout, slot: slot, session: session)))
+      .change(
+        DecodedChange(
+          lsn: takeLSN(), kind: kind, stored: change, layout: layout, slot: slot, node: node, statement: statement)))
   }
 
   // MARK: - Unique indexes
@@ -127,7 +131,7 @@ final class TransactionDecoder {
   private func deleteOrUpdate(_ change: RowChange) throws -> Step {
     guard change.after != nil else { return event(.delete, change) }
     guard try changesContestedColumn(change) else { return event(.update, change) }
-    if secondHalves == nil { secondHalves = RowSpool(width: RowChange.spooledWidth, session.statement) }
+    if secondHalves == nil { secondHalves = RowSpool(width: RowChange.spooledWidth, statement) }
     try secondHalves?.append(change.spooled(in: .insertions))
     return event(.delete, change)
   }
@@ -139,7 +143,7 @@ final class TransactionDecoder {
     guard let layout = layout(of: change), let before = change.before, let after = change.after else { return false }
     if contested?.table != change.table { contested = (change.table, contestedColumns(of: layout.table)) }
     guard let positions = contested?.positions, !positions.isEmpty else { return false }
-    session.noteValue(bytes: before.count + after.count)
+    node.noteValue(bytes: before.count + after.count)
     let old = try layout.decodeInline(key: change.key, row: before)
     let new = try layout.decodeInline(key: change.key, row: after)
     func pointers(in row: [UInt8]) throws -> [ValuePointer] {

@@ -12,12 +12,12 @@ struct GrantEditor {
   init(_ session: SessionState) { self.session = session }
 
   func run(_ grant: Syntax.Grant) throws {
-    guard grant.grantor?.name(in: session) ?? session.user == session.user else {
+    guard grant.grantor?.name(in: session.identity) ?? session.identity.user == session.identity.user else {
       throw SQLError(.featureNotSupported, "the grantor must be the current role")
     }
     let objects = try lockObjects(of: grant)
-    let editor = try PolicyEditor(session)
-    let grantees = grant.grantees.map { $0.name(in: session) }
+    let editor = try PolicyEditor(session.access, session.transaction)
+    let grantees = grant.grantees.map { $0.name(in: session.identity) }
     for name in grantees where name != AccessList.Item.everyone { _ = try editor.role(named: name) }
     guard !grant.isGrant || !grant.concernsOption || !grantees.contains(AccessList.Item.everyone) else {
       throw SQLError(.invalidGrantOperation, "grant options can only be granted to roles")
@@ -63,7 +63,7 @@ struct GrantEditor {
   ) -> [AccessList.Item] {
     let (grantor, privileges) = editor.principal.grantor(of: part.privileges, on: object, column: part.column)
     if warns, privileges.isEmpty || privileges != part.privileges && grant.privileges != nil {
-      session.notify(
+      session.notices.add(
         "\(privileges.isEmpty ? "no" : "not all") privileges \(grant.isGrant ? "were granted" : "could be revoked") "
           + "for \"\(object.name)\"", grant.isGrant ? .privilegeNotGranted : .privilegeNotRevoked, severity: .warning)
     }
@@ -142,13 +142,13 @@ struct GrantEditor {
         guard areSequences ? relation.kind == .sequence : relation.kind != .index else {
           throw SQLError.wrongKind(name, areSequences ? .sequence : .table)
         }
-        return (relation.identity.oid, session.securable(relation))
+        return (relation.identity.oid, session.access.securable(relation))
       }
     case .contents(let schemas, let areSequences):
       let oids = try schemas.map { try schema($0).oid }
       let kinds = areSequences ? [Syntax.ObjectKind.sequence] : [.table, .view, .materializedView]
       return Set(oids).sorted().flatMap(names.catalog.relations(in:)).filter { kinds.contains($0.kind) }.map {
-        ($0.identity.oid, session.securable($0))
+        ($0.identity.oid, session.access.securable($0))
       }
     case .routines(let list):
       let editor = RoutineEditor(SchemaEditor(session))
@@ -160,14 +160,14 @@ struct GrantEditor {
       }
     case .types(let list, let areDomains):
       return try list.map { try TypeEditor(SchemaEditor(session)).grantTarget($0, isDomain: areDomains) }
-    case .schemas(let list): return try list.map(schema).map { ($0.oid, session.securable($0)) }
-    case .databases(let list): return try list.map { (nil, Securable(try session.database(named: $0))) }
+    case .schemas(let list): return try list.map(schema).map { ($0.oid, session.access.securable($0)) }
+    case .databases(let list): return try list.map { (nil, Securable(try session.node.database(named: $0))) }
     case .defaults(let kind, let owners, let schemas):
       guard kind != .schema || schemas.isEmpty else {
         throw SQLError(.invalidGrantOperation, "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
       }
       let places: [OID?] = try schemas.isEmpty ? [nil] : schemas.map { try schema($0).oid }
-      return try (owners.isEmpty ? [.current] : owners).map { $0.name(in: session) }.flatMap { owner in
+      return try (owners.isEmpty ? [.current] : owners).map { $0.name(in: session.identity) }.flatMap { owner in
         try session.access.requireMembership(in: owner)
         return places.map { ($0, Securable(defaultsOf: owner, kind, schema: $0, in: session.transaction.database)) }
       }
@@ -177,13 +177,13 @@ struct GrantEditor {
   // MARK: - Everything that a role owns
 
   func setOwner(ofDatabase name: String, to owner: String) throws {
-    let database = Securable(try session.database(named: name))
+    let database = Securable(try session.node.database(named: name))
     try session.access.requireOwnership(of: database)
     try session.access.requireMembership(in: owner)
     try session.access.require("permission denied to change owner of database") {
       $0.isSuperuser || $0.role?.createsDatabases == true
     }
-    try ObjectAccess(session).transfer(database, to: owner)
+    try ObjectAccess(session.access, session.transaction).transfer(database, to: owner)
   }
 
   /// Returns the objects of the current database that some roles own. A column's sequence follows its table.
@@ -198,7 +198,7 @@ struct GrantEditor {
     let policy = try session.access.currentPolicy()
     let relations = catalog.relations.filter { relation in
       if case .sequence(let sequence) = relation, sequence.column != nil { return false }
-      return relation.kind != .index && roles.contains(policy.owner(of: session.securable(relation)))
+      return relation.kind != .index && roles.contains(policy.owner(of: session.access.securable(relation)))
     }
     return relations.map { ($0.identity.oid, .init(kind: $0.kind, name: SchemaEditor(session).qualifiedName($0))) }
       + catalog.stored.types.filter { roles.contains($0.owner) }.map {
@@ -221,9 +221,9 @@ struct GrantEditor {
     try SubscriptionStore(session)?.reassign(ownedBy: roles, to: owner)
     try AddOnEditor(SchemaEditor(session)).reassign(ownedBy: roles, to: owner)
     try RoutineEditor(SchemaEditor(session)).reassign(ownedBy: roles, to: owner)
-    for database in try session.databases().map(Securable.init)
+    for database in try session.node.databases().map(Securable.init)
     where try roles.contains(session.access.currentPolicy().owner(of: database)) {
-      try ObjectAccess(session).transfer(database, to: owner)
+      try ObjectAccess(session.access, session.transaction).transfer(database, to: owner)
     }
     try SchemaEditor(session).refresh()
   }
@@ -237,7 +237,7 @@ struct GrantEditor {
     try dropper.drop(.schema, owned.filter { $0.object.kind == .schema }.map(\.object.name), ifExists: true)
     try PublicationEditor(SchemaEditor(session)).drop(ownedBy: roles)
     try RowPolicyEditor(SchemaEditor(session)).remove(roles: roles)
-    let editor = try PolicyEditor(session)
+    let editor = try PolicyEditor(session.access, session.transaction)
     for (key, old) in editor.policy.lists
     where old.database == session.transaction.database.oid || old.kind == .database {
       var list = old
@@ -253,40 +253,41 @@ extension Syntax.AccessChange {
   /// Runs the statement within the session's transaction.
   package func run(_ session: SessionState) throws {
     try SchemaEditor(session).begin(tag)
-    func names(_ roles: [Syntax.RoleName]) -> [String] { roles.map { $0.name(in: session) } }
+    func names(_ roles: [Syntax.RoleName]) -> [String] { roles.map { $0.name(in: session.identity) } }
     switch self {
     case .createRole(let name, let canLogIn, let options):
-      try RoleEditor(PolicyEditor(session)).create(name, canLogIn: canLogIn, options)
-    case .alterRole(let role, let options): try RoleEditor(PolicyEditor(session)).alter(role.name(in: session), options)
+      try RoleEditor(session).create(name, canLogIn: canLogIn, options)
+    case .alterRole(let role, let options): try RoleEditor(session).alter(role.name(in: session.identity), options)
     case .dropRoles(let roles, let ifExists):
-      for name in names(roles) { try RoleEditor(PolicyEditor(session)).drop(name, ifExists: ifExists) }
+      for name in names(roles) { try RoleEditor(session).drop(name, ifExists: ifExists) }
     case .membership(let roles, let members, let isGrant, let concernsOption, let grantor):
-      let editor = try RoleEditor(PolicyEditor(session))
+      let editor = try RoleEditor(session)
       try isGrant
-        ? editor.grant(roles, to: names(members), asAdministrator: concernsOption, by: grantor?.name(in: session))
+        ? editor.grant(
+          roles, to: names(members), asAdministrator: concernsOption, by: grantor?.name(in: session.identity))
         : editor.revoke(roles, from: names(members), onlyOption: concernsOption)
     case .alterGroup(let group, let members, let adds):
-      let editor = try RoleEditor(PolicyEditor(session))
+      let editor = try RoleEditor(session)
       try adds
         ? editor.grant(names([group]), to: names(members), asAdministrator: false)
         : editor.revoke(names([group]), from: names(members), onlyOption: false)
     case .grant(let grant): try GrantEditor(session).run(grant)
     case .setDatabaseOwner(let database, let owner):
-      try GrantEditor(session).setOwner(ofDatabase: database, to: owner.name(in: session))
+      try GrantEditor(session).setOwner(ofDatabase: database, to: owner.name(in: session.identity))
     case .changeDefault(let change, let role, let database, _):
-      try PropertyEditor(session).changeDefault(change, role: role?.name(in: session), database: database)
+      try PropertyEditor(session).changeDefault(change, role: role?.name(in: session.identity), database: database)
     case .alterDatabase(let name, let options): try PropertyEditor(session).alter(database: name, options)
     case .commentOnDatabase(let name, let text): try PropertyEditor(session).comment(onDatabase: name, text)
     case .commentOnRole(let name, let text): try PropertyEditor(session).comment(onRole: name, text)
     case .reassignOwned(let roles, let owner):
-      try GrantEditor(session).reassignOwned(by: names(roles), to: owner.name(in: session))
+      try GrantEditor(session).reassignOwned(by: names(roles), to: owner.name(in: session.identity))
     case .dropOwned(let roles, let cascades): try GrantEditor(session).dropOwned(by: names(roles), cascades: cascades)
     case .setAuditing(let isOn):
       try session.access.require("permission denied to set parameter \"audit_log\"") { $0.isSuperuser }
-      try PolicyEditor(session).setAuditing(isOn)
+      try PolicyEditor(session.access, session.transaction).setAuditing(isOn)
     case .setAuditOption(let name, let value):
       try session.access.require("permission denied to set parameter \"\(name)\"") { $0.isSuperuser }
-      try PolicyEditor(session).setAuditOption(name, to: value)
+      try PolicyEditor(session.access, session.transaction).setAuditOption(name, to: value)
     }
   }
 }

@@ -13,15 +13,15 @@ struct PropertyEditor {
   init(_ session: SessionState) { self.session = session }
 
   private func ownedDatabase(_ name: String) throws -> DatabaseDescriptor {
-    let database = try session.database(named: name)
+    let database = try session.node.database(named: name)
     try session.access.requireOwnership(of: Securable(database))
     return database
   }
 
   /// Nil stands for all roles, or for all databases.
   func changeDefault(_ change: Syntax.DefaultChange, role: String?, database name: String?) throws {
-    let editor = try PolicyEditor(session)
-    let database = try name.map { try role == nil ? ownedDatabase($0) : session.database(named: $0) }
+    let editor = try PolicyEditor(session.access, session.transaction)
+    let database = try name.map { try role == nil ? ownedDatabase($0) : session.node.database(named: $0) }
     if let role {
       let altered = try editor.role(named: role)
       guard !altered.isPredefined else { throw SQLError(.reservedName, "role name \"\(role)\" is reserved") }
@@ -73,7 +73,7 @@ struct PropertyEditor {
 
   func apply(_ options: Syntax.DatabaseOptions, to database: DatabaseDescriptor) throws {
     guard options.isTemplate != nil || options.allowsConnections != nil else { return }
-    guard options.allowsConnections != false || database != session.database && database != .standard else {
+    guard options.allowsConnections != false || database != session.identity.database && database != .standard else {
       throw SQLError.invalidParameter("cannot disallow connections for the default or the current database")
     }
     try update(database, isRestrictive: true) { properties in
@@ -89,7 +89,7 @@ struct PropertyEditor {
   private func update(_ database: DatabaseDescriptor, isRestrictive: Bool, _ change: (inout DatabaseProperties) -> Void)
     throws
   {
-    let editor = try PolicyEditor(session)
+    let editor = try PolicyEditor(session.access, session.transaction)
     var properties = DatabaseProperties(of: database, in: editor.policy)
     change(&properties)
     guard properties != DatabaseProperties(of: database, in: editor.policy) else { return }
@@ -99,7 +99,7 @@ struct PropertyEditor {
   }
 
   func comment(onRole name: String, _ text: String?) throws {
-    let editor = try PolicyEditor(session)
+    let editor = try PolicyEditor(session.access, session.transaction)
     var role = try editor.role(named: name)
     guard !role.isPredefined else { throw SQLError.unsupported("a comment on a predefined role") }
     try session.access.require("permission denied") { $0.isSuperuser || !role.isSuperuser && $0.manages(name) }

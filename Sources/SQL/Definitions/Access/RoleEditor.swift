@@ -8,11 +8,14 @@ import FSSchema
 /// CREATE ROLE, ALTER ROLE, DROP ROLE, and the granting of roles, by the rules of PostgreSQL 15.
 struct RoleEditor {
   private let editor: PolicyEditor
-  private var session: SessionState { editor.session }
+  private let session: SessionState
 
   private static let rolesMax = 10_000
 
-  init(_ editor: PolicyEditor) { self.editor = editor }
+  init(_ session: SessionState) throws {
+    self.session = session
+    editor = try PolicyEditor(session.access, session.transaction)
+  }
 
   private func require(_ message: String, _ test: (Principal) -> Bool) throws {
     try session.access.require(message, test)
@@ -37,7 +40,7 @@ struct RoleEditor {
         .objectNotInPrerequisiteState, "a dropped role named \"\(name)\" still owns subscription \"\(subscription)\"",
         hint: "Choose another name, or drop the subscription with DELETE /v1/subscriptions/\(subscription).")
     }
-    var role = Role(name: name, incarnation: session.host.random(), canLogIn: canLogIn)
+    var role = Role(name: name, incarnation: session.node.host.random(), canLogIn: canLogIn)
     try apply(options, to: &role)
     try require("must be superuser to create superusers") { $0.isSuperuser || !role.isSuperuser }
     try require("must be superuser to create roles with REPLICATION or BYPASSRLS") {
@@ -46,9 +49,10 @@ struct RoleEditor {
     try editor.save(role, isRestrictive: false)
     for option in options {
       switch option {
-      case .inRoles(let roles): try grant(roles.map { $0.name(in: session) }, to: [name], asAdministrator: false)
+      case .inRoles(let roles):
+        try grant(roles.map { $0.name(in: session.identity) }, to: [name], asAdministrator: false)
       case .members(let members, let areAdministrators):
-        try grant([name], to: members.map { $0.name(in: session) }, asAdministrator: areAdministrators)
+        try grant([name], to: members.map { $0.name(in: session.identity) }, asAdministrator: areAdministrators)
       default: break
       }
     }
@@ -81,7 +85,8 @@ struct RoleEditor {
   /// A token must not replace or remove its own user's password: a thief could then issue tokens that outlast the stolen one.
   /// A superuser can issue those anyway.
   private func checkPasswordChange(of role: Role) throws {
-    guard session.credential == .token, role.password != nil, [session.loginUser, session.user].contains(role.name)
+    guard session.identity.credential == .token, role.password != nil,
+      [session.identity.loginUser, session.identity.user].contains(role.name)
     else {
       return
     }
@@ -115,7 +120,7 @@ struct RoleEditor {
   /// Clients normalize other passwords with SASLprep before they hash them, which leaves ASCII unchanged.
   private func verifier(for text: String) throws -> ScramVerifier? {
     guard !text.isEmpty else {
-      session.notify("empty string is not a valid password, clearing password")
+      session.notices.add("empty string is not a valid password, clearing password")
       return nil
     }
     if let verifier = ScramVerifier(text: text) { return verifier }
@@ -166,12 +171,12 @@ struct RoleEditor {
           throw SQLError(.invalidGrantOperation, "role \"\(role.name)\" is a member of role \"\(name)\"")
         }
         if member.memberships.contains(where: { $0.role == role.name && ($0.isAdministrator || !asAdministrator) }) {
-          session.notify("role \"\(name)\" is already a member of role \"\(role.name)\"")
+          session.notices.add("role \"\(name)\" is already a member of role \"\(role.name)\"")
           continue
         }
         member.memberships.removeAll { $0.role == role.name }
         member.memberships.append(
-          .init(role: role.name, grantor: grantor ?? session.user, isAdministrator: asAdministrator))
+          .init(role: role.name, grantor: grantor ?? session.identity.user, isAdministrator: asAdministrator))
         try editor.save(member, isRestrictive: false)
       }
     }
@@ -181,16 +186,16 @@ struct RoleEditor {
   private func affectsPolicies(_ granted: [String]) throws -> Bool {
     var roles: [String] = granted.flatMap { editor.policy.roles(of: $0, onlyInherited: true).sorted() }
     roles.append(PredefinedRole.databaseOwner.rawValue)
-    return try session.databases().contains { database in
+    return try session.node.databases().contains { database in
       let tables: [TableDescriptor] = try catalog(of: database)?.securedTables ?? []
       return tables.contains { roles.contains($0.owner) || roles.contains(where: $0.rowSecurity.mentions) }
     }
   }
 
   private func catalog(of database: DatabaseDescriptor) throws -> StoredCatalog? {
-    guard let table = CatalogTable(database, in: session.engine.directory) else { return nil }
+    guard let table = CatalogTable(database, in: session.node.engine.directory) else { return nil }
     guard database != session.transaction.database else { return try session.names().catalog.stored }
-    return try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
+    return try session.node.autonomously { try CatalogReader(table, in: $0, session.node).loadCommitted(database) }
   }
 
   func revoke(_ roles: [String], from members: [String], onlyOption: Bool) throws {
@@ -199,7 +204,7 @@ struct RoleEditor {
       for name in members {
         var member = try member(name)
         guard let position = member.memberships.firstIndex(where: { $0.role == role.name }) else {
-          session.notify("role \"\(name)\" is not a member of role \"\(role.name)\"", .warning, severity: .warning)
+          session.notices.add("role \"\(name)\" is not a member of role \"\(role.name)\"", .warning, severity: .warning)
           continue
         }
         if onlyOption {
@@ -222,8 +227,8 @@ struct RoleEditor {
       try SchemaEditor(session).skip(.noRole(name), if: ifExists)
       return false
     }
-    guard name != session.user, name != session.loginUser, name != session.sessionUser else {
-      throw SQLError(.objectInUse, "\(name == session.user ? "current" : "session") user cannot be dropped")
+    guard name != session.identity.user, name != session.identity.loginUser, name != session.identity.sessionUser else {
+      throw SQLError(.objectInUse, "\(name == session.identity.user ? "current" : "session") user cannot be dropped")
     }
     try require("must be superuser to drop superusers") { $0.isSuperuser || !role.isSuperuser }
     guard !role.isPredefined, name != Role.administratorName else {
@@ -235,7 +240,7 @@ struct RoleEditor {
 
   func drop(_ name: String, ifExists: Bool) throws {
     guard try checkDrop(of: name, ifExists: ifExists) else { return }
-    try RoleLocks(session).lock(toDrop: name)
+    try RoleLocks(session.access, session.transaction).lock(toDrop: name)
     // The transactions for which that has waited may have changed the catalog and the policy.
     try SchemaEditor(session).refresh()
     try editor.refresh()
@@ -253,12 +258,12 @@ struct RoleEditor {
         hint: "Drop the subscription with DELETE /v1/subscriptions/\(subscription).")
     }
     if session.transaction.storage.isolation != .readCommitted,
-      let table = CatalogTable(session.transaction.database, in: session.engine.directory)
+      let table = CatalogTable(session.transaction.database, in: session.node.engine.directory)
     {
       // The role may have got objects after the snapshot. Locking one of those fails with 40001. This transaction has already
       // locked the others, in order to drop or reassign them.
-      let latest = try session.autonomously {
-        try CatalogReader(table, in: $0, session).loadCommitted(session.transaction.database)
+      let latest = try session.node.autonomously {
+        try CatalogReader(table, in: $0, session.node).loadCommitted(session.transaction.database)
       }
       var owned = latest.relations.filter { $0.owner == name }.map(\.identity.oid)
       owned += latest.schemas.filter { $0.owner == name }.map(\.oid)
@@ -286,14 +291,14 @@ struct RoleEditor {
   /// Such a subscription has only its owner's name, and is created outside transactions. One can therefore outlast its role, and
   /// must then not pass to a new role of that name.
   private func feedSubscription(ownedBy role: String) throws -> String? {
-    try session.readRetention().subscriptions.first { $0.owner.utf8.elementsEqual(role.utf8) }?.name
+    try session.node.readRetention().subscriptions.first { $0.owner.utf8.elementsEqual(role.utf8) }?.name
   }
 
   private func databaseThatDepends(on role: String) throws -> String? {
-    try session.perform(.refreshDirectory)
+    try session.node.perform(.refreshDirectory)
     let listed = Set(editor.policy.lists.filter { $0.value.mentions(role) }.map(\.value.database))
     let subscriptions = try SubscriptionStore(session)?.summaries().map { $0.definition } ?? []
-    return try session.databases().first { database in
+    return try session.node.databases().first { database in
       guard !listed.contains(database.oid) else { return true }
       if subscriptions.contains(where: { $0.database == database.oid && $0.owner == role }) { return true }
       guard let catalog = try catalog(of: database) else { return false }

@@ -7,7 +7,6 @@ import FSSQLTypes
 /// Creates, changes and drops the policies of row-level security. Each change rewrites the descriptor of the policy's table.
 struct RowPolicyEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
@@ -104,8 +103,10 @@ struct RowPolicyEditor {
       change(&table.rowSecurity)
       table.rowSecurity.revision += 1
       guard !oid.isTemporary else { return }
-      let object = session.securable(.table(table))
-      try PolicyEditor(session).update(object, isRestrictive: false) { $0.securityRevision = object.securityRevision }
+      let object = editor.access.securable(.table(table))
+      try PolicyEditor(editor.access, editor.transaction).update(object, isRestrictive: false) {
+        $0.securityRevision = object.securityRevision
+      }
     }
     try editor.refresh()
   }
@@ -123,9 +124,9 @@ struct RowPolicyEditor {
   }
 
   private func roles(_ list: [Syntax.RoleName]) throws -> [String] {
-    let names: [String] = list.map { $0.name(in: session) }
+    let names: [String] = list.map { $0.name(in: editor.identity) }
     guard !names.contains(AccessList.Item.everyone) else { return [AccessList.Item.everyone] }
-    let policy = try session.access.currentPolicy()
+    let policy = try editor.access.currentPolicy()
     for name in names where policy.role(named: name) == nil { throw SQLError.noRole(name) }
     return names
   }

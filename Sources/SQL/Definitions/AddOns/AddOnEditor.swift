@@ -7,7 +7,6 @@ import FSSQLTypes
 /// What all add-ons share: names, owners, comments and DROP. `ExtensionEditor` and `TextSearchEditor` do the rest.
 struct AddOnEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
@@ -22,7 +21,8 @@ struct AddOnEditor {
       } else {
         try TextSearchEditor(editor).create(definition.kind, name, options)
       }
-    case .alter(let name, .setLanguageOwner(let role)): try confirmOwner(role.name(in: session), ofLanguage: name.name)
+    case .alter(let name, .setLanguageOwner(let role)):
+      try confirmOwner(role.name(in: editor.identity), ofLanguage: name.name)
     case .alter(let name, let change):
       // Old dumps set the comment that plpgsql already has.
       if case .comment(let text) = change,
@@ -33,7 +33,7 @@ struct AddOnEditor {
       }
       // A predefined collation records no version.
       if case .refreshVersion = change, try editor.names.collation(name).dependency == nil {
-        return session.notify("version has not changed")
+        return editor.notices.add("version has not changed")
       }
       try alter(lock(definition.kind, name), change)
     case .drop(let names, let ifExists, let cascades):
@@ -55,11 +55,11 @@ struct AddOnEditor {
     guard ["plpgsql", "sql", "c", "internal"].contains(name) else {
       throw SQLError(.undefinedObject, "language \"\(name)\" does not exist")
     }
-    try session.access.require("must be owner of language \(name)") { $0.isSuperuser }
-    guard try PolicyEditor(session).role(named: role).isSuperuser else {
+    try editor.access.require("must be owner of language \(name)") { $0.isSuperuser }
+    guard try PolicyEditor(editor.access, editor.transaction).role(named: role).isSuperuser else {
       throw SQLError.unsupported("a language whose owner is not a superuser")
     }
-    session.notify("language \"\(name)\" is built in and belongs to all superusers, so its owner was not changed")
+    editor.notices.add("language \"\(name)\" is built in and belongs to all superusers, so its owner was not changed")
   }
 
   /// Throws 2BP01 if the object can only be dropped with its extension.
@@ -100,8 +100,8 @@ struct AddOnEditor {
     var locked: OID?
     while true {
       let addOn = try editor.names.addOn(kind, name)
-      let schema: Securable? = catalog.schema(addOn.schema).map { session.securable($0) }
-      try session.access.require("must be owner of \(kind.rawValue) \(addOn.name)") {
+      let schema: Securable? = catalog.schema(addOn.schema).map { editor.access.securable($0) }
+      try editor.access.require("must be owner of \(kind.rawValue) \(addOn.name)") {
         $0.inherits(addOn.owner) || isDropping && kind != .extension && schema.map($0.owns) == true
       }
       guard !addOn.oid.isBuiltIn else {
@@ -128,8 +128,8 @@ struct AddOnEditor {
       addOn.schema = try editor.creationSchema(for: Syntax.Name(schema: name, name: old.name)).oid
       if addOn.schema != old.schema { try claimName(of: addOn) }
     case .setOwner(let role):
-      addOn.owner = role.name(in: session)
-      try session.access.requireMembership(in: addOn.owner)
+      addOn.owner = role.name(in: editor.identity)
+      try editor.access.requireMembership(in: addOn.owner)
       try ObjectEditor(editor).requireCreation(in: old.schema, by: addOn.owner)
     case .options(let options) where old.kind == .extension:
       try ExtensionEditor(editor).update(&addOn, to: options.last?.values.first)

@@ -13,7 +13,7 @@ struct CollationEditor {
   func create(_ name: Syntax.Name, _ options: [Syntax.Option], ifNotExists: Bool) throws {
     let schema = try editor.creationSchema(for: name).oid
     var addOn = AddOnDescriptor(
-      oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.session.user)
+      oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.identity.user)
     var definition = try definition(options)
     let current = try definition.makeCollator()?.identity.version
     definition.version = options.first { $0.name == "version" }?.values.first ?? current
@@ -85,7 +85,7 @@ struct CollationEditor {
     let old = addOn.collation?.version
     let new = try addOn.collation?.makeCollator()?.identity.version
     addOn.collation?.version = new
-    editor.session.notify(
+    editor.notices.add(
       old == new ? "version has not changed" : "changing version from \(old ?? "none") to \(new ?? "none")")
   }
 

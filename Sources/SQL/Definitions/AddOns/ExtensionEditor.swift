@@ -10,7 +10,6 @@ import FSSQLTypes
 /// extension cannot replace what others call. Types, operators and operator classes are built in, and only become visible.
 struct ExtensionEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
@@ -26,12 +25,12 @@ struct ExtensionEditor {
     guard Set(options.map(\.name)).count == options.count else {
       throw SQLError(.syntaxError, "conflicting or redundant options")
     }
-    try session.access.require(anyOf: .create, on: Securable(editor.transaction.database))
-    try session.access.require("permission denied to create extension \"\(name)\"") {
+    try editor.access.require(anyOf: .create, on: Securable(editor.transaction.database))
+    try editor.access.require("permission denied to create extension \"\(name)\"") {
       provider.isTrusted || $0.isSuperuser
     }
     let schema = try schema(named: options.first { $0.name == "schema" }?.values.first)
-    var installed = AddOnDescriptor(oid: provider.oid, schema: schema, name: name, owner: session.user)
+    var installed = AddOnDescriptor(oid: provider.oid, schema: schema, name: name, owner: editor.identity.user)
     installed.comment = provider.summary
     installed.version = try version(
       options.first { $0.name == "new_version" }?.values.first, among: provider.versions[...])
@@ -39,7 +38,7 @@ struct ExtensionEditor {
     guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
     try claimTypeNames(of: installed)
     try editor.save(.addOn(installed))
-    for function in session.statement.functions.members(of: provider) where !function.isOperator {
+    for function in editor.statement.functions.members(of: provider) where !function.isOperator {
       try create(function, of: installed)
     }
     if provider == .statementStatistics { try createStatisticsView(of: installed) }
@@ -114,7 +113,7 @@ struct ExtensionEditor {
   func update(_ installed: inout AddOnDescriptor, to wanted: String?) throws {
     let old = installed.version
     let new = try version(wanted, among: BuiltInExtension(oid: installed.oid)?.versions.drop { $0 != old } ?? [])
-    if new == old { session.notify("version \"\(new)\" of extension \"\(installed.name)\" is already installed") }
+    if new == old { editor.notices.add("version \"\(new)\" of extension \"\(installed.name)\" is already installed") }
     installed.version = new
   }
 
@@ -127,7 +126,7 @@ struct ExtensionEditor {
   }
 
   private func schema(named name: String?) throws -> OID {
-    if name == SchemaDescriptor.system.name, try session.access.allows(\.isSuperuser) {
+    if name == SchemaDescriptor.system.name, try editor.access.allows(\.isSuperuser) {
       return SchemaDescriptor.system.oid
     }
     return try editor.creationSchema(for: Syntax.Name(schema: name, name: "extension")).oid

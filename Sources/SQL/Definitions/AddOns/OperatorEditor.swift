@@ -7,7 +7,6 @@ import FSSQLTypes
 /// CREATE, ALTER and DROP for operators and casts.
 struct OperatorEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
@@ -36,7 +35,7 @@ struct OperatorEditor {
   }
 
   private func resolve(_ types: [Syntax.TypeName]) throws -> [SQLType] {
-    try types.map { try RoutineDeclaration(session).resolve(.named($0)) }
+    try types.map { try RoutineDeclaration(editor).resolve(.named($0)) }
   }
 
   /// Requires ownership of an operator, or of one of the types of a cast.
@@ -54,7 +53,7 @@ struct OperatorEditor {
       if addOn.kind == .cast {
         try requireOwnership(ofOneOf: types)
       } else {
-        try session.access.require("must be owner of operator \(addOn.name)") { $0.inherits(addOn.owner) }
+        try editor.access.require("must be owner of operator \(addOn.name)") { $0.inherits(addOn.owner) }
       }
       guard oid != locked else { return addOn }
       try editor.lock([.object(oid)])
@@ -77,10 +76,10 @@ struct OperatorEditor {
 
   /// Finds a built-in or user-defined function with exactly these parameters.
   private func function(_ name: Syntax.Name, taking types: [SQLType]) throws -> AggregateDescriptor.Support {
-    let target = Binder(session.statement, names: editor.names)
+    let target = Binder(editor.statement, names: editor.names)
     let support = try target.supportFunction(name, taking: types, isExact: true).support
     if let routine = catalog.routine(support.oid) {
-      try session.access.authorize(editor.names.requirements(toCall: routine, in: editor.transaction.database))
+      try editor.access.authorize(editor.names.requirements(toCall: routine, in: editor.transaction.database))
     }
     return support
   }
@@ -89,7 +88,7 @@ struct OperatorEditor {
 
   private func createOperator(_ name: Syntax.Name, _ operands: [SQLType], _ syntax: Syntax.Operator) throws {
     let schema = try editor.creationSchema(for: name).oid
-    for option in syntax.unknownOptions { session.notify("operator attribute \"\(option)\" not recognized") }
+    for option in syntax.unknownOptions { editor.notices.add("operator attribute \"\(option)\" not recognized") }
     var operation = OperatorDescriptor(types: operands)
     operation.function = try function(syntax.function, taking: operands)
     operation.commutator = syntax.commutator?.name
@@ -98,7 +97,7 @@ struct OperatorEditor {
     operation.canMerge = syntax.canMerge
     guard operation.negator != name.name else { throw SQLError.invalidRoutine("operator cannot be its own negator") }
     try set(syntax.estimators, in: &operation)
-    try add(operation, named: name.name, in: schema, owner: session.user)
+    try add(operation, named: name.name, in: schema, owner: editor.identity.user)
   }
 
   /// Also checks that all hints suit the operator. Throws 42883 or 42P13.
@@ -133,7 +132,7 @@ struct OperatorEditor {
 
   private func requireOwnership(ofOneOf types: [SQLType]) throws {
     let objects: [Securable] = types.compactMap { $0.definition }.map { TypeEditor(editor).securable($0) }
-    try session.access.require("must be owner of type \(types[0].displayName) or type \(types[1].displayName)") {
+    try editor.access.require("must be owner of type \(types[0].displayName) or type \(types[1].displayName)") {
       $0.isSuperuser || objects.contains(where: $0.owns)
     }
   }
@@ -143,7 +142,7 @@ struct OperatorEditor {
       throw SQLError(.wrongObjectType, "data type \(type.displayName) is a pseudo-type")
     }
     try requireOwnership(ofOneOf: types)
-    if types.contains(where: { $0.isDomain }) { session.notify("cast will be ignored because it has a domain") }
+    if types.contains(where: { $0.isDomain }) { editor.notices.add("cast will be ignored because it has a domain") }
     var cast = OperatorDescriptor(types: types)
     cast.castContext = context == .implicit ? .implicit : context == .assignment ? .assignment : .explicit
     if case .function(let name) = method { cast.function = try castFunction(name, from: types[0], to: types[1]) }
@@ -162,7 +161,7 @@ struct OperatorEditor {
     -> AggregateDescriptor.Support
   {
     let written = try name.parameters?.filter { $0.mode != .output }.map {
-      try RoutineDeclaration(session).resolve($0.type)
+      try RoutineDeclaration(editor).resolve($0.type)
     }
     let inputs: [SQLType] = try written ?? RoutineEditor(editor).find(name).inputTypes
     let support = try function(name.name, taking: inputs)
@@ -181,7 +180,7 @@ struct OperatorEditor {
 
   /// Only types whose representation is their text form can do without a function.
   private func checkHaveOneRepresentation(_ types: [SQLType]) throws {
-    try session.access.require("must be superuser to create a cast WITHOUT FUNCTION") { $0.isSuperuser }
+    try editor.access.require("must be superuser to create a cast WITHOUT FUNCTION") { $0.isSuperuser }
     guard types[0].length == types[1].length, types.allSatisfy({ $0.definition == nil && $0.element == nil }) else {
       throw invalidCast("source and target data types are not physically compatible")
     }

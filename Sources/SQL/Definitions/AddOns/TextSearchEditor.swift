@@ -16,7 +16,7 @@ struct TextSearchEditor {
   func create(_ kind: AddOnKind, _ name: Syntax.Name, _ options: [Syntax.Option]) throws {
     let schema = try editor.creationSchema(for: name).oid
     var addOn = AddOnDescriptor(
-      oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.session.user)
+      oid: try editor.allocateOID(), schema: schema, name: name.name, owner: editor.identity.user)
     if kind == .configuration {
       addOn.mappings = try initialMappings(options)
     } else {

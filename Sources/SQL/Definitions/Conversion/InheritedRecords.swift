@@ -14,22 +14,22 @@ import FSTables
 ///     key     `IdempotencyKey.name` | for a single-use key, a hash of the first row's key in SQL
 ///     value   sequence 8 | expiry 8, in microseconds since 1970 | result
 package struct InheritedRecords {
-  private let session: SessionState
-  private var storage: StorageTransaction { session.transaction.storage }
+  private let transaction: SQLTransaction
+  private var storage: StorageTransaction { transaction.storage }
 
   /// A record outlives its expiry by a minute, and their table by an hour, so that differences between clocks do not matter.
   private static let clockMarginMicroseconds: Int64 = 60_000_000
   private static let marginMicroseconds: Int64 = 3_600_000_000
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ transaction: SQLTransaction) { self.transaction = transaction }
 
   /// Copies the records of a native table that the transaction has locked.
   func copy(from native: Table, to table: TableDescriptor, _ editor: SchemaEditor) throws -> ConversionDescriptor {
-    let layout = try session.transaction.layout(of: table)
+    let layout = try transaction.layout(of: table)
     var conversion = ConversionDescriptor()
     var next = RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(native.id)))
     while let position = next {
-      try session.checkInterrupt()
+      try transaction.node.checkInterrupt()
       guard case .records(let page) = try storage.execute([.readRecords(position)])[0] else {
         preconditionFailure("the call returns records")
       }
@@ -38,7 +38,7 @@ package struct InheritedRecords {
       let name = try conversion.records ?? editor.createStorage(for: table.name)
       conversion.records = name
       conversion.expiry = max(
-        conversion.expiry, session.host.wallTime + 1_000 * Int64(lifetime) + Self.marginMicroseconds)
+        conversion.expiry, transaction.node.host.wallTime + 1_000 * Int64(lifetime) + Self.marginMicroseconds)
       let target = try stored(name)
       try write(
         page.records.compactMap { record in
@@ -63,7 +63,8 @@ package struct InheritedRecords {
         guard try old.map({ try decode($0).sequence < new.record.sequence }) ?? true else { return nil }
         var writer = ByteWriter()
         writer.write(new.record.sequence)
-        writer.write(session.host.wallTime + 1_000 * Int64(new.record.ttlMilliseconds) + Self.clockMarginMicroseconds)
+        writer.write(
+          transaction.node.host.wallTime + 1_000 * Int64(new.record.ttlMilliseconds) + Self.clockMarginMicroseconds)
         writer.writeBytes(Self.asBatch(new.record.reply).encoded())
         return (new.key, KeyValueTable.row(writer.bytes))
       })
@@ -72,9 +73,11 @@ package struct InheritedRecords {
   /// Returns the result of a write that must not be executed, because its key was used before the conversion. `row` is the
   /// state key of its first row.
   package func result(for key: IdempotencyKey, row: [UInt8], of table: TableDescriptor) throws -> CommandResult? {
-    guard let conversion = table.conversion, let name = conversion.records, session.host.wallTime < conversion.expiry,
+    guard let conversion = table.conversion, let name = conversion.records,
+      transaction.node.host.wallTime < conversion.expiry,
       let found = try storage.get([self.key(key.name, row: key.sequence == 0 ? row : nil, in: try stored(name))])[0],
-      case let (sequence, expiry, result) = try decode(found), session.host.wallTime < expiry, key.sequence <= sequence
+      case let (sequence, expiry, result) = try decode(found), transaction.node.host.wallTime < expiry,
+      key.sequence <= sequence
     else { return nil }
     return key.sequence == sequence ? .replayed(result) : .superseded
   }
@@ -86,8 +89,8 @@ package struct InheritedRecords {
   }
 
   private func stored(_ name: String) throws -> TableID {
-    if session.engine.directory.table(named: name) == nil { try session.perform(.refreshDirectory) }
-    guard let table = session.engine.directory.table(named: name) else {
+    if transaction.node.engine.directory.table(named: name) == nil { try transaction.node.perform(.refreshDirectory) }
+    guard let table = transaction.node.engine.directory.table(named: name) else {
       throw SQLError(.dataCorrupted, "idempotency records are missing", detail: "There is no key-value table \(name).")
     }
     return table.id

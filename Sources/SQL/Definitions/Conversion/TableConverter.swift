@@ -15,7 +15,6 @@ import FSTables
 /// table, and a rollback leaves it as it was.
 struct TableConverter {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
   private var transaction: SQLTransaction { editor.transaction }
 
   init(_ editor: SchemaEditor) { self.editor = editor.locking(.exclusive) }
@@ -25,7 +24,7 @@ struct TableConverter {
   /// Throws 22021, 23505 or 54000 with the key of a row that SQL cannot store.
   func convert(_ old: TableDescriptor) throws -> TableDescriptor {
     guard let native = old.native else { return old }
-    try session.access.requireOwnership(of: session.securable(.table(old)))
+    try editor.access.requireOwnership(of: editor.access.securable(.table(old)))
     // The caller's lock may admit transactions that are creating views of the table.
     try editor.lock([.object(old.oid)])
     transaction.changes.convertedNative.append(native)
@@ -40,11 +39,11 @@ struct TableConverter {
     table.storage = try editor.createStorage(for: table.name)
     try editor.refresh()
     try DefinitionWriter(transaction).copying(old, to: table) { try copyRows(of: old, to: table) }
-    table.conversion = try InheritedRecords(session).copy(from: native, to: table, editor)
-    table.conversion?.lineage = try session.readRetention().lineage(of: native.id)?.rawValue
+    table.conversion = try InheritedRecords(editor.transaction).copy(from: native, to: table, editor)
+    table.conversion?.lineage = try editor.node.readRetention().lineage(of: native.id)?.rawValue
     try editor.save(.table(table))
     try editor.refresh()
-    session.notify("table \"\(table.name)\" of the row API was converted to a table of SQL")
+    editor.notices.add("table \"\(table.name)\" of the row API was converted to a table of SQL")
     try warnOfLosses(native.description, in: table)
     return table
   }
@@ -68,8 +67,8 @@ struct TableConverter {
     table.primaryKey?.name = try editor.claimName(name, of: old, [], "pkey")
     table.primaryKey?.oid = index
     table.primaryKey?.constraint = constraint
-    table.owner = try ObjectAccess(session).move(
-      from: session.securable(.table(old)), to: session.securable(.table(table)))
+    table.owner = try editor.objectAccess.move(
+      from: editor.access.securable(.table(old)), to: editor.access.securable(.table(table)))
     return table
   }
 
@@ -107,15 +106,15 @@ struct TableConverter {
 
   private func copyRows(of old: TableDescriptor, to table: TableDescriptor) throws {
     func failure(_ error: SQLError, key: [Datum]) throws -> SQLError {
-      let key = try table.describeKey(key, in: table.primaryKey, session.statement)
+      let key = try table.describeKey(key, in: table.primaryKey, editor.statement)
       let printable = key.unicodeScalars.map { $0 == "\0" ? "\\u0000" : String($0) }.joined()
       return SQLError(
         error.state, "cannot convert table \"\(table.name)\" to a table of SQL: \(error.message)",
         detail: "\(printable) has a row that SQL cannot store.", hint: "Change or delete that row, and try again.")
     }
-    let rules = try Binder(session.statement, names: editor.names).rules(for: table)
+    let rules = try Binder(editor.statement, names: editor.names).rules(for: table)
     do {
-      try TableCopier(from: old, session.statement).copy(to: rules, computed: nil) { body in try body() }
+      try TableCopier(from: old, editor.statement).copy(to: rules, computed: nil) { body in try body() }
     } catch let row as TableCopier.FailedRow {
       throw try failure(row.error, key: transaction.layout(of: table).keyValues(of: row.values))
     } catch let duplicate as TableCopier.DuplicateKey {
@@ -126,9 +125,9 @@ struct TableConverter {
   private func warnOfLosses(_ old: TableDescription, in table: TableDescriptor) throws {
     let replicas = try transaction.layout(of: table).stored.description.replicas
     if old.replicas != replicas {
-      session.notify(
+      editor.notices.add(
         "table \"\(table.name)\" now has \(replicas) replicas instead of \(old.replicas)", severity: .warning)
     }
-    if old.isHashed { session.notify("table \"\(table.name)\" is now partitioned by range", severity: .warning) }
+    if old.isHashed { editor.notices.add("table \"\(table.name)\" is now partitioned by range", severity: .warning) }
   }
 }

@@ -16,7 +16,6 @@ struct ColumnEditor {
   }
 
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   private static let serialTypes: [String: SQLType] = [
     "smallserial": .int2, "serial2": .int2, "serial": .int4, "serial4": .int4, "bigserial": .int8, "serial8": .int8,
@@ -51,7 +50,7 @@ struct ColumnEditor {
   }
 
   func descriptor(named name: String, _ syntax: Syntax.TypeName, id: UInt16) throws -> ColumnDescriptor {
-    let (type, modifier) = try Binder(session.statement, names: editor.names).resolve(syntax)
+    let (type, modifier) = try Binder(editor.statement, names: editor.names).resolve(syntax)
     return ColumnDescriptor(
       id: id, name: name, type: type, modifier: modifier, collation: try collation(syntax.collation, for: type))
   }
@@ -99,7 +98,7 @@ struct ColumnEditor {
     let generated: [Int] = table.generatedPositions + added.filter { $1.generation != nil }.map { $0.0 }
     for (position, column) in added {
       guard let syntax = column.generation else { continue }
-      let binder = Binder(session.statement, names: editor.names)
+      let binder = Binder(editor.statement, names: editor.names)
       let stored = try binder.storedGeneration(syntax, of: table.columns[position], in: table, generated: generated)
       try editor.depend(on: stored.objects)
       table.columns[position].generation = stored
@@ -164,7 +163,7 @@ struct ColumnEditor {
 
   private func fillGeneratedColumns(at positions: [Int], of table: inout TableDescriptor) throws {
     let old = table
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let rules = try binder.rules(for: old)
     var values: [Expression] = rules.columns.map { binder.reference($0) }
     for (position, value) in rules.generated where positions.contains(position) { values[position] = value }
@@ -173,7 +172,7 @@ struct ColumnEditor {
 
   /// Gives the existing rows the defaults of the columns that `old` lacks.
   private func fillNewColumns(of table: inout TableDescriptor, from old: TableDescriptor) throws {
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let ids = binder.scope(for: old).columns
     let positions = old.columns.count..<table.columns.count
     let values = try table.columns[positions].map(binder.defaultValue)
@@ -182,14 +181,14 @@ struct ColumnEditor {
       return try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + values))
     }
     for (position, value) in zip(positions, values) {
-      let missing = try Evaluator(ExecutionContext(session.statement, parameters: [])).value(of: value)
+      let missing = try Evaluator(ExecutionContext(editor.statement, parameters: [])).value(of: value)
       guard !missing.isNull else { continue }
       var cell: [UInt8] = []
       try RowCodec.append(missing, as: value.type, to: &cell)
       table.columns[position].missingValue = cell
     }
     if table.columns[positions].contains(where: { $0.isNotNull && $0.missingValue == nil }) {
-      try TableRebuilder(session).validate(table, checks: [])
+      try editor.rebuilder.validate(table, checks: [])
     }
   }
 
@@ -222,7 +221,7 @@ struct ColumnEditor {
         throw SQLError(.invalidTableDefinition, "column \"\(name)\" is in the index of the replica identity")
       }
       table.columns[position].isNotNull = isNotNull
-      if isNotNull, !column.isNotNull { try TableRebuilder(session).validate(table, checks: []) }
+      if isNotNull, !column.isNotNull { try editor.rebuilder.validate(table, checks: []) }
     case .addIdentity(let identity):
       // `addSequence` reports a wrong type, which takes precedence.
       guard !column.type.isInteger || column.isNotNull && column.defaultValue == nil && column.generation == nil else {
@@ -270,7 +269,7 @@ struct ColumnEditor {
 
   /// Returns the names of the columns that the USING clauses of some type changes read.
   func columnsRead(by changes: [Syntax.TypeChange], in table: TableDescriptor) throws -> [String] {
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: table)
     let read = try changes.compactMap(\.using).map { try binder.bind($0, in: scope, clause: .transform).freeColumns }
     return zip(table.columns, ids).filter { _, id in read.contains { $0.contains(id) } }.map(\.0.name)
@@ -282,7 +281,7 @@ struct ColumnEditor {
     // The pending checks hold values of the old types.
     try editor.transaction.foreignKeys.checkPending()
     var table = old
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: old)
     var values = ids.map(binder.reference)
     var changed = [Int]()
@@ -342,7 +341,7 @@ struct ColumnEditor {
   private func validateChecks(of table: TableDescriptor, afterChangingCollationsOf old: TableDescriptor) throws {
     let changed = zip(old.columns, table.columns).filter { $0.collation != $1.collation }.map(\.1.id)
     let affected = table.checks.filter { $0.isValidated && $0.expression.columns.contains(where: changed.contains) }
-    if !affected.isEmpty { try TableRebuilder(session).validate(table, checks: affected.map(\.name)) }
+    if !affected.isEmpty { try editor.rebuilder.validate(table, checks: affected.map(\.name)) }
   }
 
   /// Returns the expression for a column's new values. Throws if the column cannot get its new type.
@@ -393,7 +392,7 @@ struct ColumnEditor {
 
   /// Checks that the table's expressions and indexes are valid for the columns' new types, and stores them with their new casts.
   private func rebindExpressions(of table: inout TableDescriptor, changed: [ColumnDescriptor]) throws {
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     for column in changed {
       do { _ = try binder.defaultValue(of: column) } catch let error as SQLError where error.state == .datatypeMismatch
       {
@@ -425,7 +424,7 @@ struct ColumnEditor {
   func setDefault(_ syntax: Syntax.Expression?, of column: inout ColumnDescriptor) throws {
     column.defaultValue = nil
     guard let syntax else { return }
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     var value = try binder.bind(syntax, in: Scope(), clause: .defaultValue)
     _ = try binder.assign(value, to: column)
     if value.type == .unknown || value.type == .record && column.type.isComposite {

@@ -41,7 +41,8 @@ package struct ConcurrentIndexBuild {
         let created = try IndexEditor(editor).create(syntax, on: name, ifNotExists: ifNotExists, fills: false)
         if let created {
           try report(
-            IndexBuildProgress(table: created.table, processID: session.processID, isRebuild: false), created.index)
+            IndexBuildProgress(table: created.table, processID: session.identity.processID, isRebuild: false),
+            created.index)
         }
         return created
       }
@@ -85,7 +86,7 @@ package struct ConcurrentIndexBuild {
       copy.isValid = false
       try IndexEditor(editor).add(copy, to: &table, fills: false)
       try editor.save(.table(table))
-      try report(IndexBuildProgress(table: table.oid, processID: session.processID, isRebuild: true), copy.oid)
+      try report(IndexBuildProgress(table: table.oid, processID: session.identity.processID, isRebuild: true), copy.oid)
       return copy.oid
     }
   }
@@ -100,7 +101,7 @@ package struct ConcurrentIndexBuild {
 
   private func complete(_ oid: OID, of table: OID, replacing original: OID?) throws {
     do {
-      var progress = IndexBuildProgress(table: table, processID: session.processID, isRebuild: original != nil)
+      var progress = IndexBuildProgress(table: table, processID: session.identity.processID, isRebuild: original != nil)
       var position: (storage: String, rest: KeyRange?)?
       var count = Self.rowsPerStep
       while position.map({ $0.rest != nil }) ?? true {
@@ -115,10 +116,10 @@ package struct ConcurrentIndexBuild {
       }
     } catch {
       session.timer.stop()
-      session.host.clearCancellation()
+      session.node.host.clearCancellation()
       do { try remove(oid, waits: true) } catch {
-        session.engine.sweeps.add([.build(oid)], in: database)
-        session.host.requestSweep()
+        session.node.engine.sweeps.add([.build(oid)], in: database)
+        session.node.host.requestSweep()
       }
       throw error
     }

@@ -9,7 +9,6 @@ import FSTables
 /// Adds and validates constraints.
 struct ConstraintEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
@@ -24,7 +23,7 @@ struct ConstraintEditor {
     switch constraint.kind {
     case .check(let syntax, let isNoInherit):
       let name = try addCheck(constraint.name, syntax, to: &table, isValidated: isValidated, isNoInherit: isNoInherit)
-      if isValidated, !isEmpty { try TableRebuilder(session).validate(table, checks: [name]) }
+      if isValidated, !isEmpty { try editor.rebuilder.validate(table, checks: [name]) }
     case .unique(let syntax) where table.isPartitioned && syntax.conflicts?.kind == .exclusion:
       throw SQLError.unsupported("an exclusion constraint on a partitioned table")
     case .unique(let syntax):
@@ -41,7 +40,7 @@ struct ConstraintEditor {
     case .foreignKey(let syntax):
       let key = try addForeignKey(constraint.name, syntax, to: oid, isValidated: isValidated)
       if isValidated, !isEmpty, !table.isPartitioned {
-        try TableRebuilder(session).validate(key, of: editor.lockTable(oid))
+        try editor.rebuilder.validate(key, of: editor.lockTable(oid))
       }
       return
     }
@@ -89,7 +88,7 @@ struct ConstraintEditor {
   func addCheck(
     _ given: String?, _ syntax: Syntax.Expression, to table: inout TableDescriptor, isValidated: Bool, isNoInherit: Bool
   ) throws -> String {
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let condition = try binder.require(
       binder.bind(syntax, in: binder.scope(for: table).scope, clause: .check), toBe: .bool, in: "CHECK")
     return try addCheck(
@@ -110,7 +109,7 @@ struct ConstraintEditor {
     table.sortChecks()
     try editor.depend(on: stored.objects)
     // A stored expression must be readable again.
-    _ = try Binder(session.statement, names: editor.names).rules(for: table)
+    _ = try Binder(editor.statement, names: editor.names).rules(for: table)
     return name
   }
 
@@ -124,7 +123,7 @@ struct ConstraintEditor {
     index.constraint = try editor.allocateOID(in: table.oid)
     table.setPrimaryKey(index)
     guard !index.isDeferrable else {
-      if !isEmpty { try TableRebuilder(session).validate(table, checks: []) }
+      if !isEmpty { try editor.rebuilder.validate(table, checks: []) }
       return try IndexEditor(editor).add(index, to: &table, fills: !isEmpty)
     }
     if !isEmpty { try TableEditor(editor).rewrite(old, as: &table) }
@@ -239,7 +238,7 @@ struct ConstraintEditor {
       let child = try editor.lockTable(child.oid)
       _ = try editor.lockDescendants(of: child.oid)
       try checkTypes(of: key, child, editor.lockTable(key.parent))
-      if validates, key.isValidated { try TableRebuilder(session).validate(key, of: child) }
+      if validates, key.isValidated { try editor.rebuilder.validate(key, of: child) }
     }
   }
 
@@ -250,11 +249,11 @@ struct ConstraintEditor {
     try editor.updateTable(oid) { table in
       if let position = table.checks.firstIndex(where: { $0.name == name }) {
         if !exchange(&table.checks[position].isValidated, with: true) {
-          try TableRebuilder(session).validate(table, checks: [name])
+          try editor.rebuilder.validate(table, checks: [name])
         }
       } else if let position = table.foreignKeys.firstIndex(where: { $0.name == name }) {
         guard !exchange(&table.foreignKeys[position].isValidated, with: true) else { return }
-        try TableRebuilder(session).validate(table.foreignKeys[position], of: table)
+        try editor.rebuilder.validate(table.foreignKeys[position], of: table)
         try PartitionInheritance(editor).updateCopies(ofKey: table.foreignKeys[position].oid, below: oid) {
           $0?.isValidated = true
         }

@@ -29,7 +29,7 @@ struct DefinitionCopier {
   func copy(_ original: StoredExpression) throws -> StoredExpression {
     try editor.depend(on: original.objects)
     guard !original.columns.isEmpty else { return original }
-    return try Binder(editor.session.statement, names: editor.names).copy(
+    return try Binder(editor.statement, names: editor.names).copy(
       original, of: source, to: target, positions: positions)
   }
 
@@ -67,7 +67,7 @@ struct DefinitionCopier {
     for (position, key) in original.columns.enumerated() {
       if let expression = key.expression {
         index.columns[position].expression = try copy(expression)
-        let text = try DefinitionPrinter(editor.session.statement, names: editor.names).display(expression, in: source)
+        let text = try DefinitionPrinter(editor.statement, names: editor.names).display(expression, in: source)
         parts.append(try Parser.expression(text: text).columnName?.name ?? "expr")
       } else {
         index.columns[position].id = id(key.id)

@@ -13,7 +13,7 @@ struct EnumEditor {
     // The second OID belongs to the array type.
     var type = EnumDescriptor(
       oid: try editor.allocateOID(count: 2, in: schema.oid), schema: schema.oid, name: name.name,
-      owner: editor.session.user)
+      owner: editor.identity.user)
     for label in labels { try insert(label, at: type.labels.count, into: &type) }
     try TypeEditor(editor).add(.enumeration(type), oid: type.oid)
   }

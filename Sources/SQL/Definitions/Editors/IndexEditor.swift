@@ -41,7 +41,7 @@ struct IndexEditor {
     guard syntax.columns.count + syntax.included.count <= 32 else {
       throw SQLError(.tooManyColumns, "cannot use more than 32 columns in an index")
     }
-    let binder = Binder(editor.session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: table)
     let keys = try syntax.columns.map { key -> IndexDescriptor.Column in
       var value = try binder.resolvingUnknown(binder.bind(key.value, in: scope, clause: .index))
@@ -140,9 +140,7 @@ struct IndexEditor {
   /// Throws unless an exclusion constraint can use the operator. It must be commutative, and belong to the column's operator class.
   private static func check(
     operator symbol: String, on type: SQLType, _ column: IndexDescriptor.Column, _ method: IndexMethod
-  )
-    throws
-  {
+  ) throws {
     var allowed = ["="]
     if method.isInverted {
       switch TermScheme(column, of: type, in: method) {
@@ -167,7 +165,7 @@ struct IndexEditor {
     try index.refreshCollators()
     index.storage = try editor.createStorage(for: index.name, in: table.oid)
     table.indexes.append(index)
-    if fills { try TableRebuilder(editor.session).fill(index, of: table) }
+    if fills { try editor.rebuilder.fill(index, of: table) }
   }
 
   /// Returns the permanent tables that REINDEX of a schema or of the current database rebuilds.
@@ -177,12 +175,12 @@ struct IndexEditor {
     var schemas = catalog.stored.schemas
     if isDatabase {
       guard container == database.name else { throw SQLError.unsupported("REINDEX of another database") }
-      try editor.session.access.requireOwnership(of: Securable(database))
+      try editor.access.requireOwnership(of: Securable(database))
     } else {
       guard let schema = catalog.schema(named: container) else {
         throw SQLError(.invalidSchemaName, "schema \"\(container)\" does not exist")
       }
-      try editor.session.access.requireOwnership(of: editor.session.securable(schema))
+      try editor.access.requireOwnership(of: editor.access.securable(schema))
       guard !schema.oid.isTemporary else { throw SQLError.unsupported("REINDEX of the temporary schema") }
       schemas = [schema]
     }
@@ -234,7 +232,7 @@ struct IndexEditor {
       try editor.releaseStorage(table.indexes[position].storage)
       try table.indexes[position].refreshCollators()
       table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name, in: table.oid)
-      try TableRebuilder(editor.session).fill(table.indexes[position], of: table)
+      try editor.rebuilder.fill(table.indexes[position], of: table)
     }
   }
 }

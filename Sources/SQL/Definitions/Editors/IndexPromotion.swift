@@ -19,7 +19,7 @@ struct IndexPromotion {
     var index = try findIndex(of: old)
     try checkDefinition(of: index, in: old)
     if let name = syntax.name, name != index.name {
-      editor.session.notify(
+      editor.notices.add(
         "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"\(index.name)\" to \"\(name)\"")
       _ = try editor.claim(Syntax.Name(schema: editor.names.catalog.schema(old.schema)?.name, name: name))
       index.name = name
@@ -55,7 +55,7 @@ struct IndexPromotion {
     if syntax.isPrimaryKey {
       try ConstraintEditor.checkHasNoPrimaryKey(old, at: -1)
       table.setPrimaryKey(index)
-      try TableRebuilder(editor.session).validate(table, checks: [])
+      try editor.rebuilder.validate(table, checks: [])
     }
     try editor.save(.table(table))
     try IndexEditor(editor).rebuild(index.oid, of: table.oid)

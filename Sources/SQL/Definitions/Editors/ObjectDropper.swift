@@ -54,7 +54,7 @@ struct ObjectDropper {
         detail: "\(dependent) depends on \(object)",
         hint: "Use DROP ... CASCADE to drop the dependent objects too.")
     }
-    if !isSilent { editor.session.notify("drop cascades to \(dependent)") }
+    if !isSilent { editor.notices.add("drop cascades to \(dependent)") }
   }
 
   private func describe(_ oid: OID) -> String {
@@ -114,10 +114,10 @@ struct ObjectDropper {
     for oid in oids { try removeFromParent(oid, outside: dropped) }
     for oid in oids { try removeUses(of: oid, outside: dropped) }
     for oid in oids {
-      try catalog.relation(oid).map { try ObjectAccess(editor.session).dropped(editor.session.securable($0)) }
-      try catalog.routine(oid).map { try ObjectAccess(editor.session).dropped(RoutineEditor(editor).securable($0)) }
+      try catalog.relation(oid).map { try editor.objectAccess.dropped(editor.access.securable($0)) }
+      try catalog.routine(oid).map { try editor.objectAccess.dropped(RoutineEditor(editor).securable($0)) }
       try catalog.type(oid)?.definition.map {
-        try ObjectAccess(editor.session).dropped(TypeEditor(editor).securable($0))
+        try editor.objectAccess.dropped(TypeEditor(editor).securable($0))
       }
       switch catalog.relation(oid) {
       case .table(let table)? where table.native != nil:
@@ -225,7 +225,7 @@ struct ObjectDropper {
     }
     try remove(contents + [dropped.oid])
     try PublicationEditor(editor).remove(schema: dropped.oid)
-    try ObjectAccess(editor.session).dropped(editor.session.securable(dropped), schema: dropped.oid)
+    try editor.objectAccess.dropped(editor.access.securable(dropped), schema: dropped.oid)
     var schema = dropped
     schema.isDropped = true
     try editor.write(
@@ -243,7 +243,7 @@ struct ObjectDropper {
         SQLError(.undefinedColumn, "column \"\(name)\" of relation \"\(table.name)\" does not exist"), if: ifExists)
     }
     try dropDependents(ofColumn: name, of: oid)
-    try ObjectAccess(editor.session).dropped(column: id, of: editor.session.securable(.table(table)))
+    try editor.objectAccess.dropped(column: id, of: editor.access.securable(.table(table)))
     try editor.updateTable(oid) { $0.columns.removeAll { $0.id == id } }
     try editor.refresh()
     try remove(catalog.sequences(ownedBy: oid).filter { $0.column?.column == id }.map(\.oid))

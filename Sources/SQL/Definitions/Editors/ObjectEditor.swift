@@ -61,21 +61,20 @@ struct ObjectEditor {
 
   /// An index has the owner of its table, and a table takes its sequences along.
   func setOwner(of object: Syntax.Object, to owner: String) throws {
-    let session = editor.session
-    let access = ObjectAccess(editor.session)
-    try session.access.requireMembership(in: owner)
+    let access = editor.objectAccess
+    try editor.access.requireMembership(in: owner)
     if object.kind == .schema, let schema = try editor.lockSchema(object.name.name, ifExists: false) {
-      try access.transfer(session.securable(schema), to: owner)
+      try access.transfer(editor.access.securable(schema), to: owner)
     } else if object.kind.isType, let type = try TypeEditor(editor).lock(object.name, kind: object.kind) {
       try requireCreation(in: type.schema, by: owner)
       try access.transfer(TypeEditor(editor).securable(type), to: owner)
     } else if let relation = try editor.lockRelation(object.name), relation.kind != .index {
       if relation.owner != owner { try checkIsIndependent(relation, "change the owner of") }
       try requireCreation(in: relation.identity.schema, by: owner)
-      try access.transfer(session.securable(relation), to: owner)
+      try access.transfer(editor.access.securable(relation), to: owner)
       if case .table(let table) = relation, table.native != nil { return }
       for var sequence in editor.names.catalog.sequences(ownedBy: relation.identity.oid) {
-        try access.transfer(session.securable(.sequence(sequence)), to: owner)
+        try access.transfer(editor.access.securable(.sequence(sequence)), to: owner)
         sequence.owner = owner
         try editor.save(.sequence(sequence))
       }
@@ -93,8 +92,8 @@ struct ObjectEditor {
 
   /// Only a superuser can give an object to a role that could not have created it.
   func requireCreation(in oid: OID, by owner: String) throws {
-    guard let schema = editor.names.catalog.schema(oid).map(editor.session.securable) else { return }
-    try editor.session.access.require("permission denied for \(schema.description)") {
+    guard let schema = editor.names.catalog.schema(oid).map(editor.access.securable) else { return }
+    try editor.access.require("permission denied for \(schema.description)") {
       $0.isSuperuser || Principal(owner, in: $0.policy).privileges(on: schema).contains(.create)
     }
   }

@@ -14,7 +14,7 @@ extension SchemaEditor {
         .reservedName, "unacceptable schema name \"\(name)\"",
         detail: "The prefix \"pg_\" and the name \(KeyValueTable.storageSchema) are reserved.")
     }
-    try session.access.require(anyOf: .create, on: Securable(transaction.database))
+    try access.require(anyOf: .create, on: Securable(transaction.database))
     try lock([.name(schema: 0, name)])
     guard names.catalog.schema(named: name) != nil else { return true }
     try skip(SQLError(.duplicateSchema, "schema \"\(name)\" already exists"), if: ifNotExists)
@@ -22,27 +22,27 @@ extension SchemaEditor {
   }
 
   func createSchema(_ name: String, owner: String, _ elements: [Syntax.SchemaElement], ifNotExists: Bool) throws {
-    try session.access.requireMembership(in: owner)
+    try access.requireMembership(in: owner)
     guard try claimSchema(name, ifNotExists: ifNotExists) else { return }
     let isStandard = name == SchemaDescriptor.standard.name
     let schema = SchemaDescriptor(
       oid: try isStandard ? SchemaDescriptor.standard.oid : allocateOID(), name: name, owner: owner)
     try save(.schema(schema))
-    try ObjectAccess(session).created(session.securable(schema), owner: owner)
+    try objectAccess.created(access.securable(schema), owner: owner)
     if !elements.isEmpty { try SchemaElements(schema: name, editor: self).create(elements, owner: owner) }
   }
 
   /// Returns nil if there is no such schema and `ifExists` is set.
   func lockSchema(_ name: String, ifExists: Bool) throws -> SchemaDescriptor? {
     if let schema = names.catalog.schema(named: name) {
-      try session.access.requireOwnership(of: session.securable(schema))
+      try access.requireOwnership(of: access.securable(schema))
       try lock([.name(schema: 0, name), .object(schema.oid)])
     }
     guard let schema = names.catalog.schema(named: name) else {
       try skip(SQLError(.invalidSchemaName, "schema \"\(name)\" does not exist"), if: ifExists)
       return nil
     }
-    try session.access.requireOwnership(of: session.securable(schema))
+    try access.requireOwnership(of: access.securable(schema))
     guard !schema.oid.isTemporary else {
       throw SQLError.unsupported("changing the temporary schema", hint: "DISCARD TEMP drops its objects.")
     }
@@ -60,11 +60,11 @@ extension SchemaEditor {
 
   func createDatabase(_ new: Syntax.NewDatabase) throws {
     let name = new.name
-    let owner = new.owner.name(in: session)
-    try session.access.require("permission denied to create database") {
+    let owner = new.owner.name(in: identity)
+    try access.require("permission denied to create database") {
       $0.isSuperuser || $0.role?.createsDatabases == true
     }
-    try session.access.requireMembership(in: owner)
+    try access.requireMembership(in: owner)
     guard try lockDatabase(name) == nil else {
       throw SQLError(.duplicateDatabase, "database \"\(name)\" already exists")
     }
@@ -73,36 +73,36 @@ extension SchemaEditor {
     let customLocale = locale == TextLocale() ? nil : locale
     let database = DatabaseDescriptor(
       oid: try allocateOID(), name: name, token: randomToken(), customLocale: customLocale)
-    if let template { try template.copy(to: database) } else { try session.createCatalog(of: database) }
+    if let template { try template.copy(to: database) } else { try node.createCatalog(of: database) }
     try save(.database(database))
-    try ObjectAccess(session).created(Securable(database), owner: owner)
+    try objectAccess.created(Securable(database), owner: owner)
     try PropertyEditor(session).apply(new.options, to: database)
   }
 
   func dropDatabase(_ name: String, ifExists: Bool, forces: Bool) throws {
     if let known = names.catalog.stored.database(named: name) {
-      try session.access.requireOwnership(of: Securable(known))
+      try access.requireOwnership(of: Securable(known))
     }
     guard let database = try lockDatabase(name) else {
       return try skip(SQLError(.invalidCatalogName, "database \"\(name)\" does not exist"), if: ifExists)
     }
-    try session.access.requireOwnership(of: Securable(database))
-    guard let token = database.token, database != session.database else {
+    try access.requireOwnership(of: Securable(database))
+    guard let token = database.token, database != identity.database else {
       throw SQLError(.objectInUse, "cannot drop the default or the currently open database")
     }
-    guard !DatabaseProperties(of: database, in: try session.access.currentPolicy()).isTemplate else {
+    guard !DatabaseProperties(of: database, in: try access.currentPolicy()).isTemplate else {
       throw SQLError(
         .wrongObjectType, "cannot drop a template database", hint: "Use ALTER DATABASE … IS_TEMPLATE false.")
     }
-    try session.perform(.refreshDirectory)
+    try node.perform(.refreshDirectory)
     for subscription in try SubscriptionStore(session)?.definitions(in: database.oid) ?? [] {
       throw SQLError(
         .objectInUse, "database \"\(name)\" has the subscription \"\(subscription.name)\"", hint: "Drop it first.")
     }
-    let occupancy = DatabaseOccupancy(session)
+    let occupancy = DatabaseOccupancy(node, access, notices)
     try occupancy.requireNoSessions(of: database, terminates: forces)
-    try occupancy.seal(database)
-    try ObjectAccess(session).dropped(Securable(database))
+    try occupancy.seal(database, in: transaction)
+    try objectAccess.dropped(Securable(database))
     try write(.object(database.oid), nil)
     try write(.droppedDatabase(token), database.json)
   }

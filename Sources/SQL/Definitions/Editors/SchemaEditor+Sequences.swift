@@ -16,7 +16,7 @@ extension SchemaEditor {
 
   func makeSequence(_ name: String, in schema: OID, _ options: [Syntax.Option]) throws -> SequenceDescriptor {
     var sequence = SequenceDescriptor(
-      oid: try allocateOID(in: schema), schema: schema, name: name, owner: session.user,
+      oid: try allocateOID(in: schema), schema: schema, name: name, owner: identity.user,
       counter: try allocateStorageID(in: schema))
     try apply(options, to: &sequence, isNew: true)
     return sequence
@@ -48,13 +48,13 @@ extension SchemaEditor {
   ///
   /// Release 1.1 takes values without a lock, and the copy would repeat them. Until no such node can exist, the counter is kept.
   private func continueCounter(of sequence: inout SequenceDescriptor) throws {
-    let copies = session.directory.clusterVersion >= .third
-    let counter = try Sequences.read(sequence, releasesReserve: !copies, session)
+    let copies = node.directory.clusterVersion >= .third
+    let counter = try Sequences.read(sequence, releasesReserve: !copies, transaction)
     try checkBounds(of: counter.value, "current", in: sequence)
     guard copies else { return }
     try replaceCounter(of: &sequence)
     sequence.first = counter.value
-    if counter.isUsed { try Sequences.store(counter, in: sequence, session) }
+    if counter.isUsed { try Sequences.store(counter, in: sequence, transaction) }
   }
 
   private func apply(_ options: [Syntax.Option], to sequence: inout SequenceDescriptor, isNew: Bool) throws {
@@ -68,13 +68,13 @@ extension SchemaEditor {
     let given = Dictionary(uniqueKeysWithValues: options.map { ($0.name, $0.values) })
     /// Returns the option's number, or `standard` if it has none or the sequence is new, or else `current`.
     func number(_ name: String, standard: Int64, current: Int64) throws -> Int64 {
-      try given[name]?.first.map { try TextFormat.parse(Array($0.utf8), as: .int8, session).int }
+      try given[name]?.first.map { try TextFormat.parse(Array($0.utf8), as: .int8, statement).int }
         ?? (isNew || given[name] != nil ? standard : current)
     }
     func limit(_ type: SQLType) -> Int64 { Int64.max >> (64 - 8 * Int64(type.length)) }
     let oldLimit = limit(sequence.type)
     if let name = given["as"]?.first {
-      let type = try Binder(session.statement, names: names).resolve(Syntax.TypeName(name: Syntax.Name(name: name)))
+      let type = try Binder(statement, names: names).resolve(Syntax.TypeName(name: Syntax.Name(name: name)))
         .type
       guard type.isInteger else {
         throw SQLError.invalidParameter("sequence type must be smallint, integer, or bigint")

@@ -24,8 +24,16 @@ package struct SchemaEditor {
   /// The OIDs that one autonomous transaction reserves.
   private static let oidsPerReservation: OID = 16
 
+  var node: NodeClient { session.node }
+  var identity: SessionIdentity { session.identity }
+  var access: SessionAccess { session.access }
+  var settings: SessionSettings { session.settings }
+  var notices: Notices { session.notices }
+  var statement: StatementContext { session.statement }
   var transaction: SQLTransaction { session.transaction }
   var names: NameResolver { session.cachedNames }
+  var objectAccess: ObjectAccess { ObjectAccess(access, transaction) }
+  var rebuilder: TableRebuilder { TableRebuilder(session) }
 
   package init(_ session: SessionState) { self.session = session }
 
@@ -38,14 +46,14 @@ package struct SchemaEditor {
 
   /// Must precede the first change of a statement.
   package func begin(_ command: String) throws {
-    try session.checkWritable(command)
-    try session.requireCatalog(of: transaction.database)
+    try transaction.checkWritable(command)
+    try node.requireCatalog(of: transaction.database)
     try transaction.confirmCatalog()
   }
 
   package func run(_ definition: Syntax.Definition) throws -> CommandTag {
-    let outer = exchange(&session.statement.routineAccess, with: RoutineAccess(during: definition))
-    defer { session.statement.routineAccess = outer }
+    let outer = exchange(&statement.routineAccess, with: RoutineAccess(during: definition))
+    defer { statement.routineAccess = outer }
     try begin(definition.tag)
     let tables = TableEditor(self)
     switch definition {
@@ -85,7 +93,7 @@ package struct SchemaEditor {
     case .operatorOrCast(let definition): try OperatorEditor(self).run(definition)
     case .createSchema(let name, let owner, let elements, let ifNotExists):
       try createSchema(
-        name ?? owner.name(in: session), owner: owner.name(in: session), elements, ifNotExists: ifNotExists)
+        name ?? owner.name(in: identity), owner: owner.name(in: identity), elements, ifNotExists: ifNotExists)
     case .publication(let command): try PublicationEditor(self).run(command)
     case .policy(let command): try RowPolicyEditor(self).run(command)
     case .trigger(let command): try TriggerEditor(self).run(command)
@@ -93,7 +101,7 @@ package struct SchemaEditor {
       let isIndex = try object.kind == .index && names.find(object.name)?.kind == .index
       try ObjectEditor(isIndex ? locking(.besideWriters(removesStorage: false)) : self).rename(object, to: name)
     case .setSchema(let object, let schema): try ObjectEditor(self).move(object, to: schema)
-    case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner.name(in: session))
+    case .setOwner(let object, let owner): try ObjectEditor(self).setOwner(of: object, to: owner.name(in: identity))
     case .comment(let object, let text):
       try ObjectEditor(locking(.besideWriters(removesStorage: false))).comment(on: object, text)
     case .drop(let kind, let names, let ifExists, let cascades, let isConcurrent):
@@ -116,7 +124,7 @@ package struct SchemaEditor {
   func lock(_ keys: [CatalogKey], _ mode: SessionLock = SessionLock(.update)) throws {
     let table = try transaction.catalogTable()
     // A literal can have any OID, but the node has no temporary keys.
-    let keys = keys.filter { !$0.isTemporary || session.temporary != nil }
+    let keys = keys.filter { !$0.isTemporary || session.temporary.schema != nil }
     try transaction.lockCatalogRows(keys.map(table.key), mode)
     try refresh()
   }
@@ -138,19 +146,19 @@ package struct SchemaEditor {
   }
 
   func require(_ right: Right, to relation: Relation) throws {
-    try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))
-    let object = session.securable(relation)
-    let schema = names.catalog.schema(relation.identity.schema).map(session.securable)
+    try access.authorize(names.usage(ofSchemaOf: relation, in: transaction.database))
+    let object = access.securable(relation)
+    let schema = names.catalog.schema(relation.identity.schema).map(access.securable)
     switch right {
-    case .privilege(let privileges): try session.access.authorize([Requirement(object: object, privileges: privileges)])
+    case .privilege(let privileges): try access.authorize([Requirement(object: object, privileges: privileges)])
     case .references(let names):
       let used = UsedColumns()
       used.referenced = Set(
         relation.columns.filter { column in names.contains { $0.name == column.name } }.map { $0.id })
       if names.isEmpty { used.referenced = Set(relation.asTable?.primaryKey?.columns.map { $0.id } ?? []) }
-      try session.access.authorize([Requirement(object: object, privileges: .references, columns: used)])
-    case .drop where try session.access.allows({ schema.map($0.owns) ?? false }): break
-    case .ownership, .drop: try session.access.requireOwnership(of: object)
+      try access.authorize([Requirement(object: object, privileges: .references, columns: used)])
+    case .drop where try access.allows({ schema.map($0.owns) ?? false }): break
+    case .ownership, .drop: try access.requireOwnership(of: object)
     }
   }
 
@@ -245,7 +253,7 @@ package struct SchemaEditor {
   }
 
   func save(_ entry: CatalogEntry) throws {
-    try RoleLocks(session).lock(newOwnerOf: entry, in: transaction.stored)
+    try RoleLocks(access, transaction).lock(newOwnerOf: entry, in: transaction.stored)
     switch entry {
     case .table(let table): try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)
@@ -257,8 +265,8 @@ package struct SchemaEditor {
   /// Saves a new table, view or sequence, and applies its owner's default privileges.
   func add(_ entry: CatalogEntry, as relation: Relation) throws {
     try save(entry)
-    try ObjectAccess(session).created(
-      session.securable(relation), schema: relation.identity.schema, owner: relation.owner)
+    try objectAccess.created(
+      access.securable(relation), schema: relation.identity.schema, owner: relation.owner)
   }
 
   /// Returns the schema of a new object. Throws 42501 unless the current role may create one there, so a statement calls this
@@ -267,7 +275,7 @@ package struct SchemaEditor {
     let temporary = TemporaryEditor(self)
     if temporary.isTarget(of: name) { try temporary.prepareSchema() }
     let schema = try names.creationSchema(for: name)
-    try session.access.require(anyOf: .create, on: session.securable(schema))
+    try access.require(anyOf: .create, on: access.securable(schema))
     return schema
   }
 
@@ -296,7 +304,7 @@ package struct SchemaEditor {
   /// Throws the error, or reports it as a notice for IF EXISTS and IF NOT EXISTS.
   func skip(_ error: SQLError, if isAllowed: Bool) throws {
     guard isAllowed else { throw error }
-    session.notify(
+    notices.add(
       error.message + ", skipping", error.message.hasSuffix("already exists") ? error.state : .successfulCompletion)
   }
 
@@ -338,15 +346,15 @@ package struct SchemaEditor {
 
   // MARK: - OIDs and storage
 
-  func randomToken() -> String { String(session.host.random() % 0x7FFF_FFFF | 0x4000_0000, radix: 36) }
+  func randomToken() -> String { String(node.host.random() % 0x7FFF_FFFF | 0x4000_0000, radix: 36) }
 
   /// Returns the first of `count` consecutive OIDs. `container` is the new object's schema or table, unless the object cannot be
   /// temporary.
   func allocateOID(count: Int = 1, in container: OID? = nil) throws -> OID {
-    if container?.isTemporary == true { return try TemporaryEditor(self).allocateOID(count: count) }
+    if container?.isTemporary == true { return try session.temporary.allocateOID(count: count) }
     if transaction.changes.reserved.oids.count < count {
       let key = try transaction.catalogTable().key(.allocator)
-      transaction.changes.reserved = try session.autonomously { storage in
+      transaction.changes.reserved = try node.autonomously { storage in
         let row = try storage.lock([key], SessionLock(.update))[0]
         var allocator =
           try row.map { try Allocator(json: Array(KeyValueTable.value(in: $0))) }
@@ -375,7 +383,7 @@ package struct SchemaEditor {
     let id = try allocateStorageID(in: container)
     if id.isTemporary { return StorageName.make(token: TemporarySchema.storageToken, id: id, nonce: "0", name: name) }
     let storage = StorageName.make(token: transaction.changes.reserved.token, id: id, nonce: randomToken(), name: name)
-    try session.perform(
+    try node.perform(
       .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
     transaction.storage.preferAnchor(try transaction.catalogTable().key(.claim(id)))
     return storage

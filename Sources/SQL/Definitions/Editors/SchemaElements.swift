@@ -15,10 +15,10 @@ struct SchemaElements {
         ? SQLError(.invalidTableDefinition, "cannot create temporary relation in non-temporary schema")
         : SQLError(SQLState("42P15"), "an element of schema \"\(schema)\" cannot be created in schema \"\(given)\"")
     }
-    let settings = session.settings
+    let settings = session.settings.values
     defer {
-      session.settings = settings
-      session.settingsVersion += 1
+      session.settings.values = settings
+      session.settings.version += 1
     }
     let path: [String] = [schema] + settings.current.searchPath.filter { !$0.isEmpty }
     try session.set("search_path", to: path.map(Quoting.identifier).joined(separator: ", "), isLocal: true)

@@ -17,9 +17,7 @@ struct TableEditor {
   func create(
     _ name: Syntax.Name, _ listed: [Syntax.Column], _ likes: [Syntax.Like], _ constraints: [Syntax.Constraint],
     _ partitioning: Syntax.Partitioning, of type: TypeDescriptor? = nil, ifNotExists: Bool
-  )
-    throws
-  {
+  ) throws {
     guard try isNeeded(name, ifNotExists: ifNotExists) else { return }
     let columnEditor = ColumnEditor(editor)
     let parent: TableDescriptor? = try partitioning.parent.map {
@@ -69,11 +67,11 @@ struct TableEditor {
     try ColumnEditor(editor).check(columns)
     guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
     let table = TableDescriptor(
-      oid: try editor.allocateOID(in: schema.oid), schema: schema.oid, name: name.name, owner: editor.session.user,
+      oid: try editor.allocateOID(in: schema.oid), schema: schema.oid, name: name.name, owner: editor.identity.user,
       columns: columns,
       lastColumn: columns.last?.id ?? 0, storage: try editor.createStorage(for: name.name, in: schema.oid))
     try editor.add(.table(table), as: .table(table))
-    if let action = name.commitAction { editor.session.temporary?.setCommitAction(action, of: table.oid) }
+    if let action = name.commitAction { editor.session.temporary.schema?.setCommitAction(action, of: table.oid) }
     return table.oid
   }
 
@@ -93,7 +91,7 @@ struct TableEditor {
       query = prepared.query
       arguments = prepared.arguments
     }
-    let binder = Binder(editor.session.statement, names: editor.names, parameterTypes: arguments?.types)
+    let binder = Binder(editor.statement, names: editor.names, parameterTypes: arguments?.types)
     if arguments == nil { editor.session.nested.addNames(to: binder) }
     let result = try binder.bind(.query(query)).result ?? []
     guard try isNeeded(name, ifNotExists: ifNotExists),
@@ -112,14 +110,14 @@ struct TableEditor {
   {
     var names = editor.names
     names.unlisted = newTable
-    let binder = Binder(editor.session.statement, names: names, parameterTypes: arguments?.types)
+    let binder = Binder(editor.statement, names: names, parameterTypes: arguments?.types)
     if arguments == nil { editor.session.nested.addNames(to: binder) }
-    let plan = try Optimizer.optimize(binder.bind(.modification(modification)), editor.session.statement)
+    let plan = try Optimizer.optimize(binder.bind(.modification(modification)), editor.statement)
     // The caller has checked the right to the table that is changed, whose requirement is the last.
-    try editor.session.access.authorize(plan.requirements.dropLast())
+    try editor.access.authorize(plan.requirements.dropLast())
     try editor.transaction.prepare(for: plan)
     return try Execution(
-      plan, parameters: arguments?.values ?? editor.session.nested.parameters(of: plan), editor.session.statement
+      plan, parameters: arguments?.values ?? editor.session.nested.parameters(of: plan), editor.statement
     ).count
   }
 
@@ -225,7 +223,7 @@ struct TableEditor {
             hint: "Truncate table \"\(child.name)\" at the same time, or use TRUNCATE ... CASCADE.")
         }
         try editor.require(.privilege(.truncate), to: .table(child))
-        editor.session.notify("truncate cascades to table \"\(child.name)\"")
+        editor.notices.add("truncate cascades to table \"\(child.name)\"")
         oids.append(child.oid)
       }
       position += 1
@@ -268,7 +266,7 @@ struct TableEditor {
   ) throws {
     try replaceStorage(of: &table, retiring: old)
     try DefinitionWriter(editor.transaction).copying(old, to: table) {
-      try TableRebuilder(editor.session).copy(old, to: table, values: values)
+      try editor.rebuilder.copy(old, to: table, values: values)
     }
   }
 }

@@ -25,36 +25,24 @@ package struct TemporaryEditor {
       $0.privileges(on: database).contains(.temporary)
     }
     guard editor.names.catalog.schema(.temporarySchema) == nil else { return }
-    if session.temporary == nil {
-      session.temporary = TemporarySchema(session) { oids, session in
-        try ObjectDropper(SchemaEditor(session), cascades: true, isSilent: true).remove(oids)
-      }
+    session.temporary.open(in: editor.transaction, session.statements) { [unowned session] oids in
+      try ObjectDropper(SchemaEditor(session), cascades: true, isSilent: true).remove(oids)
     }
-    let name = "\(SchemaDescriptor.temporaryAlias)_\(session.processID)"
+    let name = "\(SchemaDescriptor.temporaryAlias)_\(session.identity.processID)"
     try editor.save(.schema(SchemaDescriptor(oid: .temporarySchema, name: name)))
     try editor.refresh()
-  }
-
-  /// Returns the first of `count` consecutive OIDs. Throws 54000.
-  func allocateOID(count: Int) throws -> OID {
-    guard session.temporaryOIDs.count >= count else {
-      throw SQLError(
-        .programLimitExceeded, "the session has created too many temporary objects", hint: "Open a new connection.")
-    }
-    defer { session.temporaryOIDs.removeFirst(count) }
-    return session.temporaryOIDs.lowerBound
   }
 
   /// Implements DISCARD TEMP. Nothing outside the schema depends on its objects, so their rows are simply deleted.
   package func discard() throws {
     try editor.refresh()
-    for key in session.temporary?.keys() ?? [] { try editor.write(key, nil) }
+    for key in session.temporary.schema?.keys() ?? [] { try editor.write(key, nil) }
     try editor.refresh()
   }
 
   /// Whether a CONCURRENTLY clause concerns a temporary table. It is then ignored, since that table has no other writers.
   package func ignoresConcurrency(of definition: Syntax.Definition) throws -> Bool {
-    guard session.temporary != nil else { return false }
+    guard session.temporary.schema != nil else { return false }
     switch definition {
     case .createIndex(_, let table, _, _): return try editor.names.find(table)?.identity.oid.isTemporary == true
     case .reindex(let object, _): return try editor.names.find(object.name)?.identity.oid.isTemporary == true
@@ -67,7 +55,7 @@ package struct TemporaryEditor {
     guard dependencies.contains(where: { $0.isTemporary && editor.names.catalog.relation($0) != nil }),
       !isTarget(of: name)
     else { return name }
-    session.notify("view \"\(name.name)\" will be a temporary view")
+    session.notices.add("view \"\(name.name)\" will be a temporary view")
     return try name.inTemporarySchema()
   }
 }

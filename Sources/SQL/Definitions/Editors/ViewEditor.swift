@@ -63,7 +63,7 @@ struct ViewEditor {
 
   /// Returns a view without its identity.
   func define(columns: [String], text: String) throws -> ViewDescriptor {
-    let binder = Binder(editor.session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let recorder = try makeRecorder()
     binder.recorder = recorder
     binder.security.appliesPolicies = false
@@ -77,14 +77,14 @@ struct ViewEditor {
     }
     let stored = try recorder.definition(of: text, references: references(of: statement, binder))
     return ViewDescriptor(
-      oid: 0, schema: 0, name: "", owner: editor.session.user,
+      oid: 0, schema: 0, name: "", owner: editor.identity.user,
       columns: try (statement.result ?? []).descriptors(named: columns), text: stored.text,
       references: stored.references, resolution: stored.resolution, primaryKeys: binder.primaryKeys.sorted())
   }
 
   func makeRecorder() throws -> DefinitionRecorder {
-    let storesResolution = try editor.session.isFinalized(at: .third)
-    return DefinitionRecorder(editor.session.statement, names: editor.names, storesResolution: storesResolution)
+    let storesResolution = try editor.node.isFinalized(at: .third)
+    return DefinitionRecorder(editor.statement, names: editor.names, storesResolution: storesResolution)
   }
 
   /// Applies the actions of ALTER TABLE that a view or a materialized view has. Throws 42809 for any other.
@@ -129,7 +129,7 @@ struct ViewEditor {
 
   /// Checks that a statement can be stored as its text, and returns what its names refer to.
   func references(of statement: StatementPlan, _ binder: Binder) throws -> [ViewDescriptor.Reference] {
-    try editor.session.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
+    try editor.access.authorize(statement.requirements.filter { $0.object.kind == .schema })
     var used: Set<ColumnID> = []
     statement.plan.forEachNested { node in
       used.formUnion(node.usedColumns)

@@ -33,7 +33,7 @@ struct PartitionClauses {
     }
     try editor.depend(on: key.asIndex.usedObjects)
     // A stored expression must be readable again.
-    let binder = Binder(editor.session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     _ = try binder.rule(for: key.asIndex, of: table, columns: binder.scope(for: table).columns)
     return key
   }
@@ -45,7 +45,7 @@ struct PartitionClauses {
     if case .column(let parts) = syntax.value.kind, let name = parts.last, ColumnEditor.systemColumns.contains(name) {
       throw SQLError(.invalidObjectDefinition, "cannot use system column \"\(name)\" in partition key")
     }
-    let binder = Binder(editor.session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: table)
     var value = try binder.bind(syntax.value, in: scope, clause: .index)
     let named: Collation? = try syntax.collation.map { try editor.names.collation($0) }
@@ -160,13 +160,13 @@ struct PartitionClauses {
 
   /// Evaluates an expression once. Returns nil for null.
   private func value(_ syntax: Syntax.Expression, for column: PartitionKey.Column) throws -> Datum? {
-    let binder = Binder(editor.session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let given = try binder.bind(syntax, in: Scope(), clause: .defaultValue)
     guard let converted = try binder.coerce(given, to: column.type, modifier: column.modifier, in: .assignment) else {
       throw SQLError(
         .datatypeMismatch, "specified value cannot be cast to type \(column.type.displayName)", at: syntax.location)
     }
-    let value = try Evaluator(ExecutionContext(editor.session.statement, parameters: [])).value(of: converted)
+    let value = try Evaluator(ExecutionContext(editor.statement, parameters: [])).value(of: converted)
     return value.isNull ? nil : value
   }
 

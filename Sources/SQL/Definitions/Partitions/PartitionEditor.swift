@@ -176,7 +176,7 @@ struct PartitionEditor {
     try PartitionValidator(editor).checkIsNotReferenced(table)
     let keys: [ForeignKeyDescriptor] = table.foreignKeys.filter { $0.inheritedFrom != nil }
     let triggers: [TriggerDescriptor] = table.triggers.filter { $0.inheritedFrom != nil }
-    let binder = Binder.forInternalText(editor.session.statement, catalog: editor.names.catalog)
+    let binder = Binder.forInternalText(editor.statement, catalog: editor.names.catalog)
     if addsCheck, catalog.ancestors(of: table).allSatisfy({ $0.partitionKey?.strategy != .hash }),
       let condition = try binder.condition(ofPartition: table)
     {

@@ -106,7 +106,7 @@ struct PartitionInheritance {
     inherited.isValidated = check.isValidated || isEmpty
     inherited.comment = nil
     try copier.add(inherited, to: &table)
-    if check.isValidated, !isEmpty { try TableRebuilder(editor.session).validate(table, checks: [check.name]) }
+    if check.isValidated, !isEmpty { try editor.rebuilder.validate(table, checks: [check.name]) }
   }
 
   private func inherit(_ index: IndexDescriptor, to table: inout TableDescriptor, _ copier: DefinitionCopier) throws {
@@ -118,7 +118,7 @@ struct PartitionInheritance {
     }
     // The entries are computed with the rights of the partition's owner, so no other role may choose the code.
     if !index.expressions.allSatisfy({ $0.objects.isEmpty }) {
-      try editor.session.access.requireOwnership(of: editor.session.securable(.table(table)))
+      try editor.access.requireOwnership(of: editor.access.securable(.table(table)))
     }
     var copy = try copier.copy(index)
     copy.inheritedFrom = index.oid
@@ -148,7 +148,7 @@ struct PartitionInheritance {
     }
     table.foreignKeys.append(copy)
     try editor.save(.table(table))
-    if !isEmpty, !table.isPartitioned { try TableRebuilder(editor.session).validate(copy, of: editor.lockTable(oid)) }
+    if !isEmpty, !table.isPartitioned { try editor.rebuilder.validate(copy, of: editor.lockTable(oid)) }
   }
 
   /// Adds the last `count` columns of a table to all of its partitions.

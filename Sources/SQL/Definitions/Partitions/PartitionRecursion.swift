@@ -46,7 +46,7 @@ struct PartitionRecursion {
   /// Throws 42501 unless the current role owns all partitions.
   private func ownedTree() throws -> [OID] {
     for partition in descendants.compactMap({ editor.names.catalog.relation($0) }) {
-      try editor.session.access.requireOwnership(of: editor.session.securable(partition))
+      try editor.access.requireOwnership(of: editor.access.securable(partition))
     }
     return descendants + [oid]
   }

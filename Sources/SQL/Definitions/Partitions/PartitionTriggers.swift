@@ -24,7 +24,7 @@ struct PartitionTriggers {
   func copy(_ trigger: TriggerDescriptor, of parent: TableDescriptor, to oid: OID, replaces: Bool) throws {
     guard trigger.isForEachRow else { return }
     let table = try editor.lockTable(oid)
-    try editor.session.access.require(anyOf: .trigger, on: editor.session.securable(.table(table)))
+    try editor.access.require(anyOf: .trigger, on: editor.access.securable(.table(table)))
     let old = table.triggers.first { $0.name == trigger.name }
     guard old == nil || replaces && old?.constraint == nil else {
       throw TriggerEditor.exists(trigger.name, on: table.name)
@@ -40,7 +40,7 @@ struct PartitionTriggers {
       copy.constraint?.comment = nil
     }
     if let condition = trigger.condition, try table.columnIDs(condition.columns, of: parent) != condition.columns {
-      let binder = Binder(editor.session.statement, names: editor.names)
+      let binder = Binder(editor.statement, names: editor.names)
       copy.condition = try binder.copy(condition: condition, of: parent, to: table)
     }
     try TriggerEditor(editor).save(table.triggers.filter { $0.name != copy.name } + [copy], of: .table(table))

@@ -8,7 +8,6 @@ import FSSQLTypes
 /// Reads the rows of locked partitions, to check that a change of the tree keeps them valid.
 struct PartitionValidator {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
   private var catalog: StoredCatalog { editor.names.catalog.stored }
 
   /// One ancestor, which must send every row to `child`.
@@ -24,7 +23,7 @@ struct PartitionValidator {
   func checkPlacement(ofRowsBelow oid: OID, constraint: String) throws {
     guard let partition = editor.names.catalog.table(oid) else { throw SQLError.droppedConcurrently }
     for leaf in catalog.leaves(of: partition) {
-      let binder = Binder(session.statement, names: editor.names)
+      let binder = Binder(editor.statement, names: editor.names)
       let ids = binder.scope(for: leaf).columns
       var levels: [Level] = []
       var read: [UInt16] = []
@@ -39,19 +38,19 @@ struct PartitionValidator {
         child = ancestor.oid
       }
       let positions: [Int] = read.map { leaf.position(ofColumn: $0) }
-      try TableCopier(from: leaf, session.statement).forEachBatch(positions: positions, skipsRepeats: false) { rows in
+      try TableCopier(from: leaf, editor.statement).forEachBatch(positions: positions, skipsRepeats: false) { rows in
         let batch = Batch(columns: ids, rows: rows)
         guard try levels.reversed().allSatisfy({ try accepts(batch, $0) }) else {
           throw SQLError(.checkViolation, "\(constraint) \"\(leaf.name)\" is violated by some row").naming(
-            leaf, session.statement)
+            leaf, editor.statement)
         }
       }
     }
   }
 
   private func accepts(_ batch: Batch, _ level: Level) throws -> Bool {
-    session.charge(work: 32 * batch.count)
-    let keys = try Evaluator(ExecutionContext(session.statement, parameters: [])).vectors(level.keys, batch)
+    editor.node.charge(work: 32 * batch.count)
+    let keys = try Evaluator(ExecutionContext(editor.statement, parameters: [])).vectors(level.keys, batch)
     return (0..<batch.count).allSatisfy { (row: Int) -> Bool in
       level.map.position(of: keys.map { $0[row] }).map { level.map.partitions[$0].oid } == level.child
     }
@@ -71,7 +70,7 @@ struct PartitionValidator {
         narrowed.parentIndex = index.oid
         let referencing = try editor.locking(.againstWriters).lockTable(child.oid)
         _ = try editor.locking(.againstWriters).lockDescendants(of: child.oid)
-        try TableRebuilder(session).lookUpParents(by: narrowed, of: referencing) { values, missing, _ in
+        try editor.rebuilder.lookUpParents(by: narrowed, of: referencing) { values, missing, _ in
           guard missing.count < values.count else { return }
           var error = SQLError(
             .foreignKeyViolation,

@@ -10,7 +10,6 @@ struct PublicationEditor {
   private let editor: SchemaEditor
   /// Locks tables in a mode that lets their writers continue.
   private let tables: SchemaEditor
-  private var session: SessionState { editor.session }
   private var catalog: CatalogSnapshot { editor.names.catalog }
   private var database: Securable { Securable(editor.transaction.database) }
 
@@ -64,13 +63,13 @@ struct PublicationEditor {
   // MARK: - Publications
 
   private func create(_ name: String, _ objects: Syntax.PublishedObjects?, _ options: [Syntax.Option]) throws {
-    try session.access.require(anyOf: .create, on: database)
-    if objects == nil { try session.access.require("must be superuser to publish all tables") { $0.isSuperuser } }
+    try editor.access.require(anyOf: .create, on: database)
+    if objects == nil { try editor.access.require("must be superuser to publish all tables") { $0.isSuperuser } }
     guard catalog.stored.publications.count < Self.countMax else {
       throw SQLError(.programLimitExceeded, "a database can have at most \(Self.countMax) publications")
     }
     var publication = Publication(
-      oid: try editor.allocateOID(), name: name, owner: session.user, hasAllTables: objects == nil)
+      oid: try editor.allocateOID(), name: name, owner: editor.identity.user, hasAllTables: objects == nil)
     try claimName(of: publication)
     try Self.set(options, of: &publication)
     if let objects { try add(objects, to: &publication) }
@@ -92,7 +91,7 @@ struct PublicationEditor {
     case .rename(let name):
       publication.name = name
       try claimName(of: publication)
-    case .setOwner(let role): try setOwner(of: &publication, to: role.name(in: session))
+    case .setOwner(let role): try setOwner(of: &publication, to: role.name(in: editor.identity))
     case .comment(let text): publication.comment = text
     }
   }
@@ -124,7 +123,7 @@ struct PublicationEditor {
   private func lock(_ name: String) throws -> Publication? {
     var locked: OID?
     while let publication = catalog.stored.publication(named: name) {
-      try session.access.require("must be owner of publication \(name)") { $0.inherits(publication.owner) }
+      try editor.access.require("must be owner of publication \(name)") { $0.inherits(publication.owner) }
       guard publication.oid != locked else { return publication }
       try editor.lock([.object(publication.oid)])
       locked = publication.oid
@@ -146,11 +145,11 @@ struct PublicationEditor {
 
   private func setOwner(of publication: inout Publication, to owner: String) throws {
     guard owner != publication.owner else { return }
-    try session.access.requireMembership(in: owner)
+    try editor.access.requireMembership(in: owner)
     let needsSuperuser = publication.hasAllTables || !publication.schemas.isEmpty
     let hint: String =
       needsSuperuser ? "The new owner must be a superuser." : "The new owner needs CREATE on the database."
-    try session.access.require("permission denied to change owner of publication \(publication.name)", hint: hint) {
+    try editor.access.require("permission denied to change owner of publication \(publication.name)", hint: hint) {
       current in
       let next = Principal(owner, in: current.policy)
       return current.isSuperuser
@@ -209,7 +208,7 @@ struct PublicationEditor {
   }
 
   private func add(_ schema: SchemaDescriptor, to publication: inout Publication) throws {
-    try session.access.require("must be superuser to publish a schema") { $0.isSuperuser }
+    try editor.access.require("must be superuser to publish a schema") { $0.isSuperuser }
     guard !schema.isBuiltIn, !schema.oid.isTemporary else {
       throw SQLError.invalidParameter("cannot publish the system or temporary schema \"\(schema.name)\"")
     }
@@ -292,7 +291,7 @@ struct PublicationEditor {
 
   /// A filter runs long after the commit, in the consumer's session, so it may depend on nothing but the row.
   private func filter(_ syntax: Syntax.Expression, on table: TableDescriptor) throws -> StoredExpression {
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let value = try binder.bind(syntax, in: binder.scope(for: table).scope, clause: .publication)
     let condition = try binder.require(value, toBe: .bool, in: "WHERE")
     let stored = try binder.stored(condition)

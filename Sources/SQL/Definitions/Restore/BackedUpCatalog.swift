@@ -28,11 +28,11 @@ final class BackedUpCatalog {
   private let memory: MemoryReservation
 
   /// Throws 42704 if the backup lacks the object, 53200 if the definitions do not fit in memory, and XX001.
-  init(storedIn name: String, selecting source: RestoreCall.Object, _ session: SessionState) throws {
-    memory = MemoryReservation(session.memory)
-    guard let table = ServiceTable(name, session) else { throw SQLError.abandonedRestore }
+  init(storedIn name: String, selecting source: RestoreCall.Object, _ transaction: SQLTransaction) throws {
+    memory = MemoryReservation(transaction.node.memory)
+    guard let table = ServiceTable(name, transaction.node) else { throw SQLError.abandonedRestore }
     var bytes = 0
-    try session.transaction.storage.scan(table.range(""), .never) { page in
+    try transaction.storage.scan(table.range(""), .never) { page in
       for row in page {
         bytes += row.row.count
         let (key, value) = table.decode(row)

@@ -71,8 +71,8 @@ package struct ObjectRestore {
   /// Ends the restore if its marker has been dropped. `record` must have been read before the call. Throws 55P03 if it is
   /// locked.
   package func endIfAbandoned(record: [UInt8]) throws {
-    try session.perform(.refreshDirectory)
-    guard try session.directory.table(named: Record(json: record).marker) == nil else { return }
+    try session.node.perform(.refreshDirectory)
+    guard try session.node.directory.table(named: Record(json: record).marker) == nil else { return }
     try withRecord(freesSpace: true, waits: false) { record in if let record { try end(record) } }
   }
 
@@ -108,7 +108,8 @@ package struct ObjectRestore {
 
   private func prepare(_ call: RestoreCall, _ begun: Record) throws -> RestoreCall.Response {
     var record = begun
-    let backup = try BackedUpCatalog(storedIn: record.response.definitions ?? "", selecting: call.source, session)
+    let backup = try BackedUpCatalog(
+      storedIn: record.response.definitions ?? "", selecting: call.source, session.transaction)
     if record.storageIDs == nil {
       record.storageIDs = try backup.storage.map { stored, _ in
         try begun.database == nil ? editor.allocateStorageID() : StorageName.parse(stored)?.id ?? 0
@@ -117,8 +118,10 @@ package struct ObjectRestore {
     }
     // This trial finds the errors of `publish` before the rows are loaded. No stored object has the OIDs that it uses.
     let unused = TableDescriptor.firstNativeOID
-    _ = try definitions(of: backup, call, record, RestoredRoles(session)) { unused &+ $0.lowerBound }
-    try record.database.map(session.createCatalog)
+    _ = try definitions(of: backup, call, record, RestoredRoles(session.access, session.transaction)) {
+      unused &+ $0.lowerBound
+    }
+    try record.database.map(session.node.createCatalog)
     var response = record.response
     response.storage = try storage(of: backup, record)
     return response
@@ -164,19 +167,20 @@ package struct ObjectRestore {
 
   private func publish(_ call: RestoreCall, _ prepared: Record) throws -> RestoreCall.Response {
     var record = prepared
-    let backup = try BackedUpCatalog(storedIn: record.response.definitions ?? "", selecting: call.source, session)
-    guard try storage(of: backup, record).allSatisfy({ session.directory.table(named: $0.name) != nil }) else {
+    let backup = try BackedUpCatalog(
+      storedIn: record.response.definitions ?? "", selecting: call.source, session.transaction)
+    guard try storage(of: backup, record).allSatisfy({ session.node.directory.table(named: $0.name) != nil }) else {
       throw SQLError.abandonedRestore
     }
     record.database?.customLocale = backup.database.customLocale
-    let roles = try RestoredRoles(session)
+    let roles = try RestoredRoles(session.access, session.transaction)
     let restored: RestoredDefinitions
     if let database = record.database {
       try editor.lock([.databaseName(database.name)])
       restored = try definitions(of: backup, call, record, roles) { $0.lowerBound }
       let allocator = Allocator(token: record.token, next: backup.allocator.next)
       let own: [(CatalogKey, [UInt8])] = [(.allocator, allocator.json), (.version, Array(record.nonce.utf8))]
-      try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session)
+      try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session.transaction)
       try editor.save(.database(database))
     } else {
       restored = try lockedDefinitions(of: backup, call, record, roles)
@@ -188,7 +192,9 @@ package struct ObjectRestore {
         }
       }
     }
-    for owner in Set(restored.entries.compactMap { $0.owner }).sorted() { try RoleLocks(session).lock(owner: owner) }
+    for owner in Set(restored.entries.compactMap { $0.owner }).sorted() {
+      try RoleLocks(session.access, session.transaction).lock(owner: owner)
+    }
     try roles.restoreLists(of: backup, created: restored.created, in: record.database ?? home)
     let warnings = roles.warnings + restored.warnings
     let omitted = warnings.count - Self.warningsMax
@@ -232,11 +238,11 @@ package struct ObjectRestore {
   }
 
   /// No session can have read the catalog of a database that is not listed, so it needs no log and has no leases.
-  static func fillCatalog(of database: DatabaseDescriptor, with rows: [(CatalogKey, [UInt8])], _ session: SessionState)
-    throws
-  {
-    guard let table = CatalogTable(database, in: session.directory) else { throw SQLError.abandonedRestore }
-    let storage = session.transaction.storage
+  static func fillCatalog(
+    of database: DatabaseDescriptor, with rows: [(CatalogKey, [UInt8])], _ transaction: SQLTransaction
+  ) throws {
+    guard let table = CatalogTable(database, in: transaction.node.directory) else { throw SQLError.abandonedRestore }
+    let storage = transaction.storage
     for start in stride(from: 0, to: rows.count, by: Self.rowsPerRequest) {
       let part = rows[start...].prefix(Self.rowsPerRequest)
       _ = try storage.lock(part.map { table.key($0.0) }, SessionLock(.update))

@@ -8,7 +8,7 @@ final class RestoredRoles {
   /// One for each missing owner, and one for each missing grantee.
   private(set) var warnings: [String] = []
 
-  init(_ session: SessionState) throws { editor = try PolicyEditor(session) }
+  init(_ access: SessionAccess, _ transaction: SQLTransaction) throws { editor = try PolicyEditor(access, transaction) }
 
   private func exists(_ role: String) -> Bool {
     role == AccessList.Item.everyone || editor.policy.role(named: role) != nil
@@ -22,8 +22,8 @@ final class RestoredRoles {
   /// The user who restores takes the place of a missing owner, as with pg_restore.
   func owner(replacing old: String) -> String {
     guard !exists(old) else { return old }
-    warn(old, "its objects now belong to \(editor.session.user)")
-    return editor.session.user
+    warn(old, "its objects now belong to \(editor.access.identity.user)")
+    return editor.access.identity.user
   }
 
   /// Returns a policy without the missing roles, or nil if it has no other.

@@ -6,10 +6,11 @@ import FSSQLTypes
 
 /// Turns the clauses of CREATE and ALTER into a routine's descriptor, and checks their rules. It locks and writes nothing.
 struct RoutineDeclaration {
-  private let session: SessionState
+  private let editor: SchemaEditor
+  private var session: SessionState { editor.session }
   private var names: NameResolver { session.cachedNames }
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ editor: SchemaEditor) { self.editor = editor }
 
   /// Returns a descriptor without an OID. Most mistakes throw 42P13.
   func descriptor(of syntax: Syntax.Routine, in schema: OID) throws -> RoutineDescriptor {
@@ -18,7 +19,8 @@ struct RoutineDeclaration {
         .undefinedObject, "language \"\(syntax.language)\" does not exist", hint: "Use sql or plpgsql.")
     }
     var routine = RoutineDescriptor(
-      oid: 0, schema: schema, name: syntax.name.name, owner: session.user, kind: syntax.kind, language: language,
+      oid: 0, schema: schema, name: syntax.name.name, owner: session.identity.user, kind: syntax.kind,
+      language: language,
       source: syntax.source)
     routine.bodyForm = syntax.bodyForm
     guard syntax.parameters.count <= SQLLimits.columnsMax else { throw SQLError.tooManyArguments }
@@ -172,7 +174,7 @@ struct RoutineDeclaration {
 
   /// Gives a standard body its stored form.
   private func resolveBody(of routine: inout RoutineDescriptor) throws {
-    let recorder = try ViewEditor(SchemaEditor(session)).makeRecorder()
+    let recorder = try ViewEditor(editor).makeRecorder()
     let stored = try recorder.definition(of: routine.source, references: references(inBodyOf: routine, recorder))
     routine.source = stored.text
     routine.references = stored.references
@@ -193,7 +195,7 @@ struct RoutineDeclaration {
         binder.recorder = recorder
         binder.requiresArbiter = false
         binder.security.appliesPolicies = false
-        let named = try ViewEditor(SchemaEditor(session)).references(of: binder.bind(statement), binder)
+        let named = try ViewEditor(editor).references(of: binder.bind(statement), binder)
         let targets = try targets(of: statement, in: routine.source)
         return named.filter { name in !targets.contains { $0.location == name.location } } + targets
       }

@@ -40,13 +40,13 @@ struct RoutineEditor {
 
   private func create(_ syntax: Syntax.Routine, replaces: Bool) throws {
     let schema = try editor.creationSchema(for: syntax.name).oid
-    let draft = try RoutineDeclaration(session).descriptor(of: syntax, in: schema)
+    let draft = try RoutineDeclaration(editor).descriptor(of: syntax, in: schema)
     if replaces, let old = catalog.routine(like: draft) { try session.access.requireOwnership(of: securable(old)) }
     try editor.requireUsage(of: draft.types)
     try lockName(of: draft)
     try editor.depend(on: draft.dependencies)
     // The declaration is bound again once nothing that it uses can change.
-    var routine = try RoutineDeclaration(session).descriptor(of: syntax, in: schema)
+    var routine = try RoutineDeclaration(editor).descriptor(of: syntax, in: schema)
     guard routine.dependencies == draft.dependencies else { throw SQLError.droppedConcurrently }
     if replaces, let old = catalog.routine(like: routine) { try editor.lock([.object(old.oid)]) }
     if let old = catalog.routine(like: routine) {
@@ -61,7 +61,8 @@ struct RoutineEditor {
       // A routine that uses a temporary object ends with the session, so the session stores it.
       let isLocal = routine.dependencies.contains(where: catalog.isTemporary)
       routine.oid = try editor.allocateOID(in: isLocal ? .temporarySchema : schema)
-      try ObjectAccess(session).created(securable(routine), schema: schema, owner: routine.owner)
+      try ObjectAccess(session.access, session.transaction).created(
+        securable(routine), schema: schema, owner: routine.owner)
     }
     try editor.save(.routine(routine))
     // The body may call the routine itself.
@@ -128,7 +129,7 @@ struct RoutineEditor {
     switch change {
     case .attributes(let attributes):
       guard old.kind != .aggregate else { throw Self.isAggregate(old) }
-      try RoutineDeclaration(session).apply(attributes, to: &routine)
+      try RoutineDeclaration(editor).apply(attributes, to: &routine)
     case .comment(let text): routine.comment = text
     case .rename(let name):
       routine.name = name
@@ -141,11 +142,11 @@ struct RoutineEditor {
       }
       if routine.schema != old.schema { try claimName(of: routine) }
     case .setOwner(let role):
-      routine.owner = role.name(in: session)
+      routine.owner = role.name(in: session.identity)
       guard routine.owner != old.owner else { return }
       try session.access.requireMembership(in: routine.owner)
       try ObjectEditor(editor).requireCreation(in: old.schema, by: routine.owner)
-      try ObjectAccess(session).transfer(securable(old), to: routine.owner)
+      try ObjectAccess(session.access, session.transaction).transfer(securable(old), to: routine.owner)
     }
     try editor.save(.routine(routine))
     try editor.refresh()
@@ -177,7 +178,7 @@ struct RoutineEditor {
       let routine = try find(name)
       if isDropping, routine.kind == .aggregate, name.kind == .function { throw Self.isAggregate(routine) }
       let object = securable(routine)
-      let schema: Securable? = isDropping ? catalog.schema(routine.schema).map { session.securable($0) } : nil
+      let schema: Securable? = isDropping ? catalog.schema(routine.schema).map { session.access.securable($0) } : nil
       try session.access.require("must be owner of \(routine.kind.rawValue) \(routine.name)") {
         $0.owns(object) || schema.map($0.owns) == true
       }
@@ -196,7 +197,7 @@ struct RoutineEditor {
     let names = editor.names
     let noun = target.kind?.rawValue ?? "routine"
     let types = try target.parameters?.filter { $0.mode != .output }.map {
-      try RoutineDeclaration(session).resolve($0.type)
+      try RoutineDeclaration(editor).resolve($0.type)
     }
     let list = types.map { "(" + $0.map(names.displayName(ofParameterType:)).joined(separator: ", ") + ")" }
     let signature = target.name.description + (list ?? "")

@@ -19,41 +19,41 @@ package struct TableAnalyzer {
     case decoded([Sample])
   }
 
-  private let session: SessionState
+  private let editor: SchemaEditor
 
   private static let sampleRowsMax = 10_000
   private static let sampleValuesMax = 160_000
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ editor: SchemaEditor) { self.editor = editor }
 
   /// No targets mean all tables. A table's columns are analyzed together, also if only some are listed.
   package func analyze(_ targets: [Syntax.MaintenanceTarget]) throws {
-    try SchemaEditor(session).begin("ANALYZE")
+    try editor.begin("ANALYZE")
     let relations =
       targets.isEmpty
-      ? session.cachedNames.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
+      ? editor.names.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
     for case .table(let table) in relations {
-      let objects = [session.securable(.table(table)), Securable(session.transaction.database)]
-      if try session.access.allows({ objects.contains(where: $0.owns) }) {
+      let objects = [editor.access.securable(.table(table)), Securable(editor.transaction.database)]
+      if try editor.access.allows({ objects.contains(where: $0.owns) }) {
         try analyze(table.oid)
       } else {
-        session.notify(
+        editor.notices.add(
           "skipping \"\(table.name)\" --- only table or database owner can analyze it", .warning, severity: .warning)
       }
     }
   }
 
   private func withPartitions(_ relation: Relation) -> [Relation] {
-    [relation] + session.cachedNames.catalog.stored.descendants(of: relation.identity.oid).map(Relation.table)
+    [relation] + editor.names.catalog.stored.descendants(of: relation.identity.oid).map(Relation.table)
   }
 
   /// Throws 42P01, or 42703 or 42701 for the list of columns.
   private func resolve(_ target: Syntax.MaintenanceTarget) throws -> Relation {
-    let relation = try session.cachedNames.relation(target.table)
-    try session.access.authorize(session.cachedNames.usage(ofSchemaOf: relation, in: session.transaction.database))
+    let relation = try editor.names.relation(target.table)
+    try editor.access.authorize(editor.names.usage(ofSchemaOf: relation, in: editor.transaction.database))
     if case .table(let table) = relation {
       let columns = target.columns.map { Syntax.Name(name: $0) }
-      _ = try Binder(session.statement, names: session.cachedNames).positions(of: columns, in: table)
+      _ = try Binder(editor.statement, names: editor.names).positions(of: columns, in: table)
     }
     return relation
   }
@@ -63,20 +63,19 @@ package struct TableAnalyzer {
   /// Unless it `waits`, throws 55P03 if another transaction has written the table's statistics. Waiting would make that
   /// transaction deadlock if it then changed the table. Such an automatic refresh also takes only the weakest lock on the table.
   package func analyze(_ oid: OID, waits: Bool = true) throws {
-    let editor = SchemaEditor(session)
-    guard let table = try session.names().catalog.table(oid) else { return }
+    guard let table = try editor.statement.names().catalog.table(oid) else { return }
     let statistics = try statistics(of: table)
     try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
     var json = CatalogEntry.statistics(statistics).json
     if !editor.transaction.definitions.hasSpace(forStatistics: json, of: oid) {
       json = CatalogEntry.statistics(statistics.summary).json
-      session.notify(
+      editor.notices.add(
         "the statistics of \"\(table.name)\" have no histograms, because the setting catalog-memory is too low",
         .warning, severity: .warning)
     }
     try editor.write(.statistics(oid), json, waits: waits)
-    session.statement.usage(of: oid).noteAnalysis(at: session.statement.clockTime, isAutomatic: !waits)
+    editor.statement.usage(of: oid).noteAnalysis(at: editor.statement.clockTime, isAutomatic: !waits)
     try editor.refresh()
   }
 
@@ -94,22 +93,23 @@ package struct TableAnalyzer {
 
   /// The sample of a partitioned table is drawn from the rows of all partitions.
   private func statistics(of table: TableDescriptor) throws -> TableStatistics {
-    let leaves = session.cachedNames.catalog.stored.leaves(of: table)
-    let layouts: [TableLayout] = try leaves.map { try session.transaction.layout(of: $0.ignoringCollatorVersions) }
+    let leaves = editor.names.catalog.stored.leaves(of: table)
+    let layouts: [TableLayout] = try leaves.map { try editor.transaction.layout(of: $0.ignoringCollatorVersions) }
     let orders: [[Int]] = try leaves.map { try $0.positions(ofColumnsOf: table) }
     func decode(_ row: KeyedRow, _ leaf: Int) throws -> [Sample] {
       let own = try samples(of: row, in: leaves[leaf], layouts[leaf])
       return orders[leaf].map { own[$0] }
     }
-    let memory = MemoryReservation(session.memory)
+    let memory = MemoryReservation(editor.node.memory)
     let width = max(1, table.columns.count)
-    let size = min(Self.sampleRowsMax, Self.sampleValuesMax / width, session.engine.memory.limit / (1_024 * width) + 1)
+    let size = min(
+      Self.sampleRowsMax, Self.sampleValuesMax / width, editor.node.engine.memory.limit / (1_024 * width) + 1)
     let rowBytes = 128 * width
     var reservoir: [SampledRow] = []
     var count = 0
-    var random = SeededRandom(seed: session.host.random())
+    var random = SeededRandom(seed: editor.node.host.random())
     for (leaf, layout) in layouts.enumerated() {
-      try session.transaction.storage.scanBlocks(layout.wholeRange, .never) { block in
+      try editor.transaction.storage.scanBlocks(layout.wholeRange, .never) { block in
         for index in 0..<block.count {
           // Reservoir sampling (Vitter's algorithm R).
           count += 1
@@ -125,7 +125,7 @@ package struct TableAnalyzer {
     }
     var sample: [[Sample]] = []
     while let sampled = reservoir.popLast() {
-      try session.checkInterrupt()
+      try editor.node.checkInterrupt()
       switch sampled {
       case .stored(let row, let leaf): sample.append(try decode(row, leaf))
       case .decoded(let values): sample.append(values)
@@ -133,7 +133,7 @@ package struct TableAnalyzer {
     }
     sample.reverse()
     let columns = try table.columns.enumerated().map { position, column in
-      try session.checkInterrupt()
+      try editor.node.checkInterrupt()
       return ColumnStatistics(
         id: column.id, values: sample.compactMap { $0[position] }, sampleRows: sample.count, tableRows: Double(count),
         detail: max(1, min(50, 1_600 / width)))

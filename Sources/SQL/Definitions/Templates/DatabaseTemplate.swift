@@ -17,7 +17,6 @@ import FSTables
 struct DatabaseTemplate {
   let source: DatabaseDescriptor
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
   private var storage: StorageTransaction { editor.transaction.storage }
 
   /// Locks the template against new sessions and a drop. Returns nil for `template0` and `template1`, which are empty unless
@@ -27,7 +26,7 @@ struct DatabaseTemplate {
       if name == "template0" || name == "template1" { return nil }
       throw SQLError(.invalidCatalogName, "template database \"\(name)\" does not exist")
     }
-    try editor.session.access.require("permission denied to copy database \"\(name)\"") {
+    try editor.access.require("permission denied to copy database \"\(name)\"") {
       $0.owns(Securable(found)) || DatabaseProperties(of: found, in: $0.policy).isTemplate
     }
     guard try editor.lockDatabase(name) == found else { throw SQLError.droppedConcurrently }
@@ -42,17 +41,17 @@ struct DatabaseTemplate {
         .invalidParameterValue, "the locale differs from that of the template database", hint: "Use TEMPLATE template0."
       )
     }
-    guard source != .standard || session.directory.nativeTables.isEmpty else {
+    guard source != .standard || editor.node.directory.nativeTables.isEmpty else {
       throw SQLError.unsupported("copying a database that has tables of the row API")
     }
-    try DatabaseOccupancy(session).requireNoSessions(of: source, terminates: false)
+    try DatabaseOccupancy(editor.node, editor.access, editor.notices).requireNoSessions(of: source, terminates: false)
     let record = CatalogKey.restore(target.oid)
     do {
       try guardStorage(of: target, by: record)
-      try session.createCatalog(of: target)
+      try editor.node.createCatalog(of: target)
       try copyObjects(to: target)
     } catch {
-      session.engine.sweeps.add([record], in: .standard)
+      editor.node.engine.sweeps.add([record], in: .standard)
       throw error
     }
     try copyAccessLists(to: target)
@@ -62,7 +61,7 @@ struct DatabaseTemplate {
   private func guardStorage(of target: DatabaseDescriptor, by record: CatalogKey) throws {
     let key = try editor.transaction.catalogTable().key(record)
     let row = KeyValueTable.row(ObjectRestore.abandonedRecord(of: target))
-    try session.autonomously { own in
+    try editor.node.autonomously { own in
       if try own.lock([key], SessionLock(.update))[0] == nil { try own.write([(key, row)]) }
     }
     guard try storage.lock([key], SessionLock(.update))[0] == row else { throw SQLError.droppedConcurrently }
@@ -73,9 +72,9 @@ struct DatabaseTemplate {
   private func copyObjects(to target: DatabaseDescriptor) throws {
     try editor.refresh()
     try storage.takeSnapshot()
-    try session.perform(.refreshDirectory)
-    guard let catalog = CatalogTable(source, in: session.directory) else { throw SQLError.droppedConcurrently }
-    let memory = MemoryReservation(session.memory)
+    try editor.node.perform(.refreshDirectory)
+    guard let catalog = CatalogTable(source, in: editor.node.directory) else { throw SQLError.droppedConcurrently }
+    let memory = MemoryReservation(editor.node.memory)
     var objects: [(key: CatalogKey, value: [UInt8])] = []
     try storage.scan(catalog.objects, .never) { page in
       for row in page { try memory.add(2 * row.row.count) }
@@ -90,7 +89,9 @@ struct DatabaseTemplate {
     var owners: Set<String> = []
     for (key, value) in objects {
       let entry = try CatalogEntry(json: value)
-      if let owner = entry.owner, owners.insert(owner).inserted { try RoleLocks(session).lock(owner: owner) }
+      if let owner = entry.owner, owners.insert(owner).inserted {
+        try RoleLocks(editor.access, editor.transaction).lock(owner: owner)
+      }
       switch entry {
       case .database: break
       case .table(let table): rows += try copy(table, to: target)
@@ -99,12 +100,12 @@ struct DatabaseTemplate {
       }
     }
     try storage.awaitRuns()
-    try ObjectRestore.fillCatalog(of: target, with: rows, session)
+    try ObjectRestore.fillCatalog(of: target, with: rows, editor.transaction)
   }
 
   /// The stored counter would skip the values that its shard's leader has reserved.
   private func counter(_ id: OID, in catalog: CatalogTable) throws -> [(CatalogKey, [UInt8])] {
-    guard case .sequence(let values) = try session.perform(.sequence(catalog.key(.counter(id)), .read)),
+    guard case .sequence(let values) = try editor.node.perform(.sequence(catalog.key(.counter(id)), .read)),
       let counter = values.counter
     else { return [(.claim(id), [])] }
     return [(.claim(id), []), (.counter(id), Array(KeyValueTable.value(in: counter.row)))]
@@ -116,7 +117,7 @@ struct DatabaseTemplate {
     func copied(_ stored: String, of name: String) throws -> String {
       guard let id = StorageName.parse(stored)?.id else { throw SQLError.invalidCatalog }
       let new = StorageName.make(token: target.token ?? "", id: id, nonce: editor.randomToken(), name: name)
-      try session.perform(.createTable(KeyValueTable.description(name: new, group: target.colocationGroup)))
+      try editor.node.perform(.createTable(KeyValueTable.description(name: new, group: target.colocationGroup)))
       try copyRows(from: stored, to: new)
       rows.append((.claim(id), []))
       return new
@@ -132,11 +133,12 @@ struct DatabaseTemplate {
   }
 
   private func copyRows(from oldName: String, to newName: String) throws {
-    if session.directory.table(named: newName) == nil { try session.perform(.refreshDirectory) }
-    guard let old = session.directory.table(named: oldName)?.id, let new = session.directory.table(named: newName)?.id
+    if editor.node.directory.table(named: newName) == nil { try editor.node.perform(.refreshDirectory) }
+    guard let old = editor.node.directory.table(named: oldName)?.id,
+      let new = editor.node.directory.table(named: newName)?.id
     else { throw SQLError.droppedConcurrently }
     let prefix = StateKey.rowPrefix(new)
-    let runBytes = session.statement.loadSettings.runBytes
+    let runBytes = editor.statement.loadSettings.runBytes
     var run = SortedRun()
     try storage.scan(KeyRange(lower: StateKey.rowPrefix(old), upper: StateKey.rowsEnd(of: old)), .never) { page in
       for entry in page {
@@ -150,7 +152,7 @@ struct DatabaseTemplate {
 
   /// As in PostgreSQL, the privileges on the template itself are not copied.
   private func copyAccessLists(to target: DatabaseDescriptor) throws {
-    let policyEditor = try PolicyEditor(session)
+    let policyEditor = try PolicyEditor(editor.access, editor.transaction)
     for (key, original) in policyEditor.policy.lists where original.database == source.oid && original.kind != .database
     {
       guard let start = ["acl/", "acl/default/"].first(where: { key.utf8.starts(with: "\($0)\(source.oid)/".utf8) })

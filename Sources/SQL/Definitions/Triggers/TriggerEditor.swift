@@ -7,7 +7,6 @@ import FSSQLTypes
 /// Creates, changes and drops triggers. Each change rewrites the descriptor of the trigger's table or view.
 struct TriggerEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
@@ -106,7 +105,7 @@ struct TriggerEditor {
       }
       let keys = foreignKeys(concerning: table)
       guard selection == .all, !keys.isEmpty else { return }
-      try session.access.require("permission denied: only a superuser can enable or disable foreign keys") {
+      try editor.access.require("permission denied: only a superuser can enable or disable foreign keys") {
         $0.isSuperuser
       }
       table.disabledForeignKeys = mode == .disabled ? keys : nil
@@ -158,7 +157,7 @@ struct TriggerEditor {
       oid: try editor.allocateOID(in: table.oid), name: syntax.name, timing: syntax.timing, events: syntax.events,
       isForEachRow: syntax.isForEachRow, function: 0)
     try Self.addTransitionTables(of: syntax, to: &trigger)
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     if let condition = syntax.condition {
       trigger.condition = try binder.storedCondition(condition, of: trigger, on: table)
     }
@@ -185,9 +184,9 @@ struct TriggerEditor {
       throw SQLError(.undefinedFunction, "function \(name.description)() does not exist")
     }
     if let schema = editor.names.catalog.schema(routine.schema) {
-      try session.access.require(anyOf: .usage, on: session.securable(schema))
+      try editor.access.require(anyOf: .usage, on: editor.access.securable(schema))
     }
-    try session.access.require(anyOf: .execute, on: Securable(routine, in: editor.transaction.database))
+    try editor.access.require(anyOf: .execute, on: Securable(routine, in: editor.transaction.database))
     guard routine.result == .trigger else {
       throw SQLError(.invalidObjectDefinition, "function \(name.description) must return type trigger")
     }

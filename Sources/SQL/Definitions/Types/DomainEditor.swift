@@ -8,7 +8,6 @@ import FSSQLTypes
 /// CREATE DOMAIN and ALTER DOMAIN.
 struct DomainEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
@@ -70,7 +69,7 @@ struct DomainEditor {
     guard !table.constraintNames.contains(name) else {
       throw SQLError(.duplicateObject, "constraint \"\(name)\" for domain \"\(domain.name)\" already exists")
     }
-    let binder = Binder(session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let condition = try binder.require(
       binder.bind(syntax, in: binder.scope(for: table).scope, clause: .check), toBe: .bool, in: "CHECK")
     let check = CheckDescriptor(
@@ -81,7 +80,7 @@ struct DomainEditor {
     domain.checks = table.checks
     try editor.depend(on: check.expression.objects)
     // A stored expression must be readable again.
-    _ = try Binder(session.statement, names: editor.names).conditions(of: domain)
+    _ = try Binder(editor.statement, names: editor.names).conditions(of: domain)
     return check
   }
 
@@ -91,7 +90,7 @@ struct DomainEditor {
     var tested = domain
     tested.checks = constraint.map { [$0] } ?? []
     tested.columns[0].isNotNull = constraint == nil
-    let check = try DomainCheck(tested, Binder(session.statement, names: editor.names), session.statement)
+    let check = try DomainCheck(tested, Binder(editor.statement, names: editor.names), editor.statement)
     for table in tables {
       for (position, column) in table.columns.enumerated() where column.type.contains(typeOf: domain.oid) {
         // Like PostgreSQL, this does not look into arrays and composite values.
@@ -99,15 +98,15 @@ struct DomainEditor {
         else {
           throw TypeUsers.inUse(domain.name, by: "column \"\(table.name).\(column.name)\"")
         }
-        try TableCopier(from: table, session.statement).forEachBatch(positions: [position], skipsRepeats: false) {
+        try TableCopier(from: table, editor.statement).forEachBatch(positions: [position], skipsRepeats: false) {
           rows in
           for row in rows {
-            try session.statement.checkInterruptOccasionally()
-            guard var error = try check.violation(by: row[position], session.statement) else { continue }
+            try editor.statement.checkInterruptOccasionally()
+            guard var error = try check.violation(by: row[position], editor.statement) else { continue }
             let values = constraint == nil ? "null values" : "values that violate the new constraint"
             error.message = "column \"\(column.name)\" of table \"\(table.name)\" contains \(values)"
             error.column = column.name
-            throw error.naming(table, session.statement)
+            throw error.naming(table, editor.statement)
           }
         }
       }

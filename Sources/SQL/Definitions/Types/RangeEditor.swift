@@ -46,7 +46,7 @@ struct RangeEditor {
   }
 
   private func subtypeColumn(_ name: Syntax.TypeName) throws -> ColumnDescriptor {
-    let binder = Binder(editor.session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     let type = try binder.resolve(name).type
     guard !type.isPseudoType else { throw SQLError(.datatypeMismatch, "range subtype cannot be \(type.displayName)") }
     guard type.isComparable else { throw OperatorClass.missingDefault(for: type, .btree) }
@@ -78,7 +78,7 @@ struct RangeEditor {
       throw SQLError(.undefinedFunction, "function \(signature) does not exist")
     }
     guard routine.result == .float8, routine.volatility == .immutable else { throw invalid }
-    try editor.session.access.authorize(editor.names.requirements(toCall: routine, in: editor.transaction.database))
+    try editor.access.authorize(editor.names.requirements(toCall: routine, in: editor.transaction.database))
     return routine.oid
   }
 

@@ -54,7 +54,7 @@ struct TypeEditor {
     let schema = try claim(name).oid
     return TypeDescriptor(
       oid: try editor.allocateOID(count: Int(TypeDescriptor.oidCount), in: schema), schema: schema, name: name.name,
-      owner: editor.session.user, kind: kind, columns: [])
+      owner: editor.identity.user, kind: kind, columns: [])
   }
 
   /// Saves a new type, and applies its owner's default privileges.
@@ -62,7 +62,7 @@ struct TypeEditor {
     try editor.save(entry)
     try editor.refresh()
     guard let type = catalog.stored.userType(oid) else { throw SQLError.droppedConcurrently }
-    try ObjectAccess(editor.session).created(securable(type), schema: type.schema, owner: type.owner)
+    try editor.objectAccess.created(securable(type), schema: type.schema, owner: type.owner)
   }
 
   func securable(_ type: UserType) -> Securable { Securable(type, in: editor.transaction.database) }
@@ -85,8 +85,8 @@ struct TypeEditor {
           "type \(type.displayName) belongs to \(definition.isRowType ? "a relation" : "its element type")",
           hint: "\(toDrop ? "Drop" : "Change") that instead.")
       }
-      let schema: Securable? = toDrop ? catalog.schema(definition.schema).map(editor.session.securable) : nil
-      try editor.session.access.require("must be owner of type \(definition.name)") { principal in
+      let schema: Securable? = toDrop ? catalog.schema(definition.schema).map(editor.access.securable) : nil
+      try editor.access.require("must be owner of type \(definition.name)") { principal in
         principal.inherits(definition.owner) || schema.map(principal.owns) == true
       }
       guard definition.oid != locked else { return definition }

@@ -78,7 +78,7 @@ struct TypeUsers {
             "cannot alter type \"\(old.name)\" because \"\(user.name)\" depends on its fields", detail: error.message,
             hint: "Drop the view, index, default or constraint, and create it again afterwards.")
         }
-        editor.session.notify("drop cascades to view \(user.name)")
+        editor.notices.add("drop cascades to view \(user.name)")
         try ObjectDropper(editor, cascades: true).remove([oid])
       }
     }
@@ -134,7 +134,7 @@ struct TypeUsers {
   /// Drops the checks and indexes of a table or a domain that name a field which no longer exists.
   private func dropExpressionsWithoutField(of oid: OID) throws {
     guard var table = catalog.table(oid) ?? catalog.typeDescriptor(oid)?.asTable else { return }
-    let printer = DefinitionPrinter(editor.session.statement, names: editor.names)
+    let printer = DefinitionPrinter(editor.statement, names: editor.names)
     func lacksField(_ expression: StoredExpression) throws -> Bool {
       do { _ = try printer.bind(expression, in: table, isPretty: false) } catch let error as SQLError
         where error.concernsDefinition
@@ -148,11 +148,11 @@ struct TypeUsers {
     guard !checks.isEmpty || !indexes.isEmpty else { return }
     table = try table.oid == oid ? editor.lockTable(oid) : TypeEditor(editor).lock(oid).asTable
     for check in checks {
-      editor.session.notify("drop cascades to constraint \(check.name)")
+      editor.notices.add("drop cascades to constraint \(check.name)")
       table.checks.removeAll { $0.oid == check.oid }
     }
     for index in table.indexes where indexes.contains(where: { $0.oid == index.oid }) {
-      editor.session.notify("drop cascades to index \(index.name)")
+      editor.notices.add("drop cascades to index \(index.name)")
       try editor.releaseStorage(index.storage)
       table.indexes.removeAll { $0.oid == index.oid }
     }
@@ -163,7 +163,7 @@ struct TypeUsers {
   }
 
   private func verify(_ oid: OID, afterDrop: Bool) throws {
-    let binder = Binder(editor.session.statement, names: editor.names)
+    let binder = Binder(editor.statement, names: editor.names)
     binder.security.appliesPolicies = false
     for condition in catalog.table(oid)?.rowSecurity.policies.flatMap({ $0.conditions }) ?? [] {
       _ = try binder.query(of: condition.asView(), depth: 0)

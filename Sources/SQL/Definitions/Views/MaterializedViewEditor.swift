@@ -12,7 +12,6 @@ import FSSQLTypes
 /// old storage until the commit, without waiting.
 struct MaterializedViewEditor {
   private let editor: SchemaEditor
-  private var session: SessionState { editor.session }
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
@@ -64,17 +63,17 @@ struct MaterializedViewEditor {
   private func populate(_ oid: OID) throws -> Int {
     let table = try editor.lockTable(oid)
     // The owner has chosen the code that runs, which must not leave settings behind for the caller.
-    let settings = session.settings
+    let settings = editor.settings.values
     defer {
-      session.settings = settings
-      session.settingsVersion += 1
+      editor.settings.values = settings
+      editor.settings.version += 1
     }
-    let count = try session.access.acting(asOwnerOf: table) { () -> Int in
-      let bound = try Binder(session.statement, names: editor.names).bindRefresh(of: table)
-      let plan = try Optimizer.optimize(bound, session.statement)
-      try session.access.authorize(plan.requirements)
+    let count = try editor.access.acting(asOwnerOf: table) { () -> Int in
+      let bound = try Binder(editor.statement, names: editor.names).bindRefresh(of: table)
+      let plan = try Optimizer.optimize(bound, editor.statement)
+      try editor.access.authorize(plan.requirements)
       try editor.transaction.prepare(for: plan)
-      return try Execution(plan, parameters: [], session.statement).count
+      return try Execution(plan, parameters: [], editor.statement).count
     }
     try editor.updateTable(oid) { $0.materialized?.isPopulated = true }
     return count

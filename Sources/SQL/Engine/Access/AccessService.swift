@@ -26,7 +26,7 @@ package final class AccessService {
   }
 
   private let session: SessionState
-  private var now: UInt64 { UInt64(session.host.wallTime / 1_000_000) }
+  private var now: UInt64 { UInt64(session.node.host.wallTime / 1_000_000) }
 
   private static let tokensMax = 10_000
   /// The limits for the tokens that users issue to themselves.
@@ -36,7 +36,7 @@ package final class AccessService {
   /// All calls of the service together have `timeout`.
   package init(engine: SQLEngine, host: any SessionHost, user: String = Role.administratorName, timeout: Nanoseconds) {
     session = SessionState(engine: engine, host: host, user: user, processID: 0)
-    session.startStatementTimer(timeout: timeout)
+    session.node.startStatementTimer(timeout: timeout)
   }
 
   /// Reads the latest policy, which `SQLEngine.policy` then returns.
@@ -51,7 +51,7 @@ package final class AccessService {
       switch call {
       case .identity: return try identity()
       case .issueToken(let user, let lifetime, let hasPassword):
-        return try issueToken(for: user ?? session.user, lifetime: lifetime, hasPassword: hasPassword)
+        return try issueToken(for: user ?? session.identity.user, lifetime: lifetime, hasPassword: hasPassword)
       case .listTokens:
         let tokens = try visibleTokens(in: session.access.currentPolicy()).map { TokenDescription($0.value) }
         return Reply(outcome: .result, body: ["tokens": tokens].json)
@@ -72,8 +72,9 @@ package final class AccessService {
       let superuser: Bool
       let roles: [String]
     }
-    let principal = Principal(session.user, in: session.engine.policy)
-    let identity = Identity(user: session.user, superuser: principal.isSuperuser, roles: principal.inheritedRoles)
+    let principal = Principal(session.identity.user, in: session.node.engine.policy)
+    let identity = Identity(
+      user: session.identity.user, superuser: principal.isSuperuser, roles: principal.inheritedRoles)
     return Reply(outcome: .result, body: identity.json)
   }
 
@@ -81,17 +82,19 @@ package final class AccessService {
 
   private func visibleTokens(in policy: AccessPolicy) -> [(key: String, value: IssuedToken)] {
     let isSuperuser = session.access.principal(in: policy).isSuperuser
-    return policy.tokens.filter { $0.value.expires > now && (isSuperuser || $0.value.user == session.user) }
+    return policy.tokens.filter { $0.value.expires > now && (isSuperuser || $0.value.user == session.identity.user) }
       .sorted { $0.value.created < $1.value.created }
   }
 
   private func change(_ action: String, of object: String, _ body: (PolicyEditor) throws -> Void) throws {
-    try session.perform(.refreshDirectory)
-    guard !session.isStandby else {
+    try session.node.perform(.refreshDirectory)
+    guard !session.node.isStandby else {
       throw Problem(.standby, "This cluster is a standby. Manage tokens on the primary.")
     }
     try session.inOwnTransaction(on: .standard) {
-      try AuditLog(session).recording(.privilegeChange, action, object: object) { try body(PolicyEditor(session)) }
+      try AuditLog(session).recording(.privilegeChange, action, object: object) {
+        try body(PolicyEditor(session.access, session.transaction))
+      }
     }
   }
 
@@ -99,12 +102,12 @@ package final class AccessService {
     // Otherwise a stolen token could prolong itself for ever.
     try session.access.require(
       "must be superuser to issue a token for another role, for more than 30 days, or without a password"
-    ) { $0.isSuperuser || hasPassword && user == session.user && lifetime <= Self.ownLifetimeSecondsMax }
+    ) { $0.isSuperuser || hasPassword && user == session.identity.user && lifetime <= Self.ownLifetimeSecondsMax }
     let text = IssuedToken.prefix + String(utf8: Base64.url.encode(Digest.secret(24)))
     // A person who finds a leaked token can compute its serial, and so revoke it.
     let serial = Hex.encode(Digest.sha256(Array(text.utf8)).prefix(8))
     let token = IssuedToken(
-      serial: serial, user: user, issuer: session.user, created: now, expires: now + lifetime)
+      serial: serial, user: user, issuer: session.identity.user, created: now, expires: now + lifetime)
     try change("issue token", of: "\(token.serial) for \(user)") { editor in
       guard editor.policy.role(named: user)?.canLogIn == true else {
         throw Problem(.notFound, "There is no role \(user) that can log in. Create it with `fscluster users create`.")

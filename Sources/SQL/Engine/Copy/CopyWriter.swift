@@ -13,18 +13,18 @@ struct CopyWriter {
   private let options: CopyOptions
   private let client: any SessionClient
   private let progress: CopyProgress
-  private let session: SessionState
+  private let context: any TypeContext
   private var line: [UInt8] = []
   private var sentBytes = 0
 
   /// A larger line is freed after it has been sent.
   private static var retainedBytesMax: Int { 1 << 20 }
 
-  init(_ options: CopyOptions, _ client: any SessionClient, _ progress: CopyProgress, _ session: SessionState) {
+  init(_ options: CopyOptions, _ client: any SessionClient, _ progress: CopyProgress, _ context: any TypeContext) {
     self.options = options
     self.client = client
     self.progress = progress
-    self.session = session
+    self.context = context
   }
 
   /// Returns the number of rows. `table` is nil for a query.
@@ -41,7 +41,7 @@ struct CopyWriter {
     var result = started
     var count = 0
     while let batch = try result.next(Batch.sizeMax) {
-      let rows = ResultRows(columns: columns, batch: batch, formats: isBinary ? .binary : .text, context: session)
+      let rows = ResultRows(columns: columns, batch: batch, formats: isBinary ? .binary : .text, context: context)
       for row in 0..<rows.count {
         if isBinary {
           line.appendBigEndian(Int16(columns.count))

@@ -40,13 +40,13 @@ struct PlanExplainer {
 
   static func explain(
     _ statement: StatementPlan, _ options: ExplainOptions, _ profile: Profile?, parameters: [Datum],
-    _ session: SessionState
+    _ context: StatementContext
   ) throws -> [String] {
     var explainer = PlanExplainer(
-      options: options, profile: profile, parameters: parameters, context: session.statement,
-      deparser: Deparser(columns: statement.columns, context: session.statement))
+      options: options, profile: profile, parameters: parameters, context: context,
+      deparser: Deparser(columns: statement.columns, context: context))
     explainer.deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
-    if statement.hidesRows, try !session.statement.isSuperuser() { explainer.onlyMeasuredNode = statement.plan.id }
+    if statement.hidesRows, try !context.isSuperuser() { explainer.onlyMeasuredNode = statement.plan.id }
     try explainer.add(statement.plan, indent: 0)
     for table in statement.sideEffects {
       try explainer.add(table.plan, titled: "CTE \(table.name)", id: table, indent: 2)

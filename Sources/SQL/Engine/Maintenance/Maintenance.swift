@@ -24,23 +24,26 @@ package final class Maintenance {
 
   /// Returns true if there is more to do later.
   package func run() -> Bool {
-    restingUntil = restingUntil.filter { $0.value > session.host.now }
-    for table in session.engine.staleStatistics.tables where restingUntil[table] == nil {
-      session.engine.staleStatistics.remove(table)
-      let start = session.host.now
+    restingUntil = restingUntil.filter { $0.value > session.node.host.now }
+    for table in session.node.engine.staleStatistics.tables where restingUntil[table] == nil {
+      session.node.engine.staleStatistics.remove(table)
+      let start = session.node.host.now
       try? analyze(table)
-      restingUntil[table] = session.host.now + max(Self.restTime, Nanoseconds(10 * (session.host.now - start).rawValue))
+      restingUntil[table] =
+        session.node.host.now + max(Self.restTime, Nanoseconds(10 * (session.node.host.now - start).rawValue))
     }
-    let isChained = (try? AuditLog(session).append()) != nil || session.isStandby
+    let isChained = (try? AuditLog(session).append()) != nil || session.node.isStandby
     let hasExpiredRecords = (try? AuditLog(session).prune()) ?? true
     let areSlotsSwept = (try? slots.sweep()) != nil
     return sweeper.sweep() || !areSlotsSwept || !isChained || hasExpiredRecords
-      || !session.engine.staleStatistics.tables.isEmpty
+      || !session.node.engine.staleStatistics.tables.isEmpty
   }
 
   /// A table of the row API is analyzed only in a cluster that has a catalog anyway.
   private func analyze(_ table: StaleStatistics.Table) throws {
-    guard CatalogTable(table.database, in: session.engine.directory) != nil else { return }
-    try session.inOwnTransaction(on: table.database) { try TableAnalyzer(session).analyze(table.oid, waits: false) }
+    guard CatalogTable(table.database, in: session.node.engine.directory) != nil else { return }
+    try session.inOwnTransaction(on: table.database) {
+      try TableAnalyzer(SchemaEditor(session)).analyze(table.oid, waits: false)
+    }
   }
 }

@@ -71,21 +71,21 @@ package final class StorageSweeper {
       garbage = exchange(&stillGarbage, with: [:])
       stalledBuilds = exchange(&stillBuilding, with: [:])
     }
-    let requested = session.engine.sweeps.take()
+    let requested = session.node.engine.sweeps.take()
     needsSurvey = needsSurvey || requested.needsSurvey
     for candidate in requested.candidates { updateWork(in: candidate.database) { $0.candidates.append(candidate.key) } }
     guard needsSurvey || !work.isEmpty else { return false }
     do {
-      retention = try session.readRetention()
-      let directory = session.engine.directory
-      oldestSnapshot = session.oldestSnapshot
+      retention = try session.node.readRetention()
+      let directory = session.node.engine.directory
+      oldestSnapshot = session.node.oldestSnapshot
       horizon = min(lastSurvey, oldestSnapshot ?? lastSurvey)
       guard !directory.isStandby, directory.table(named: StorageName.restoreMarker) == nil else {
         needsSurvey = true
         return false
       }
       if needsSurvey {
-        for database in try session.databases() { updateWork(in: database) { $0.needsSurvey = true } }
+        for database in try session.node.databases() { updateWork(in: database) { $0.needsSurvey = true } }
         needsSurvey = false
       }
     } catch { return true }
@@ -108,17 +108,17 @@ package final class StorageSweeper {
   /// Returns the candidates that the next sweep has to examine again.
   private func sweep(_ item: Work) throws -> [CatalogKey] {
     if item.needsSurvey { try pruneAdvisoryQueues(of: item.database) }
-    guard let table = CatalogTable(item.database, in: session.engine.directory),
+    guard let table = CatalogTable(item.database, in: session.node.engine.directory),
       let allocator = try state(of: .allocator, in: table).row
     else { return [] }
     let token = try Allocator(json: Array(KeyValueTable.value(in: allocator))).token
-    if item.needsSurvey { lastSurvey = try MovedRows(in: table).remove(before: horizon, session) }
+    if item.needsSurvey { lastSurvey = try MovedRows(in: table).remove(before: horizon, session.node) }
     let surveyed = try item.needsSurvey ? survey(table, token: token) : []
     var distinct: Set<CatalogKey> = []
     let keys = (item.candidates + surveyed).filter { distinct.insert($0).inserted }
     guard !keys.isEmpty else { return [] }
-    let (rows, now) = try session.autonomously { storage in
-      (try CatalogReader(table, in: storage, session).rows(keys), storage.beginTimestamp ?? .zero)
+    let (rows, now) = try session.node.autonomously { storage in
+      (try CatalogReader(table, in: storage, session.node).rows(keys), storage.beginTimestamp ?? .zero)
     }
     try removeFinishedSubscriptions(among: distinct, token: token, in: table)
     var remaining: [CatalogKey] = []
@@ -134,7 +134,7 @@ package final class StorageSweeper {
       case (.claim, let expiry?) where hasPassed(expiry):
         try delete([key], in: table)
         remaining.append(key)
-        session.host.requestSweep()
+        session.node.host.requestSweep()
       case (.droppedDatabase(let owner), _?):
         if try !removeStorage(ofDatabase: owner, in: table, now: now) { remaining.append(key) }
       case (.restore(let id), let record?):
@@ -151,7 +151,7 @@ package final class StorageSweeper {
   /// Returns all candidates of a database. It reads no descriptor of an existing object.
   private func survey(_ table: CatalogTable, token: String) throws -> [CatalogKey] {
     let stored = storedTables(token: token).compactMap { StorageName.parse($0.name)?.id }
-    return try session.autonomously { storage in
+    return try session.node.autonomously { storage in
       var candidates = stored.map(CatalogKey.claim)
       var inUse: Set<CatalogKey> = []
       for range in [table.builds, table.claims, table.counters, table.droppedDatabases, table.restores, table.retired] {
@@ -172,18 +172,18 @@ package final class StorageSweeper {
 
   /// Removes the advisory tickets that failed nodes have left, or that were copied from another cluster. They block nothing.
   private func pruneAdvisoryQueues(of database: DatabaseDescriptor) throws {
-    guard let table = CatalogTable(database, in: session.directory) else { return }
-    try session.autonomously { storage in
-      try storage.scan(table.advisoryQueues, .never) { try session.perform(.advisory(.prune($0))) }
+    guard let table = CatalogTable(database, in: session.node.directory) else { return }
+    try session.node.autonomously { storage in
+      try storage.scan(table.advisoryQueues, .never) { try session.node.perform(.advisory(.prune($0))) }
     }
   }
 
   private func storedTables(token: String, id: OID? = nil) -> [Table] {
-    session.engine.directory.tables(withPrefix: StorageName.start(token: token, id: id))
+    session.node.engine.directory.tables(withPrefix: StorageName.start(token: token, id: id))
   }
 
   /// Whether the value of a claim is a time in the past.
-  private func hasPassed(_ expiry: [UInt8]) -> Bool { Int64(String(utf8: expiry)) ?? .max < session.host.wallTime }
+  private func hasPassed(_ expiry: [UInt8]) -> Bool { Int64(String(utf8: expiry)) ?? .max < session.node.host.wallTime }
 
   // MARK: - Removal
 
@@ -216,10 +216,12 @@ package final class StorageSweeper {
   private func removeRetired(_ ids: [OID], token: String, in table: CatalogTable) throws -> [OID] {
     guard !ids.isEmpty else { return [] }
     // A descriptor that is read before the refresh belongs to a stored table that the directory has had.
-    let rows = try session.autonomously { try CatalogReader(table, in: $0, session).rows(ids.map(CatalogKey.retired)) }
+    let rows = try session.node.autonomously {
+      try CatalogReader(table, in: $0, session.node).rows(ids.map(CatalogKey.retired))
+    }
     let retired = zip(ids, rows).filter { $1 != nil }.map(\.0)
-    retention = try session.readRetention()
-    let directory = session.engine.directory
+    retention = try session.node.readRetention()
+    let directory = session.node.engine.directory
     let retained = Set(
       directory.retained.compactMap { StorageName.parse($0.name) }.filter { $0.token == token }.map(\.id))
     let unused = retired.filter { id in
@@ -233,7 +235,7 @@ package final class StorageSweeper {
   private func delete(_ keys: [CatalogKey], in table: CatalogTable) throws {
     for start in stride(from: 0, to: keys.count, by: Self.deletionsPerTransaction) {
       let part = keys[start...].prefix(Self.deletionsPerTransaction).map(table.key)
-      try session.autonomously { storage in
+      try session.node.autonomously { storage in
         _ = try storage.lock(part, SessionLock(.update))
         try storage.write(part.map { ($0, nil) })
       }
@@ -243,9 +245,9 @@ package final class StorageSweeper {
   /// Removes an index whose concurrent build has made no progress for a while, because its node has stopped. If the build is
   /// only slow, it fails.
   private func removeIfAbandoned(index oid: OID, progress: [UInt8], of database: DatabaseDescriptor) throws {
-    let since = stalledBuilds[oid].flatMap { $0.progress == progress ? $0.since : nil } ?? session.host.now
+    let since = stalledBuilds[oid].flatMap { $0.progress == progress ? $0.since : nil } ?? session.node.host.now
     stillBuilding[oid] = (progress, since)
-    guard session.host.now - since > Self.abandonedBuildTime else { return }
+    guard session.node.host.now - since > Self.abandonedBuildTime else { return }
     try ConcurrentIndexBuild(session, database: database).remove(oid, waits: false)
   }
 
@@ -278,15 +280,15 @@ package final class StorageSweeper {
       })
     else { return false }
     let chunks = TableLayout.chunkRange(of: table.id)
-    let page = try session.autonomously { try $0.execute([.scan(chunks, limit: 1, .never)])[0].page }
+    let page = try session.node.autonomously { try $0.execute([.scan(chunks, limit: 1, .never)])[0].page }
     return page.rest != nil || !page.rows.isEmpty
   }
 
   /// Drops garbage, unless a snapshot has just been pinned.
   private func drop(_ table: Table) throws {
-    retention = try session.readRetention()
+    retention = try session.node.readRetention()
     guard !isPinned(table) else { return }
-    try session.perform(.dropTable(table.name))
+    try session.node.perform(.dropTable(table.name))
     stillGarbage[table.name] = nil
   }
 
@@ -315,7 +317,7 @@ package final class StorageSweeper {
         if try retired.isReplaced ?? (state(of: .object(retired.table.oid), in: table).row != nil) { continue }
       }
       // If it fails, the next sweep tries again.
-      try session.perform(.perform(.subscription(.drop(name: subscription.name))))
+      try session.node.perform(.perform(.subscription(.drop(name: subscription.name))))
     }
   }
 
@@ -324,13 +326,13 @@ package final class StorageSweeper {
   }
 
   private func state(of key: CatalogKey, in table: CatalogTable) throws -> RowState {
-    try session.autonomously { try $0.inspect([table.key(key)], .snapshot)[0] }
+    try session.node.autonomously { try $0.inspect([table.key(key)], .snapshot)[0] }
   }
 
   /// Confirms that nobody has or can get a claim, and deletes the counter with that id.
   private func remove(_ id: OID, in table: CatalogTable) throws -> Bool {
     do {
-      return try session.autonomously { storage in
+      return try session.node.autonomously { storage in
         let rows = try storage.lock(
           [table.key(.claim(id)), table.key(.counter(id))], SessionLock(.update, waits: false))
         if rows[0] == nil, rows[1] != nil { try storage.write([(table.key(.counter(id)), nil)]) }

@@ -53,12 +53,12 @@ final class ChangeSender {
     self.session = session
     silenceMax = session.settings.current.senderTimeout.map { Nanoseconds($0.rawValue / 2) }
     memory = MemoryReservation(session.memory)
-    heardAt = session.host.now
+    heardAt = session.node.host.now
     keepaliveAt = heardAt
     polledAt = heardAt
   }
 
-  private var now: Instant { session.host.now }
+  private var now: Instant { session.node.host.now }
 
   func run() throws {
     defer { activity.state.withLock { $0.sender = SenderStatus() } }
@@ -93,7 +93,7 @@ final class ChangeSender {
     out.reserveCapacity(32)
     out.append(UInt8(ascii: type))
     for position in positions { out.appendBigEndian(position) }
-    out.appendBigEndian(session.host.wallTime - Microseconds.unixEpoch)
+    out.appendBigEndian(session.node.host.wallTime - Microseconds.unixEpoch)
     return out
   }
 
@@ -155,7 +155,7 @@ final class ChangeSender {
     status.applied = LogSequenceNumber(position: message.bigEndian(17, as: UInt64.self))
     // An acknowledgement of more than was sent would skip transactions.
     confirmed = max(confirmed, min(status.flushed, status.sent))
-    status.replyTime = session.host.wallTime
+    status.replyTime = session.node.host.wallTime
     if message[Self.statusUpdateBytes - 1] != 0 { owesReply = true }
   }
 }

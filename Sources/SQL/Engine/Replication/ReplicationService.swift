@@ -53,9 +53,9 @@ package final class ReplicationService {
       throw SQLError(
         .inFailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
     }
-    session.host.clearCancellation()
+    session.node.host.clearCancellation()
     // `statement_timeout` does not apply.
-    session.startStatementTimer()
+    session.node.startStatementTimer()
     session.timer.stop()
     let tag = try tracker.show(command: text) { try session.statements.run { try run(command) } }
     if blocks.status == .idle, !isExporting { try blocks.commit() }
@@ -69,17 +69,17 @@ package final class ReplicationService {
     switch command {
     case .identifySystem:
       let position = try slots.currentLSN()
-      let system = String(session.engine.monitor.node.systemIdentifier)
+      let system = String(session.node.engine.monitor.node.systemIdentifier)
       try reply([
         ("systemid", .text, system), ("timeline", .int4, "1"), ("xlogpos", .text, position.text),
-        ("dbname", .text, session.databaseName),
+        ("dbname", .text, session.identity.database.name),
       ])
       return "IDENTIFY_SYSTEM"
     case .createSlot(let name, let plugin, let isTemporary, let use):
       try prepareTransaction(for: use)
       let point = try slots.create(
         name, plugin: plugin, isTemporary: isTemporary, atTransactionSnapshot: use != .nothing)
-      let snapshot: String? = try use == .export ? ExportedSnapshot.export(session) : nil
+      let snapshot: String? = try use == .export ? ExportedSnapshot.export(session.openTransaction()) : nil
       isExporting = use == .export
       try reply([
         ("slot_name", .text, name), ("consistent_point", .text, point.text), ("snapshot_name", .text, snapshot),
@@ -93,7 +93,7 @@ package final class ReplicationService {
       try blocks.requireNoBlock("START_REPLICATION")
       let reader = try slots.open(name, from: position)
       defer { reader.close() }
-      let plugin = try PGOutput(options: options, session)
+      let plugin = try PGOutput(options: options, session.access, session.settings, session.statement)
       try ChangeSender(reader, plugin, to: client, activity: tracker.activity, session).run()
       // A subscriber waits for both tags.
       try client.complete(tag: CommandTag("COPY", count: 0))
@@ -108,7 +108,8 @@ package final class ReplicationService {
     case .export:
       try blocks.requireNoBlock("SNAPSHOT 'export'")
       blocks.rollBack()
-      session.currentTransaction = SQLTransaction(session, database: session.database, isolation: .repeatableRead)
+      session.currentTransaction = SQLTransaction(
+        session, database: session.identity.database, isolation: .repeatableRead)
     }
   }
 

@@ -12,7 +12,7 @@ package final class RestoreService {
 
   package init(engine: SQLEngine, host: any SessionHost, user: String, timeout: Nanoseconds) {
     session = SessionState(engine: engine, host: host, user: user, processID: 0)
-    session.startStatementTimer(timeout: timeout)
+    session.node.startStatementTimer(timeout: timeout)
     session.nested.host = NestedDispatcher(dispatcher: nil)
   }
 
@@ -26,18 +26,19 @@ package final class RestoreService {
   }
 
   private func run(_ call: RestoreCall) throws -> RestoreCall.Response {
-    try session.perform(.refreshDirectory)
+    try session.node.perform(.refreshDirectory)
     try session.access.require("must be superuser to restore a backup") { $0.isSuperuser }
     // A new database is listed in the catalog of the default one.
     let home =
-      call.target.schema == nil ? .standard : try session.catalogOfDatabases().database(named: call.target.database)
+      call.target.schema == nil
+      ? .standard : try session.node.catalogOfDatabases().database(named: call.target.database)
     guard let home else {
       if call.step == .end { return RestoreCall.Response() }
       throw SQLError(
         .invalidCatalogName, "database \"\(call.target.database)\" does not exist",
         hint: "Create it, or choose another one with --into-database.")
     }
-    session.database = home
+    session.identity.database = home
     if call.step != .end { try check(call) }
     return try ObjectRestore(session, id: call.id, in: home).run(call)
   }

@@ -28,18 +28,18 @@ final class BlindPut {
   private static let uncountedRowsMax = 16
 
   /// Returns nil if the table does not qualify, or if this lane cannot confirm its descriptor at once.
-  init?(_ table: RowTable, _ session: SessionState) throws {
+  init?(_ table: RowTable, _ transaction: SQLTransaction) throws {
     let descriptor = table.descriptor
     guard descriptor.indexes.isEmpty, descriptor.checks.isEmpty, descriptor.foreignKeys.isEmpty,
       descriptor.referencedBy.isEmpty, descriptor.partitionOf == nil,
       !descriptor.columns.contains(where: { $0.type.hasDomains }), descriptor.triggers.isEmpty,
       descriptor.generatedPositions.isEmpty, descriptor.hints?[.replicaIdentity] == nil,
       descriptor.publications.allSatisfy({ $0.isWholeTable }),
-      let catalog = session.directory.table(named: session.database.catalogName)
+      let catalog = transaction.node.directory.table(named: transaction.node.identity.database.catalogName)
     else { return nil }
-    let key = try session.transaction.catalogTable().key(.object(descriptor.oid))
-    guard let local = session.local, case .found(let row, let etag) = key.withBytes(local.committedRow),
-      [UInt8](copying: row) == session.transaction.stored.row(of: descriptor.oid)
+    let key = try transaction.catalogTable().key(.object(descriptor.oid))
+    guard let local = transaction.node.local, case .found(let row, let etag) = key.withBytes(local.committedRow),
+      [UInt8](copying: row) == transaction.stored.row(of: descriptor.oid)
     else { return nil }
     let columns = descriptor.columns
     storage = TableReference(try table.layout().stored)
@@ -69,10 +69,10 @@ final class BlindPut {
   }
 
   /// Counts a written row towards the next automatic ANALYZE.
-  func countRow(_ session: SessionState) {
+  func countRow(_ transaction: SQLTransaction) {
     uncountedRows += 1
     guard uncountedRows == Self.uncountedRowsMax else { return }
-    session.transaction.noteCommitted(rows: [(oid, uncountedRows)])
+    transaction.noteCommitted(rows: [(oid, uncountedRows)])
     uncountedRows = 0
   }
 

@@ -21,6 +21,7 @@ package final class DirectTableService {
   }
 
   private let session: SessionState
+  private let access: SessionAccess
   private let tables = RowTables()
   private let allowedUsers = UserCache<Bool>()
 
@@ -32,6 +33,7 @@ package final class DirectTableService {
 
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    access = session.access
     session.nested.host = NestedDispatcher(dispatcher: nil)
   }
 
@@ -47,17 +49,17 @@ package final class DirectTableService {
 
   /// `scope` must be in the default database. If it has no user, the call is the administrator's.
   package func serve(_ operation: Operation, in scope: TableScope, responseBytesMax: Int) -> Outcome {
-    session.loginUser = scope.user ?? Role.administratorName
+    session.identity.loginUser = scope.user ?? Role.administratorName
     // A table whose storage the node does not know yet needs a request. The calls behind this one must not wait long for it.
-    session.startStatementTimer(timeout: .milliseconds(100))
+    session.node.startStatementTimer(timeout: .milliseconds(100))
     defer {
       session.timer.stop()
-      if !session.notices.isEmpty { session.notices = [] }
+      if !session.notices.pending.isEmpty { session.notices.pending = [] }
     }
     session.charge(work: Self.callWork + operation.byteCount / Self.bytesPerWork)
     do {
       // A value such as 'now' depends on the time of the transaction.
-      if case .put = operation { session.end(session.transaction) }
+      if case .put = operation { session.end(session.openTransaction()) }
       guard let table = try table(for: operation, in: scope) else { return .declined }
       let bytesMax = min(responseBytesMax, Self.bytesMax)
       switch operation {
@@ -77,24 +79,26 @@ package final class DirectTableService {
 
   /// Returns the table if its definition is current, and the user may run the operation without an audit record.
   private func table(for operation: Operation, in scope: TableScope) throws -> RowTable? {
-    let transaction = session.transaction
+    let transaction = session.openTransaction()
     try transaction.beginStatement(isCounted: false)
-    guard session.directory.generation > 0, let policy = session.access.leasedPolicy(), mayConnect(policy) else {
+    guard session.node.directory.generation > 0, let policy = access.leasedPolicy(), mayConnect(policy) else {
       return nil
     }
     var entry: RowTables.Entry?
     let isAllowed = operation.allSatisfyTables { name, needed in
-      entry = tables.find(name, in: scope.schema ?? SchemaDescriptor.standard.name, session)
-      return entry?.unauditedPrivileges(of: session, in: policy).isSuperset(of: needed) ?? false
+      entry = tables.find(name, in: scope.schema ?? SchemaDescriptor.standard.name, transaction)
+      return entry?.unauditedPrivileges(of: access, session.statements, in: policy).isSuperset(of: needed)
+        ?? false
     }
     guard isAllowed, let entry, entry.isSelfContained, try transaction.isCatalogKnownToBeLatest() else { return nil }
-    return try entry.table(for: session)
+    return try entry.table(for: session.statements)
   }
 
   private func mayConnect(_ policy: AccessPolicy) -> Bool {
-    if let known = allowedUsers.value(for: session.loginUser, in: policy) { return known }
-    let isAllowed = session.access.unauditedPrivileges(on: Securable(session.database), in: policy).contains(.connect)
-    allowedUsers.set(isAllowed, for: session.loginUser, in: policy)
+    if let known = allowedUsers.value(for: session.identity.loginUser, in: policy) { return known }
+    let isAllowed = access.unauditedPrivileges(on: Securable(session.identity.database), in: policy).contains(
+      .connect)
+    allowedUsers.set(isAllowed, for: session.identity.loginUser, in: policy)
     return isAllowed
   }
 
@@ -105,7 +109,7 @@ package final class DirectTableService {
     for operation: Operation
   ) throws -> Outcome {
     let layout = try table.layout()
-    guard let key = layout.uniqueKey(values), let local = session.local else { return .declined }
+    guard let key = layout.uniqueKey(values), let local = session.node.local else { return .declined }
     switch key.withBytes(local.committedRow) {
     case .declined: return .declined
     case .missing: return .replied(Reply(Problem(RowReads.rowNotFound, of: operation)))
@@ -124,10 +128,12 @@ package final class DirectTableService {
   private func rewrite(put body: [UInt8], at path: [UInt8], _ condition: Condition, in table: RowTable) throws
     -> Outcome
   {
-    guard let put = try table.blindPut ?? BlindPut(table, session) else { return .declined }
+    guard let put = try table.blindPut ?? BlindPut(table, session.transaction) else { return .declined }
     table.blindPut = put
     let layout = try table.layout()
-    guard session.local?.leadsWithoutLocks(layout.stored.id, and: put.descriptorKey) == true else { return .declined }
+    guard session.node.local?.leadsWithoutLocks(layout.stored.id, and: put.descriptorKey) == true else {
+      return .declined
+    }
     let values = try table.key(path: path)
     var assignments = try table.assignments(json: body[...])
     try table.merge(key: values, into: &assignments, isPut: true)
@@ -138,7 +144,7 @@ package final class DirectTableService {
       let guarded = self.condition(condition, forReplacing: key, in: layout)
     else { return .declined }
     let batch = put.batch(key: key, row: stored, guarded)
-    put.countRow(session)
+    put.countRow(session.transaction)
     return .rewritten(batch)
   }
 
@@ -148,7 +154,7 @@ package final class DirectTableService {
     case .none: return .ifInline
     case .ifNoneMatch, .ifInline: return wanted
     case .ifMatch(let etag):
-      guard let local = session.local, case .found(let row, etag) = key.withBytes(local.committedRow) else {
+      guard let local = session.node.local, case .found(let row, etag) = key.withBytes(local.committedRow) else {
         return nil
       }
       return layout.hasPointers(row) ? nil : wanted

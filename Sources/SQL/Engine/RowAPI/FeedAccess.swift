@@ -12,7 +12,7 @@ import FSTables
 struct FeedAccess {
   private let call: RowCall
   private let sources: FeedSources
-  private var access: SessionAccess { call.session.access }
+  private var access: SessionAccess { call.access }
 
   init(_ call: RowCall, _ sources: FeedSources) {
     self.call = call
@@ -43,7 +43,7 @@ struct FeedAccess {
     guard try !readsAllRows() else { return try check(byName, isAudited: isAudited) }
     // The list is read first. If the table is current afterwards, that list was not a successor's.
     let unmet = try access.unmet(byName)
-    let retention = try call.session.readRetention()
+    let retention = try call.node.readRetention()
     if retention.isCurrent(table.id), unmet == nil { return try check(byName, isAudited: isAudited) }
     if let converted = try requirements(ofConversionOf: retention.lineage(of: table.id)) {
       return try check(converted, isAudited: isAudited)

@@ -10,7 +10,6 @@ struct FeedOpener {
   private let call: RowCall
   private let sources: FeedSources
   private let access: FeedAccess
-  private var session: SessionState { call.session }
 
   init(_ call: RowCall) {
     self.call = call
@@ -19,7 +18,7 @@ struct FeedOpener {
   }
 
   func subscribe(_ name: String, to table: String?, owner: String) throws -> Reply {
-    try session.access.require(.changes, to: "read changes")
+    try call.access.require(.changes, to: "read changes")
     let stored = try table.map { try storedTable(of: $0, after: nil) }
     try access.authorize(stored)
     return try call.passToNode(.feed(.subscribe(name: name, table: stored?.name, owner: owner)))
@@ -27,7 +26,7 @@ struct FeedOpener {
 
   /// Returns the node's first page, which has yet to be checked and translated.
   func open(_ requested: FeedOptions) throws -> Reply {
-    try session.access.require(.changes, to: "read changes")
+    try call.access.require(.changes, to: "read changes")
     var options = requested
     if let name = options.subscription {
       try prepareSubscription(name, forSnapshot: options.startsWithSnapshot)
@@ -46,7 +45,7 @@ struct FeedOpener {
   /// Returns the native table in which a feed resumes, if any. It may have been dropped or converted since the cursor.
   private func nativeTable(_ name: String, after cursor: Timestamp?) throws -> Table? {
     guard call.hasNativeTables, let cursor, !StorageName.isStored(name),
-      let (table, createdAt) = try session.readRetention().firstTable(named: name, after: cursor)
+      let (table, createdAt) = try call.node.readRetention().firstTable(named: name, after: cursor)
     else { return nil }
     guard createdAt > cursor else { return table }
     // A table of SQL may have had the name before.
@@ -56,7 +55,7 @@ struct FeedOpener {
   /// Returns the stored table in which a feed of this table starts. Throws `table-not-found` or `cursor-too-old`.
   private func storedTable(of name: String, after cursor: Timestamp?) throws -> Table {
     try cursor.map(checkSameDatabase)
-    let horizon = try session.readRetention().changeHorizon
+    let horizon = try call.node.readRetention().changeHorizon
     let storage = try call.transaction { transaction in
       let retired = try cursor.flatMap { try firstRetired(name, after: $0, transaction) }
       guard let table = retired?.table ?? call.find(name) else {
@@ -73,8 +72,8 @@ struct FeedOpener {
       }
       return table.storage
     }
-    try session.perform(.refreshDirectory)
-    let directory = session.engine.directory
+    try call.node.perform(.refreshDirectory)
+    let directory = call.node.engine.directory
     if let table = directory.table(named: storage) { return table }
     guard storage != name else {
       throw Rejection(.tableNotFound, "There is no table \(name). GET /v1/tables lists the tables.", table: name)
@@ -88,10 +87,10 @@ struct FeedOpener {
   /// Throws `cursor-too-old` if a database with the name of the call's one was dropped after a cursor. The present database
   /// does not know of that one's tables, so the feed would skip their last changes and their drop.
   private func checkSameDatabase(since cursor: Timestamp) throws {
-    guard call.database != .standard, let catalog = CatalogTable(.standard, in: session.engine.directory) else {
+    guard call.database != .standard, let catalog = CatalogTable(.standard, in: call.node.engine.directory) else {
       return
     }
-    try session.autonomously { storage in
+    try call.node.autonomously { storage in
       try storage.scan(catalog.droppedDatabases, .never) { rows in
         let namesakes = try rows.filter { row in
           // Release 1.0 did not record the name.
@@ -111,7 +110,7 @@ struct FeedOpener {
   private func firstRetired(_ name: String, after cursor: Timestamp, _ transaction: SQLTransaction) throws
     -> RetiredTable?
   {
-    guard let catalog = CatalogTable(call.database, in: session.engine.directory) else { return nil }
+    guard let catalog = CatalogTable(call.database, in: call.node.engine.directory) else { return nil }
     let renamings = [name, ""].map { catalog.key(.renamed(schema: call.schemaName, table: $0)) }
     guard try transaction.storage.inspect(renamings, .snapshot).allSatisfy({ $0.version ?? .zero <= cursor }) else {
       throw Problem.cursorTooOld(because: "a table was renamed to or from \(name)")
@@ -142,14 +141,14 @@ struct FeedOpener {
   /// Checks the privileges for a subscription's table. Before a snapshot, it moves a subscription whose stored table is no
   /// longer in use to the one that has taken its place.
   private func prepareSubscription(_ name: String, forSnapshot: Bool) throws {
-    let retention = try session.readRetention()
+    let retention = try call.node.readRetention()
     guard let subscription = retention.subscriptions.first(where: { Name($0.name) == Name(name) && !$0.isTemporary })
     else { throw Problem.subscriptionNotFound(name) }
     guard let id = subscription.table else { return try access.authorize(nil) }
-    let stored = try FeedOpener.storedTable(id, session)
+    let stored = try FeedOpener.storedTable(id, call.node)
     guard forSnapshot, let successor = try successor(of: stored, retention) else { return try access.authorize(stored) }
     try access.authorize(successor)
-    try session.access.require("must be owner of subscription \(name) to start it again") {
+    try call.access.require("must be owner of subscription \(name) to start it again") {
       Name($0.name) == Name(subscription.owner) || $0.has(.administration)
     }
     if let problem = try call.passToNode(.feed(.resubscribe(name: name, table: successor.name))).problem {
@@ -168,15 +167,15 @@ struct FeedOpener {
       guard !retention.isCurrent(stored.id) else { return nil }
       table = try sources.reading(.standard) { $0.catalog.table(stored.name, in: SchemaDescriptor.standard.name) }
     }
-    try session.perform(.refreshDirectory)
-    guard let successor = table.flatMap({ session.engine.directory.table(named: $0.storage) }) else {
+    try call.node.perform(.refreshDirectory)
+    guard let successor = table.flatMap({ call.node.engine.directory.table(named: $0.storage) }) else {
       throw Problem(.tableNotFound, "The subscription's table was dropped. Drop the subscription too.")
     }
     return successor
   }
 
   private func successor(of source: FeedSource) throws -> TableDescriptor? {
-    guard let database = try session.catalogOfDatabases().database(named: source.database.name) else { return nil }
+    guard let database = try call.node.catalogOfDatabases().database(named: source.database.name) else { return nil }
     let old = source.table.descriptor
     return try sources.reading(database) { transaction in
       let same = database == source.database ? transaction.catalog.table(old.oid) : nil
@@ -196,13 +195,13 @@ extension CatalogSnapshot {
 
 extension FeedOpener {
   /// Returns the stored table of a feed, which may have been dropped. Throws `cursor-too-old` once it has been removed.
-  static func storedTable(_ id: TableID, _ session: SessionState) throws -> Table {
+  static func storedTable(_ id: TableID, _ node: NodeClient) throws -> Table {
     func find() -> Table? {
-      let directory = session.engine.directory
+      let directory = node.engine.directory
       return directory.table(id) ?? directory.retained.first { $0.id == id }
     }
     if let table = find() { return table }
-    try session.perform(.refreshDirectory)
+    try node.perform(.refreshDirectory)
     guard let table = find() else { throw Problem.droppedChangesAreGone }
     return table
   }

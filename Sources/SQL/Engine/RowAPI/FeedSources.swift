@@ -85,17 +85,17 @@ final class FeedSources {
 
   private func findDatabase(_ token: String) throws -> Database {
     if existing == nil {
-      try session.perform(.refreshDirectory)
-      existing = try session.databases()
+      try session.node.perform(.refreshDirectory)
+      existing = try session.node.databases()
     }
     if let database = existing?.first(where: { $0.token == token }) { return .existing(database) }
     // The token of the default database is not in its descriptor.
-    guard let catalog = CatalogTable(.standard, in: session.engine.directory) else { return .existing(.standard) }
-    let state = try session.autonomously { try $0.inspect([catalog.key(.droppedDatabase(token))], .snapshot)[0] }
+    guard let catalog = CatalogTable(.standard, in: session.node.engine.directory) else { return .existing(.standard) }
+    let state = try session.node.autonomously { try $0.inspect([catalog.key(.droppedDatabase(token))], .snapshot)[0] }
     guard let row = state.row, let droppedAt = state.version else { return .existing(.standard) }
     let json = Array(KeyValueTable.value(in: row))
     let database = try json.isEmpty ? nil : DatabaseDescriptor(json: json)
-    guard let database, CatalogTable(database, in: session.engine.directory) != nil else {
+    guard let database, CatalogTable(database, in: session.node.engine.directory) != nil else {
       return .removed(name: database?.name, at: droppedAt)
     }
     return .dropped(database, at: droppedAt)
@@ -115,7 +115,8 @@ final class FeedSources {
       guard !table.columns.isEmpty else { return nil }
       let claim = try transaction.catalogTable().key(.claim(id))
       return FeedSource(
-        table: try RowTable(table, session), database: database, schemaName: catalog.schema(table.schema)?.name ?? "",
+        table: try RowTable(table, session.statement), database: database,
+        schemaName: catalog.schema(table.schema)?.name ?? "",
         requirements: call.requirements(.select, on: table), end: owner.droppedAt.map { .dropped(at: $0) },
         restoredAt: try StorageName.isRestored(storage)
           ? transaction.storage.inspect([claim], .snapshot)[0].version : nil)
@@ -133,7 +134,7 @@ final class FeedSources {
     // The table may have got another owner or schema since.
     let current = transaction.catalog.table(table.oid)
     return FeedSource(
-      table: try RowTable(table, session), database: transaction.database, schemaName: retired.schemaName,
+      table: try RowTable(table, session.statement), database: transaction.database, schemaName: retired.schemaName,
       requirements: call.requirements(.select, on: current ?? table),
       end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
       restoredAt: StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil)

@@ -16,7 +16,6 @@ import FSTables
 /// of the stored table, so a feed's end is derived from SQL's catalog here.
 final class FeedTranslator {
   private let call: RowCall
-  private var session: SessionState { call.session }
   /// Not used before the page has been read.
   private let sources: FeedSources
   private let values: FeedValues
@@ -29,7 +28,7 @@ final class FeedTranslator {
   init(_ call: RowCall) {
     self.call = call
     sources = FeedSources(call)
-    values = FeedValues(call.session)
+    values = FeedValues(call.node, call.statement)
   }
 
   func run(_ feed: FeedCall) throws -> Reply {
@@ -41,7 +40,7 @@ final class FeedTranslator {
       case .resubscribe, .listSubscriptions: preconditionFailure("the node serves these calls itself")
       }
     if case .open = feed, let table = reply.page?.cursor.table {
-      try checkNotReplaced(FeedOpener.storedTable(table, session))
+      try checkNotReplaced(FeedOpener.storedTable(table, call.node))
     }
     guard let stored = reply.page else { return reply }
     let cursor = FeedCursor(skippingChunksAfter: stored)
@@ -62,12 +61,12 @@ final class FeedTranslator {
   }
 
   private func translate(_ page: FeedPage) throws -> FeedPage {
-    let followed = try page.cursor.table.map { try FeedOpener.storedTable($0, session) }
+    let followed = try page.cursor.table.map { try FeedOpener.storedTable($0, call.node) }
     var seen: Set<TableID> = []
     let tables = page.events.compactMap(\.tableWithRow).filter { seen.insert($0.id).inserted }
     // The page may have changes that are later than a revocation, so it is checked once it has been read.
     let access = FeedAccess(call, sources)
-    if !session.access.isAdministrator { try access.authorize(followed) }
+    if !call.access.isAdministrator { try access.authorize(followed) }
     for table in tables { try access.authorize(table, isAudited: true) }
     var events: [FeedEvent] = []
     var rest = page.events[...]
@@ -82,8 +81,8 @@ final class FeedTranslator {
     // A consumer that resumes by name at the drop gets all changes of the next table with that name.
     let end = page.cursor.subscription == nil ? drop.mark : checkpoint
     if page.cursor.subscription != nil {
-      session.engine.sweeps.requestSurvey()
-      session.host.requestSweep()
+      call.node.engine.sweeps.requestSurvey()
+      call.node.host.requestSweep()
     }
     return FeedPage(events.dropLast() + [.sql(drop), .checkpoint(end)], cursor: page.cursor, isLast: true)
   }
@@ -105,7 +104,7 @@ final class FeedTranslator {
   private func checkSkipped(_ tables: [Table]) throws {
     let skipped = try tables.filter { try StorageName.parse($0.name)?.id != nil && sources.source($0.name) == nil }
     guard !skipped.isEmpty else { return }
-    let retention = try session.readRetention()
+    let retention = try call.node.readRetention()
     guard skipped.allSatisfy({ retention.name(of: $0.id) != nil }) else { throw Problem.droppedChangesAreGone }
   }
 
@@ -199,7 +198,7 @@ final class FeedTranslator {
     }
     guard versions.contains(where: { $0 != nil }) else { return [] }
     return try sources.reading(database) { transaction in
-      let view = SystemView(session: session, names: session.cachedNames)
+      let view = call.view
       let described = versions.map { version in
         version.map { stored -> (table: TableDescriptor, scope: TableScope, json: [UInt8]) in
           let table = stored.resolvingTypes(transaction.stored.userType)

@@ -9,9 +9,9 @@ extension RowCall {
   /// `table-not-found` for a table that SQL does not show.
   func authorizeRows() throws {
     // The call may have waited for longer than the policy's lease.
-    policy = try session.access.policy()
+    policy = try access.policy()
     if restrictions != nil { restrictions = nil }
-    guard !isAllowedWithoutAudit(), !session.access.isAdministrator || policy.isAuditing else { return }
+    guard !isAllowedWithoutAudit(), !access.isAdministrator || policy.isAuditing else { return }
     var needed: [(table: Name, privileges: Privileges)] = []
     let isWellFormed = request.operation.allSatisfyTables { table, privileges in
       let all = withLock(privileges)
@@ -22,19 +22,20 @@ extension RowCall {
     var required = try needed.flatMap { name, privileges in
       try requirements(privileges, on: find(name.text) ?? table(name.text).descriptor)
     }
-    if try session.access.unmet(required) != nil {
+    if try access.unmet(required) != nil {
       // The columns and the rows are checked once the call has been parsed.
-      restrictions = RowRestrictions(session)
+      restrictions = RowRestrictions(access, session.statement)
       required = required.map { Requirement(object: $0.object, privileges: $0.privileges, columns: UsedColumns()) }
     }
-    try session.access.authorize(required)
+    try access.authorize(required)
   }
 
   /// Returns whether the user has the privileges for the call's rows, and no access is audited. It has no effect that a client
   /// could notice, so the transaction's catalog may be out of date.
   func isAllowedWithoutAudit() -> Bool {
     request.operation.allSatisfyTables { name, privileges in
-      entry(name)?.unauditedPrivileges(of: session, in: policy).isSuperset(of: withLock(privileges)) ?? false
+      entry(name)?.unauditedPrivileges(of: access, session.statements, in: policy).isSuperset(
+        of: withLock(privileges)) ?? false
     }
   }
 
@@ -44,7 +45,7 @@ extension RowCall {
 
   /// Returns what a user needs in order to access all rows and columns of a table.
   func requirements(_ privileges: Privileges, on table: TableDescriptor) -> [Requirement] {
-    var own = Requirement(object: session.securable(.table(table)), privileges: privileges)
+    var own = Requirement(object: access.securable(.table(table)), privileges: privileges)
     own.unfilteredTable = table
     return session.cachedNames.usage(ofSchemaOf: .table(table), in: session.transaction.database) + [own]
   }

@@ -3,6 +3,7 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
+import FSSQLSystemCatalog
 import FSSchema
 import FSTables
 
@@ -13,6 +14,7 @@ struct NoSQLTable: Error {}
 final class RowCall {
   let request: SQLTableRequest
   let session: SessionState
+  let access: SessionAccess
   private let tables: RowTables
   let database: DatabaseDescriptor
   /// The access policy when the call began, or when its rows were last authorized.
@@ -25,20 +27,21 @@ final class RowCall {
     self.request = request
     self.session = session
     self.tables = tables
+    access = session.access
     database = try Self.database(named: request.scope.database, session)
-    policy = try session.access.policy()
+    policy = try access.policy()
   }
 
   private static func database(named name: String?, _ session: SessionState) throws -> DatabaseDescriptor {
     guard let name, name != DatabaseDescriptor.standard.name else { return .standard }
     func find(in catalog: StoredCatalog) -> DatabaseDescriptor? {
-      catalog.database(named: name).flatMap { CatalogTable($0, in: session.directory) == nil ? nil : $0 }
+      catalog.database(named: name).flatMap { CatalogTable($0, in: session.node.directory) == nil ? nil : $0 }
     }
-    var found = find(in: session.engine.catalog(of: .standard))
+    var found = find(in: session.node.engine.catalog(of: .standard))
     // The storage of a dropped database can be kept for hours, so its existence does not show that the list is current.
-    if try found.map(session.isDropped) ?? true {
-      try session.perform(.refreshDirectory)
-      found = find(in: try session.catalogOfDatabases())
+    if try found.map(session.node.isDropped) ?? true {
+      try session.node.perform(.refreshDirectory)
+      found = find(in: try session.node.catalogOfDatabases())
     }
     guard let found else { throw Problem(.notFound, "There is no database \(name). Create it with CREATE DATABASE.") }
     return found
@@ -47,9 +50,14 @@ final class RowCall {
   var schemaName: String { request.scope.schema ?? SchemaDescriptor.standard.name }
   /// Whether the scope has the tables that were created through the row API.
   var hasNativeTables: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
+  var node: NodeClient { session.node }
+  var statement: StatementContext { session.statement }
+  /// It exists within `transaction` and `withCachedCatalog`.
+  var currentTransaction: SQLTransaction { session.transaction }
+  var view: SystemView { SystemView(session: session, names: session.cachedNames) }
   var catalog: CatalogSnapshot { session.transaction.catalog }
 
-  func passToNode(_ operation: Operation) throws -> Reply { try session.passToNode(operation) }
+  func passToNode(_ operation: Operation) throws -> Reply { try session.node.passToNode(operation) }
 
   /// Runs `body` in a transaction at read committed whose catalog may be out of date.
   func withCachedCatalog<Result>(_ body: (SQLTransaction) throws -> Result) rethrows -> Result {
@@ -66,7 +74,7 @@ final class RowCall {
     _ isolation: Isolation = .readCommitted, at snapshot: Timestamp? = nil, readsOnlyLockedRows: Bool = false,
     _ body: (SQLTransaction) throws -> Result
   ) throws -> Result {
-    let start = session.host.now
+    let start = session.node.host.now
     let outer = request.transaction
     var isDirectoryCurrent = false
     while true {
@@ -87,11 +95,11 @@ final class RowCall {
         return try body(transaction)
       } catch let error as Rejection where error.code == .tableNotFound && !isDirectoryCurrent {
         // This node may not know a new table yet.
-        try session.perform(.refreshDirectory)
+        try session.node.perform(.refreshDirectory)
         isDirectoryCurrent = true
       } catch let error where outer == nil && error.allowsRetry {
-        guard try session.pauseBeforeRetry(since: start) else { throw error }
-        try session.perform(.refreshDirectory)
+        guard try session.node.pauseBeforeRetry(since: start) else { throw error }
+        try session.node.perform(.refreshDirectory)
       }
     }
   }
@@ -106,7 +114,7 @@ final class RowCall {
     return transaction
   }
 
-  func entry(_ name: String) -> RowTables.Entry? { tables.find(name, in: schemaName, session) }
+  func entry(_ name: String) -> RowTables.Entry? { tables.find(name, in: schemaName, session.transaction) }
   func find(_ name: String) -> TableDescriptor? { entry(name)?.descriptor }
 
   /// Throws `table-not-found`.
@@ -118,7 +126,7 @@ final class RowCall {
         table: name)
     }
     if request.transaction != nil { try session.transaction.definitionReads?.validateAtCommit(entry.descriptor) }
-    return try entry.table(for: session)
+    return try entry.table(for: session.statements)
   }
 
   /// Throws `conflict` if the request was encoded for other columns.

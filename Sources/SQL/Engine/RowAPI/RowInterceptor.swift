@@ -17,8 +17,8 @@ final class RowInterceptor {
   private let context: ExecutionContext
 
   /// Returns nil if the table has neither triggers nor generated columns.
-  init?(_ rules: TableRules, _ writer: TableWriter, _ context: ExecutionContext, _ session: SessionState) throws {
-    let binder = Binder(session.statement, names: session.cachedNames)
+  init?(_ rules: TableRules, _ writer: TableWriter, _ context: ExecutionContext, _ statement: StatementContext) throws {
+    let binder = Binder(statement, names: statement.cachedNames)
     let bound = try binder.triggers(of: rules.table, for: [.insert, .update, .delete])
     guard bound != nil || !rules.generated.isEmpty else { return nil }
     table = rules.table

@@ -29,7 +29,7 @@ struct RowReads {
   }
 
   private let call: RowCall
-  private var transaction: SQLTransaction { call.session.transaction }
+  private var transaction: SQLTransaction { call.currentTransaction }
   private var bytesMax: Int { call.request.responseBytesMax }
   private var source: LargeValueReader.Source { call.request.transaction?.lock == nil ? .snapshot : .lockedRow }
 
@@ -294,7 +294,7 @@ struct RowReads {
     let index = try scan.index.flatMap { try secondaryIndex($0, of: table.descriptor) }
     let layout = try transaction.layout(of: table.descriptor, index: index)
     let types = try index.map {
-      try call.session.statement.definitionPrinter.keys(
+      try call.statement.definitionPrinter.keys(
         of: $0, in: table.descriptor, isPretty: false
       ).map(\.type)
     }
@@ -309,7 +309,7 @@ struct RowReads {
     } else if !range.isEmpty {
       (entries, rest) = try transaction.storage.execute([.scan(range, limit: limit, .ifSerializable)])[0].page
     }
-    call.session.charge(work: 4 * entries.count)
+    call.node.charge(work: 4 * entries.count)
     let keys = try entries.map { index == nil ? $0.key : try primary.rowKey(in: $0.row) }
     var reply = Reply(outcome: .result)
     var rows = ArraySlice<[UInt8]?>()

@@ -26,14 +26,18 @@ final class RowRestrictions {
     let events: [PolicyEvent]
   }
 
-  private let session: SessionState
+  private let access: SessionAccess
+  private let statement: StatementContext
   /// Nil if the user is exempt. Never iterated.
   private var tests: [Purpose: Test?] = [:]
 
   /// The work of testing one row (`WorkCounter`).
   private static let rowWork = 64
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ access: SessionAccess, _ statement: StatementContext) {
+    self.access = access
+    self.statement = statement
+  }
 
   /// Throws 42501 unless the user has SELECT, INSERT or UPDATE on the columns at these positions.
   func require(_ privilege: Privileges, at positions: [Int], of table: TableDescriptor) throws {
@@ -42,9 +46,9 @@ final class RowRestrictions {
     used.selected = ids
     used.inserted = ids
     used.updated = ids
-    let requirement = Requirement(object: session.securable(.table(table)), privileges: privilege, columns: used)
+    let requirement = Requirement(object: access.securable(.table(table)), privileges: privilege, columns: used)
     // The access has already been audited.
-    if try session.access.unmet([requirement]) != nil { try session.access.authorize([requirement]) }
+    if try access.unmet([requirement]) != nil { try access.authorize([requirement]) }
   }
 
   /// Returns the violation if the policies for SELECT or for `event` hide a stored row.
@@ -56,7 +60,7 @@ final class RowRestrictions {
     let reader = LargeValueReader()
     defer { reader.release() }
     return try run(
-      test, reader.decode(key: row.key, row: row.row, with: test.decoder, in: layout, from: source, session.statement))
+      test, reader.decode(key: row.key, row: row.row, with: test.decoder, in: layout, from: source, statement))
   }
 
   /// Throws 42501 unless the policies allow the new row of a change, which must have all its large values.
@@ -72,9 +76,9 @@ final class RowRestrictions {
   }
 
   private func run(_ test: Test, _ values: [Datum]) throws -> SQLError? {
-    session.charge(work: Self.rowWork)
-    try session.statement.checkInterruptOccasionally()
-    guard let result = try Execution(test.plan, parameters: values, session.statement).next(1)?.vectors[0][0] else {
+    statement.charge(work: Self.rowWork)
+    try statement.checkInterruptOccasionally()
+    guard let result = try Execution(test.plan, parameters: values, statement).next(1)?.vectors[0][0] else {
       preconditionFailure("the test of a row has one result")
     }
     return result.isNull ? nil : test.checks[Int(result.int)].violation
@@ -87,12 +91,12 @@ final class RowRestrictions {
     let purpose = Purpose(table: table.oid, subject: subject, events: events)
     if let known = tests[purpose] { return known }
     var test: Test?
-    let binder = Binder(session.statement, names: session.cachedNames)
+    let binder = Binder(statement, names: statement.cachedNames)
     if let (bound, checks, positions) = try PolicyBinder.test(subject, for: events, of: table, binder) {
-      let plan = try Optimizer.optimize(bound, session.statement)
-      try session.access.authorize(plan.requirements)
+      let plan = try Optimizer.optimize(bound, statement)
+      try access.authorize(plan.requirements)
       test = Test(
-        plan: try CompiledPlan(plan, session.statement), checks: checks,
+        plan: try CompiledPlan(plan, statement), checks: checks,
         decoder: TupleDecoder(table, positions: positions))
     }
     tests[purpose] = .some(test)

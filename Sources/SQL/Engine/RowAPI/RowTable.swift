@@ -38,16 +38,16 @@ final class RowTable {
   private let columns: [Column]
   private var knownLayout: TableLayout?
   private var knownWriter: RowTableWriter?
-  private unowned let session: SessionState
+  private let statement: StatementContext
 
   /// The space that is reserved for a column's name and value in JSON, beyond the value's stored size.
   private static let memberBytes = 32
 
-  init(_ descriptor: TableDescriptor, _ session: SessionState) throws {
+  init(_ descriptor: TableDescriptor, _ statement: StatementContext) throws {
     let facade =
       try descriptor.native ?? Table(TableDescription.parse(response: TableDefinitions.describe(descriptor, nil)))
     self.descriptor = descriptor
-    self.session = session
+    self.statement = statement
     self.facade = facade
     isNative = descriptor.native != nil
     allPositions = Array(descriptor.columns.indices)
@@ -65,7 +65,7 @@ final class RowTable {
   func layout() throws -> TableLayout {
     if let knownLayout { return knownLayout }
     try descriptor.checkHasOwnRows()
-    let layout = try session.transaction.layout(of: descriptor)
+    let layout = try statement.layout(of: descriptor, index: nil)
     knownLayout = layout
     return layout
   }
@@ -73,7 +73,7 @@ final class RowTable {
   /// Returns the writer, which is compiled once. The table's descriptor must be locked.
   func writer() throws -> RowTableWriter {
     if let knownWriter { return knownWriter }
-    let writer = try RowTableWriter(descriptor, session)
+    let writer = try RowTableWriter(descriptor, statement)
     knownWriter = writer
     return writer
   }
@@ -221,7 +221,7 @@ final class RowTable {
 
   /// Makes a value fit the length, the precision or the domains of a column, as an assignment does.
   private func fitted(_ value: Datum, for position: Int) throws -> Datum {
-    if columns[position].type.hasDomains { return try session.statement.conform(value, to: columns[position].type) }
+    if columns[position].type.hasDomains { return try statement.conform(value, to: columns[position].type) }
     let modifier = columns[position].modifier
     guard modifier >= 0, !value.isNull else { return value }
     return try TypeModifier.apply(modifier, to: value, of: columns[position].type, isExplicit: false)
@@ -240,11 +240,12 @@ final class RowTable {
     switch value {
     case .text(let text) where isNative && type == .text: return .bytes(text)
     case .text(let text):
-      return try TextFormat.parse(text.validatedText(), as: type, session)
+      return try TextFormat.parse(text.validatedText(), as: type, statement)
     case .json(let json):
-      return try UntypedParameter.json(json).text(as: type).map { try TextFormat.parse($0, as: type, session) } ?? .null
-    case .int64: return try Cast.convert(Datum(value), from: .int8, to: type, session)
-    case .float64: return try Cast.convert(Datum(value), from: .float8, to: type, session)
+      return try UntypedParameter.json(json).text(as: type).map { try TextFormat.parse($0, as: type, statement) }
+        ?? .null
+    case .int64: return try Cast.convert(Datum(value), from: .int8, to: type, statement)
+    case .float64: return try Cast.convert(Datum(value), from: .float8, to: type, statement)
     default: return Datum(value)
     }
   }
@@ -258,7 +259,7 @@ final class RowTable {
     let shown = columns[position].shown
     guard type != .text else { return .text(datum.bytes) }
     guard shown != .json else {
-      let json = try JSONWriter.text(datum, of: type, session)
+      let json = try JSONWriter.text(datum, of: type, statement)
       return Value(json: json) ?? .json(json.map { $0.is("\n") || $0.is("\r") ? UInt8(ascii: " ") : $0 })
     }
     // A real keeps its shortest form.
@@ -268,7 +269,7 @@ final class RowTable {
     if shown != .text, type != .numeric || datum.numeric.isFinite, let value = try? Value(datum, as: shown) {
       return value
     }
-    return .text(try TextFormat.format(datum, as: type, session))
+    return .text(try TextFormat.format(datum, as: type, statement))
   }
 
   /// Returns the values of the columns at `positions` that are outside a stored row.
@@ -293,8 +294,8 @@ final class RowTable {
     _ row: KeyedRow, in layout: TableLayout, columns positions: [Int], as format: ResponsePrinter.Format,
     from source: LargeValueReader.Source = .snapshot, to out: inout [UInt8]
   ) throws {
-    if row.row.count > SQLLimits.smallValueBytes { session.noteValue(bytes: row.row.count) }
-    session.charge(work: 4 * columns.count)
+    if row.row.count > SQLLimits.smallValueBytes { statement.noteValue(bytes: row.row.count) }
+    statement.charge(work: 4 * columns.count)
     if out.isEmpty { out.reserveCapacity(row.row.count + Self.memberBytes * positions.count) }
     guard layout.hasPointers(row.row) else {
       return try append(layout.decode(key: row.key, row: row.row), columns: positions, as: format, to: &out)
@@ -303,7 +304,7 @@ final class RowTable {
     let reader = LargeValueReader()
     defer { reader.release() }
     var values = try layout.decodeInline(key: row.key, row: row.row)
-    let loaded = try reader.values(large.map { $0.pointer }, of: layout, from: source, session.statement)
+    let loaded = try reader.values(large.map { $0.pointer }, of: layout, from: source, statement)
     for (place, value) in zip(large, loaded) { values[place.position] = value }
     let bytes = out.count + row.row.count + Self.jsonBytes(for: large)
     try SQLLimits.checkMemory(bytes)

@@ -22,29 +22,30 @@ final class RowTables {
       isSelfContained = descriptor.native == nil && !descriptor.columns.contains { ($0.type.element ?? $0.type).isOID }
     }
 
-    func table(for session: SessionState) throws -> RowTable {
+    func table(for statements: StatementStack) throws -> RowTable {
       if let table { return table }
-      session.charge(work: Self.columnWork * descriptor.columns.count)
-      let described = try RowTable(descriptor, session)
+      statements.current.charge(work: Self.columnWork * descriptor.columns.count)
+      let described = try RowTable(descriptor, statements.current)
       table = described
       return described
     }
 
     /// Returns what the session's user may do with all rows without an audit record.
-    func unauditedPrivileges(of session: SessionState, in policy: AccessPolicy) -> Privileges {
-      if let known = privileges.value(for: session.loginUser, in: policy) { return known }
-      let access = session.access
-      let usage = session.cachedNames.usage(ofSchemaOf: .table(descriptor), in: session.transaction.database)
+    func unauditedPrivileges(of access: SessionAccess, _ statements: StatementStack, in policy: AccessPolicy)
+      -> Privileges
+    {
+      if let known = privileges.value(for: access.identity.loginUser, in: policy) { return known }
+      let usage = statements.current.cachedNames.usage(ofSchemaOf: .table(descriptor), in: statements.current.database)
       let usesSchema = usage.allSatisfy {
         access.unauditedPrivileges(on: $0.object, in: policy).isSuperset(of: $0.privileges)
       }
       let isRestricted =
         descriptor.rowSecurity.isEnabled
-        && access.principal(in: policy).policies(of: descriptor, in: session.transaction.database.oid) != nil
+        && access.principal(in: policy).policies(of: descriptor, in: statements.current.database.oid) != nil
       let held =
         usesSchema && !isRestricted
-        ? access.unauditedPrivileges(on: session.securable(.table(descriptor)), in: policy) : []
-      privileges.set(held, for: session.loginUser, in: policy)
+        ? access.unauditedPrivileges(on: access.securable(.table(descriptor)), in: policy) : []
+      privileges.set(held, for: access.identity.loginUser, in: policy)
       return held
     }
   }
@@ -67,14 +68,13 @@ final class RowTables {
   private static let columnsMax = 2_048
 
   /// Looks up a table in the catalog of the session's transaction. Returns nil if there is none.
-  func find(_ name: String, in schemaName: String, _ session: SessionState) -> Entry? {
-    let transaction = session.transaction
+  func find(_ name: String, in schemaName: String, _ transaction: SQLTransaction) -> Entry? {
     guard !transaction.hasPrivateCatalog else { return Self.resolve(name, in: schemaName, transaction.catalog) }
-    if catalog !== transaction.stored || directory !== session.directory || database != transaction.database {
+    if catalog !== transaction.stored || directory !== transaction.node.directory || database != transaction.database {
       removeAll()
       database = transaction.database
       catalog = transaction.stored
-      directory = session.directory
+      directory = transaction.node.directory
     }
     let key = Key(schema: Name(schemaName), table: Name(name))
     if let last, last.key == key { return last.entry }

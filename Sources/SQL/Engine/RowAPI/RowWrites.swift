@@ -47,7 +47,6 @@ struct RowWrites {
   private let call: RowCall
   private let operation: Operation
   private let items: [Item]
-  private var session: SessionState { call.session }
 
   /// The work that is counted for each column of a row that is written (`WorkCounter`).
   private static let columnWork = 8
@@ -86,7 +85,8 @@ struct RowWrites {
             write = key.map { [anchor = $0] in IdempotentWrite(key: $0, anchor: anchor, fingerprint: fingerprint) }
           }
           if let key, let first = steps.first,
-            let earlier = try InheritedRecords(session).result(for: key, row: first.key, of: first.table.descriptor)
+            let earlier = try InheritedRecords(call.currentTransaction).result(
+              for: key, row: first.key, of: first.table.descriptor)
           {
             return earlier
           }
@@ -132,7 +132,7 @@ struct RowWrites {
     let authorized = transaction.stored
     try call.authorizeRows()
     try call.requireSQL(among: names)
-    try session.checkWritable("a write")
+    try call.currentTransaction.checkWritable("a write")
     // Locking may load a newer catalog, in which the names are those of other tables.
     var locked: StoredCatalog?
     while locked !== transaction.stored {
@@ -193,11 +193,11 @@ struct RowWrites {
       let first = run.startIndex
       var current: Int?
       try attributing(to: run.count == 1 ? first : current, orTable: items[first].table) {
-        guard first == 0 || !session.transaction.hasPrivateCatalog else {
+        guard first == 0 || !call.currentTransaction.hasPrivateCatalog else {
           throw SQLError.unsupported("continuing a batch after a trigger has changed the schema")
         }
         let writer = try steps[first].table.writer()
-        try writer.run(session) { try apply(run, with: writer, adding: &outcomes) { current = $0 } }
+        try writer.run { try apply(run, with: writer, adding: &outcomes) { current = $0 } }
       }
       if let last = outcomes.last, !last.isSuccess { return .batchFailed(operation: outcomes.count - 1, last) }
     }
@@ -223,15 +223,15 @@ struct RowWrites {
     try writes.lock(keys, steps.contains { $0.kind == .delete } ? .update : .noKeyUpdate)
     // A lock returns the row, but not its version.
     let needsVersions = steps.contains { ($0.condition != .none || $0.kind == .check) && writes[$0.key] != nil }
-    let states = needsVersions ? try session.transaction.storage.inspect(keys, .latest) : []
+    let states = needsVersions ? try call.currentTransaction.storage.inspect(keys, .latest) : []
     var changes = [TableWriter.Change]()
     changes.reserveCapacity(steps.count)
     for (position, step) in zip(steps.indices, steps) {
       progress(position)
-      session.charge(work: Self.columnWork * step.table.allPositions.count)
+      call.node.charge(work: Self.columnWork * step.table.allPositions.count)
       let stored = writes[step.key]
       let old = try stored.map { row in
-        if row.count > SQLLimits.smallValueBytes { session.noteValue(bytes: row.count) }
+        if row.count > SQLLimits.smallValueBytes { call.node.noteValue(bytes: row.count) }
         return try table.writer.primary.decodeInline(key: step.key, row: row)
       }
       if let restrictions = call.restrictions, let stored,
@@ -248,7 +248,7 @@ struct RowWrites {
       switch step.kind {
       case .check: continue
       case .delete: break
-      case .put: new = try table.row(with: step.assignments, session)
+      case .put: new = try table.row(with: step.assignments)
       case .patch:
         new = old
         for (column, value) in step.assignments { new?[column] = value }
@@ -260,11 +260,11 @@ struct RowWrites {
       if let interceptor = table.interceptor {
         if step.kind == .patch { try requireGeneratedColumns(of: step) }
         change = try interceptor.intercept(
-          table.withLargeValues(change, session), key: step.key, stored: stored, given: step.assignments,
+          table.withLargeValues(change), key: step.key, stored: stored, given: step.assignments,
           isPatch: step.kind == .patch)
       }
       try call.restrictions?.check(
-        table.withLargeValues(change, session), isInsertion: old == nil, of: step.table.descriptor)
+        table.withLargeValues(change), isInsertion: old == nil, of: step.table.descriptor)
       changes.append(try table.writer.prepare(change, checking: table.checker, table.largeValues))
     }
     // A check has no change.
@@ -310,7 +310,7 @@ struct RowWrites {
   private func requireGeneratedColumns(of patch: Step) throws {
     let table = patch.table.descriptor
     for (position, _) in patch.assignments where table.columns[position].generation != nil {
-      try RowRestrictions(session).require(.select, at: [position], of: table)
+      try RowRestrictions(call.access, call.statement).require(.select, at: [position], of: table)
     }
   }
 

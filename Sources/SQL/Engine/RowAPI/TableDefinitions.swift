@@ -13,12 +13,11 @@ import FSTables
 struct TableDefinitions {
   private let call: RowCall
   private var session: SessionState { call.session }
-  private var view: SystemView { SystemView(session: session, names: session.cachedNames) }
 
   init(_ call: RowCall) { self.call = call }
 
   func run() throws -> Reply {
-    try session.perform(.refreshDirectory)
+    try session.node.perform(.refreshDirectory)
     if let name = try newNativeTable() { try committing { try prepareNativeTable(name) } }
     return try committing { try run(call.request.operation) }
   }
@@ -47,12 +46,14 @@ struct TableDefinitions {
   /// an earlier table of this name has left.
   private func prepareNativeTable(_ name: String) throws {
     let schema = try session.cachedNames.creationSchema(for: Syntax.Name(schema: call.schemaName, name: name))
-    try session.access.require(anyOf: .create, on: session.securable(schema))
+    try session.access.require(anyOf: .create, on: session.access.securable(schema))
     try session.access.require("must be superuser to create a table whose name FileStore uses") {
       $0.isSuperuser || !StorageName.isStored(name) && !name.hasPrefix(StorageName.restoreMarker)
     }
     guard call.find(name) == nil else { return }
-    try recording("CREATE TABLE", name) { try ObjectAccess(session).dropped(Securable(nativeTable: name)) }
+    try recording("CREATE TABLE", name) {
+      try ObjectAccess(session.access, session.transaction).dropped(Securable(nativeTable: name))
+    }
   }
 
   private func run(_ operation: Operation) throws -> Reply {
@@ -66,9 +67,9 @@ struct TableDefinitions {
       }
       return Reply(
         outcome: .result,
-        body: Array(#"{"tables":["#.utf8) + tables.map { Self.describe($0, view) }.joined(separator: ",".utf8)
+        body: Array(#"{"tables":["#.utf8) + tables.map { Self.describe($0, call.view) }.joined(separator: ",".utf8)
           + "]}".utf8)
-    case .describeTable(let name): return Reply(outcome: .result, body: Self.describe(try table(name), view))
+    case .describeTable(let name): return Reply(outcome: .result, body: Self.describe(try table(name), call.view))
     case .dropTable(let name):
       // The node can drop a table of the row API by itself, unless there are privileges to check and to remove.
       let isUnrestricted = try session.access.isAdministrator && session.access.currentPolicy().version == nil
@@ -90,7 +91,7 @@ struct TableDefinitions {
         }
         try execute(texts, on: table.oid)
       }
-      return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, view))
+      return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, call.view))
     default: preconditionFailure("the operation concerns definitions")
     }
   }
@@ -126,7 +127,7 @@ struct TableDefinitions {
       var statements = DefinitionStatements(schema: call.schemaName, table: "")
       let text = try statements.create(JSONValue.parse(body).withBoundedMarks)
       try recording("CREATE TABLE", statements.table) { try execute([text]) }
-      var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), view))
+      var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), call.view))
       reply.resource = .table(statements.table)
       return reply
     }
@@ -135,13 +136,13 @@ struct TableDefinitions {
       throw Rejection(.tableExists, "Choose another name, or drop the table first with DELETE.", table: name)
     }
     // The lock on the name keeps SQL from taking it in the meantime.
-    if CatalogTable(.standard, in: session.engine.directory) != nil {
+    if CatalogTable(.standard, in: session.node.engine.directory) != nil {
       _ = try SchemaEditor(session).claim(Syntax.Name(schema: call.schemaName, name: name))
     }
     let reply = try call.passToNode(.createTable(body: body))
     if reply.outcome == .created {
-      try ObjectAccess(session).created(
-        Securable(nativeTable: name), schema: SchemaDescriptor.standard.oid, owner: session.user)
+      try ObjectAccess(session.access, session.transaction).created(
+        Securable(nativeTable: name), schema: SchemaDescriptor.standard.oid, owner: session.identity.user)
     }
     return reply
   }
@@ -176,7 +177,7 @@ struct TableDefinitions {
         ])
       }
     }
-    let stored = view?.session.engine.directory.table(named: table.storage)?.description
+    let stored = view?.node.engine.directory.table(named: table.storage)?.description
     return object([
       "name": .string(table.name), "columns": .array(columns),
       "primary_key": .array(key.map { .string(table.column($0).name) }),

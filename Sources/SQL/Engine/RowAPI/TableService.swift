@@ -31,24 +31,24 @@ package final class TableService {
   package func serve(_ request: SQLTableRequest) -> Reply { session.memory.payingForTransients { reply(to: request) } }
 
   private func reply(to request: SQLTableRequest) -> Reply {
-    session.loginUser = request.scope.user ?? Role.administratorName
+    session.identity.loginUser = request.scope.user ?? Role.administratorName
     resetSettings()
     session.sequences.forgetLatest()
     session.seededRandom = nil
-    session.startStatementTimer(timeout: request.timeout)
+    session.node.startStatementTimer(timeout: request.timeout)
     defer {
       session.timer.stop()
-      if !session.notices.isEmpty { session.notices = [] }
+      if !session.notices.pending.isEmpty { session.notices.pending = [] }
     }
     do {
       let bytes = request.operation.byteCount
       session.charge(work: bytes / Self.bytesPerWork)
       // The values are at most about as large as their JSON.
       try SQLLimits.checkMemory(bytes)
-      session.updateDirectory()
-      if session.directory.generation == 0 { try session.perform(.refreshDirectory) }
+      session.node.updateDirectory()
+      if session.node.directory.generation == 0 { try session.node.perform(.refreshDirectory) }
       let call = try RowCall(request, session, tables)
-      session.database = call.database
+      session.identity.database = call.database
       try authorizeConnection(call)
       do { return try reply(to: call) } catch is NoSQLTable {}
       guard bytes <= PeerLimits.bodyBytesMax else {
@@ -66,19 +66,19 @@ package final class TableService {
 
   /// A column's default may have changed the settings during another user's call, and tables may have been compiled with them.
   private func resetSettings() {
-    guard session.settingsVersion != standardSettingsVersion else { return }
-    session.settings = (session.initialSettings, session.initialSettings)
-    standardSettingsVersion = session.settingsVersion
+    guard session.settings.version != standardSettingsVersion else { return }
+    session.settings.values = (session.settings.initial, session.settings.initial)
+    standardSettingsVersion = session.settings.version
     tables.removeAll()
   }
 
   private func authorizeConnection(_ call: RowCall) throws {
-    guard databases.value(for: session.loginUser, in: call.policy) != call.database else { return }
+    guard databases.value(for: session.identity.loginUser, in: call.policy) != call.database else { return }
     let object = Securable(call.database)
     guard session.access.unauditedPrivileges(on: object, in: call.policy).contains(.connect) else {
       return try session.access.authorize([Requirement(object: object, privileges: .connect)])
     }
-    databases.set(call.database, for: session.loginUser, in: call.policy)
+    databases.set(call.database, for: session.identity.loginUser, in: call.policy)
   }
 
   private func reply(to call: RowCall) throws -> Reply {

@@ -13,7 +13,7 @@ struct NestedDispatcher: RoutineHost {
   func run(utility statement: PreparedStatement, _ session: SessionState) throws -> StatementResult {
     if let dispatcher { return try dispatcher.runNested(statement) }
     let client = AbsentClient()
-    let activity = SessionActivity(processID: session.processID, startedAt: session.host.wallTime)
+    let activity = SessionActivity(processID: session.identity.processID, startedAt: session.node.host.wallTime)
     let own = StatementDispatcher(session, blocks: TransactionBlocks(session), client: client, activity: activity)
     return try withExtendedLifetime(client) { try own.runNested(statement) }
   }

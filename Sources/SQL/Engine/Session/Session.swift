@@ -36,28 +36,33 @@ package final class Session {
     self.state = state
     self.client = client
     blocks = TransactionBlocks(state)
-    state.credential = credential
-    tracker = StatementTracker(state, blocks: blocks)
+    state.identity.credential = credential
+    tracker = StatementTracker(state.node, state.settings, state.statements, blocks: blocks)
     dispatcher = StatementDispatcher(state, blocks: blocks, client: client, activity: tracker.activity)
     state.nested.host = NestedDispatcher(dispatcher: dispatcher)
     defer { tracker.noteIdle() }
-    try state.perform(.refreshDirectory)
-    if let database, database != state.database.name { try use(database) }
+    try state.node.perform(.refreshDirectory)
+    if let database, database != state.identity.database.name { try use(database) }
     do {
-      try InitialSettings(state).apply(node: nodeDefaults, client: parameters)
-      try state.access.authorize([Requirement(object: Securable(state.database), privileges: .connect, role: user)])
+      try InitialSettings(state.access, state.settings, state.notices, state.timer).apply(
+        node: nodeDefaults, client: parameters)
+      try state.access.authorize([
+        Requirement(object: Securable(state.identity.database), privileges: .connect, role: user)
+      ])
     } catch {
       state.access.audit(SQLError(error))
       throw error
     }
-    guard DatabaseProperties(of: state.database, in: try state.access.policy()).allowsConnections else {
+    guard DatabaseProperties(of: state.identity.database, in: try state.access.policy()).allowsConnections else {
       throw SQLError(
-        .objectNotInPrerequisiteState, "database \"\(state.database.name)\" is not currently accepting connections")
+        .objectNotInPrerequisiteState,
+        "database \"\(state.identity.database.name)\" is not currently accepting connections")
     }
     try state.access.checkConnectionLimit()
     state.access.checksSearchPath = true
-    state.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.database.oid)
-    state.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) } }
+    state.monitoring.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.identity.database.oid)
+    state.monitoring.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) }
+    }
     state.cursors.portals = self
   }
 
@@ -65,7 +70,7 @@ package final class Session {
 
   /// Calls `observer` with the conversion that `client_encoding` needs, now and whenever that may have changed.
   package func observeEncoding(_ observer: @escaping (Transcoder?) -> Void) {
-    state.encodingObserver = observer
+    state.settings.encodingObserver = observer
     observer(state.settings.current.transcoder)
   }
 
@@ -75,8 +80,8 @@ package final class Session {
   }
 
   private func use(_ database: String) throws {
-    let exists = try DatabaseOccupancy(state).enter(database) { found in
-      state.database = found
+    let exists = try DatabaseOccupancy(state.node, state.access, state.notices).enter(database) { found in
+      state.identity.database = found
       tracker.noteDatabase()
     }
     guard exists else {
@@ -84,19 +89,19 @@ package final class Session {
       if database == "postgres" { return }
       throw SQLError(
         .invalidCatalogName, "database \"\(database)\" does not exist",
-        hint: "The default database is \(state.database.name).")
+        hint: "The default database is \(state.identity.database.name).")
     }
   }
 
   package var status: BlockStatus { blocks.status }
 
   /// The name of the stored table that has the catalog of the session's database.
-  package var catalogName: String { state.database.catalogName }
+  package var catalogName: String { state.identity.database.catalogName }
 
   /// Whether the node's lane holds nothing for the session.
   package var canChangeLane: Bool {
     state.currentTransaction == nil && state.advisoryLocks.isEmpty && !state.cursors.hasUnfinished
-      && state.notifications == nil && state.lockedSlots.isEmpty
+      && !state.notifications.isInUse && state.advisoryLocks.lockedSlots.isEmpty
   }
 
   /// Continues with the engine of the lane to which the host has moved.
@@ -106,7 +111,7 @@ package final class Session {
   package var idleDeadline: Instant? {
     let timeout =
       status == .idle ? state.settings.current.idleSessionTimeout : state.settings.current.idleInTransactionTimeout
-    return timeout.map { state.host.now + $0 }
+    return timeout.map { state.node.host.now + $0 }
   }
 
   /// The fatal error that ends the session at `idleDeadline`.
@@ -141,7 +146,7 @@ package final class Session {
 
   /// Returns the reported parameters that have changed since the last call.
   package func takeParameterChanges() -> [(name: String, value: String)] {
-    let current = (settings: state.settingsVersion, isStandby: state.isStandby)
+    let current = (settings: state.settings.version, isStandby: state.node.isStandby)
     guard reportedState.map({ $0 != current }) ?? true else { return [] }
     reportedState = current
     return Settings.reported.compactMap { name in
@@ -152,18 +157,18 @@ package final class Session {
 
   /// Whether the session listens, and is between transactions.
   package var canDeliverNotifications: Bool {
-    state.notifications != nil && state.currentTransaction == nil && status == .idle
+    state.notifications.isInUse && state.currentTransaction == nil && status == .idle
   }
 
   /// See `SessionNotifications.deliver`. Requires `canDeliverNotifications`.
   package func deliverNotifications(catchesUp: Bool, _ send: (ChannelMessage) throws -> Void) throws {
-    try state.notifications?.deliver(catchesUp: catchesUp, send)
+    try state.notifications.deliver(catchesUp: catchesUp, send)
   }
 
   /// Handles an error: fails the transaction block, or rolls back an implicit transaction.
   package func abort(because error: any Error) -> SQLError {
     state.timer.stop()
-    state.host.clearCancellation()
+    state.node.host.clearCancellation()
     portals.removeAll()
     state.cursors.closeUnfinished()
     blocks.fail()
@@ -181,9 +186,9 @@ package final class Session {
     portals.removeAll()
     state.advisoryLocks.close()
     blocks.rollBack()
-    state.temporary = nil
-    state.notifications?.close()
-    if !state.lockedSlots.isEmpty { state.host.requestSweep() }
+    state.temporary.close()
+    state.notifications.close()
+    if !state.advisoryLocks.lockedSlots.isEmpty { state.node.host.requestSweep() }
     dispatcher.statements.removeAll()
     state.internalStatements = [:]
     state.routines.discardBodies()
@@ -191,19 +196,19 @@ package final class Session {
   }
 
   @inline(__always) private func sendNotices() throws {
-    if !state.notices.isEmpty { try sendEachNotice() }
+    if !state.notices.pending.isEmpty { try sendEachNotice() }
   }
 
   @inline(never) private func sendEachNotice() throws {
-    defer { state.notices = [] }
-    for notice in state.notices { try client.notify(notice) }
+    defer { state.notices.pending = [] }
+    for notice in state.notices.pending { try client.notify(notice) }
   }
 
   // MARK: - Simple queries
 
   /// Runs the statements in a text as one transaction, unless they say otherwise.
   package func query(_ text: [UInt8]) throws {
-    state.host.clearCancellation()
+    state.node.host.clearCancellation()
     dispatcher.statements[""] = nil
     portals[""] = nil
     finishedPortal = nil
@@ -212,7 +217,7 @@ package final class Session {
       let isLast = statement === statements.last
       blocks.isInMultipleStatements = statements.count > 1
       defer { blocks.isInMultipleStatements = false }
-      let portal = Portal(statement, state)
+      let portal = Portal(statement, state.cursors)
       _ = try execute(portal, rowsMax: .max, announcesColumns: true, commits: isLast)
     }
   }
@@ -244,7 +249,7 @@ package final class Session {
       return type
     }
     try state.statements.run {
-      state.startStatementTimer()
+      state.node.startStatementTimer()
       defer { state.timer.stop() }
       try working(on: statements[0]) { try dispatcher.prepare(statements[0], as: name, parameterTypes: types) }
     }
@@ -274,12 +279,14 @@ package final class Session {
       throw SQLError(.duplicateCursor, "cursor \"\(name)\" already exists")
     }
     tracker.notePreparation(of: statement)
-    state.startStatementTimer()
+    state.node.startStatementTimer()
     defer { state.timer.stop() }
-    let portal = (name.isEmpty ? finishedPortal.take() : nil) ?? Portal(statement, state)
-    try portal.bind(statement, name: name, formats: resultFormats, parameterCount: values.count, state) { position in
+    let portal = (name.isEmpty ? finishedPortal.take() : nil) ?? Portal(statement, state.cursors)
+    try portal.bind(
+      statement, name: name, formats: resultFormats, parameterCount: values.count, state.cursors, state.node
+    ) { position in
       let type =
-        types[position].definition == nil ? types[position] : state.transaction.catalog.resolved(types[position])
+        types[position].definition == nil ? types[position] : state.openTransaction().catalog.resolved(types[position])
       guard let range = values[position] else { return type.hasDomains ? try admit(.null, as: type) : .null }
       if range.count > SQLLimits.smallValueBytes {
         try SQLLimits.checkLimit(ofLength: range.count)
@@ -297,7 +304,7 @@ package final class Session {
 
   /// Checks a parameter's value against the domains of its type. Throws 23502 or 23514.
   @inline(never) private func admit(_ value: Datum, as type: SQLType) throws -> Datum {
-    try state.transaction.confirmCatalog()
+    try state.openTransaction().confirmCatalog()
     return try state.statement.conform(value, to: type)
   }
 
@@ -328,8 +335,9 @@ package final class Session {
   @inline(never) private func execute(cursor name: String, rowsMax: Int, commits: Bool) throws -> Bool {
     guard let cursor = state.cursors[name], !name.isEmpty else { throw SQLError.noPortal(name) }
     let fetch = try PreparedStatement.parse(Array("FETCH ALL FROM \(Quoting.identifier(name))".utf8), state)[0]
-    let portal = Portal(fetch, state)
-    try portal.bind(fetch, name: "", formats: cursor.formats, parameterCount: 0, state) { _ in .null }
+    let portal = Portal(fetch, state.cursors)
+    try portal.bind(fetch, name: "", formats: cursor.formats, parameterCount: 0, state.cursors, state.node) { _ in .null
+    }
     portal.state = .running(cursor.remainingRows)
     return try execute(portal, rowsMax: rowsMax, announcesColumns: false, commits: commits)
   }
@@ -347,7 +355,11 @@ package final class Session {
   package func sync() throws {
     guard status == .idle else { return releaseUnusedSnapshot() }
     portals.removeAll()
-    if state.currentTransaction == nil { try blocks.commit() } else { try state.traced("COMMIT", blocks.commit) }
+    if state.currentTransaction == nil {
+      try blocks.commit()
+    } else {
+      try state.monitoring.traced("COMMIT", blocks.commit)
+    }
   }
 
   /// The client may now stay idle in its transaction. Only a cursor or a suspended portal can still read at an earlier snapshot.
@@ -368,10 +380,10 @@ package final class Session {
       try client.complete(tag: nil)
       return true
     }
-    state.startStatementTimer()
+    state.node.startStatementTimer()
     defer { state.timer.stop() }
-    state.clientStatement = statement
-    defer { state.clientStatement = nil }
+    state.monitoring.clientStatement = statement
+    defer { state.monitoring.clientStatement = nil }
     if portal.largestValueBytes > SQLLimits.smallValueBytes { state.noteValue(bytes: portal.largestValueBytes) }
     return try state.statements.run {
       try tracker.track(statement, isResumed: !portal.isReady) { start in
@@ -400,8 +412,8 @@ package final class Session {
         state.leaveLane()
         try state.cursors.materialize()
       }
-      guard state.tracer != nil else { return try body() }
-      return try state.traced(resuming == nil ? "parse" : statement.spanName, body)
+      guard state.monitoring.tracer != nil else { return try body() }
+      return try state.monitoring.traced(resuming == nil ? "parse" : statement.spanName, body)
     } catch let error as SQLError { throw error.positioned(in: statement.text) }
   }
 
@@ -424,16 +436,16 @@ package final class Session {
     state.leaveLane()
     if portal.isReady {
       let statement = portal.statement
-      state.clientStatement = statement
+      state.monitoring.clientStatement = statement
       portal.isActive = true
       defer {
-        state.clientStatement = fetch
+        state.monitoring.clientStatement = fetch
         portal.isActive = false
       }
       if portal.largestValueBytes > SQLLimits.smallValueBytes { state.noteValue(bytes: portal.largestValueBytes) }
       let result = try state.statements.run {
         try working(on: statement, resuming: portal) {
-          try dispatcher.start(statement, portal.parameters, at: state.host.now, rowsWanted: 1, commits: false)
+          try dispatcher.start(statement, portal.parameters, at: state.node.host.now, rowsWanted: 1, commits: false)
         }
       }
       portal.state = .running(result)
@@ -477,7 +489,7 @@ package final class Session {
       portal.rowsSent += sent
     }
     guard sent < rowsMax else {
-      try result.chargeRetention(state)
+      try result.chargeRetention(state.node)
       portal.state = .running(result)
       return false
     }

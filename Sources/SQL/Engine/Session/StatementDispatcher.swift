@@ -74,7 +74,7 @@ final class StatementDispatcher {
   func start(_ statement: PreparedStatement, _ parameters: [Datum], at start: Instant, rowsWanted: Int, commits: Bool)
     throws -> StatementResult
   {
-    let isRetried = commits && blocks.isAlone && session.transaction.isUnused && statement.isRetryable
+    let isRetried = commits && blocks.isAlone && session.openTransaction().isUnused && statement.isRetryable
     while true {
       do {
         let result = try run(statement, parameters, rowsWanted: rowsWanted)
@@ -85,10 +85,10 @@ final class StatementDispatcher {
         guard session.advisoryLocks.allowsRetry(after: error, ofStatementAt: start),
           session.nested.allowsRetry(ofStatementAt: start)
         else { throw error }
-        session.notices = []
-        guard try session.pauseBeforeRetry(since: start) else { throw error }
+        session.notices.pending = []
+        guard try session.node.pauseBeforeRetry(since: start) else { throw error }
         session.statement.counters.retries += 1
-        try session.perform(.refreshDirectory)
+        try session.node.perform(.refreshDirectory)
       }
     }
   }
@@ -102,7 +102,7 @@ final class StatementDispatcher {
 
   /// Begins a statement, and repeats `body` while it finds that it has used an old catalog. Only executed statements are counted.
   private func withCatalog<Result>(isCounted: Bool = true, _ body: () throws -> Result) throws -> Result {
-    try session.transaction.beginStatement(isCounted: isCounted)
+    try session.openTransaction().beginStatement(isCounted: isCounted)
     for _ in 1..<SQLTransaction.plansMax {
       do { return try body() } catch is StaleCatalog { try session.transaction.reloadCatalog() }
     }
@@ -145,7 +145,7 @@ final class StatementDispatcher {
       }
       try blocks.commit()
       session.statement.routineAccess = .nothing
-      try ConcurrentIndexBuild(session, database: session.database).run(
+      try ConcurrentIndexBuild(session, database: session.identity.database).run(
         definition, text: statement.auditedText(hidesConstants: false))
       return StatementResult(tag: definition.tag)
     case .definition(let definition):
@@ -202,10 +202,11 @@ final class StatementDispatcher {
     case .maintenance(let tag, let tables, let analyzes):
       // Old versions are removed automatically, so VACUUM has nothing to do.
       if tag == "VACUUM" { try blocks.requireNoBlock(tag) }
-      try session.perform(.refreshDirectory)
+      try session.node.perform(.refreshDirectory)
       try withCatalog {
         try analyzes
-          ? TableAnalyzer(session).analyze(tables) : tables.forEach { _ = try session.names().relation($0.table) }
+          ? TableAnalyzer(SchemaEditor(session)).analyze(tables)
+          : tables.forEach { _ = try session.names().relation($0.table) }
       }
       return StatementResult(tag: tag)
     case .cursor(let command): return try run(command, of: statement, parameters)
@@ -215,16 +216,16 @@ final class StatementDispatcher {
       return StatementResult(tag: "SET CONSTRAINTS")
     case .lock(let tables, let mode, let waits):
       try blocks.requireTransaction("LOCK TABLE")
-      try withCatalog { try TableLocker(session, mode: mode).lock(tables, waits: waits) }
+      try withCatalog { try TableLocker(SchemaEditor(session), mode: mode).lock(tables, waits: waits) }
       return StatementResult(tag: "LOCK TABLE")
     case .subscription(let command):
-      guard let subscriptions = session.engine.subscriptions else { throw SQLError.unsupported("a subscription") }
+      guard let subscriptions = session.node.engine.subscriptions else { throw SQLError.unsupported("a subscription") }
       try withCatalog { try session.transaction.confirmCatalog() }
       let text = statement.auditedText(hidesConstants: false)
       try subscriptions.run(command, text: text, isAlone: blocks.isAlone, session)
       return StatementResult(tag: command.tag)
     case .notification(let command):
-      try withCatalog { try SessionNotifications.run(command, in: session) }
+      try withCatalog { try session.notifications.run(command, in: session.transaction) }
       return StatementResult(tag: command.tag)
     case .unsupported(let error): throw error
     }
@@ -289,7 +290,7 @@ final class StatementDispatcher {
     try session.access.authorize(plan, of: statement)
     let transaction = session.transaction
     if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot {
-      try session.perform(.refreshDirectory)
+      try session.node.perform(.refreshDirectory)
       transaction.hasDirectoryOfSnapshot = transaction.storage.isolation != .readCommitted
     }
     try transaction.prepare(for: plan)
@@ -342,7 +343,7 @@ final class StatementDispatcher {
       try session.transaction.checkPreconditions()
     }
     let lines = try PlanExplainer.explain(
-      plan, options, profile, parameters: plan.variables.isEmpty ? parameters : [], session)
+      plan, options, profile, parameters: plan.variables.isEmpty ? parameters : [], session.statement)
     return StatementResult(tag: "EXPLAIN", columns: ["QUERY PLAN"], rows: lines.map { [$0] })
   }
 
@@ -381,7 +382,7 @@ final class StatementDispatcher {
       var writer = CopyWriter(options, client, progress, session)
       return try writer.write(result, of: table)
     case .from(let name, let columns):
-      try session.perform(.refreshDirectory)
+      try session.node.perform(.refreshDirectory)
       let (plan, table, targets) = try withCatalog {
         let binder = Binder(session.statement, names: try session.names())
         let (plan, table, positions) = try binder.bindCopy(into: name, columns: columns, where: copy.condition)
@@ -428,11 +429,11 @@ final class StatementDispatcher {
   private func set(_ name: String?, _ values: [String]?, isLocal: Bool) throws {
     if isLocal { blocks.warnIfNoBlock("SET LOCAL") }
     guard let name else {
-      let current = try session.initialSettings.withUsers(of: session.settings.current)
-      let committed = try session.initialSettings.withUsers(of: session.settings.committed)
+      let current = try session.settings.initial.withUsers(of: session.settings.current)
+      let committed = try session.settings.initial.withUsers(of: session.settings.committed)
       session.openTransaction()
-      session.settings = (current, committed)
-      session.settingsVersion += 1
+      session.settings.values = (current, committed)
+      session.settings.version += 1
       return
     }
     try session.set(name, to: values.map { try Settings.value(of: name, listing: $0) }, isLocal: isLocal)
@@ -458,9 +459,9 @@ final class StatementDispatcher {
       session.routines.discardBodies()
       try session.cursors.close(nil)
       try session.advisoryLocks.releaseAll()
-      try SessionNotifications.run(.unlisten(channel: nil), in: session)
+      try session.notifications.run(.unlisten(channel: nil), in: session.transaction)
     }
-    if target == "ALL" || target == "TEMP", session.temporary != nil {
+    if target == "ALL" || target == "TEMP", session.temporary.schema != nil {
       try withCatalog { try TemporaryEditor(SchemaEditor(session)).discard() }
     }
     if target == "ALL" || target == "SEQUENCES" { session.sequences = Sequences() }

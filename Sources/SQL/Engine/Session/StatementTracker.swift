@@ -6,7 +6,9 @@ import Synchronization
 
 /// Reports one session and its statements to the node's `StatementMonitor`. The session is listed for as long as this exists.
 final class StatementTracker {
-  private let session: SessionState
+  private let node: NodeClient
+  private let settings: SessionSettings
+  private let statements: StatementStack
   private let blocks: TransactionBlocks
   private let monitor: StatementMonitor
   let activity: SessionActivity
@@ -18,16 +20,18 @@ final class StatementTracker {
   /// Identifies the statement that `activity` shows, and keeps alive.
   private var shownStatement: ObjectIdentifier?
 
-  init(_ session: SessionState, blocks: TransactionBlocks) {
-    self.session = session
+  init(_ node: NodeClient, _ settings: SessionSettings, _ statements: StatementStack, blocks: TransactionBlocks) {
+    self.node = node
+    self.settings = settings
+    self.statements = statements
     self.blocks = blocks
-    monitor = session.engine.monitor
+    monitor = node.engine.monitor
     activity = SessionActivity(
-      processID: session.processID, startedAt: session.host.wallTime, client: session.host.endpoints?.client)
-    databaseName = session.database.name
+      processID: node.identity.processID, startedAt: node.host.wallTime, client: node.host.endpoints?.client)
+    databaseName = node.identity.database.name
     activity.state.withLock { state in
-      state.user = session.loginUser
-      state.database = session.database.name
+      state.user = node.identity.loginUser
+      state.database = node.identity.database.name
     }
     registration = monitor.register(activity)
   }
@@ -37,13 +41,13 @@ final class StatementTracker {
   /// Shows a statement as active while `body` runs it, and then records the execution. The statement's timer must have
   /// been started. `body` gets the time of the start.
   func track(_ statement: PreparedStatement, isResumed: Bool, _ body: (Instant) throws -> Bool) throws -> Bool {
-    let summary = statement.summary(session)
+    let summary = statement.summary(node)
     shownStatement = ObjectIdentifier(summary)
-    let role = session.settings.current.role
-    let settingsVersion = session.settingsVersion
-    let start = session.host.now
-    let startedAt = session.timer.startTime + Microseconds.unixEpoch
-    let transactionStart = transactionStart ?? startedAt
+    let role = settings.current.role
+    let settingsVersion = settings.version
+    let start = node.host.now
+    let startedAt = node.timer.startTime + Microseconds.unixEpoch
+    let transactionStart = blocks.transactionStart ?? startedAt
     activity.state.withLock { state in
       state.status = nil
       state.statement = summary
@@ -53,29 +57,29 @@ final class StatementTracker {
     }
     var sqlState: String?
     defer {
-      let duration = session.host.now - start
+      let duration = node.host.now - start
       let sample = StatementSample(
-        startedAt: startedAt, duration: duration, counters: session.statement.counters, hasFailed: sqlState != nil,
+        startedAt: startedAt, duration: duration, counters: statements.current.counters, hasFailed: sqlState != nil,
         isResumed: isResumed)
       let known = statement.statistics?.settingsVersion == settingsVersion ? statement.statistics?.totals : nil
-      let totals = monitor.add(sample, to: known, slowThreshold: session.settings.current.slowStatementThreshold) {
+      let totals = monitor.add(sample, to: known, slowThreshold: settings.current.slowStatementThreshold) {
         StatementRecord(
-          summary: summary, database: databaseName, user: role ?? session.loginUser,
-          processID: session.processID, sample: sample, sqlState: sqlState)
+          summary: summary, database: databaseName, user: role ?? node.identity.loginUser,
+          processID: node.identity.processID, sample: sample, sqlState: sqlState)
       }
       if totals !== known { statement.statistics = (totals, settingsVersion) }
       publish(at: startedAt + Int64(duration.rawValue / 1_000))
     }
     do { return try body(start) } catch {
       sqlState = (error is StaleCatalog ? .serializationFailure : SQLError(error).state).code
-      session.statement.counters.rows = 0
+      statements.current.counters.rows = 0
       throw error
     }
   }
 
   /// Shows a replication command as active while `body` runs it. It has no statistics.
   func show<Result>(command text: [UInt8], _ body: () throws -> Result) rethrows -> Result {
-    let startedAt = session.host.wallTime
+    let startedAt = node.host.wallTime
     let summary = StatementSummary(normalized: text)
     shownStatement = ObjectIdentifier(summary)
     activity.state.withLock { state in
@@ -84,7 +88,7 @@ final class StatementTracker {
       state.statementStart = startedAt
       state.changedAt = startedAt
     }
-    defer { publish(at: session.host.wallTime) }
+    defer { publish(at: node.host.wallTime) }
     return try body()
   }
 
@@ -98,7 +102,7 @@ final class StatementTracker {
   /// Shows the text of a statement that is being prepared or bound, so that a trap is attributed to it.
   func notePreparation(of statement: PreparedStatement) {
     guard statement.kind != .empty else { return }
-    let summary = statement.summary(session)
+    let summary = statement.summary(node)
     guard shownStatement != ObjectIdentifier(summary) else { return }
     shownStatement = ObjectIdentifier(summary)
     activity.state.withLock { $0.statement = summary }
@@ -106,25 +110,23 @@ final class StatementTracker {
 
   /// Shows the database to which the session has connected.
   func noteDatabase() {
-    let name = session.database.name
+    let name = node.identity.database.name
     databaseName = name
     activity.state.withLock { $0.database = name }
   }
 
   /// Shows a change of state that happened outside a statement.
   func noteIdle() {
-    guard publishedSettings != session.settingsVersion || publishedStatus != blocks.status else { return }
-    publish(at: session.host.wallTime)
+    guard publishedSettings != settings.version || publishedStatus != blocks.status else { return }
+    publish(at: node.host.wallTime)
   }
-
-  private var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
 
   private func publish(at time: Int64) {
     let status = blocks.status
-    let transactionStart = status == .idle ? nil : transactionStart
+    let transactionStart = status == .idle ? nil : blocks.transactionStart
     let application =
-      publishedSettings == session.settingsVersion ? nil : try? session.settings.current.get("application_name").value
-    publishedSettings = session.settingsVersion
+      publishedSettings == settings.version ? nil : try? settings.current.get("application_name").value
+    publishedSettings = settings.version
     publishedStatus = status
     activity.state.withLock { state in
       state.status = status

@@ -19,6 +19,8 @@ final class TransactionBlocks {
 
   /// Whether the current statement is the whole transaction so far.
   var isAlone: Bool { status == .idle && !isInMultipleStatements }
+  /// In microseconds since 1970. Nil between transactions.
+  var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
 
   func checkUsable(for statement: PreparedStatement) throws {
     guard status == .failed, statement.kind != .empty, !statement.endsTransaction else { return }
@@ -36,7 +38,7 @@ final class TransactionBlocks {
 
   func warnIfNoBlock(_ command: String) {
     if isAlone {
-      session.notify("\(command) can only be used in transaction blocks", .noActiveTransaction, severity: .warning)
+      session.notices.add("\(command) can only be used in transaction blocks", .noActiveTransaction, severity: .warning)
     }
   }
 
@@ -60,7 +62,7 @@ final class TransactionBlocks {
   func fail() {
     guard status != .idle else { return rollBack() }
     status = .failed
-    session.transaction.abandonFailedWork()
+    session.openTransaction().abandonFailedWork()
   }
 
   /// Returns the command tag.
@@ -68,7 +70,7 @@ final class TransactionBlocks {
     switch control {
     case .begin(let settings, let tag):
       if status != .idle {
-        session.notify("there is already a transaction in progress", .activeTransaction, severity: .warning)
+        session.notices.add("there is already a transaction in progress", .activeTransaction, severity: .warning)
       }
       status = .inBlock
       session.openTransaction()
@@ -82,7 +84,7 @@ final class TransactionBlocks {
       return "SET"
     case .importSnapshot(let identifier):
       warnIfNoBlock("SET TRANSACTION")
-      try ExportedSnapshot.adopt(identifier, session)
+      try ExportedSnapshot.adopt(identifier, session.openTransaction())
       return "SET"
     case .commit(let chains): return try end(commits: status != .failed, chains: chains)
     case .rollback(let chains): return try end(commits: false, chains: chains)
@@ -93,18 +95,18 @@ final class TransactionBlocks {
       throw SQLError.unsupported("a prepared transaction", hint: "The transaction was rolled back.")
     case .savepoint(let name):
       try requireBlock("SAVEPOINT")
-      guard session.transaction.savepointCount < Self.savepointsMax else {
+      guard session.openTransaction().savepointCount < Self.savepointsMax else {
         throw SQLError(.programLimitExceeded, "a transaction can have at most \(Self.savepointsMax) savepoints")
       }
       try session.transaction.addSavepoint(name)
       return "SAVEPOINT"
     case .release(let name):
       try requireBlock("RELEASE SAVEPOINT")
-      try session.transaction.release(savepoint: name)
+      try session.openTransaction().release(savepoint: name)
       return "RELEASE"
     case .rollbackTo(let name):
       try requireBlock("ROLLBACK TO SAVEPOINT")
-      try session.transaction.rollBack(toSavepoint: name)
+      try session.openTransaction().rollBack(toSavepoint: name)
       status = .inBlock
       return "ROLLBACK"
     }
@@ -120,7 +122,7 @@ final class TransactionBlocks {
     let tag = commits ? "COMMIT" : "ROLLBACK"
     if chains { try requireBlock(tag + " AND CHAIN") }
     if status == .idle {
-      session.notify("there is no transaction in progress", .noActiveTransaction, severity: .warning)
+      session.notices.add("there is no transaction in progress", .noActiveTransaction, severity: .warning)
     }
     let kept = chains ? try SQLTransaction.characteristics.map { ($0, try session.show($0).value) } : []
     if commits { try commit() } else { rollBack() }

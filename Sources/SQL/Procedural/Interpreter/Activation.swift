@@ -229,7 +229,9 @@ final class Activation {
   }
 
   @inline(never) private func check(_ condition: EmbeddedSQL, message: EmbeddedSQL?) throws {
-    guard try assigner.body.options(in: frame.nested.session).checksAssertions, try !condition.isTrue(frame) else {
+    guard try assigner.body.options(in: frame.nested.session.settings.current).checksAssertions,
+      try !condition.isTrue(frame)
+    else {
       return
     }
     throw SQLError(.assertFailure, try message?.string(frame).map { String(utf8: $0) } ?? "assertion failed")

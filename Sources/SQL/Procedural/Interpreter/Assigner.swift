@@ -55,7 +55,8 @@ struct Assigner {
     }
     if values.count != (targets[0].isRow ? first.shape?.fields.count : targets.count), row != nil {
       let finding = SQLError(.datatypeMismatch, "number of source and target fields in assignment does not match")
-      try body.options(in: frame.nested.session).report(finding, of: .strictMultiAssignment, frame.nested)
+      try body.options(in: frame.nested.session.settings.current).report(
+        finding, of: .strictMultiAssignment, frame.nested)
     }
     if targets[0].isRow { return try assign(TypedDatum(.record(Record(shape.fields, values)), .record), to: first) }
     for (position, target) in targets.enumerated() {

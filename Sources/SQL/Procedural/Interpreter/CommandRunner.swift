@@ -26,7 +26,7 @@ struct CommandRunner {
     let isQuery = if case .query = sql.syntax { true } else { false }
     let variables = VisibleVariables(sql.names, frame)
     if assigner.body.header.printsStrictParameters { variables.used = [] }
-    let options = try assigner.body.options(in: nested.session)
+    let options = try assigner.body.options(in: nested.session.settings.current)
     let needsSingleRow = into?.isStrict == true || modifies
     let rowsMax = into == nil ? Int.max : needsSingleRow || options.enables(.tooManyRows) ? 2 : 1
     let (first, result) = try firstRow(of: sql.statement(nested), variables, rowsMax: rowsMax)

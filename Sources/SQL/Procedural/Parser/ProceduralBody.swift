@@ -97,8 +97,7 @@ final class ProceduralBody {
     header = parser.header
   }
 
-  func options(in session: SessionState) throws -> ProceduralOptions {
-    let settings = session.settings.current
+  func options(in settings: Settings) throws -> ProceduralOptions {
     if latestOptions.settings !== settings { latestOptions = try ProceduralOptions(settings) }
     return latestOptions
   }

@@ -29,24 +29,25 @@ struct PolicyChange {
   }
 
   /// Called before the commit. Throws 40001 if another transaction has changed an entry that this one has written or relied on.
-  func write(_ session: SessionState) throws {
+  func write(_ access: SessionAccess, _ transaction: SQLTransaction) throws {
     guard let edited, !keys.isEmpty else { return }
-    let table = try ServiceTable(creating: AccessPolicy.tableName, session)
-    let storage = session.transaction.storage
+    let table = try ServiceTable(creating: AccessPolicy.tableName, transaction.node)
+    let storage = transaction.storage
     storage.beginStatement()
     if try table.lock([AccessPolicy.versionKey], in: storage)[0] != base.version {
-      let latest = try session.access.read()
+      let latest = try access.read()
       guard !conflicts(with: latest) else {
         throw SQLError(
           .serializationFailure, "could not serialize access due to a concurrent change of roles or privileges")
       }
       let usage = applied(to: latest).usage
       for account in grownAccounts {
-        try usage.checkGrowth(of: account, since: latest.usage, limit: session.engine.catalogBudget.policyBytesMax)
+        try usage.checkGrowth(
+          of: account, since: latest.usage, limit: transaction.node.engine.catalogBudget.policyBytesMax)
       }
     }
     let rows = keys.sorted().map { ($0.text, edited.entries[$0]?.json) }
-    let version = Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8)
+    let version = Array("\(storage.beginTimestamp ?? .zero)/\(transaction.node.host.random())".utf8)
     for start in stride(from: 0, to: rows.count, by: Batch.sizeMax) {
       try table.write(Array(rows[start...].prefix(Batch.sizeMax)), in: storage)
     }
@@ -63,47 +64,48 @@ struct PolicyChange {
   }
 
   /// Called after the commit. Returns once no node can use the earlier policy.
-  func awaitLeases(_ session: SessionState) {
+  func awaitLeases(_ node: NodeClient) {
     #if PLANTED_BUGS
       if PlantedBug.revocationNotAwaited.isPlanted { return }
     #endif
-    let end = session.host.now + AccessPolicy.revocationWait
-    while isRestrictive, session.host.now < end, session.host.interruption != .terminated {
-      session.host.clearCancellation()
-      session.host.sleep(end - session.host.now)
+    let end = node.host.now + AccessPolicy.revocationWait
+    while isRestrictive, node.host.now < end, node.host.interruption != .terminated {
+      node.host.clearCancellation()
+      node.host.sleep(end - node.host.now)
     }
   }
 }
 
 /// Changes the policy within the session's transaction.
 package struct PolicyEditor {
-  package let session: SessionState
+  package let access: SessionAccess
+  private let transaction: SQLTransaction
 
   private static let restrictionBytesMax = 1_024
 
-  package var policy: AccessPolicy { session.transaction.changes.policy.edited ?? AccessPolicy() }
-  package var principal: Principal { session.access.principal(in: policy) }
+  package var policy: AccessPolicy { transaction.changes.policy.edited ?? AccessPolicy() }
+  package var principal: Principal { access.principal(in: policy) }
 
-  package init(_ session: SessionState) throws {
-    self.session = session
+  package init(_ access: SessionAccess, _ transaction: SQLTransaction) throws {
+    self.access = access
+    self.transaction = transaction
     try refresh()
   }
 
   /// Makes `policy` the latest one, unless the transaction has already changed it.
   package func refresh() throws {
-    guard session.transaction.changes.policy.keys.isEmpty else { return }
-    let latest = try session.access.read()
-    session.transaction.changes.policy.base = latest
-    session.transaction.changes.policy.edited = latest
+    guard transaction.changes.policy.keys.isEmpty else { return }
+    let latest = try access.read()
+    transaction.changes.policy.base = latest
+    transaction.changes.policy.edited = latest
   }
 
   /// Makes the commit wait for the nodes' leases. A statement does so even if it changes nothing, because it may repeat one
   /// whose wait was interrupted.
-  package func restrict() { session.transaction.changes.policy.isRestrictive = true }
+  package func restrict() { transaction.changes.policy.isRestrictive = true }
 
   /// A nil entry is a deletion. Throws 54000 or 53200.
   package func write(_ key: String, _ entry: AccessPolicy.Entry?, isRestrictive: Bool) throws {
-    let transaction = session.transaction
     let json = entry?.json
     if isRestrictive { restrict() }
     guard json != policy.entries[Name(key)]?.json else { return }
@@ -113,7 +115,7 @@ package struct PolicyEditor {
     if let entry, let json { try checkSpace(for: (json, entry), at: key, isRestrictive: isRestrictive) }
     transaction.changes.policy.keys.insert(Name(key))
     transaction.changes.policy.edited?.set(Name(key), to: entry.map { (json ?? [], $0) })
-    transaction.changes.policy.edited?.version = Array("\(session.host.random())".utf8)
+    transaction.changes.policy.edited?.version = Array("\(transaction.node.host.random())".utf8)
   }
 
   private func checkSpace(for new: (json: [UInt8], entry: AccessPolicy.Entry), at key: String, isRestrictive: Bool)
@@ -130,9 +132,9 @@ package struct PolicyEditor {
     if let old { usage.count(old, at: key, sign: -1) }
     usage.count(new, at: key, sign: 1)
     let account = PolicyUsage.account(of: new.entry, at: key)
-    try usage.checkGrowth(of: account, since: before, limit: session.engine.catalogBudget.policyBytesMax)
-    if !session.transaction.changes.policy.grownAccounts.contains(account) {
-      session.transaction.changes.policy.grownAccounts.append(account)
+    try usage.checkGrowth(of: account, since: before, limit: transaction.node.engine.catalogBudget.policyBytesMax)
+    if !transaction.changes.policy.grownAccounts.contains(account) {
+      transaction.changes.policy.grownAccounts.append(account)
     }
   }
 
@@ -160,7 +162,7 @@ package struct PolicyEditor {
 
   /// Implements `ALTER SYSTEM SET audit_log`.
   package func setAuditing(_ isOn: Bool) throws {
-    if isOn { _ = try ServiceTable(creating: AuditLog.tableName, session) }
+    if isOn { _ = try ServiceTable(creating: AuditLog.tableName, transaction.node) }
     try write(AccessPolicy.auditKey, isOn ? .init(isAuditing: true) : nil, isRestrictive: isOn)
   }
 
@@ -176,22 +178,26 @@ package struct PolicyEditor {
 
 /// Keeps the access lists in step with the creation, the owners and the removal of objects.
 package struct ObjectAccess {
-  private let session: SessionState
+  private let access: SessionAccess
+  private let transaction: SQLTransaction
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ access: SessionAccess, _ transaction: SQLTransaction) {
+    self.access = access
+    self.transaction = transaction
+  }
 
   /// Applies the owner's default privileges, and records the owner if the object has no descriptor for that.
   package func created(_ object: Securable, schema: OID? = nil, owner: String) throws {
     guard !object.isTemporary else { return }
-    if object.owner == nil { try RoleLocks(session).lock(owner: owner) }
-    let policy = try session.access.currentPolicy()
-    let database = session.transaction.database
+    if object.owner == nil { try RoleLocks(access, transaction).lock(owner: owner) }
+    let policy = try access.currentPolicy()
+    let database = transaction.database
     let sources = ([nil] + (schema.map { [$0] } ?? [])).map {
       Securable(defaultsOf: owner, object.kind, schema: $0, in: database)
     }
     let hasDefaults = sources.contains { policy[$0.key] != nil }
     guard hasDefaults || object.owner == nil && owner != Role.administratorName else { return }
-    let editor = try PolicyEditor(session)
+    let editor = try PolicyEditor(access, transaction)
     var list = AccessList(initialFor: object, owner: owner)
     if hasDefaults {
       list.items = []
@@ -208,15 +214,15 @@ package struct ObjectAccess {
 
   /// `object` still has its previous owner.
   package func transfer(_ object: Securable, to owner: String) throws {
-    if !object.isTemporary { try RoleLocks(session).lock(owner: owner) }
-    guard try object.owner == nil || session.access.currentPolicy()[object.key] != nil else { return }
-    try PolicyEditor(session).update(object, isRestrictive: true) { $0.transfer(to: owner) }
+    if !object.isTemporary { try RoleLocks(access, transaction).lock(owner: owner) }
+    guard try object.owner == nil || access.currentPolicy()[object.key] != nil else { return }
+    try PolicyEditor(access, transaction).update(object, isRestrictive: true) { $0.transfer(to: owner) }
   }
 
   /// Gives the access list of a table of the row API to the table of SQL that replaces it. Returns their owner.
   package func move(from old: Securable, to new: Securable) throws -> String {
-    guard try session.access.currentPolicy()[old.key] != nil else { return Role.administratorName }
-    let editor = try PolicyEditor(session)
+    guard try access.currentPolicy()[old.key] != nil else { return Role.administratorName }
+    let editor = try PolicyEditor(access, transaction)
     let list = editor.policy.list(of: old)
     try editor.write(new.key, .init(list: list), isRestrictive: false)
     try editor.write(old.key, nil, isRestrictive: true)
@@ -224,8 +230,10 @@ package struct ObjectAccess {
   }
 
   package func dropped(column: UInt16, of object: Securable) throws {
-    guard try session.access.currentPolicy()[object.key]?.list?.items(on: column).isEmpty == false else { return }
-    try PolicyEditor(session).update(object, isRestrictive: false) { $0.items.removeAll { $0.column == column } }
+    guard try access.currentPolicy()[object.key]?.list?.items(on: column).isEmpty == false else { return }
+    try PolicyEditor(access, transaction).update(object, isRestrictive: false) {
+      $0.items.removeAll { $0.column == column }
+    }
   }
 
   /// Also removes the settings of a database and the lists of what it contained, and the default privileges of a schema.
@@ -239,8 +247,8 @@ package struct ObjectAccess {
       keys += policy.sessionDefaults.filter { $0.database == object.database }.map(\.key)
       return keys + [DatabaseProperties.key(of: object.database)].filter { policy[$0] != nil }
     }
-    guard try !keys(in: session.access.currentPolicy()).isEmpty else { return }
-    let editor = try PolicyEditor(session)
+    guard try !keys(in: access.currentPolicy()).isEmpty else { return }
+    let editor = try PolicyEditor(access, transaction)
     // An OID is never reused, but the name of a table of the row API is.
     for key in keys(in: editor.policy) {
       try editor.write(key, nil, isRestrictive: object.kind == .table && object.owner == nil)

@@ -8,14 +8,20 @@ import FSSQLTypes
 /// A plan is made with the latest roles, so a new policy never meets older memberships. It is reused under the lease of the access
 /// policy, for which every change of roles waits that could alter the selection.
 struct PolicySelector {
-  private let session: SessionState
+  private let access: SessionAccess
+  private let settings: SessionSettings
+  private let statement: StatementContext
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ access: SessionAccess, _ settings: SessionSettings, _ statement: StatementContext) {
+    self.access = access
+    self.settings = settings
+    self.statement = statement
+  }
 
   /// See `PlanningContext.policies`.
   func policies(of table: TableDescriptor, for role: String?) throws -> [OID]? {
-    let selected = try select(from: table, for: role, session.access.currentPolicy)
-    guard selected == nil || session.settings.current.allowsRowSecurity else {
+    let selected = try select(from: table, for: role, access.currentPolicy)
+    guard selected == nil || settings.current.allowsRowSecurity else {
       throw SQLError(
         .insufficientPrivilege, "query would be affected by row-level security policy for table \"\(table.name)\"",
         hint: "Set row_security to on, or use a role with BYPASSRLS.")
@@ -29,9 +35,9 @@ struct PolicySelector {
       if PlantedBug.planIgnoresPolicies.isPlanted { return true }
     #endif
     return plan.policySelections.allSatisfy { selection in
-      guard selection.policies == nil || session.settings.current.allowsRowSecurity else { return false }
+      guard selection.policies == nil || settings.current.allowsRowSecurity else { return false }
       do {
-        return try select(from: selection.table, for: selection.role, session.access.policy) == selection.policies
+        return try select(from: selection.table, for: selection.role, access.policy) == selection.policies
       } catch { return false }
     }
   }
@@ -39,15 +45,14 @@ struct PolicySelector {
   private func select(from table: TableDescriptor, for role: String?, _ policy: () throws -> AccessPolicy) throws
     -> [OID]?
   {
-    let access = session.access
     // The checks and actions of a foreign key must reach every row.
-    guard session.statement.cause == nil, role != nil || !access.isAdministrator else { return nil }
+    guard statement.cause == nil, role != nil || !access.isAdministrator else { return nil }
     func principal(in policy: AccessPolicy) -> Principal {
       role.map { Principal($0, in: policy) } ?? access.principal(in: policy)
     }
     var found = principal(in: try policy())
     // The creation of a role does not wait for the lease.
     if found.role == nil { found = principal(in: try access.currentPolicy()) }
-    return found.policies(of: table, in: session.transaction.database.oid)
+    return found.policies(of: table, in: statement.database.oid)
   }
 }

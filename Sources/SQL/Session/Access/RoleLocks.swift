@@ -13,18 +13,22 @@ import FSTables
 ///
 /// No other change of a role uses the key, so an open transaction delays no revocation.
 package struct RoleLocks {
-  private let session: SessionState
+  private let access: SessionAccess
+  private let transaction: SQLTransaction
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ access: SessionAccess, _ transaction: SQLTransaction) {
+    self.access = access
+    self.transaction = transaction
+  }
 
   /// Called for the new owner of an object. Waits for a transaction that is dropping the role, and throws 42704 if that commits.
   package func lock(owner name: String) throws {
     guard name != Role.administratorName, PredefinedRole(rawValue: name) == nil else { return }
-    let known = try session.access.currentPolicy().role(named: name)
+    let known = try access.currentPolicy().role(named: name)
     try lock(name, .share)
-    _ = try session.access.read()
+    _ = try access.read()
     // The statement's privileges were not checked for a new role of the same name.
-    guard let known, try session.access.policy().role(named: name)?.incarnation == known.incarnation else {
+    guard let known, try access.policy().role(named: name)?.incarnation == known.incarnation else {
       throw SQLError(.undefinedObject, "role \"\(name)\" was concurrently dropped")
     }
   }
@@ -34,7 +38,7 @@ package struct RoleLocks {
 
   private func lock(_ name: String, _ mode: LockMode) throws {
     // Without the table, no role has been committed yet, and so no other transaction knows this one.
-    guard let table = ServiceTable(AccessPolicy.tableName, session) else { return }
-    _ = try session.transaction.storage.lock(key: table.key("owner/" + name), SessionLock(mode, ignoresSnapshot: true))
+    guard let table = ServiceTable(AccessPolicy.tableName, transaction.node) else { return }
+    _ = try transaction.storage.lock(key: table.key("owner/" + name), SessionLock(mode, ignoresSnapshot: true))
   }
 }

@@ -26,11 +26,11 @@ final class SecurityContext: Equatable {
     guard actingOwner != session.statement.actingOwner || settings !== session.settings.current else {
       return try body()
     }
-    let outer = session.settings
+    let outer = session.settings.values
     session.settings.current = settings
     defer {
-      session.settings = outer
-      session.settingsVersion += 1
+      session.settings.values = outer
+      session.settings.version += 1
       session.nested.noteScope()
     }
     try session.access.acting(as: actingOwner, body)

@@ -10,8 +10,9 @@ import FSSchema
 /// Checks the rights of one session. The checks throw 42501.
 package final class SessionAccess {
   private unowned(unsafe) let session: SessionState
-  /// Whether the policy has been read since the statement began.
-  var isConfirmed = false
+  package let identity: SessionIdentity
+  private let node: NodeClient
+  private let statements: StatementStack
   private var cached: (principal: Principal, loginUser: String)?
   /// Whether the directory of this generation has the policy's table.
   private var policyTable: (generation: UInt64, exists: Bool)?
@@ -21,11 +22,19 @@ package final class SessionAccess {
   /// Whether its last call has left out a schema.
   private(set) var hidesSchemas = false
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ session: SessionState) {
+    self.session = session
+    identity = session.identity
+    node = session.node
+    statements = session.statements
+  }
+
+  package func securable(_ relation: Relation) -> Securable { Securable(relation, in: session.workingDatabase) }
+  package func securable(_ schema: SchemaDescriptor) -> Securable { Securable(schema, in: session.workingDatabase) }
 
   /// Whether nothing has to be checked.
   package var isAdministrator: Bool {
-    session.loginUser == Role.administratorName && session.user == Role.administratorName
+    identity.loginUser == Role.administratorName && identity.user == Role.administratorName
   }
 
   // MARK: - Acting as an owner
@@ -41,7 +50,7 @@ package final class SessionAccess {
 
   /// Runs `body` as another role, or for nil as the client.
   package func acting<Result>(as owner: String?, _ body: () throws -> Result) rethrows -> Result {
-    let statement = session.statement
+    let statement = statements.current
     let outer = exchange(&statement.actingOwner, with: owner)
     defer { statement.actingOwner = outer }
     return try body()
@@ -51,16 +60,16 @@ package final class SessionAccess {
   ///
   /// The action of a foreign key acts as the table's owner, but its errors go to the role that has caused it. Both count.
   func mayShowValues(of table: TableDescriptor) throws -> Bool {
-    var requirement = Requirement(object: session.securable(.table(table)), privileges: .select)
+    var requirement = Requirement(object: securable(.table(table)), privileges: .select)
     requirement.unfilteredTable = table
-    return try sequence(first: session.statement, next: { $0.cause }).map { $0.actingOwner }.allSatisfy { role in
+    return try sequence(first: statements.current, next: { $0.cause }).map { $0.actingOwner }.allSatisfy { role in
       try acting(as: role) { try allows { $0.meets(requirement) } }
     }
   }
 
   /// Throws while the session acts as an owner, whose expressions could otherwise choose any role of the client.
   func checkRoleCanChange(_ parameter: String) throws {
-    guard session.statement.actingOwner != nil else { return }
+    guard statements.current.actingOwner != nil else { return }
     throw SQLError(
       .insufficientPrivilege, "cannot set parameter \"\(parameter)\" while acting as the owner of a table or a function"
     )
@@ -71,7 +80,7 @@ package final class SessionAccess {
   /// Returns a policy whose lease is valid, with the transaction's own changes.
   package func policy() throws -> AccessPolicy {
     guard needsPolicy else { return withChanges(AccessPolicy()) }
-    return withChanges(try session.engine.policies.policy(at: session.host.now) ?? read())
+    return withChanges(try node.engine.policies.policy(at: node.host.now) ?? read())
   }
 
   /// False for the administrator as long as no policy has been stored.
@@ -79,19 +88,19 @@ package final class SessionAccess {
 
   /// Returns the committed policy, or nil if it would have to be read.
   package func leasedPolicy() -> AccessPolicy? {
-    needsPolicy ? session.engine.policies.policy(at: session.host.now) : AccessPolicy()
+    needsPolicy ? node.engine.policies.policy(at: node.host.now) : AccessPolicy()
   }
 
   private func hasPolicyTable() -> Bool {
-    let generation = session.directoryGeneration
+    let generation = node.directoryGeneration
     if let policyTable, policyTable.generation == generation { return policyTable.exists }
-    let exists = ServiceTable(AccessPolicy.tableName, session) != nil
+    let exists = ServiceTable(AccessPolicy.tableName, node) != nil
     policyTable = (generation, exists)
     return exists
   }
 
   /// Returns a policy that has every change that was committed before the statement began.
-  package func currentPolicy() throws -> AccessPolicy { try isConfirmed ? policy() : withChanges(read()) }
+  package func currentPolicy() throws -> AccessPolicy { try statements.hasReadPolicy ? policy() : withChanges(read()) }
 
   private func withChanges(_ committed: AccessPolicy) -> AccessPolicy {
     guard let transaction = session.currentTransaction, transaction.changesPolicy else { return committed }
@@ -100,52 +109,52 @@ package final class SessionAccess {
 
   /// Reads the latest committed policy.
   package func read() throws -> AccessPolicy {
-    let start = session.host.now
-    if ServiceTable(AccessPolicy.tableName, session) == nil { try session.perform(.refreshDirectory) }
+    let start = node.host.now
+    if ServiceTable(AccessPolicy.tableName, node) == nil { try node.perform(.refreshDirectory) }
     var policy = AccessPolicy()
-    if let table = ServiceTable(AccessPolicy.tableName, session) {
-      let row = try session.perform(.getLatest([table.key(AccessPolicy.versionKey)])).rows[0]
-      policy = session.engine.policies.latest
+    if let table = ServiceTable(AccessPolicy.tableName, node) {
+      let row = try node.perform(.getLatest([table.key(AccessPolicy.versionKey)])).rows[0]
+      policy = node.engine.policies.latest
       if policy.isProvisional || row.map({ Array(KeyValueTable.value(in: $0)) }) != policy.version {
         policy = try load(table, reusing: policy)
       }
     }
-    session.engine.policies.publish(policy, readSince: start)
-    isConfirmed = true
+    node.engine.policies.publish(policy, readSince: start)
+    statements.hasReadPolicy = true
     return policy
   }
 
   private func load(_ table: ServiceTable, reusing previous: AccessPolicy) throws -> AccessPolicy {
-    session.leaveLane()
-    let isRestoring = session.engine.directory.table(named: StorageName.restoreMarker) != nil
-    return try session.autonomously { storage in
+    node.leaveLane()
+    let isRestoring = node.engine.directory.table(named: StorageName.restoreMarker) != nil
+    return try node.autonomously { storage in
       var rows: [(key: String, value: [UInt8])] = []
       try storage.scan(table.range(""), .never) { rows += $0.map(table.decode) }
       var policy = try AccessPolicy(rows: rows, reusing: previous)
       // Whatever is derived from this policy must not outlast it.
-      if isRestoring { (policy.isProvisional, policy.version) = (true, Array("\(session.host.random())".utf8)) }
+      if isRestoring { (policy.isProvisional, policy.version) = (true, Array("\(node.host.random())".utf8)) }
       return policy
     }
   }
 
   /// Returns the current role. It has no rights if the user who logged in may no longer act as it.
   package func principal(in policy: AccessPolicy) -> Principal {
-    if let actingOwner = session.statement.actingOwner { return Principal(actingOwner, in: policy) }
-    if let cached, cached.principal.policy.version == policy.version, cached.principal.name == session.user,
-      cached.loginUser == session.loginUser
+    if let actingOwner = statements.current.actingOwner { return Principal(actingOwner, in: policy) }
+    if let cached, cached.principal.policy.version == policy.version, cached.principal.name == identity.user,
+      cached.loginUser == identity.loginUser
     {
       return cached.principal
     }
     let isAllowed =
-      session.user == session.loginUser || Principal(session.loginUser, in: policy).isMember(of: session.user)
-    let principal = Principal(isAllowed ? session.user : "", in: policy)
-    cached = (principal, session.loginUser)
+      identity.user == identity.loginUser || Principal(identity.loginUser, in: policy).isMember(of: identity.user)
+    let principal = Principal(isAllowed ? identity.user : "", in: policy)
+    cached = (principal, identity.loginUser)
     return principal
   }
 
   /// Whether the current role is a superuser, as far as the node knows without a request.
   var isKnownSuperuser: Bool {
-    principal(in: withChanges(session.engine.policies.latest)).isSuperuser
+    principal(in: withChanges(node.engine.policies.latest)).isSuperuser
   }
 
   // MARK: - Checks
@@ -188,22 +197,22 @@ package final class SessionAccess {
   package func checkSetRole(_ role: String) throws {
     let policy = try currentPolicy()
     guard policy.role(named: role) != nil else { throw SQLError.noRole(role, state: .invalidParameterValue) }
-    guard Principal(session.sessionUser, in: policy).isMember(of: role) else {
+    guard Principal(identity.sessionUser, in: policy).isMember(of: role) else {
       throw SQLError(.insufficientPrivilege, "permission denied to set role \"\(role)\"")
     }
   }
 
   /// Implements SET SESSION AUTHORIZATION, which also resets the role. Nil stands for the user who has logged in.
   func setAuthorization(to user: String?, isLocal: Bool) throws {
-    if let user, user != session.loginUser {
+    if let user, user != identity.loginUser {
       let policy = try currentPolicy()
       guard policy.role(named: user) != nil else { throw SQLError.noRole(user, state: .invalidParameterValue) }
-      guard Principal(session.loginUser, in: policy).isSuperuser else {
+      guard Principal(identity.loginUser, in: policy).isSuperuser else {
         throw SQLError(.insufficientPrivilege, "permission denied to set session authorization \"\(user)\"")
       }
     }
     session.openTransaction()
-    let other = user == session.loginUser ? nil : user
+    let other = user == identity.loginUser ? nil : user
     if !isLocal { session.settings.committed = session.settings.committed.authorized(as: other) }
     session.settings.current = session.settings.current.authorized(as: other)
     try session.set("role", to: user == nil ? nil : "none", isLocal: isLocal)
@@ -234,11 +243,11 @@ package final class SessionAccess {
       guard principal.role != nil, !principal.isSuperuser else { return path }
       return path.filter { name in
         guard let schema = catalog.schema(named: name), !schema.isBuiltIn, !schema.oid.isTemporary else { return true }
-        return principal.privileges(on: session.securable(schema)).contains(.usage)
+        return principal.privileges(on: securable(schema)).contains(.usage)
       }
     }
     var found = (try? policy()).map(usable) ?? path
-    if found.count < path.count, !isConfirmed { found = (try? currentPolicy()).map(usable) ?? path }
+    if found.count < path.count, !statements.hasReadPolicy { found = (try? currentPolicy()).map(usable) ?? path }
     hidesSchemas = found.count < path.count
     return found
   }
@@ -282,8 +291,8 @@ package final class SessionAccess {
       guard !audited.isEmpty, !recorded.contains(where: { $0 == (requirement.object.key, audited) }) else { continue }
       recorded.append((requirement.object.key, audited))
       // The text of the statement can be long.
-      session.leaveLane()
-      var record = AuditRecord(.tableAccess, audited.names.joined(separator: ", "), by: session)
+      node.leaveLane()
+      var record = AuditRecord(.tableAccess, audited.names.joined(separator: ", "), by: node)
       (record.object, record.statement) = (requirement.object.name, statement())
       if !write(record), policy.auditOptions.failsClosed { throw SQLError.auditUnavailable }
     }
@@ -318,7 +327,7 @@ package final class SessionAccess {
       instance.clearance = PlanInstance.Clearance(policyVersion: known.policyVersion, scope: scope.bytesWithUsers)
     }
     guard scope.needsPolicy else { return known.policyVersion == nil }
-    return session.engine.policies.hasLease(onVersion: known.policyVersion, at: session.host.now)
+    return node.engine.policies.hasLease(onVersion: known.policyVersion, at: node.host.now)
   }
 
   /// Returns whether the session may run a plan without an audit record. The instance remembers that for one policy and role.
@@ -334,7 +343,7 @@ package final class SessionAccess {
 
   private func denial(_ requirement: Requirement) throws -> SQLError {
     let object = requirement.object
-    let role = requirement.role ?? session.user
+    let role = requirement.role ?? identity.user
     if Principal(role, in: try policy()).hasOutdatedPolicies(object) {
       // A retry helps unless the client has chosen the snapshot.
       return SQLError(
@@ -354,22 +363,22 @@ package final class SessionAccess {
 
   /// Records an error in the audit log if it is a denial.
   package func audit(_ error: SQLError) {
-    guard error.state == .insufficientPrivilege, session.engine.policies.latest.isAuditing else { return }
-    write(AuditRecord(.denied, error.message, by: session))
+    guard error.state == .insufficientPrivilege, node.engine.policies.latest.isAuditing else { return }
+    write(AuditRecord(.denied, error.message, by: node))
   }
 
   /// Blocks until the record is on the disk. Returns false if it cannot be.
   @discardableResult private func write(_ record: AuditRecord) -> Bool {
-    session.leaveLane()
-    return session.engine.audit.add(record)
+    node.leaveLane()
+    return node.engine.audit.add(record)
   }
 
   // MARK: - Other sessions
 
   /// Throws 53300 if this session exceeds the user's CONNECTION LIMIT, which applies to each node.
   package func checkConnectionLimit() throws {
-    guard let role = try policy().role(named: session.loginUser), !role.isSuperuser, let limit = role.connectionLimit,
-      session.engine.monitor.sessionCount(of: role.name) > limit
+    guard let role = try policy().role(named: identity.loginUser), !role.isSuperuser, let limit = role.connectionLimit,
+      node.engine.monitor.sessionCount(of: role.name) > limit
     else { return }
     throw SQLError(.tooManyConnections, "too many connections for role \"\(role.name)\"")
   }
@@ -385,7 +394,7 @@ package final class SessionAccess {
 
   /// Returns whether the session sees a row of a monitoring table that belongs to this user, or to no user if it is nil.
   package func canSee(rowOf owner: String?) -> Bool {
-    if [session.user, session.sessionUser].contains(where: { owner?.utf8.elementsEqual($0.utf8) == true }) {
+    if [identity.user, identity.sessionUser].contains(where: { owner?.utf8.elementsEqual($0.utf8) == true }) {
       return true
     }
     return (try? allows { $0.has(owner == nil ? .monitor : .readAllStatistics) }) ?? false
@@ -394,7 +403,7 @@ package final class SessionAccess {
 
 extension SessionAccess: SchemaAuthorizer {
   package func authorizeUsage(of schema: SchemaDescriptor) throws {
-    let usage = Requirement(object: session.securable(schema), privileges: .usage)
+    let usage = Requirement(object: securable(schema), privileges: .usage)
     if try unmet([usage]) != nil { throw try denial(usage) }
   }
 }
@@ -408,11 +417,11 @@ extension SQLError {
 }
 
 extension Syntax.RoleName {
-  package func name(in session: SessionState) -> String {
+  package func name(in identity: SessionIdentity) -> String {
     switch self {
     case .named(let name): name
-    case .current: session.user
-    case .session: session.sessionUser
+    case .current: identity.user
+    case .session: identity.sessionUser
     }
   }
 }

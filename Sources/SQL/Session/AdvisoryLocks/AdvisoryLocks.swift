@@ -10,7 +10,7 @@ import FSTables
 /// A session-level lock is a replicated *ticket*, which the node keeps. A transaction-level lock is only a row lock on the key,
 /// unless the key has tickets; it then takes one too, until the transaction ends. The two kinds conflict because a ticket is
 /// added under that row lock, and a transaction looks for tickets after it has got the row lock.
-package final class AdvisoryLocks {
+package final class AdvisoryLocks: TransactionParticipant {
   /// The reasons for keeping a ticket.
   private struct Uses {
     /// How often the lock has been acquired at the session's level.
@@ -18,23 +18,29 @@ package final class AdvisoryLocks {
     var isInTransaction = false
   }
 
-  private unowned(unsafe) let session: SessionState
+  private let node: NodeClient
+  private let cursors: Cursors
   /// The locks that have a ticket. Iterated only if followed by a sort.
   private var held: [AdvisoryLock: Uses] = [:]
   /// The row locks of the current transaction. Never iterated.
   private var rowLocks: Set<AdvisoryLock> = []
   /// The transaction-level locks of both kinds, oldest first, each with the latest savepoint before it.
   private var transactionLocks: [(lock: AdvisoryLock, savepoint: Cursors.SavepointNumber)] = []
-  private lazy var memory = MemoryReservation(session.memory)
+  private lazy var memory = MemoryReservation(node.memory)
   /// When a session-level lock was last acquired or released.
   private var changedAt: Instant?
+  /// The replication slots whose tickets the session holds. See `SlotLock`.
+  package var lockedSlots: [String] = []
 
   /// The memory of one lock, here and in the node.
   private static let lockBytes = 512
   /// The node handles a call in one turn of its event loop.
   private static let locksPerCall = 128
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ node: NodeClient, _ cursors: Cursors) {
+    self.node = node
+    self.cursors = cursors
+  }
 
   package var isEmpty: Bool { held.isEmpty && rowLocks.isEmpty }
   private var byteCount: Int { (held.count + rowLocks.count) * Self.lockBytes }
@@ -42,42 +48,44 @@ package final class AdvisoryLocks {
   // MARK: - Acquiring
 
   /// Returns false if the lock is taken and `waits` is not set. Throws 53200 if the node has no memory for another lock.
-  package func acquire(_ name: String, _ mode: LockMode, waits: Bool, isForSession: Bool) throws -> Bool {
-    guard !isForSession || session.hasClient else {
+  package func acquire(
+    _ name: String, _ mode: LockMode, waits: Bool, isForSession: Bool, in transaction: SQLTransaction
+  ) throws -> Bool {
+    guard !isForSession || node.identity.hasClient else {
       throw SQLError.unsupported("a session lock in a call of the row API", hint: "Use pg_advisory_xact_lock.")
     }
     // The cluster may have been promoted since the last request.
-    if session.isStandby { try session.perform(.refreshDirectory) }
-    guard !session.isStandby else {
+    if node.isStandby { try node.perform(.refreshDirectory) }
+    guard !node.isStandby else {
       throw SQLError(.readOnlyTransaction, "cannot acquire an advisory lock on a standby")
     }
-    if CatalogTable(session.database, in: session.directory) == nil {
-      try session.requireCatalog(of: session.database)
+    if CatalogTable(node.identity.database, in: node.directory) == nil {
+      try node.requireCatalog(of: node.identity.database)
     }
-    let lock = try resolve(name, mode)
+    let lock = try resolve(name, mode, in: transaction)
     if !isForSession, rowLocks.contains(lock) || held[lock]?.isInTransaction == true { return true }
     try memory.resize(to: byteCount + Self.lockBytes)
     defer { memory.shrink(to: byteCount) }
     guard isForSession else {
-      guard try acquireForTransaction(lock, waits: waits) else { return false }
-      transactionLocks.append((lock, session.cursors.latestSavepoint))
+      guard try acquireForTransaction(lock, waits: waits, in: transaction) else { return false }
+      transactionLocks.append((lock, cursors.latestSavepoint))
       return true
     }
-    guard try hold(lock, waits: waits) else { return false }
+    guard try hold(lock, waits: waits, in: transaction) else { return false }
     held[lock, default: Uses()].count += 1
-    changedAt = session.host.now
+    changedAt = node.host.now
     return true
   }
 
-  private func resolve(_ name: String, _ mode: LockMode) throws -> AdvisoryLock {
+  private func resolve(_ name: String, _ mode: LockMode, in transaction: SQLTransaction) throws -> AdvisoryLock {
     // A statement that has changed a lock must not be planned and run again.
-    try session.transaction.checkPreconditions()
-    return AdvisoryLock(key: try session.transaction.catalogTable().key(.advisory(name)), isExclusive: mode == .update)
+    try transaction.checkPreconditions()
+    return AdvisoryLock(key: try transaction.catalogTable().key(.advisory(name)), isExclusive: mode == .update)
   }
 
-  private func acquireForTransaction(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
+  private func acquireForTransaction(_ lock: AdvisoryLock, waits: Bool, in transaction: SQLTransaction) throws -> Bool {
     if try held[lock] == nil && held[lock.inOtherMode] == nil && !wouldDisturbSharers(lock, waits: waits) {
-      let storage = session.transaction.storage
+      let storage = transaction.storage
       let outcome = try storage.lockTentatively(lock, waits: waits)
       guard outcome != .unavailable else { return false }
       try storage.settleTentativeLock(keeps: outcome == .locked)
@@ -86,27 +94,28 @@ package final class AdvisoryLocks {
         return true
       }
     }
-    guard try hold(lock, waits: waits) else { return false }
+    guard try hold(lock, waits: waits, in: transaction) else { return false }
     held[lock, default: Uses()].isInTransaction = true
     return true
   }
 
   /// An exclusive attempt that is bound to fail takes no row lock, which could make a shared attempt fail too.
   private func wouldDisturbSharers(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
-    try !waits && lock.isExclusive && session.perform(.getLatest([lock.queueKey])).rows[0] != nil
+    try !waits && lock.isExclusive && node.perform(.getLatest([lock.queueKey])).rows[0] != nil
   }
 
   /// Takes a lock that does not depend on the transaction. After a success, the caller adds a use to `held`.
-  private func hold(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
+  private func hold(_ lock: AdvisoryLock, waits: Bool, in transaction: SQLTransaction) throws -> Bool {
     guard held[lock] == nil else { return true }
     let hasRowLock = rowLocks.contains(lock) || rowLocks.contains(lock.inOtherMode)
     return try hasRowLock
-      ? takeTicketUnderRowLock(lock, waits: waits) : takeTicket(lock, waits: waits, hasRowLock: false)
+      ? takeTicketUnderRowLock(lock, waits: waits, in: transaction) : takeTicket(lock, waits: waits, hasRowLock: false)
   }
 
   /// The node's own transaction would wait for the session's, so the session's takes the row lock in its place.
-  private func takeTicketUnderRowLock(_ lock: AdvisoryLock, waits: Bool) throws -> Bool {
-    let storage = session.transaction.storage
+  private func takeTicketUnderRowLock(_ lock: AdvisoryLock, waits: Bool, in transaction: SQLTransaction) throws -> Bool
+  {
+    let storage = transaction.storage
     guard try storage.lockTentatively(lock, waits: waits) != .unavailable else { return false }
     let isGranted = try takeTicket(lock, waits: waits, hasRowLock: true)
     do {
@@ -121,8 +130,8 @@ package final class AdvisoryLocks {
   }
 
   private func takeTicket(_ lock: AdvisoryLock, waits: Bool, hasRowLock: Bool) throws -> Bool {
-    let request = AdvisoryRequest(lock, user: session.loginUser, waits: waits, hasRowLock: hasRowLock)
-    do { try session.perform(.advisory(.acquire(request))) } catch let error as SQLError
+    let request = AdvisoryRequest(lock, user: node.identity.loginUser, waits: waits, hasRowLock: hasRowLock)
+    do { try node.perform(.advisory(.acquire(request))) } catch let error as SQLError
       where !waits && error.state == .lockNotAvailable
     {
       return false
@@ -133,13 +142,13 @@ package final class AdvisoryLocks {
   // MARK: - Releasing
 
   /// Returns false if the session does not hold the lock in this mode. Throws a fatal error if the lock has been lost.
-  package func release(_ name: String, _ mode: LockMode) throws -> Bool {
+  package func release(_ name: String, _ mode: LockMode, in transaction: SQLTransaction) throws -> Bool {
     guard !held.isEmpty else { return false }
-    let lock = try resolve(name, mode)
+    let lock = try resolve(name, mode, in: transaction)
     guard held[lock]?.count ?? 0 > 0 else { return false }
     try verify()
     held[lock]?.count -= 1
-    changedAt = session.host.now
+    changedAt = node.host.now
     releaseUnused(among: [lock])
     return true
   }
@@ -148,19 +157,19 @@ package final class AdvisoryLocks {
   package func releaseAll() throws {
     guard !held.isEmpty else { return }
     try verify()
-    if held.count > Self.locksPerCall { session.leaveLane() }
+    if held.count > Self.locksPerCall { node.leaveLane() }
     let locks = held.keys.sorted {
       $0.key == $1.key ? $0.isExclusive && !$1.isExclusive : $0.key.lexicographicallyPrecedes($1.key)
     }
     for lock in locks { held[lock]?.count = 0 }
-    changedAt = session.host.now
+    changedAt = node.host.now
     releaseUnused(among: locks)
   }
 
   /// Leaves all locks to the node, which releases them once the session has ended. Closing thus never waits for a shard.
   package func close() { held = [:] }
 
-  @inline(__always) func transactionEnded() { if !transactionLocks.isEmpty { rollBack(to: 0) } }
+  @inline(__always) func transactionEnded(hasCommitted: Bool) { if !transactionLocks.isEmpty { rollBack(to: 0) } }
 
   /// Releases the transaction-level locks that were acquired after a savepoint. The node has released the row locks.
   func rollBack(to savepoint: Cursors.SavepointNumber) {
@@ -188,18 +197,20 @@ package final class AdvisoryLocks {
   private func releaseTickets(_ locks: [AdvisoryLock]) {
     for start in stride(from: 0, to: locks.count, by: Self.locksPerCall) {
       // The call fails only if the node has stopped. Its lease then expires.
-      _ = try? session.perform(.advisory(.release(Array(locks[start...].prefix(Self.locksPerCall)))))
+      _ = try? node.perform(.advisory(.release(Array(locks[start...].prefix(Self.locksPerCall)))))
     }
   }
 
   // MARK: - Checks
 
+  @inline(__always) func prepareCommit(of transaction: SQLTransaction) throws { try verify() }
+
   /// Throws a fatal error if a lock may have been lost.
-  @inline(__always) func verify() throws { if !held.isEmpty { try verifyHeldLocks() } }
+  @inline(__always) private func verify() throws { if !held.isEmpty { try verifyHeldLocks() } }
 
   private func verifyHeldLocks() throws {
     do {
-      try session.perform(.advisory(.verify))
+      try node.perform(.advisory(.verify))
     } catch let error as SQLError where error.isTransient {
       throw SQLError(
         .connectionFailure, "terminating connection because an advisory lock was lost", detail: error.detail,
@@ -209,7 +220,7 @@ package final class AdvisoryLocks {
   }
 
   /// Prevents the retry of a statement that has changed a replication slot under its `SlotLock`.
-  package func noteSlotChange() { changedAt = session.host.now }
+  package func noteSlotChange() { changedAt = node.host.now }
 
   /// Whether a statement that began at `start` can be rolled back and repeated. A rollback neither undoes a change of
   /// session-level locks, nor resolves a deadlock in which they take part.

@@ -63,9 +63,9 @@ package struct AuditLog {
     let wasAuditing = try session.access.currentPolicy().isAuditing
     let result = try change()
     guard try wasAuditing || session.access.policy().isAuditing else { return result }
-    var record = AuditRecord(event, action, by: session)
+    var record = AuditRecord(event, action, by: session.node)
     (record.object, record.statement) = (object, statement())
-    let table = try ServiceTable(creating: Self.tableName, session)
+    let table = try ServiceTable(creating: Self.tableName, session.node)
     let transaction = session.transaction
     let number = transaction.addAuditRecord()
     if transaction.storage.beginTimestamp == nil { try transaction.storage.execute([]) }
@@ -73,7 +73,7 @@ package struct AuditLog {
       "pending/\(Self.padded(transaction.storage.beginTimestamp?.rawValue ?? 0))/\(Self.padded(number))"
     #if PLANTED_BUGS
       if PlantedBug.auditOutsideTransaction.isPlanted {
-        try session.autonomously { try table.write([(key, record.json)], in: $0) }
+        try session.node.autonomously { try table.write([(key, record.json)], in: $0) }
         return result
       }
     #endif
@@ -84,10 +84,12 @@ package struct AuditLog {
   /// Appends the pending records in commit order, and then those of `queued` that the log does not have yet. Repeating the
   /// call is safe. If auditing has never been on, the records are discarded. Throws 25006 on a standby.
   package func append(_ queued: [QueuedAuditRecord] = []) throws {
-    try session.perform(.refreshDirectory)
-    guard let table = ServiceTable(Self.tableName, session) else { return }
-    guard !session.isStandby else { throw SQLError(.readOnlyTransaction, "a standby cannot append to the audit log") }
-    while try session.autonomously({ try append(queued, to: table, $0) }) {}
+    try session.node.perform(.refreshDirectory)
+    guard let table = ServiceTable(Self.tableName, session.node) else { return }
+    guard !session.node.isStandby else {
+      throw SQLError(.readOnlyTransaction, "a standby cannot append to the audit log")
+    }
+    while try session.node.autonomously({ try append(queued, to: table, $0) }) {}
   }
 
   /// Returns whether pending records are left.
@@ -136,12 +138,12 @@ package struct AuditLog {
   ///
   /// The last expired record stays. Its time is covered by later checkpoints, and proves that nothing younger was removed.
   package func prune() throws -> Bool {
-    guard let table = ServiceTable(Self.tableName, session), !session.isStandby,
+    guard let table = ServiceTable(Self.tableName, session.node), !session.node.isStandby,
       case let retention = try session.access.read().auditOptions.retentionSeconds, retention > 0
     else { return false }
-    let horizon = DateTime(microseconds: session.host.wallTime - Int64(retention) * 1_000_000)
+    let horizon = DateTime(microseconds: session.node.host.wallTime - Int64(retention) * 1_000_000)
     for _ in 0..<Self.pruningStepsMax {
-      guard try session.autonomously({ try prune(before: horizon, from: table, $0) }) else { return false }
+      guard try session.node.autonomously({ try prune(before: horizon, from: table, $0) }) else { return false }
     }
     return true
   }
@@ -181,8 +183,8 @@ package struct AuditLog {
 
   /// Returns the head, the last pruned position, and at the same snapshot up to `limit` records after a sequence number.
   package func read(after: UInt64, limit: Int) throws -> (head: Head, pruned: Head, records: [Link], hasMore: Bool) {
-    guard let table = ServiceTable(Self.tableName, session) else { return (Head(), Head(), [], false) }
-    return try session.autonomously { storage in
+    guard let table = ServiceTable(Self.tableName, session.node) else { return (Head(), Head(), [], false) }
+    return try session.node.autonomously { storage in
       let range = table.range("log/", from: Self.key(after + 1))
       let page = try storage.execute([.scan(range, limit: limit, .never)])[0].page
       let ends = try storage.get([table.key(Self.headKey), table.key(Self.prunedKey)]).map { row in

@@ -14,10 +14,10 @@ package struct AuditSink: Sendable {
 }
 
 extension AuditRecord {
-  init(_ event: Event, _ action: String, by session: SessionState) {
-    self.init(event, action, user: session.loginUser, node: session.engine.audit.node, time: session.host.wallTime)
-    role = session.user == session.loginUser ? nil : session.user
-    database = session.database.name
+  init(_ event: Event, _ action: String, by node: NodeClient) {
+    self.init(event, action, user: node.identity.loginUser, node: node.engine.audit.node, time: node.host.wallTime)
+    role = node.identity.user == node.identity.loginUser ? nil : node.identity.user
+    database = node.identity.database.name
   }
 }
 

@@ -12,15 +12,15 @@ import FSSchema
 struct CatalogCommit {
   private let table: CatalogTable
   private let transaction: SQLTransaction
-  private let session: SessionState
+  private let node: NodeClient
   private var storage: StorageTransaction { transaction.storage }
 
   private static let lock = SessionLock(.update, ignoresSnapshot: true)
 
-  init(_ table: CatalogTable, in transaction: SQLTransaction, _ session: SessionState) {
+  init(_ table: CatalogTable, in transaction: SQLTransaction) {
     self.table = table
     self.transaction = transaction
-    self.session = session
+    node = transaction.node
   }
 
   /// `keys` are those that the transaction has written. Throws 40001 or 53200, or 3D000 if the database has been dropped.
@@ -38,7 +38,7 @@ struct CatalogCommit {
     let previous = CatalogVersion(row: row)
     let number = (previous.number ?? 0) + 1
     // The timestamp alone could recur in a cluster that was restored from a backup.
-    let version = CatalogVersion(unique: "\(storage.beginTimestamp ?? .zero)/\(session.host.random())", number: number)
+    let version = CatalogVersion(unique: "\(storage.beginTimestamp ?? .zero)/\(node.host.random())", number: number)
     if let entry = CatalogLogEntry(from: previous, to: version, keys: entries) {
       let key = table.key(CatalogLogEntry.key(ofVersion: number))
       _ = try storage.lock([key], Self.lock)
@@ -52,12 +52,12 @@ struct CatalogCommit {
   func publishOverloads(among keys: [CatalogKey]) {
     for case .object(let oid) in keys {
       guard let routine = transaction.catalog.routine(oid),
-        !session.engine.builtIns.functions.named(routine.name).isEmpty
+        !node.engine.builtIns.functions.named(routine.name).isEmpty
       else { continue }
       let database = transaction.database
-      let latest = try? session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
+      let latest = try? node.autonomously { try CatalogReader(table, in: $0, node).loadCommitted(database) }
       if let latest, latest.version != DatabaseOccupancy.sealedVersion {
-        _ = session.engine.publish(latest, of: database)
+        _ = node.engine.publish(latest, of: database)
       }
       return
     }
@@ -74,13 +74,13 @@ struct CatalogCommit {
 
   /// The version is locked, so the latest catalog remains the latest until the commit.
   private func latestCatalog() throws -> StoredCatalog {
-    try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(transaction.database) }
+    try node.autonomously { try CatalogReader(table, in: $0, node).loadCommitted(transaction.database) }
   }
 
   private func checkForConflicts(_ keys: [CatalogKey]) throws {
     let committed = try latestCatalog()
     let latest = CatalogSnapshot(
-      stored: committed, directory: transaction.catalog.directory, hidden: [], context: session)
+      stored: committed, directory: transaction.catalog.directory, hidden: [], context: transaction.catalog.context)
     try CatalogConflicts(own: transaction.stored, keys: keys, latest: latest).check()
   }
 }

@@ -15,7 +15,7 @@ import FSTables
 package struct CatalogReader {
   private let table: CatalogTable
   private let storage: StorageTransaction
-  private let session: SessionState
+  private let node: NodeClient
 
   /// The node handles a request in one turn of its event loop.
   private static let keysPerRequest = 256
@@ -25,18 +25,18 @@ package struct CatalogReader {
   /// How long a session waits for the load of another, which may be stuck.
   private static let loadWaitMax = Nanoseconds.seconds(30)
 
-  package init(_ table: CatalogTable, in storage: StorageTransaction, _ session: SessionState) {
+  package init(_ table: CatalogTable, in storage: StorageTransaction, _ node: NodeClient) {
     self.table = table
     self.storage = storage
-    self.session = session
+    self.node = node
   }
 
   /// Reads the committed catalog of a database, starting from the lane's cached one. The transaction must have a new snapshot,
   /// and no writes to this catalog. Throws XX001.
   package func loadCommitted(_ database: DatabaseDescriptor) throws -> StoredCatalog {
-    let loaded = try loadShared(database, from: session.engine.catalog(of: database))
+    let loaded = try loadShared(database, from: node.engine.catalog(of: database))
     // Each new connection needs the list of databases, also if no session uses the default one.
-    return database == .standard && !loaded.isProvisional ? session.engine.publish(loaded, of: database) : loaded
+    return database == .standard && !loaded.isProvisional ? node.engine.publish(loaded, of: database) : loaded
   }
 
   /// Like `load`, for a transaction that has not written to this catalog.
@@ -44,10 +44,10 @@ package struct CatalogReader {
   /// Sessions that need many rows take turns, and each continues from what the previous one has cached. Otherwise all sessions that
   /// connect after a restart would decode a copy at the same time.
   func loadShared(_ database: DatabaseDescriptor, from known: StoredCatalog) throws -> StoredCatalog {
-    let catalogs = session.engine.catalogs
+    let catalogs = node.engine.catalogs
     var difference = try difference(from: known)
     guard difference.isLarge else { return try apply(difference, of: database) }
-    let deadline = session.host.now + Self.loadWaitMax
+    let deadline = node.host.now + Self.loadWaitMax
     var hasTurn = catalogs.beginLoad(of: database.oid)
     defer { if hasTurn { catalogs.endLoad(of: database.oid) } }
     var examined = known
@@ -58,8 +58,8 @@ package struct CatalogReader {
         let other = try self.difference(from: cached)
         if other.keys != nil || difference.keys == nil { difference = other }
       }
-      if hasTurn || !difference.isLarge || session.host.now >= deadline { return try apply(difference, of: database) }
-      try session.timer.sleep(Self.loadPollInterval)
+      if hasTurn || !difference.isLarge || node.host.now >= deadline { return try apply(difference, of: database) }
+      try node.timer.sleep(Self.loadPollInterval)
       hasTurn = catalogs.beginLoad(of: database.oid)
     }
   }
@@ -83,8 +83,8 @@ package struct CatalogReader {
   }
 
   private func difference(from known: StoredCatalog, ownKeys: [CatalogKey] = []) throws -> Difference {
-    session.leaveLane()
-    let isRestoring = session.directory.table(named: StorageName.restoreMarker) != nil
+    node.leaveLane()
+    let isRestoring = node.directory.table(named: StorageName.restoreMarker) != nil
     var difference = Difference(base: known, version: try rows([.version])[0], isRestoring: isRestoring)
     if !isRestoring, !known.isProvisional,
       let logged = try changedKeys(
@@ -96,7 +96,7 @@ package struct CatalogReader {
   }
 
   private func apply(_ difference: Difference, of database: DatabaseDescriptor) throws -> StoredCatalog {
-    let budget = session.engine.catalogBudget
+    let budget = node.engine.catalogBudget
     let memory = budget.memory(of: database)
     var revision = StoredCatalog.Revision(of: difference.base)
     try readRows(of: difference) { updates in
@@ -107,7 +107,7 @@ package struct CatalogReader {
           return try memory.decode(row, at: update.key)
         }
       }
-      if hasDecoded { try budget.admit(.load(bytes: revision.size.total), of: memory, in: session) }
+      if hasDecoded { try budget.admit(.load(bytes: revision.size.total), of: memory, in: node) }
     }
     let loaded = revision.finish(version: difference.version, isProvisional: difference.isRestoring)
     memory.noteLoaded(loaded)

@@ -9,6 +9,7 @@ import FSTables
 /// Writes the rows of a schema change, and takes the steps that `DefinitionChanges` add before and after a commit.
 package struct DefinitionWriter {
   private let transaction: SQLTransaction
+  private var node: NodeClient { transaction.node }
   private var definitions: TransactionCatalog { transaction.definitions }
   private var changes: DefinitionChanges { transaction.changes }
 
@@ -24,10 +25,11 @@ package struct DefinitionWriter {
       try session.nested.checkIsUnused(oid)
       guard definitions.adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }
     }
-    try session.temporary?.noteWrite(of: key, value, in: transaction.catalog)
+    try session.temporary.schema?.noteWrite(of: key, value, in: transaction.catalog)
     if key.isEntry, !key.isTemporary {
       try definitions.growth().noteWrite(
-        of: key, value, position: changes.writes.keys.count, to: transaction.stored.withoutLayers, session)
+        of: key, value, position: changes.writes.keys.count, to: transaction.stored.withoutLayers, node,
+        session.statement)
     }
     definitions.noteWrite(of: key, isDeletion: value == nil)
     try transaction.storage.write([(try transaction.catalogTable().key(key), value.map(KeyValueTable.row))])
@@ -42,14 +44,13 @@ package struct DefinitionWriter {
 
   /// Takes the deferred locks, and writes the policy and the catalog's next version.
   func prepareCommit() throws {
-    let session = transaction.session
     if definitions.isChanged {
       try transaction.locks.catalogRows.upgradeForCommit(
-        of: changes.writes.keys, in: transaction.catalogTable(), as: transaction.stored, transaction.storage, session)
+        of: changes.writes.keys, in: transaction.catalogTable(), as: transaction.stored, transaction.storage, node)
     }
-    if transaction.changesPolicy { try changes.policy.write(session) }
+    if transaction.changesPolicy { try changes.policy.write(transaction.session.access, transaction) }
     if definitions.isChanged {
-      try CatalogCommit(transaction.catalogTable(), in: transaction, session).writeVersion(
+      try CatalogCommit(transaction.catalogTable(), in: transaction).writeVersion(
         changing: changes.writes.keys, growth: changes.writes.growth)
       try changes.writes.copies.write(in: transaction)
     }
@@ -57,11 +58,10 @@ package struct DefinitionWriter {
 
   /// Does what remains of the changes once they have committed. Throws 40003.
   func completeCommit() throws {
-    let session = transaction.session
-    if changes.policy.isRestrictive { changes.policy.awaitLeases(session) }
+    if changes.policy.isRestrictive { changes.policy.awaitLeases(node) }
     if !changes.convertedNative.isEmpty { awaitConversions() }
     for name in changes.droppedNative {
-      do { try session.perform(.dropTable(name)) } catch {
+      do { try node.perform(.dropTable(name)) } catch {
         throw SQLError(
           .statementCompletionUnknown, "the transaction has committed, but table \"\(name)\" may not have been dropped",
           detail: SQLError(error).detail)
@@ -72,12 +72,11 @@ package struct DefinitionWriter {
   /// Waits briefly until the committed conversions have freed their names, so that the client's next call finds the new
   /// tables everywhere. The shards drop the native tables whether or not this session waits.
   private func awaitConversions() {
-    let session = transaction.session
-    let deadline = session.host.now + .seconds(5)
-    while session.host.now < deadline, (try? session.perform(.refreshDirectory)) != nil,
-      changes.convertedNative.contains(where: { session.directory.table(named: $0.name)?.id == $0.id })
+    let deadline = node.host.now + .seconds(5)
+    while node.host.now < deadline, (try? node.perform(.refreshDirectory)) != nil,
+      changes.convertedNative.contains(where: { node.directory.table(named: $0.name)?.id == $0.id })
     {
-      guard (try? session.timer.sleep(.milliseconds(5))) != nil else { return }
+      guard (try? node.timer.sleep(.milliseconds(5))) != nil else { return }
     }
   }
 }

@@ -75,10 +75,10 @@ package final class CatalogBudget: Sendable {
 
   /// Throws 53200 if the node is over its budget because of the old versions of this database's catalog, or because of the other
   /// databases of its owner. Definitions are rejected earlier than loads, so that their author gets the error and readers do not.
-  func admit(_ demand: Demand, of memory: DatabaseMemory, in session: SessionState) throws {
+  func admit(_ demand: Demand, of memory: DatabaseMemory, in node: NodeClient) throws {
     guard byteCount > limit else { return }
     evictUnused()
-    guard byteCount > limit, !session.access.isKnownSuperuser || demand.isDefinition else { return }
+    guard byteCount > limit, !node.memory.isSuperuser() || demand.isDefinition else { return }
     var versionBytes = max(definitionBytesMax + statisticsBytesMax, memory.largestVersionBytes)
     var versionsMax = laneCount + 1
     if case .load(let bytes) = demand {
@@ -92,7 +92,7 @@ package final class CatalogBudget: Sendable {
         "Sessions retain \(memory.meter.byteCount >> 20) MiB of the versions of this database's catalog.",
         remedy: "End the sessions that have been idle or in a transaction since before the last schema changes")
     }
-    try checkOtherDatabases(ofOwnerOf: memory, session.engine.policy)
+    try checkOtherDatabases(ofOwnerOf: memory, node.engine.policy)
   }
 
   private func checkOtherDatabases(ofOwnerOf memory: DatabaseMemory, _ policy: AccessPolicy) throws {

@@ -21,26 +21,27 @@ final class CatalogGrowth {
   /// A rename, a new owner, TRUNCATE and even some drops can enlarge an object by this much.
   private static let smallChangeBytes = 512
 
-  init(of database: DatabaseDescriptor, _ session: SessionState) {
-    budget = session.engine.catalogBudget
+  init(of database: DatabaseDescriptor, _ node: NodeClient) {
+    budget = node.engine.catalogBudget
     self.database = budget.memory(of: database)
-    memory = MemoryReservation(session.memory)
+    memory = MemoryReservation(node.memory)
   }
 
   /// Precedes the write of an object or of statistics. `position` is the number of the transaction's earlier writes. Throws 53200.
   func noteWrite(
-    of key: CatalogKey, _ json: [UInt8]?, position: Int, to catalog: StoredCatalog, _ session: SessionState
+    of key: CatalogKey, _ json: [UInt8]?, position: Int, to catalog: StoredCatalog, _ node: NodeClient,
+    _ statement: StatementContext
   ) throws {
     let bytes = json.map(CatalogRow.byteCount(ofJSON:)) ?? 0
     let growth = bytes - (unloaded[key] ?? catalog.byteCount(of: key))
     if json != nil, case .object(let oid) = key {
-      if let limit = limit(forGrowing: oid, by: growth, in: catalog, session) {
+      if let limit = limit(forGrowing: oid, by: growth, in: catalog, statement) {
         try check(catalog.size.definitions + unloadedGrowth.definitions + growth, against: limit)
         checked = checked.map { (min($0.limit, limit), $0.version) } ?? (limit, catalog.version)
       }
       // A replacement of the same size needs memory too, for as long as any session retains the old version.
-      let isRemoval = session.statement.freesSpace && growth < 0
-      if !isRemoval { try budget.admit(.definition, of: database, in: session) }
+      let isRemoval = statement.freesSpace && growth < 0
+      if !isRemoval { try budget.admit(.definition, of: database, in: node) }
     }
     try memory.resize(to: memory.bytes + bytes - (written[key] ?? 0))
     undoLog.append((position, key, written.updateValue(bytes, forKey: key)))
@@ -52,12 +53,14 @@ final class CatalogGrowth {
   ///
   /// Small changes can use a reserve, also in a database that was already over its limit when the node first loaded it. Any user can
   /// use that reserve up, so it does not limit drops, TRUNCATE or a superuser.
-  private func limit(forGrowing oid: OID, by growth: Int, in catalog: StoredCatalog, _ session: SessionState) -> Int? {
+  private func limit(forGrowing oid: OID, by growth: Int, in catalog: StoredCatalog, _ statement: StatementContext)
+    -> Int?
+  {
     guard growth > 0 else { return nil }
     let isSmall =
       catalog.hasObject(oid) && (growth <= Self.smallChangeBytes || catalog.byteCount(of: .object(oid)) == 0)
     guard isSmall else { return budget.definitionBytesMax }
-    guard !session.statement.freesSpace, !session.access.isKnownSuperuser else { return nil }
+    guard !statement.freesSpace, !statement.memory.isSuperuser() else { return nil }
     return max(budget.definitionBytesMax, database.firstDefinitionBytes) + budget.definitionBytesMax / 16
   }
 

@@ -458,7 +458,7 @@ package final class ForeignKeyChecks {
   }
 
   private func cachedReference(for event: Event) -> Reference? {
-    session.references.validate(for: session)
+    session.references.validate(for: session.transaction)
     return session.references[event.key]
   }
 

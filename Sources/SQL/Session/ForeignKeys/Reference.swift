@@ -200,7 +200,7 @@ package final class Reference {
     let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
     // An action needs privileges of the table's owner, not of the client.
     func authorize(_ privileges: Privileges) throws {
-      let object = session.securable(.table(child))
+      let object = session.access.securable(.table(child))
       try session.access.authorize(
         [Requirement(object: object, privileges: privileges, role: child.owner)],
         statement: "action of foreign key \(Quoting.identifier(key.name))")

@@ -48,11 +48,11 @@ package struct ClusterReport {
   private static let bytesPerByte = 8
 
   /// Asks all nodes. If it `warns`, the session gets a warning for each node that does not reply.
-  package init(_ kind: DiagnosticRequest.Kind, argument: [UInt8] = [], warns: Bool = true, _ session: SessionState)
-    throws
-  {
-    memory = MemoryReservation(session.memory)
-    let body = try Self.send(DiagnosticRequest(kind, of: nil, argument: argument), session).body
+  package init(
+    _ kind: DiagnosticRequest.Kind, argument: [UInt8] = [], warns: Bool = true, _ node: NodeClient, _ notices: Notices
+  ) throws {
+    memory = MemoryReservation(node.memory)
+    let body = try Self.send(DiagnosticRequest(kind, of: nil, argument: argument), node).body
     try memory.add(body.count * Self.bytesPerByte)
     guard let answers = try? DiagnosticAnswer.decodeAll(body) else {
       throw SQLError(.internalError, "could not read the reports of the nodes")
@@ -64,17 +64,17 @@ package struct ClusterReport {
         reports.append(Record(node: answer.node, members: members))
       } else if warns {
         let reason = answer.reply.problem?.detail ?? "Its report is malformed."
-        session.notify("node \(answer.node) was skipped. \(reason)", .warning, severity: .warning)
+        notices.add("node \(answer.node) was skipped. \(reason)", .warning, severity: .warning)
       }
     }
   }
 
   /// Throws the reply's problem, if it has one.
-  package static func send(_ request: DiagnosticRequest, _ session: SessionState) throws -> Reply {
-    guard case .reply(let reply) = try session.perform(.perform(.diagnostics(request))) else {
+  package static func send(_ request: DiagnosticRequest, _ node: NodeClient) throws -> Reply {
+    guard case .reply(let reply) = try node.perform(.perform(.diagnostics(request))) else {
       preconditionFailure("an operation has a reply")
     }
-    if let problem = reply.problem { throw session.error(for: .problem(problem)) }
+    if let problem = reply.problem { throw node.error(for: .problem(problem)) }
     return reply
   }
 
@@ -100,11 +100,11 @@ package struct ClusterActivity {
   /// Never iterated.
   private var waitsByProcessID: [Int64: [ClusterReport.Record]] = [:]
 
-  package init(_ session: SessionState, includesHeldLocks: Bool = false) throws {
-    let report = try ClusterReport(.activity, argument: includesHeldLocks ? [1] : [], session)
+  package init(_ node: NodeClient, _ notices: Notices, includesHeldLocks: Bool = false) throws {
+    let report = try ClusterReport(.activity, argument: includesHeldLocks ? [1] : [], node, notices)
     for lane in report.records("omitted_locks") {
       guard let count = lane.integer("count"), count > 0 else { continue }
-      session.notify("\(count) more locks on node \(lane.node) are not listed", .warning, severity: .warning)
+      notices.add("\(count) more locks on node \(lane.node) are not listed", .warning, severity: .warning)
     }
     locks = report.records("locks")
     sessions = report.records("sessions")

@@ -29,27 +29,27 @@ package final class StorageNames {
   package init(cachedIn engine: SQLEngine) { self.engine = engine }
 
   /// Reads the catalogs as part of a client's statement.
-  package init(within session: SessionState) {
-    engine = session.engine
+  package init(within node: NodeClient) {
+    engine = node.engine
     load = { database in
-      guard let table = CatalogTable(database, in: session.directory) else { return .empty }
-      return try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
+      guard let table = CatalogTable(database, in: node.directory) else { return .empty }
+      return try node.autonomously { try CatalogReader(table, in: $0, node).loadCommitted(database) }
     }
   }
 
   /// Reads the catalogs in a session that does nothing else, and updates the lane's cache.
   package init(refreshingIn session: SessionState, timeout: Nanoseconds? = nil) {
-    engine = session.engine
+    engine = session.node.engine
     load = { database in
       // A large catalog takes long to read, so a single row first shows whether that is necessary and possible.
-      session.startStatementTimer(timeout: timeout ?? Self.probeTimeout)
+      session.node.startStatementTimer(timeout: timeout ?? Self.probeTimeout)
       defer { session.timer.stop() }
-      if CatalogTable(database, in: session.directory) == nil { try session.perform(.refreshDirectory) }
-      guard let table = CatalogTable(database, in: session.directory) else { return .empty }
-      let version = try session.perform(.getLatest([table.key(.version)])).rows[0]
-      let cached = session.engine.catalog(of: database)
+      if CatalogTable(database, in: session.node.directory) == nil { try session.node.perform(.refreshDirectory) }
+      guard let table = CatalogTable(database, in: session.node.directory) else { return .empty }
+      let version = try session.node.perform(.getLatest([table.key(.version)])).rows[0]
+      let cached = session.node.engine.catalog(of: database)
       if cached.version == version, !cached.isProvisional { return cached }
-      session.startStatementTimer(timeout: timeout ?? Self.loadTimeout)
+      session.node.startStatementTimer(timeout: timeout ?? Self.loadTimeout)
       return try session.inOwnTransaction(on: database, evenIfDropped: true) { session.transaction.stored }
     }
   }

@@ -79,7 +79,7 @@ struct NotificationPage {
 struct NotificationQueue {
   private let database: DatabaseDescriptor
   private let table: CatalogTable
-  private let session: SessionState
+  private let node: NodeClient
 
   /// The number of pages in the ring. It is part of the stored format.
   static let ringSize = 16_384
@@ -89,11 +89,11 @@ struct NotificationQueue {
   private static let lock = SessionLock(.update, ignoresSnapshot: true)
 
   /// Throws 3D000 if the database has been dropped.
-  init(of database: DatabaseDescriptor, _ session: SessionState) throws {
-    guard let table = CatalogTable(database, in: session.directory) else { throw SQLError.dropped(database) }
+  init(of database: DatabaseDescriptor, _ node: NodeClient) throws {
+    guard let table = CatalogTable(database, in: node.directory) else { throw SQLError.dropped(database) }
     self.database = database
     self.table = table
-    self.session = session
+    self.node = node
   }
 
   private var headKey: [UInt8] { table.key(.notifications(slot: nil)) }
@@ -101,7 +101,7 @@ struct NotificationQueue {
   private static func number(in row: [UInt8]?) throws -> Int { try row.map(NotificationPage.init(row:))?.number ?? 0 }
 
   /// Returns the number of the last committed page, or 0 if there is none. The read is linearizable.
-  func head() throws -> Int { try Self.number(in: session.perform(.getLatest([headKey])).rows[0]) }
+  func head() throws -> Int { try Self.number(in: node.perform(.getLatest([headKey])).rows[0]) }
 
   /// Must be a transaction's last step, so that it waits for nothing while it has the head. A head that is newer than its snapshot
   /// is no conflict.
@@ -118,7 +118,7 @@ struct NotificationQueue {
           bytes += next.byteCount
           page.messages.append(rest.removeFirst())
         }
-        session.charge(work: 4 * page.messages.count + bytes / 256)
+        node.charge(work: 4 * page.messages.count + bytes / 256)
         writes.append((key(ofPage: last), page.row))
       }
       if rest.isEmpty { writes.append((headKey, NotificationPage(number: last).row)) }
@@ -137,17 +137,17 @@ struct NotificationQueue {
   /// Reads some of the pages after `position`, and passes them to the lane's listeners. `head` must have been read after a listener
   /// had reached that position.
   func distribute(after position: Int, head: Int) throws {
-    let listeners = session.engine.listeners
+    let listeners = node.engine.listeners
     // A former primary loses the writes that its standby did not have.
     if head < position { listeners.failListeners(of: database, at: position) }
     guard head > position else { return }
     let numbers = position + 1...min(head, position + Self.pagesPerRequest)
-    for (number, row) in zip(numbers, try session.perform(.getLatest(numbers.map(key(ofPage:)))).rows) {
+    for (number, row) in zip(numbers, try node.perform(.getLatest(numbers.map(key(ofPage:)))).rows) {
       guard let page = try row.map(NotificationPage.init(row:)), page.number == number else {
         return listeners.failListeners(of: database, at: number - 1)
       }
       let count = listeners.count
-      session.charge(work: (4 + count) * page.messages.count)
+      node.charge(work: (4 + count) * page.messages.count)
       listeners.deliver(page, of: database)
     }
   }

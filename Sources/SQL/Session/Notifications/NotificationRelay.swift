@@ -18,14 +18,14 @@ package final class NotificationRelay {
   }
 
   /// The time until the next poll. Nil if the lane has no listeners.
-  package var pause: Nanoseconds? { session.engine.listeners.count == 0 ? nil : backoff }
+  package var pause: Nanoseconds? { session.node.engine.listeners.count == 0 ? nil : backoff }
 
   /// Returns the pids of the sessions that have something to deliver. A read that fails is repeated by the next poll.
   package func poll() -> [Int32] {
-    let listeners = session.engine.listeners
+    let listeners = session.node.engine.listeners
     backoff = min(backoff + backoff, Self.pauseMax)
     for (database, positions) in listeners.waitingPositions() where !positions.isEmpty {
-      session.startStatementTimer(timeout: Self.readTimeout)
+      session.node.startStatementTimer(timeout: Self.readTimeout)
       defer { session.timer.stop() }
       try? poll(database, at: positions)
     }
@@ -34,7 +34,7 @@ package final class NotificationRelay {
 
   /// Each position has its own read, so that a listener that is far behind does not hold up the others.
   private func poll(_ database: DatabaseDescriptor, at positions: [Int]) throws {
-    let queue = try NotificationQueue(of: database, session)
+    let queue = try NotificationQueue(of: database, session.node)
     let head = try queue.head()
     for position in positions.reversed() where position != head {
       try queue.distribute(after: position, head: head)

@@ -6,9 +6,7 @@ import FSSQLTypes
 import FSSchema
 
 /// A session's channels, and the LISTEN, UNLISTEN and NOTIFY commands that take effect if its transaction commits.
-///
-/// The object exists only while there are any.
-package final class SessionNotifications {
+package final class SessionNotifications: TransactionParticipant {
   private enum Action {
     case listen([UInt8])
     /// Nil stands for all channels.
@@ -16,7 +14,10 @@ package final class SessionNotifications {
     case notify(ChannelMessage)
   }
 
-  private unowned(unsafe) let session: SessionState
+  private let node: NodeClient
+  private let cursors: Cursors
+  /// Whether the session is listening, or its transaction has run one of the commands.
+  package private(set) var isInUse = false
   /// The channels as of the last commit, each with a number that gives their order. Iterated only if followed by a sort, or where
   /// the order does not matter.
   private var channels: [[UInt8]: Int] = [:]
@@ -40,11 +41,12 @@ package final class SessionNotifications {
     hint: "Read from the connection continually, and keep its transactions short. Connect again, and repeat LISTEN."
   ).with(severity: .fatal)
 
-  private var listeners: ListenerTable { session.engine.listeners }
+  private var listeners: ListenerTable { node.engine.listeners }
 
-  private init(_ session: SessionState) {
-    self.session = session
-    memory = MemoryReservation(session.memory)
+  init(_ node: NodeClient, _ cursors: Cursors) {
+    self.node = node
+    self.cursors = cursors
+    memory = MemoryReservation(node.memory)
   }
 
   /// In the order of their LISTEN commands.
@@ -53,32 +55,31 @@ package final class SessionNotifications {
   // MARK: - Commands
 
   /// Throws 22023, 25006 on a standby, 53200 or 54000.
-  package static func run(_ command: Syntax.NotificationCommand, in session: SessionState) throws {
+  package func run(_ command: Syntax.NotificationCommand, in transaction: SQLTransaction) throws {
     // A statement that has had an effect must not be planned and run again.
-    try session.transaction.checkPreconditions()
+    try transaction.checkPreconditions()
     if case .unlisten = command {
-      guard session.notifications != nil else { return }
+      guard isInUse else { return }
     } else {
-      try requireQueue(for: command.tag, in: session)
+      try requireQueue(for: command.tag, in: transaction)
     }
-    let notifications = session.notifications ?? SessionNotifications(session)
-    session.notifications = notifications
+    isInUse = true
     switch command {
     case .listen(let channel):
-      guard session.hasClient else { throw SQLError.unsupported("LISTEN in a call of the row API") }
-      try notifications.add(.listen(Array(channel.utf8)), bytes: channelMemoryBytes)
+      guard node.identity.hasClient else { throw SQLError.unsupported("LISTEN in a call of the row API") }
+      try add(.listen(Array(channel.utf8)), bytes: Self.channelMemoryBytes)
     case .unlisten(let channel):
-      try notifications.add(.unlisten(channel.map { Array($0.utf8) }), bytes: channelMemoryBytes)
+      try add(.unlisten(channel.map { Array($0.utf8) }), bytes: Self.channelMemoryBytes)
     case .notify(let channel, let payload):
-      try notifications.notify(
-        ChannelMessage(processID: session.processID, channel: Array(channel.utf8), payload: Array(payload.utf8)))
+      try notify(
+        ChannelMessage(processID: node.identity.processID, channel: Array(channel.utf8), payload: Array(payload.utf8)))
     }
   }
 
-  private static func requireQueue(for command: String, in session: SessionState) throws {
-    if session.isStandby { try session.checkWritable(command) }
-    let database = session.transaction.database
-    if CatalogTable(database, in: session.directory) == nil { try session.requireCatalog(of: database) }
+  private func requireQueue(for command: String, in transaction: SQLTransaction) throws {
+    if node.isStandby { try transaction.checkWritable(command) }
+    let database = transaction.database
+    if CatalogTable(database, in: node.directory) == nil { try node.requireCatalog(of: database) }
   }
 
   private func notify(_ message: ChannelMessage) throws {
@@ -102,14 +103,14 @@ package final class SessionNotifications {
 
   private func add(_ action: Action, bytes: Int) throws {
     try memory.add(bytes)
-    actions.append((action, session.cursors.latestSavepoint))
+    actions.append((action, cursors.latestSavepoint))
   }
 
   /// Implements `pg_notification_queue_usage`: the share of the ring that the slowest listener in the session's lane has yet to read.
-  package static func queueUsage(in session: SessionState) throws -> Double {
-    let database = session.transaction.database
-    guard let position = session.engine.listeners.oldestPosition(in: database) else { return 0 }
-    let unread = try NotificationQueue(of: database, session).head() - position
+  package func queueUsage(in transaction: SQLTransaction) throws -> Double {
+    let database = transaction.database
+    guard let position = node.engine.listeners.oldestPosition(in: database) else { return 0 }
+    let unread = try NotificationQueue(of: database, node).head() - position
     return min(max(Double(unread) / Double(NotificationQueue.ringSize), 0), 1)
   }
 
@@ -119,7 +120,7 @@ package final class SessionNotifications {
   func rollBack(to savepoint: Cursors.SavepointNumber) {
     while let last = actions.last, last.savepoint >= savepoint {
       actions.removeLast()
-      session.charge(work: 4)
+      node.charge(work: 4)
       guard case .notify(let message) = last.action else {
         memory.shrink(to: memory.bytes - Self.channelMemoryBytes)
         continue
@@ -130,10 +131,14 @@ package final class SessionNotifications {
     }
   }
 
+  @inline(__always) func prepareCommit(of transaction: SQLTransaction) throws {
+    if isInUse { try prepareActions(of: transaction) }
+  }
+
   /// Starts to collect the notifications of new channels, so that none is missed after the commit, and writes the transaction's own.
-  func prepareCommit(of transaction: SQLTransaction) throws {
+  private func prepareActions(of transaction: SQLTransaction) throws {
     guard !actions.isEmpty else { return }
-    session.charge(work: 4 * (actions.count + channels.count))
+    node.charge(work: 4 * (actions.count + channels.count))
     var next = channels
     var messages: [ChannelMessage] = []
     for (action, _) in actions {
@@ -146,7 +151,7 @@ package final class SessionNotifications {
       case .notify(let message): messages.append(message)
       }
     }
-    let queue = try NotificationQueue(of: transaction.database, session)
+    let queue = try NotificationQueue(of: transaction.database, node)
     if messages.count < actions.count {
       nextChannels = next
       let all = Set(channels.keys).union(next.keys)
@@ -155,7 +160,7 @@ package final class SessionNotifications {
     guard !messages.isEmpty else { return }
     #if PLANTED_BUGS
       if PlantedBug.notificationOutsideTransaction.isPlanted {
-        return try session.autonomously { try queue.append(messages, in: $0) }
+        return try node.autonomously { try queue.append(messages, in: $0) }
       }
     #endif
     transaction.storage.beginStatement()
@@ -166,33 +171,36 @@ package final class SessionNotifications {
     let head = try queue.head()
     guard isRegistered else {
       isRegistered = true
-      return listeners.add(session.processID, to: database, at: head, channels: all)
+      return listeners.add(node.identity.processID, to: database, at: head, channels: all)
     }
     // The earlier pages are filtered by the earlier channels.
-    while let position = listeners.waitingPosition(of: session.processID), position < head {
+    while let position = listeners.waitingPosition(of: node.identity.processID), position < head {
       try queue.distribute(after: position, head: head)
     }
-    listeners.setChannels(all, of: session.processID)
+    listeners.setChannels(all, of: node.identity.processID)
   }
 
-  /// Returns whether the session is listening.
-  func transactionEnded(hasCommitted: Bool) -> Bool {
+  @inline(__always) func transactionEnded(hasCommitted: Bool) {
+    if isInUse { settleActions(hasCommitted: hasCommitted) }
+  }
+
+  private func settleActions(hasCommitted: Bool) {
     if let next = nextChannels.take() {
       if hasCommitted { channels = next }
-      if channels.isEmpty { close() } else { listeners.setChannels(Set(channels.keys), of: session.processID) }
+      if channels.isEmpty { close() } else { listeners.setChannels(Set(channels.keys), of: node.identity.processID) }
     }
     if !actions.isEmpty {
-      session.charge(work: actions.count)
+      node.charge(work: actions.count)
       actions = []
       pending = []
       pendingBytes = 0
-      if hasCommitted, listeners.count > 0 { session.host.pollNotifications() }
+      if hasCommitted, listeners.count > 0 { node.host.pollNotifications() }
     }
     memory.shrink(to: channels.count * Self.channelMemoryBytes)
-    return isRegistered
+    isInUse = isRegistered
   }
 
-  package func close() { if exchange(&isRegistered, with: false) { listeners.remove(session.processID) } }
+  package func close() { if exchange(&isRegistered, with: false) { listeners.remove(node.identity.processID) } }
 
   // MARK: - Delivery
 
@@ -203,7 +211,8 @@ package final class SessionNotifications {
   package func deliver(catchesUp: Bool, _ send: (ChannelMessage) throws -> Void) throws {
     guard isRegistered else { return }
     var position = try sendInbox(send)
-    guard catchesUp, let queue = try? NotificationQueue(of: session.database, session), let head = attempt(queue.head)
+    guard catchesUp, let queue = try? NotificationQueue(of: node.identity.database, node),
+      let head = attempt(queue.head)
     else { return }
     while position < head, attempt({ try queue.distribute(after: position, head: head) }) != nil {
       position = try sendInbox(send)
@@ -212,15 +221,15 @@ package final class SessionNotifications {
 
   /// Returns nil if a read fails. The relay then repeats it.
   private func attempt<Result>(_ read: () throws -> Result) -> Result? {
-    session.startStatementTimer(timeout: NotificationRelay.readTimeout)
-    defer { session.timer.stop() }
+    node.startStatementTimer(timeout: NotificationRelay.readTimeout)
+    defer { node.timer.stop() }
     return try? read()
   }
 
   /// Returns the listener's position.
   private func sendInbox(_ send: (ChannelMessage) throws -> Void) throws -> Int {
-    let (messages, position) = listeners.take(for: session.processID)
-    session.charge(work: 4 * messages.count)
+    let (messages, position) = listeners.take(for: node.identity.processID)
+    node.charge(work: 4 * messages.count)
     for message in messages where channels[message.channel] != nil { try send(message) }
     guard let position else { throw Self.overrun }
     return position

@@ -5,16 +5,24 @@ import FSSQLTypes
 ///
 ///     the node ─► ALTER ROLE ALL ─► the database ─► the role ─► the role in the database ─► the client
 package struct InitialSettings {
-  private let session: SessionState
+  private let access: SessionAccess
+  private let settings: SessionSettings
+  private let notices: Notices
+  private let timer: StatementTimer
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ access: SessionAccess, _ settings: SessionSettings, _ notices: Notices, _ timer: StatementTimer) {
+    self.access = access
+    self.settings = settings
+    self.notices = notices
+    self.timer = timer
+  }
 
   /// Throws the errors of SET for the client's values. A stored value that is no longer valid only causes a warning.
   package func apply(node: [(String, String)], client: [(String, String)]) throws {
     for (name, value) in node { try set(name, to: value, source: "configuration file") }
-    let policy = try session.access.policy()
-    let database = session.database.oid
-    let user = session.loginUser
+    let policy = try access.policy()
+    let database = access.identity.database.oid
+    let user = access.identity.loginUser
     let levels: [(OID, String?, String)] = [
       (0, nil, "global"), (database, nil, "database"), (0, user, "user"), (database, user, "database user"),
     ]
@@ -23,23 +31,23 @@ package struct InitialSettings {
         do { try set(assignment.name, to: assignment.value, source: source) } catch let error as SQLError
           where ["0A", "22", "42", "54"].contains(String(error.state.code.prefix(2)))
         {
-          session.notify(error.message, error.state, severity: .warning)
+          notices.add(error.message, error.state, severity: .warning)
         }
       }
     }
     for (name, value) in client {
-      try session.access.checkCanSet(name)
+      try access.checkCanSet(name)
       try set(name, to: value, source: "client")
     }
-    session.settings = (session.initialSettings, session.initialSettings)
+    settings.values = (settings.initial, settings.initial)
   }
 
   private func set(_ name: String, to value: String, source: String) throws {
     let key = name.asciiLowercased
-    session.charge(work: 64 + session.parameterSources.count)
-    if Settings.readsFile(key, for: value) { session.leaveLane() }
-    if key == "role", value != "none" { try session.access.checkSetRole(value) }
-    session.initialSettings = try session.initialSettings.setting(name, to: value)
-    session.parameterSources[key] = source
+    timer.charge(work: 64 + settings.sources.count)
+    if Settings.readsFile(key, for: value) { timer.leaveLane() }
+    if key == "role", value != "none" { try access.checkSetRole(value) }
+    settings.initial = try settings.initial.setting(name, to: value)
+    settings.sources[key] = source
   }
 }

@@ -48,12 +48,12 @@ package struct MovedRows {
 
   /// Removes the marks that are older than `horizon`, and returns a current timestamp. A page in which a writer has locked a mark is
   /// left to the next call. The marks of the `KeyChangeLog` are in the same range.
-  package func remove(before horizon: Timestamp, _ session: SessionState) throws -> Timestamp {
+  package func remove(before horizon: Timestamp, _ node: NodeClient) throws -> Timestamp {
     var rest: KeyRange? = table.movedRows
     var now = Timestamp.zero
     while let range = rest {
       do {
-        try session.autonomously { (storage: StorageTransaction) in
+        try node.autonomously { (storage: StorageTransaction) in
           let page = try storage.execute([.scan(range, limit: Self.marksPerRemoval, .never)])[0].page
           rest = page.rest
           now = storage.beginTimestamp ?? .zero

@@ -34,7 +34,7 @@ final class PlanningScope {
   private let isMomentary: Bool
 
   init(_ session: SessionState) {
-    let transaction = session.transaction
+    let transaction = session.openTransaction()
     let settings = session.settings.current
     let names = session.cachedNames
     let generation = names.catalog.directory?.generation ?? 0
@@ -57,13 +57,13 @@ final class PlanningScope {
     Self.append(texts + names.catalog.hidden, to: &bytes)
     key = Key(
       catalog: transaction.stored, database: transaction.database.oid, directoryGeneration: generation, bytes: bytes)
-    Self.append([session.user, session.loginUser], to: &bytes)
+    Self.append([session.identity.user, session.identity.loginUser], to: &bytes)
     bytesWithUsers = bytes
     hasPrivateCatalog = transaction.hasPrivateCatalog
-    isShareable = !hasPrivateCatalog && transaction.stored === session.catalog(of: transaction.database)
+    isShareable = !hasPrivateCatalog && transaction.stored === session.node.catalog(of: transaction.database)
     database = transaction.database
     // A directory that arrives in the meantime must not pass for the one in the key.
-    directoryGeneration = names.catalog.directory?.generation ?? session.directoryGeneration
+    directoryGeneration = names.catalog.directory?.generation ?? session.node.directoryGeneration
     needsPolicy = session.access.needsPolicy
     isMomentary = session.access.hidesSchemas || !names.catalog.hidden.isEmpty
     actingOwner = session.statement.actingOwner
@@ -79,9 +79,9 @@ final class PlanningScope {
 
   /// Whether the session for which this scope was made is still in it. Its user and its settings must be the same.
   func isCurrent(in session: SessionState) -> Bool {
-    let transaction = session.transaction
+    let transaction = session.openTransaction()
     return !isMomentary && key.catalog === transaction.stored
-      && directoryGeneration == session.directoryGeneration && database == transaction.database
+      && directoryGeneration == session.node.directoryGeneration && database == transaction.database
       && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.definitions.hidesNativeTables
       && session.statement.actingOwner == actingOwner
   }

@@ -29,7 +29,7 @@ package final class CachedQuery: ResultCollector {
   ) -> CachedQuery? {
     guard plan.isCacheable, session.settings.current.usesResultCache, case let transaction = session.transaction,
       !transaction.storage.hasWritten, transaction.definitions.changes?.droppedNative.isEmpty != false,
-      session.temporary == nil,
+      session.temporary.schema == nil,
       transaction.storage.isolation != .serializable, transaction.definitions.adopted == nil,
       case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= keyBytesMax
     else { return nil }
@@ -53,7 +53,7 @@ package final class CachedQuery: ResultCollector {
     self.key = key
     self.byteCount = byteCount
     self.session = session
-    cache = session.engine.resultCache
+    cache = session.node.engine.resultCache
     storage = session.transaction.storage
   }
 

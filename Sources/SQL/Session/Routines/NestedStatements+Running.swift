@@ -70,7 +70,7 @@ extension NestedStatements {
   /// Starts a plan, which is made again for as long as its catalog turns out to be old.
   private func start(_ statement: PreparedStatement, in frame: RoutineFrame) throws -> StatementResult {
     let transaction = session.transaction
-    session.host.beginShortStep()
+    session.node.host.beginShortStep()
     if frame.reading != .shared { try transaction.beginStatement(isCounted: true) }
     if frame.reading == .newForFirstStatement {
       try transaction.confirmCatalog()
@@ -97,7 +97,7 @@ extension NestedStatements {
     let values = try known ?? parameters(of: plan)
     if !plan.lockedTables.isEmpty { try checkCanWrite(plan.lockedTables[0].command, in: frame) }
     try session.access.authorize(plan, of: statement)
-    if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot { try session.perform(.refreshDirectory) }
+    if plan.readsSystemTables, !transaction.hasDirectoryOfSnapshot { try session.node.perform(.refreshDirectory) }
     if frame.reading == .shared {
       session.statement.tablesInUse = plan.routineCalls.tablesInUse
       transaction.definitionReads?.note(plan)
@@ -148,7 +148,9 @@ extension NestedStatements {
     case .cursor(.declare(let name, let query, let scrolling, let isHeld, let isBinary))?:
       if isHeld { try frame.context.routineAccess.checkCanLeave("a cursor WITH HOLD") }
       // The next call of that session may come from another user.
-      guard !isHeld || session.hasClient else { throw SQLError.unsupported("WITH HOLD in a call of the row API") }
+      guard !isHeld || session.identity.hasClient else {
+        throw SQLError.unsupported("WITH HOLD in a call of the row API")
+      }
       try session.cursors.checkIsFree(name)
       let result = try start(prepared.nestedCursor(query), in: frame)
       try add(

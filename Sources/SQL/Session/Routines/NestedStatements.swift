@@ -38,7 +38,7 @@ package final class NestedStatements {
   package var generation: Int { scopes.current }
 
   package func allowsRetry(ofStatementAt start: Instant) -> Bool { lastingEffectAt.map { $0 < start } ?? true }
-  func noteLastingEffect() { lastingEffectAt = session.host.now }
+  func noteLastingEffect() { lastingEffectAt = session.node.host.now }
 
   func requireHost() throws -> any RoutineHost {
     guard let host else { throw SQLError.unsupported("calling a user-defined function in this operation") }
@@ -51,10 +51,10 @@ package final class NestedStatements {
   func enter(_ volatility: Volatility) throws -> RoutineFrame {
     try StackGuard.check()
     try session.checkInterrupt()
-    let storage = session.transaction.storage
+    let storage = session.openTransaction().storage
     // The caller probably locks and writes one row for each call.
     if volatility == .volatile, storage.hasWritten, session.statement.tablesInUse?.isEmpty == false {
-      session.host.beginShortStep()
+      session.node.host.beginShortStep()
     }
     try storage.checkPreconditions()
     let frame = RoutineFrame(in: innermost, isReadOnly: volatility != .volatile, session.statement)
@@ -74,7 +74,7 @@ package final class NestedStatements {
 
   func leave(_ frame: RoutineFrame) {
     precondition(innermost === frame, "routines end in the reverse order of their starts")
-    if case .suspended(let statement) = frame.caller { session.transaction.resume(statement) }
+    if case .suspended(let statement) = frame.caller { session.openTransaction().resume(statement) }
     innermost = frame.parent
     noteScope()
   }
@@ -89,7 +89,9 @@ package final class NestedStatements {
   /// Updates `generation` after the catalog, the settings or the role may have changed.
   func noteScope() { if innermost != nil { scopes.note(session.planningScope()) } }
 
-  func notePolicy() throws { if !scopes.hasCurrentPolicy(session) { scopes.note(try session.access.policy()) } }
+  func notePolicy() throws {
+    if !scopes.hasCurrentPolicy(session.transaction) { scopes.note(try session.access.policy()) }
+  }
 
   /// Throws 55006 if an enclosing statement uses this table.
   func checkIsUnused(_ table: OID) throws {
@@ -223,8 +225,8 @@ package final class NestedStatements {
     let kept = chains ? try SQLTransaction.characteristics.map { try session.show($0) } : []
     noteLastingEffect()
     try requireHost().endTransaction(commits: commits)
-    session.access.isConfirmed = false
-    session.transaction.startTime = session.clockTime
+    session.statements.hasReadPolicy = false
+    session.openTransaction().startTime = session.node.clockTime
     for (name, value) in kept { try session.set(name, to: value, isLocal: true) }
     noteScope()
     try notePolicy()
@@ -235,12 +237,12 @@ package final class NestedStatements {
   /// Sends a notice at once, unless `client_min_messages` hides it.
   package func notify(_ notice: SQLError) throws {
     guard session.settings.current.shows(notice.severity) else { return }
-    session.notices.append(notice)
+    session.notices.pending.append(notice)
     try sendNotices()
   }
 
   func sendNotices() throws {
-    for notice in exchange(&session.notices, with: []) {
+    for notice in exchange(&session.notices.pending, with: []) {
       noteLastingEffect()
       try host?.send(notice)
     }

@@ -164,7 +164,7 @@ package final class RoutineRunner {
   }
 
   private func entry(for routine: BoundRoutine, trigger: OID? = nil) -> Entry {
-    if catalog !== session.transaction.stored || entryCount > Self.entriesMax {
+    if catalog !== session.openTransaction().stored || entryCount > Self.entriesMax {
       discardBodies()
       catalog = session.transaction.stored
     }
@@ -191,7 +191,7 @@ package final class RoutineRunner {
       frame.caller = .finished
     }
     let earlierCalls = volatileCalls
-    let settings = volatility == .volatile ? nil : session.settings
+    let settings = volatility == .volatile ? nil : session.settings.values
     if volatility == .volatile { volatileCalls += 1 }
     do {
       return try body(frame)
@@ -202,8 +202,8 @@ package final class RoutineRunner {
       if volatileCalls != earlierCalls {
         error.requiresRollback = true
       } else if let settings, settings.current !== session.settings.current {
-        session.settings = settings
-        session.settingsVersion += 1
+        session.settings.values = settings
+        session.settings.version += 1
       }
       throw error.withoutPosition
     }
@@ -238,8 +238,8 @@ package final class RoutineRunner {
     throws -> Result
   {
     // A table's owner must not leave settings behind in the session of an administrator who rebuilds that table.
-    let protected = context.routineAccess == .nothing ? session.settings : nil
-    defer { if let protected, protected.current !== session.settings.current { session.settings = protected } }
+    let protected = context.routineAccess == .nothing ? session.settings.values : nil
+    defer { if let protected, protected.current !== session.settings.current { session.settings.values = protected } }
     guard routine.descriptor.isSecurityDefiner else { return try body() }
     let caller = exchange(&context.actingOwner, with: routine.descriptor.owner)
     defer { context.actingOwner = caller }
@@ -251,12 +251,12 @@ package final class RoutineRunner {
   /// Runs `body` with the values of SET clauses. They end with the routine, unless that uses SET without LOCAL for the same parameter.
   private func applying<Result>(_ clauses: [RoutineDescriptor.Setting], _ body: () throws -> Result) throws -> Result {
     guard !clauses.isEmpty else { return try body() }
-    let before = session.settings
+    let before = session.settings.values
     // After an error, `inFrame` or the rollback restores the settings.
     for clause in clauses { try session.set(clause.name, to: clause.value, isLocal: true) }
     let applied = session.settings.current
     let result = try body()
-    session.settingsVersion += 1
+    session.settings.version += 1
     guard session.settings.current !== applied else {
       session.settings.current = before.current
       return result

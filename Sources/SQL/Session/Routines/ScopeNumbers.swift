@@ -28,9 +28,10 @@ struct ScopeNumbers {
   }
 
   /// Whether the policy is known to be the one that was last noted.
-  func hasCurrentPolicy(_ session: SessionState) -> Bool {
-    guard let scope, !session.transaction.changesPolicy else { return false }
-    return scope.needsPolicy ? session.engine.policies.hasLease(onVersion: policyVersion, at: session.host.now) : true
+  func hasCurrentPolicy(_ transaction: SQLTransaction) -> Bool {
+    guard let scope, !transaction.changesPolicy else { return false }
+    return scope.needsPolicy
+      ? transaction.node.engine.policies.hasLease(onVersion: policyVersion, at: transaction.node.host.now) : true
   }
 
   mutating func note(_ policy: AccessPolicy) {

@@ -61,10 +61,9 @@ package final class Sequences {
 
   /// Looks up a sequence in the statement's catalog. This makes the check of the catalog that the statement has arranged, so
   /// that no value is taken by an old definition.
-  private func resolve(_ oid: OID, _ session: SessionState) throws -> Resolved {
-    let transaction = session.transaction
+  private func resolve(_ oid: OID, _ transaction: SQLTransaction) throws -> Resolved {
     try transaction.confirmCatalog()
-    resolved.validate(for: session)
+    resolved.validate(for: transaction)
     if let known = resolved[oid] { return known }
     let relation = transaction.catalog.relation(oid)
     guard case .sequence(let descriptor)? = relation else {
@@ -82,10 +81,9 @@ package final class Sequences {
 
   /// Locks a sequence, and returns its latest definition. The lock comes first, so that its request also makes the checks that
   /// the statement has arranged.
-  private func lock(_ oid: OID, _ session: SessionState) throws -> Resolved {
-    guard !oid.isTemporary else { return try resolve(oid, session) }
-    let transaction = session.transaction
-    resolved.validate(for: session)
+  private func lock(_ oid: OID, _ transaction: SQLTransaction) throws -> Resolved {
+    guard !oid.isTemporary else { return try resolve(oid, transaction) }
+    resolved.validate(for: transaction)
     let known = resolved[oid]
     if let known, known.lockedIn == period {
       // A statement that is planned again must not have used a value.
@@ -93,20 +91,19 @@ package final class Sequences {
       return known
     }
     guard let key = try known?.descriptorKey ?? transaction.existingCatalogTable()?.key(.object(oid)) else {
-      return try resolve(oid, session)
+      return try resolve(oid, transaction)
     }
     let row = try transaction.storage.lock(key: key, Self.descriptorLock)
-    let sequence = try update(resolve(oid, session), to: row, session)
+    let sequence = try update(resolve(oid, transaction), to: row, transaction)
     sequence.lockedIn = period
     return sequence
   }
 
   /// Returns the definition in `row`, which is the latest descriptor of a sequence. Throws 42P01 if that is nil.
-  private func update(_ known: Resolved, to row: [UInt8]?, _ session: SessionState) throws -> Resolved {
+  private func update(_ known: Resolved, to row: [UInt8]?, _ transaction: SQLTransaction) throws -> Resolved {
     if let row, let stored = known.row, row.hasSameBytes(as: stored) { return known }
     guard row != nil || known.row != nil else { return known }
     let oid = known.descriptor.oid
-    let transaction = session.transaction
     guard let row, case .sequence(let descriptor) = try transaction.stored.decode(row, of: oid) else {
       throw Self.missing(oid)
     }
@@ -123,28 +120,33 @@ package final class Sequences {
     .scalar { call in
       let session = call.session
       return .int(
-        try session.sequences.next(OID(call[0].int), expecting: call.remaining, checksPrivilege: false, session))
+        try session.sequences.next(
+          OID(call[0].int), expecting: call.remaining, checksPrivilege: false, session.access, session.transaction))
     })
 
   /// `expected` further calls are certain to follow, and their values are taken at the same time.
-  package func next(_ oid: OID, expecting expected: Int, _ session: SessionState) throws -> Int64 {
-    try next(oid, expecting: expected, checksPrivilege: !session.access.isAdministrator, session)
+  package func next(_ oid: OID, expecting expected: Int, _ access: SessionAccess, _ transaction: SQLTransaction) throws
+    -> Int64
+  {
+    try next(oid, expecting: expected, checksPrivilege: !access.isAdministrator, access, transaction)
   }
 
-  private func next(_ oid: OID, expecting expected: Int, checksPrivilege: Bool, _ session: SessionState) throws -> Int64
-  {
-    if !oid.isTemporary { try session.checkWritable("nextval()") }
+  private func next(
+    _ oid: OID, expecting expected: Int, checksPrivilege: Bool, _ access: SessionAccess, _ transaction: SQLTransaction
+  ) throws -> Int64 {
+    if !oid.isTemporary { try transaction.checkWritable("nextval()") }
     // A lock in the catalog's shard would cost the writer of a detached table its commit in one phase.
-    let keepsLock = oid.isTemporary || !session.transaction.locks.includeDetachedTable
-    var sequence = try keepsLock ? lock(oid, session) : resolve(oid, session)
-    if checksPrivilege { try authorizeNext(sequence, session) }
+    let keepsLock = oid.isTemporary || !transaction.locks.includeDetachedTable
+    var sequence = try keepsLock ? lock(oid, transaction) : resolve(oid, transaction)
+    if checksPrivilege { try authorizeNext(sequence, access) }
     let kept = cached.isEmpty ? nil : cached.removeValue(forKey: sequence.descriptor.counter)
     var stock = kept ?? (SequenceValues(after: nil, count: 0), sequence.rule)
     if stock.values.count == 0 {
       let wanted = max(Int(min(sequence.descriptor.cache, Self.cachedMax)), expected + 1)
       let count = min(wanted, SequenceOperation.countMax)
       stock.values =
-        try keepsLock ? Self.take(count, from: sequence, session) : takeWithoutLock(count, from: &sequence, session)
+        try keepsLock
+        ? Self.take(count, from: sequence, transaction.node) : takeWithoutLock(count, from: &sequence, transaction)
       stock.rule = sequence.rule
     }
     guard let value = stock.values.removeFirst(following: stock.rule) else { throw sequence.descriptor.exhausted }
@@ -158,25 +160,24 @@ package final class Sequences {
   ///
   /// If the counter is still the sequence's afterwards, every later change will continue after these values. Otherwise they are
   /// discarded, and `sequence` becomes the new definition.
-  private func takeWithoutLock(_ count: Int, from sequence: inout Resolved, _ session: SessionState) throws
+  private func takeWithoutLock(_ count: Int, from sequence: inout Resolved, _ transaction: SQLTransaction) throws
     -> SequenceValues
   {
     var wait = Self.descriptorLock
     wait.skipsExisting = true
     while true {
       let used = sequence
-      let values = try Self.take(count, from: used, session)
+      let values = try Self.take(count, from: used, transaction.node)
       if used.lockedIn == period { return values }
-      sequence = try update(used, to: session.transaction.storage.lock(key: used.descriptorKey, wait), session)
+      sequence = try update(used, to: transaction.storage.lock(key: used.descriptorKey, wait), transaction)
       if sequence.descriptor.counter == used.descriptor.counter, sequence.rule == used.rule { return values }
     }
   }
 
   /// A principal is immutable, so its privileges are looked up only once.
-  private func authorizeNext(_ sequence: Resolved, _ session: SessionState) throws {
-    let access = session.access
+  private func authorizeNext(_ sequence: Resolved, _ access: SessionAccess) throws {
     guard sequence.permitted !== access.principal(in: try access.policy()) else { return }
-    let object = session.securable(.sequence(sequence.descriptor))
+    let object = access.securable(.sequence(sequence.descriptor))
     try access.require("permission denied for \(object.description)") { principal in
       guard !principal.privileges(on: object).isDisjoint(with: [.usage, .update]) else { return false }
       sequence.permitted = principal
@@ -185,34 +186,34 @@ package final class Sequences {
   }
 
   /// Takes `count` values, or all that are left.
-  private static func take(_ count: Int, from sequence: Resolved, _ session: SessionState) throws -> SequenceValues {
+  private static func take(_ count: Int, from sequence: Resolved, _ node: NodeClient) throws -> SequenceValues {
     let operation = SequenceOperation.take(sequence.rule, count: count)
-    if let values = session.host.local?.execute(operation, onCounter: sequence.key) { return values }
-    return try send(operation, to: sequence.key, session)
+    if let values = node.host.local?.execute(operation, onCounter: sequence.key) { return values }
+    return try send(operation, to: sequence.key, node)
   }
 
   /// Implements `txid_current`. A transaction takes a number from a counter of its database when it first needs one.
-  package static func transactionNumber(_ session: SessionState) throws -> Int64 {
-    let transaction = session.transaction
+  package static func transactionNumber(_ transaction: SQLTransaction) throws -> Int64 {
     guard transaction.number == 0 else { return transaction.number }
-    if session.isStandby { try session.checkWritable("txid_current()") }
+    if transaction.node.isStandby { try transaction.checkWritable("txid_current()") }
     // PostgreSQL reserves the numbers below 3.
     guard let rule = SequenceRule(first: 3, increment: 1, minimum: 3, maximum: .max, cycles: false) else {
       preconditionFailure("the rule is valid")
     }
     try transaction.confirmCatalog()
-    var values = try send(.take(rule, count: 1), to: transaction.catalogTable().key(.transactionCounter), session)
+    var values = try send(
+      .take(rule, count: 1), to: transaction.catalogTable().key(.transactionCounter), transaction.node)
     guard let number = values.removeFirst(following: rule) else { throw SQLError.invalidCatalog }
     transaction.number = number
     return number
   }
 
   /// Sends an operation to the counter's leader. Repeating it at most skips values.
-  private static func send(_ operation: SequenceOperation, to key: [UInt8], _ session: SessionState) throws
+  private static func send(_ operation: SequenceOperation, to key: [UInt8], _ node: NodeClient) throws
     -> SequenceValues
   {
-    try session.retrying {
-      guard case .sequence(let values) = try session.perform(.sequence(key, operation)) else {
+    try node.retrying {
+      guard case .sequence(let values) = try node.perform(.sequence(key, operation)) else {
         preconditionFailure("the call returns values")
       }
       return values
@@ -221,9 +222,9 @@ package final class Sequences {
 
   // MARK: - The session's values
 
-  package func current(_ oid: OID, _ session: SessionState) throws -> Int64 {
-    let sequence = try resolve(oid, session).descriptor
-    try session.access.require(anyOf: [.usage, .select], on: session.securable(.sequence(sequence)))
+  package func current(_ oid: OID, _ access: SessionAccess, _ transaction: SQLTransaction) throws -> Int64 {
+    let sequence = try resolve(oid, transaction).descriptor
+    try access.require(anyOf: [.usage, .select], on: access.securable(.sequence(sequence)))
     guard let value = latest[oid] else {
       throw SQLError(
         .objectNotInPrerequisiteState, "currval of sequence \"\(sequence.name)\" is not yet defined in this session")
@@ -241,37 +242,41 @@ package final class Sequences {
   package func forgetCached(of sequence: SequenceDescriptor) { cached[sequence.counter] = nil }
 
   /// Implements `lastval`, which is `currval` of the sequence that was last used.
-  package func last(_ session: SessionState) throws -> Int64 {
-    guard let lastUsed, try session.names().catalog.relation(lastUsed) != nil else {
+  package func last(_ access: SessionAccess, _ transaction: SQLTransaction) throws -> Int64 {
+    if lastUsed != nil { try transaction.confirmCatalog() }
+    guard let lastUsed, transaction.catalog.relation(lastUsed) != nil else {
       throw SQLError(.objectNotInPrerequisiteState, "lastval is not yet defined in this session")
     }
-    return try current(lastUsed, session)
+    return try current(lastUsed, access, transaction)
   }
 
   // MARK: - The counter
 
   /// Implements `setval`. Writing the row also ends the leader's reserve.
-  package func set(_ oid: OID, to value: Int64, isUsed: Bool, _ session: SessionState) throws {
-    if !oid.isTemporary { try session.checkWritable("setval()") }
-    let resolved = try lock(oid, session)
+  package func set(_ oid: OID, to value: Int64, isUsed: Bool, _ access: SessionAccess, _ transaction: SQLTransaction)
+    throws
+  {
+    if !oid.isTemporary { try transaction.checkWritable("setval()") }
+    let resolved = try lock(oid, transaction)
     let sequence = resolved.descriptor
-    try session.access.require(anyOf: .update, on: session.securable(.sequence(sequence)))
+    try access.require(anyOf: .update, on: access.securable(.sequence(sequence)))
     guard value >= sequence.minimum, value <= sequence.maximum else {
       throw SQLError(
         .numericValueOutOfRange,
         "setval: value \(value) is out of bounds for sequence \"\(sequence.name)\" (\(sequence.minimum)..\(sequence.maximum))"
       )
     }
-    try Self.store(SequenceCounter(value: value, isUsed: isUsed), in: sequence, session)
+    try Self.store(SequenceCounter(value: value, isUsed: isUsed), in: sequence, transaction)
     cached[sequence.counter] = nil
     if isUsed { latest[oid] = value }
   }
 
   /// Sets a sequence's counter, whether or not the session's transaction commits.
-  package static func store(_ counter: SequenceCounter, in sequence: SequenceDescriptor, _ session: SessionState) throws
+  package static func store(_ counter: SequenceCounter, in sequence: SequenceDescriptor, _ transaction: SQLTransaction)
+    throws
   {
-    let key = try session.transaction.catalogTable().key(.counter(sequence.counter))
-    try session.autonomously { storage in
+    let key = try transaction.catalogTable().key(.counter(sequence.counter))
+    try transaction.node.autonomously { storage in
       _ = try storage.lock([key], SessionLock(.update))
       try storage.write([(key, counter.row)])
     }
@@ -281,20 +286,19 @@ package final class Sequences {
   ///
   /// - Parameter releasesReserve: Whether that state is stored too, as a new definition for the same counter requires. Otherwise, a
   ///   failover could continue beyond the new limits.
-  package static func read(_ sequence: SequenceDescriptor, releasesReserve: Bool = false, _ session: SessionState)
+  package static func read(_ sequence: SequenceDescriptor, releasesReserve: Bool = false, _ transaction: SQLTransaction)
     throws -> SequenceCounter
   {
-    let transaction = session.transaction
     let catalog = try transaction.catalogTable()
     let key = catalog.key(.counter(sequence.counter))
-    let counter = try send(releasesReserve ? .release : .read, to: key, session).counter
+    let counter = try send(releasesReserve ? .release : .read, to: key, transaction.node).counter
     // A change since the snapshot may have replaced the counter, and the sweeper may even have removed it.
     if counter == nil || transaction.storage.isolation != .readCommitted, !sequence.oid.isTemporary,
       let row = try transaction.storage.getLatest([catalog.key(.object(sequence.oid))])[0],
       case .sequence(let current) = try transaction.stored.decode(row, of: sequence.oid),
       current.counter != sequence.counter
     {
-      return try read(current, releasesReserve: releasesReserve, session)
+      return try read(current, releasesReserve: releasesReserve, transaction)
     }
     return counter ?? SequenceCounter(value: sequence.first, isUsed: false)
   }

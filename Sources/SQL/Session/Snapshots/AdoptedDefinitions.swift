@@ -47,13 +47,13 @@ final class AdoptedDefinitions {
   private static func adopting(_ tables: [OID], into known: StoredCatalog, _ transaction: SQLTransaction) throws
     -> StoredCatalog?
   {
-    let session = transaction.session
+    let node = transaction.node
     // Each call within a transaction of the row API starts again from the snapshot's catalog, and does not know the earlier reads.
     let isOneCall = transaction.storage.outer != nil
     let reads = transaction.definitionReads
     guard !transaction.hasPrivateCatalog, !isOneCall || reads == nil else { return nil }
-    let latest = try session.autonomously {
-      try CatalogReader(transaction.catalogTable(), in: $0, session).loadCommitted(transaction.database)
+    let latest = try node.autonomously {
+      try CatalogReader(transaction.catalogTable(), in: $0, node).loadCommitted(transaction.database)
     }
     guard let adoption = DefinitionAdoption(of: tables, from: latest, into: known),
       !isOneCall || adoption.removesNothing, try reads?.areKept(by: latest, of: adoption.changedTables) ?? true

@@ -81,7 +81,7 @@ package struct DefinitionReads {
 
   /// The names of the stored tables that have been read. Iterated only where the order does not matter.
   private var storageNames: Set<String> {
-    let directory = transaction.session.directory
+    let directory = transaction.node.directory
     return Set(storage.validatedTables.compactMap { directory.table($0)?.name })
   }
 

@@ -13,9 +13,9 @@ struct CatalogCache<Value> {
 
   /// Empties the cache unless it was filled from the current transaction's catalog, or if it is full. It must precede each
   /// lookup.
-  mutating func validate(for session: SessionState) {
-    let stored = session.transaction.stored
-    let current = session.directory
+  mutating func validate(for transaction: SQLTransaction) {
+    let stored = transaction.stored
+    let current = transaction.node.directory
     guard catalog !== stored || directory !== current || values.count >= Self.countMax else { return }
     values.removeAll()
     catalog = stored

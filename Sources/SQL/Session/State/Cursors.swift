@@ -9,7 +9,7 @@ import FSSQLTypes
 ///
 /// SQL can also name a portal that the protocol's Bind has made. The first FETCH or MOVE turns that portal into a cursor, which the
 /// protocol can still describe, execute and close (Docs/Decisions/0166).
-package final class Cursors {
+package final class Cursors: TransactionParticipant {
   /// A row of `pg_cursors`.
   package struct Summary {
     package let name: String
@@ -241,7 +241,7 @@ package final class Cursor {
     history = scrolling == .forbidden ? nil : Batch(nulls: 0, in: [])
     memory = MemoryReservation(session.memory)
     account = session.memory
-    try self.result.chargeRetention(session)
+    try self.result.chargeRetention(session.node)
     if isHeld { try result.execution?.materialize() }
   }
 

@@ -17,7 +17,9 @@ import FSSchema
 /// the database's own catalog: it waits for the writers of all tables, and sets the catalog's version to a value that ends
 /// every session that reads it.
 package struct DatabaseOccupancy {
-  private let session: SessionState
+  private let node: NodeClient
+  private let access: SessionAccess
+  private let notices: Notices
 
   /// The version of a sealed catalog.
   static let sealedVersion = KeyValueTable.row(Array("dropped".utf8))
@@ -26,19 +28,23 @@ package struct DatabaseOccupancy {
   private static let nameBytesMax = 63
   private static let pollInterval = Nanoseconds.milliseconds(100)
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ node: NodeClient, _ access: SessionAccess, _ notices: Notices) {
+    self.node = node
+    self.access = access
+    self.notices = notices
+  }
 
   /// Finds a database for a new session, and calls `register` with it before it can be dropped. Returns false if there is none.
   package func enter(_ name: String, register: (DatabaseDescriptor) -> Void) throws -> Bool {
     // Other names cannot exist, and would not be valid keys.
     guard name.utf8.count <= Self.nameBytesMax, !name.utf8.contains(0) else { return false }
-    guard let table = CatalogTable(.standard, in: session.engine.directory) else { return false }
-    return try session.autonomously { storage in
-      if !session.isStandby {
+    guard let table = CatalogTable(.standard, in: node.engine.directory) else { return false }
+    return try node.autonomously { storage in
+      if !node.isStandby {
         _ = try storage.lock([table.key(.databaseName(name))], SessionLock(.share))
         storage.beginStatement()
       }
-      let database = try CatalogReader(table, in: storage, session).loadCommitted(.standard).database(named: name)
+      let database = try CatalogReader(table, in: storage, node).loadCommitted(.standard).database(named: name)
       database.map(register)
       storage.abandonLocks()
       return database != nil
@@ -49,30 +55,30 @@ package struct DatabaseOccupancy {
   ///
   /// Throws 55006 if sessions remain. With `terminates`, they are ended first, or 42501 is thrown if the user may not end one.
   package func requireNoSessions(of database: DatabaseDescriptor, terminates: Bool) throws {
-    let deadline = session.host.now + Self.exitTime
-    let earlierNotices = session.notices
+    let deadline = node.host.now + Self.exitTime
+    let earlierNotices = notices.pending
     while true {
       // Only the last survey's warnings about unreachable nodes are sent.
-      session.notices = earlierNotices
-      let sessions = try ClusterActivity(session).sessions.filter {
-        $0.text("datname") == database.name && $0.integer("pid") != Int64(session.processID)
+      notices.pending = earlierNotices
+      let sessions = try ClusterActivity(node, notices).sessions.filter {
+        $0.text("datname") == database.name && $0.integer("pid") != Int64(access.identity.processID)
       }
       guard !sessions.isEmpty else { return }
-      guard session.host.now < deadline else { throw Self.inUse(database, sessionCount: sessions.count) }
+      guard node.host.now < deadline else { throw Self.inUse(database, sessionCount: sessions.count) }
       if terminates { try terminate(sessions) }
-      try session.timer.sleep(Self.pollInterval)
+      try node.timer.sleep(Self.pollInterval)
     }
   }
 
   private func terminate(_ sessions: [ClusterReport.Record]) throws {
-    for target in sessions where try !session.access.canSignal(target.text("usename") ?? "") {
+    for target in sessions where try !access.canSignal(target.text("usename") ?? "") {
       throw SQLError(
         .insufficientPrivilege, "permission denied to terminate process",
         detail: "A session in the database belongs to another user.")
     }
     for target in sessions {
       let argument = Array("\(target.integer("pid") ?? 0)".utf8)
-      _ = try ClusterReport.send(DiagnosticRequest(.terminateSession, of: target.node, argument: argument), session)
+      _ = try ClusterReport.send(DiagnosticRequest(.terminateSession, of: target.node, argument: argument), node)
     }
   }
 
@@ -84,16 +90,16 @@ package struct DatabaseOccupancy {
   }
 
   /// Seals a database's catalog as part of the session's transaction.
-  package func seal(_ database: DatabaseDescriptor) throws {
-    try session.perform(.refreshDirectory)
-    guard let table = CatalogTable(database, in: session.engine.directory) else { return }
-    let storage = session.transaction.storage
+  package func seal(_ database: DatabaseDescriptor, in transaction: SQLTransaction) throws {
+    try node.perform(.refreshDirectory)
+    guard let table = CatalogTable(database, in: node.engine.directory) else { return }
+    let storage = transaction.storage
     storage.beginStatement()
     // Descriptors are locked before the version, as in every schema change.
     try storage.scan(table.objects, .never) { rows in
-      try session.transaction.lockCatalogRows(rows.map(\.key), SessionLock(.update))
+      try transaction.lockCatalogRows(rows.map(\.key), SessionLock(.update))
     }
-    _ = try CatalogCommit(table, in: session.transaction, session).lockVersion()
+    _ = try CatalogCommit(table, in: transaction).lockVersion()
     try storage.write([(table.key(.version), Self.sealedVersion)])
   }
 }

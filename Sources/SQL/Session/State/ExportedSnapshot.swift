@@ -13,8 +13,7 @@ package enum ExportedSnapshot {
   private static var reportWait: Nanoseconds { .seconds(2) }
 
   /// Returns the identifier of the statement's snapshot. Throws 25001 after a savepoint.
-  package static func export(_ session: SessionState) throws -> String {
-    let transaction = session.transaction
+  package static func export(_ transaction: SQLTransaction) throws -> String {
     guard transaction.savepointCount == 0 else {
       throw SQLError(.activeTransaction, "cannot export a snapshot from a subtransaction")
     }
@@ -27,8 +26,7 @@ package enum ExportedSnapshot {
   }
 
   /// Throws 22023 if the identifier is malformed or its transaction has ended.
-  package static func adopt(_ identifier: String, _ session: SessionState) throws {
-    let transaction = session.transaction
+  package static func adopt(_ identifier: String, _ transaction: SQLTransaction) throws {
     try transaction.checkCanImportSnapshot()
     let invalid = SQLError(
       .invalidParameterValue, "invalid snapshot identifier: \"\(identifier.prefix(100))\"",
@@ -40,10 +38,10 @@ package enum ExportedSnapshot {
     guard database == UInt64(transaction.database.oid) else {
       throw SQLError(.featureNotSupported, "cannot import a snapshot from a different database")
     }
-    let deadline = session.host.now + reportWait
+    let deadline = transaction.node.host.now + reportWait
     while try !transaction.importSnapshot(Timestamp(snapshot), exporter: Timestamp(exporter)) {
-      guard session.host.now < deadline else { throw invalid }
-      try session.timer.sleep(.milliseconds(50))
+      guard transaction.node.host.now < deadline else { throw invalid }
+      try transaction.node.timer.sleep(.milliseconds(50))
     }
   }
 }

@@ -10,21 +10,21 @@ package struct ServiceTable {
   private let prefix: [UInt8]
 
   /// Returns nil if the session's directory has no such table.
-  package init?(_ name: String, _ session: SessionState) {
-    guard let table = session.directory.table(named: name), KeyValueTable.matches(table.description) else {
+  package init?(_ name: String, _ node: NodeClient) {
+    guard let table = node.directory.table(named: name), KeyValueTable.matches(table.description) else {
       return nil
     }
     prefix = StateKey.rowPrefix(table.id)
   }
 
   /// Creates the table if it does not exist. It shares the shard of the default database.
-  init(creating name: String, _ session: SessionState) throws {
-    if Self(name, session) == nil {
-      try session.requireCatalog(of: .standard)
-      try session.perform(
+  init(creating name: String, _ node: NodeClient) throws {
+    if Self(name, node) == nil {
+      try node.requireCatalog(of: .standard)
+      try node.perform(
         .createTable(KeyValueTable.description(name: name, group: DatabaseDescriptor.standard.colocationGroup)))
     }
-    guard let table = Self(name, session) else {
+    guard let table = Self(name, node) else {
       throw SQLError(.dataCorrupted, "the table \(name) is missing or is not a key-value table")
     }
     self = table

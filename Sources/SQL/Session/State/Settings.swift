@@ -113,7 +113,7 @@ package final class Settings {
   package static let lists = [
     "datestyle", "local_preload_libraries", "search_path", "session_preload_libraries", "temp_tablespaces",
   ]
-  /// The parameters that `SessionState` computes.
+  /// The parameters that the session computes.
   private static let computed = [
     "audit_fail_closed", "audit_log", "audit_retention", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype",
     "max_connections", "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",

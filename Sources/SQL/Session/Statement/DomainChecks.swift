@@ -13,7 +13,7 @@ final class DomainChecks {
 
   /// Throws 23502 or 23514, or 42704 if the domain has been dropped.
   func check(_ value: Datum, against domain: UserType, _ context: StatementContext) throws {
-    let current = context.session.transaction.stored
+    let current = context.session.openTransaction().stored
     if catalog !== current || idle.count > Self.idleMax {
       catalog = current
       idle = [:]

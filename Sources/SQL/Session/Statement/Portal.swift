@@ -30,23 +30,23 @@ package final class Portal {
   private static var uncountedBytesMax: Int { 4 << 10 }
 
   /// Creates a portal without parameters, as a simple query needs it.
-  package init(_ statement: PreparedStatement, _ session: SessionState) {
+  package init(_ statement: PreparedStatement, _ cursors: Cursors) {
     self.statement = statement
-    savepoint = session.cursors.latestSavepoint
+    savepoint = cursors.latestSavepoint
   }
 
   /// Makes this a new portal. `value` is called for each parameter. Throws its errors, and 53200.
   package func bind(
-    _ statement: PreparedStatement, name: String, formats: Formats, parameterCount: Int, _ session: SessionState,
-    value: (_ position: Int) throws -> Datum
+    _ statement: PreparedStatement, name: String, formats: Formats, parameterCount: Int, _ cursors: Cursors,
+    _ node: NodeClient, value: (_ position: Int) throws -> Datum
   ) throws {
     if self.statement !== statement { self.statement = statement }
     self.formats = formats
     state = .ready
-    savepoint = session.cursors.latestSavepoint
+    savepoint = cursors.latestSavepoint
     largestValueBytes = 0
     rowsSent = 0
-    if !name.isEmpty { creationTime = session.timer.startTime }
+    if !name.isEmpty { creationTime = node.timer.startTime }
     while parameters.count > parameterCount { parameters.removeLast() }
     var bytes = 512 + name.utf8.count + (formats.count ?? 0)
     for position in 0..<parameterCount {
@@ -56,7 +56,7 @@ package final class Portal {
       bytes += size
       largestValueBytes = max(largestValueBytes, size)
     }
-    if !name.isEmpty || bytes > Self.uncountedBytesMax { memory = try MemoryReservation(session.memory, bytes: bytes) }
+    if !name.isEmpty || bytes > Self.uncountedBytesMax { memory = try MemoryReservation(node.memory, bytes: bytes) }
   }
 
   /// Whether the portal is unnamed, and holds so little that it may be kept for another `bind` once it has finished.
@@ -154,10 +154,10 @@ package struct StatementResult {
   }
 
   /// Charges the pending rows and the parameters, because a cursor or a suspended portal is about to keep them. Throws 53200.
-  package mutating func chargeRetention(_ session: SessionState) throws {
+  package mutating func chargeRetention(_ node: NodeClient) throws {
     guard memory == nil else { return }
     let bytes = Self.overheadBytes + (pending?.byteCount ?? 0) + (execution?.parameterBytes ?? 0)
-    memory = try MemoryReservation(session.memory, bytes: bytes)
+    memory = try MemoryReservation(node.memory, bytes: bytes)
   }
 
   /// Returns up to `wanted` rows.

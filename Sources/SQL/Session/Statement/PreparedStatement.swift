@@ -127,18 +127,18 @@ package final class PreparedStatement {
     let memory = try MemoryReservation(
       session.memory, bytes: 1_024 + size.other * retainedBytesPerByte + 2 * size.longStrings)
     let shape = StatementShape(text)
-    if let shape, let known = known(text, shape, memory, session.engine) { return [known] }
+    if let shape, let known = known(text, shape, memory, session.node.engine) { return [known] }
     let parsed = try parseText(text, size, session)
     guard !parsed.isEmpty else {
-      return [PreparedStatement(.empty, syntax: nil, text: text, range: 0..<0, shape: nil, memory, session.engine)]
+      return [PreparedStatement(.empty, syntax: nil, text: text, range: 0..<0, shape: nil, memory, session.node.engine)]
     }
     let statements = parsed.enumerated().map { position, part in
       PreparedStatement(
         Kind(part.statement), syntax: part.statement, text: text, position: position, range: part.source.indices,
-        shape: parsed.count == 1 ? shape : nil, memory, session.engine)
+        shape: parsed.count == 1 ? shape : nil, memory, session.node.engine)
     }
     if parsed.count == 1, let shape, parsed[0].statement.isSharedWithoutPlan {
-      session.engine.plans.add(statements[0].entry(for: shape, session), plan: nil)
+      session.node.engine.plans.add(statements[0].entry(for: shape, session), plan: nil)
     }
     return statements
   }
@@ -186,7 +186,7 @@ package final class PreparedStatement {
 
   private func entry(for shape: StatementShape, _ session: SessionState) -> PlanCache.Entry {
     PlanCache.Entry(
-      shape, kind: kind, utility: utility.map { (text, $0) }, summary: summary(session),
+      shape, kind: kind, utility: utility.map { (text, $0) }, summary: summary(session.node),
       margins: (range.lowerBound, text.count - range.upperBound))
   }
 
@@ -211,7 +211,7 @@ package final class PreparedStatement {
     _ session: SessionState
   ) -> NestedStatement {
     let statement = PreparedStatement(
-      Kind(syntax), syntax: syntax, text: text, range: range, shape: nil, memory, session.engine)
+      Kind(syntax), syntax: syntax, text: text, range: range, shape: nil, memory, session.node.engine)
     statement.origin = .routine
     return NestedStatement(statement, syntax)
   }
@@ -257,9 +257,9 @@ package final class PreparedStatement {
   /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
   func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }
 
-  package func summary(_ session: SessionState) -> StatementSummary {
+  package func summary(_ node: NodeClient) -> StatementSummary {
     if let cachedSummary { return cachedSummary }
-    if range.count > Self.laneTextBytesMax { session.leaveLane() }
+    if range.count > Self.laneTextBytesMax { node.leaveLane() }
     let summary = engine.monitor.normalizer.summary(of: text[range])
     cachedSummary = summary
     return summary
@@ -306,7 +306,7 @@ package final class PreparedStatement {
   @inline(never) private func prepare(_ kept: StatementPlan, in scope: PlanningScope, _ session: SessionState) throws
     -> StatementPlan
   {
-    if !PolicySelector(session).allows(kept) {
+    if !PolicySelector(session.access, session.settings, session.statement).allows(kept) {
       releasePlan()
       try replan(in: scope, session)
     }
@@ -321,7 +321,7 @@ package final class PreparedStatement {
       return
     }
     releasePlan()
-    engine = session.engine
+    engine = session.node.engine
     let types = parameterTypes ?? []
     // A plan that Parse cannot find is made again.
     let declaredTypes = parameterTypes == nil ? nil : declaredTypes(in: scope)
@@ -343,7 +343,10 @@ package final class PreparedStatement {
   )? {
     guard let shape, let (_, plans) = engine.plans.find(shape) else { return nil }
     for shared in plans where shared.isValid(in: scope) && fits(shared) {
-      guard shared.plan.policySelections.isEmpty || PolicySelector(session).allows(shared.plan) else { continue }
+      guard
+        shared.plan.policySelections.isEmpty
+          || PolicySelector(session.access, session.settings, session.statement).allows(shared.plan)
+      else { continue }
       if let values = shared.template.parameters(for: text, literals: shape.literals, session.statement) {
         return (shared, values)
       }
@@ -437,7 +440,7 @@ package final class PreparedStatement {
     do { return try body(binder, parsed) } catch let error as SQLError
       where binder.usesCatalog && error.mayStemFromOldCatalog
     {
-      try session.perform(.refreshDirectory)
+      try session.node.perform(.refreshDirectory)
       let current = try session.names().catalog
       guard current.stored === names.catalog.stored, current.directory === names.catalog.directory else {
         throw StaleCatalog()
@@ -453,7 +456,7 @@ package final class PreparedStatement {
   /// PostgreSQL locks a table before it resolves the columns. Here a table is locked when the plan runs, and so not after an error.
   private static func awaitSchemaChanges(of tables: [OID], _ session: SessionState) throws {
     let transaction = session.transaction
-    guard !transaction.isReadOnly, !session.isStandby else { return }
+    guard !transaction.isReadOnly, !session.node.isStandby else { return }
     let known = transaction.stored
     try transaction.lockDescriptors(tables.filter { known.row(of: $0) != nil }, .accessShare)
     guard transaction.stored === known else { throw StaleCatalog() }

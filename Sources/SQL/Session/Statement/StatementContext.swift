@@ -31,6 +31,8 @@ package final class StatementContext {
   }
 
   unowned(unsafe) let session: SessionState
+  private unowned(unsafe) let node: NodeClient
+  private unowned(unsafe) let settings: SessionSettings
   package let memory: MemoryAccount
   private let timer: StatementTimer
   private lazy var domainChecks = DomainChecks()
@@ -59,6 +61,8 @@ package final class StatementContext {
 
   init(_ session: SessionState) {
     self.session = session
+    node = session.node
+    settings = session.settings
     memory = session.memory
     timer = session.timer
   }
@@ -83,27 +87,27 @@ package final class StatementContext {
 }
 
 extension StatementContext: FunctionContext {
-  package var timeZone: SQLTimeZone { session.timeZone }
-  package var dateTimeStyle: DateTimeStyle { session.dateTimeStyle }
-  package var escapesBytes: Bool { session.escapesBytes }
-  package var extraFloatDigits: Int { session.extraFloatDigits }
+  package var timeZone: SQLTimeZone { settings.current.timeZone }
+  package var dateTimeStyle: DateTimeStyle { settings.current.dateTimeStyle }
+  package var escapesBytes: Bool { settings.current.escapesBytes }
+  package var extraFloatDigits: Int { settings.current.extraFloatDigits }
   package var letters: Letters { locale.letters }
   package var locale: TextLocale { session.workingDatabase.locale }
   package var sortsWithICU: Bool { session.workingDatabase.sortsWithICU }
   package var transactionTime: Int64 { session.transactionTime }
   package var statementTime: Int64 { timer.startTime }
-  package var clockTime: Int64 { session.clockTime }
+  package var clockTime: Int64 { node.clockTime }
   package var regularExpressions: RegularExpressionCache { session.regularExpressions }
 
   package func oid(named name: String, as type: SQLType) throws -> OID { try session.oid(named: name, as: type) }
   package func name(of oid: OID, as type: SQLType) throws -> String? { try session.name(of: oid, as: type) }
   package func require(_ version: ClusterVersion, for feature: String) throws {
-    try session.require(version, for: feature)
+    try node.require(version, for: feature)
   }
   package func check(_ value: Datum, against domain: UserType) throws {
     try domainChecks.check(value, against: domain, self)
   }
-  package func random() -> UInt64 { session.host.random() }
+  package func random() -> UInt64 { node.host.random() }
   package func checkInterrupt() throws { try timer.check() }
   package func checkInterruptOccasionally() throws { try timer.checkOccasionally() }
   package func charge(work: Int) { timer.charge(work: work) }
@@ -111,53 +115,61 @@ extension StatementContext: FunctionContext {
   package func leaveLane() { timer.leaveLane() }
 }
 
+extension StatementContext: CatalogContext {
+  package var systemTables: SystemTableSet { session.systemTables }
+
+  /// Resolves names with the catalog at the statement's snapshot.
+  package func names() throws -> NameResolver { try session.names() }
+}
+
 extension StatementContext: PlanningContext {
-  package var database: DatabaseDescriptor { session.transaction.database }
+  package var database: DatabaseDescriptor { session.workingDatabase }
   package var cachedNames: NameResolver { session.cachedNames }
-  package var functions: FunctionTable { session.engine.builtIns.functions }
-  package var disabledMethods: PlanMethods { session.settings.current.disabledMethods }
+  package var functions: FunctionTable { node.engine.builtIns.functions }
+  package var disabledMethods: PlanMethods { settings.current.disabledMethods }
   package var nextIdentity: Function { Sequences.nextIdentity }
   package var currentRowKey: Function { Cursors.currentRowKey }
   package var routineInvoker: any RoutineInvoker { SessionRoutines() }
 
   package func policies(of table: TableDescriptor, for role: String?) throws -> [OID]? {
-    try PolicySelector(session).policies(of: table, for: role)
+    try PolicySelector(session.access, settings, session.statement).policies(of: table, for: role)
   }
   package func oid(named name: String, as type: SQLType, using names: NameResolver) throws -> OID {
-    try session.engine.builtIns.oid(named: name, as: type, using: names, session)
+    try node.engine.builtIns.oid(named: name, as: type, using: names, session)
   }
   package func name(of oid: OID, as type: SQLType, using names: NameResolver) throws -> String? {
-    try session.engine.builtIns.name(of: oid, as: type, using: names, session)
+    try node.engine.builtIns.name(of: oid, as: type, using: names, session)
   }
   package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
 }
 
 extension StatementContext: ExecutionEnvironment {
-  package var storage: StorageTransaction { session.transaction.storage }
-  package var catalog: CatalogSnapshot { session.transaction.catalog }
+  // Bind, change feeds and logical decoding evaluate expressions before any statement has opened a transaction.
+  package var storage: StorageTransaction { session.openTransaction().storage }
+  package var catalog: CatalogSnapshot { session.openTransaction().catalog }
   package var readsLatest: Bool { readMode != .snapshot }
-  package var directoryGeneration: UInt64 { session.directoryGeneration }
+  package var directoryGeneration: UInt64 { node.directoryGeneration }
   package var definitionPrinter: DefinitionPrinter { DefinitionPrinter(self, names: cachedNames) }
-  package var freeMemoryBytes: Int { session.engine.memory.limit - session.engine.reservedBytes }
-  package var spillDirectory: String? { session.engine.spillDirectory }
-  package var spillSpace: MemoryPool { session.engine.spillSpace }
-  package var usesKernels: Bool { session.settings.current.usesKernels }
-  package var parallelWorkers: (perScan: Int, perLane: Int) { session.settings.current.parallelWorkers }
-  package var clusterVersion: ClusterVersion { session.directory.clusterVersion }
-  package var now: Instant { session.host.now }
+  package var freeMemoryBytes: Int { node.engine.memory.limit - node.engine.reservedBytes }
+  package var spillDirectory: String? { node.engine.spillDirectory }
+  package var spillSpace: MemoryPool { node.engine.spillSpace }
+  package var usesKernels: Bool { settings.current.usesKernels }
+  package var parallelWorkers: (perScan: Int, perLane: Int) { settings.current.parallelWorkers }
+  package var clusterVersion: ClusterVersion { node.directory.clusterVersion }
+  package var now: Instant { node.host.now }
 
   package func similarityThreshold(_ measure: Trigrams.Measure) throws -> Double {
-    Double(try session.settings.current.get(measure.thresholdParameter).value) ?? 0
+    Double(try settings.current.get(measure.thresholdParameter).value) ?? 0
   }
 
   package var spillBytes: Int {
-    spillDirectory == nil ? .max : min(session.settings.current.workMemory, session.engine.memory.limit / 8)
+    spillDirectory == nil ? .max : min(settings.current.workMemory, node.engine.memory.limit / 8)
   }
 
-  package var largeValueSettings: LargeValueSettings { session.engine.largeValues }
+  package var largeValueSettings: LargeValueSettings { node.engine.largeValues }
 
-  package var loadSettings: LoadSettings { session.engine.loads }
+  package var loadSettings: LoadSettings { node.engine.loads }
 
   package func switchToSnapshot() throws {
     readMode = .snapshot
@@ -165,7 +177,7 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func layout(of table: TableDescriptor, index: IndexDescriptor?) throws -> TableLayout {
-    try session.transaction.layout(of: table, index: index)
+    try session.openTransaction().layout(of: table, index: index)
   }
 
   /// Reads rows at the statement's snapshot. A statement that reads only one row needs no snapshot, and checks the catalog in
@@ -203,22 +215,22 @@ extension StatementContext: ExecutionEnvironment {
   package func read(_ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?) throws
     -> (vectors: [[Datum]], count: Int)
   {
-    try session.engine.builtIns.read(table, positions: positions, keys: keys, session)
+    try node.engine.builtIns.read(table, positions: positions, keys: keys, session)
   }
 
   package func read(_ sequence: SequenceDescriptor) throws -> [Datum] {
-    let counter = try Sequences.read(sequence, session)
+    let counter = try Sequences.read(sequence, session.transaction)
     return [.int(counter.value), .int(0), .bool(counter.isUsed)]
   }
 
   package func nextRowID() -> (time: Int64, node: Int64) { nextRowIDs(count: 1) }
 
   package func nextRowIDs(count: Int) -> (time: Int64, node: Int64) {
-    session.engine.nextRowIDs(count: count, at: statementTime)
+    node.engine.nextRowIDs(count: count, at: statementTime)
   }
 
   package func usage(of relation: OID) -> UsageCounters {
-    session.engine.monitor.usage.counters(of: relation, in: database.oid)
+    node.engine.monitor.usage.counters(of: relation, in: database.oid)
   }
 
   package func noteInserted(count: Int, into table: TableDescriptor) {
@@ -289,7 +301,7 @@ extension StatementContext: ExecutionEnvironment {
     return try session.transaction.existingCatalogTable().map { KeyChangeLog(in: $0, storage) }
   }
 
-  package var isReplica: Bool { session.settings.current.isReplica }
+  package var isReplica: Bool { settings.current.isReplica }
 
   package func makeTriggerQueue() -> TriggerQueue {
     let queue = cause?.triggerQueue ?? TriggerQueue()

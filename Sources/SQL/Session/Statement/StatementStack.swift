@@ -12,11 +12,13 @@ package final class StatementStack {
   private var top: StatementContext?
   /// The context of a finished statement that nothing refers to, for the next one.
   private var spare: StatementContext?
+  /// Whether the access policy has been read since the client's statement began.
+  var hasReadPolicy = false
 
   /// Adds the bottom context. The session calls this once, as soon as it is initialized.
-  func open(_ session: SessionState) { top = StatementContext(session) }
+  func open(with bottom: StatementContext) { top = bottom }
 
-  @inline(__always) var current: StatementContext {
+  @inline(__always) package var current: StatementContext {
     guard let top else { preconditionFailure("the session is initialized") }
     return top
   }

@@ -39,13 +39,13 @@ package struct SubscriptionStore {
   private let session: SessionState
 
   package init?(_ session: SessionState) {
-    guard let table = ServiceTable(Self.tableName, session) else { return nil }
+    guard let table = ServiceTable(Self.tableName, session.node) else { return nil }
     self.table = table
     self.session = session
   }
 
   package init(creatingIn session: SessionState) throws {
-    table = try ServiceTable(creating: Self.tableName, session)
+    table = try ServiceTable(creating: Self.tableName, session.node)
     self.session = session
   }
 
@@ -70,7 +70,7 @@ package struct SubscriptionStore {
     return try stride(from: 1, to: rows.count, by: 2).map { (position: Int) -> SubscriptionSummary in
       SubscriptionSummary(
         try SubscriptionDescriptor(json: rows[position - 1]), try SubscriptionStatus(json: rows[position]),
-        isStandby: session.isStandby)
+        isStandby: session.node.isStandby)
     }
   }
 
@@ -91,7 +91,7 @@ package struct SubscriptionStore {
       return values
     }
     guard let own = session.currentTransaction?.storage, own.hasWritten(to: StateKey.table(of: table.key(""))) else {
-      return try session.autonomously(read)
+      return try session.node.autonomously(read)
     }
     return try read(own)
   }
@@ -111,8 +111,8 @@ package struct SubscriptionStore {
   /// Throws 42704 or 42501.
   package func checkCanOwn(_ role: String) throws {
     try session.access.requireMembership(in: role)
-    try RoleLocks(session).lock(owner: role)
-    guard try !PolicyEditor(session).role(named: role).isSuperuser else { return }
+    try RoleLocks(session.access, session.transaction).lock(owner: role)
+    guard try !PolicyEditor(session.access, session.transaction).role(named: role).isSuperuser else { return }
     throw SQLError(.insufficientPrivilege, "the owner of a subscription must be a superuser")
   }
 }

@@ -40,7 +40,7 @@ final class CatalogLocks {
   /// `catalog` may be out of date.
   func lock(
     _ keys: [[UInt8]], _ lock: SessionLock, as catalog: StoredCatalog,
-    _ storage: StorageTransaction, _ session: SessionState
+    _ storage: StorageTransaction, _ node: NodeClient
   ) throws {
     isUsed = true
     let objects = keys.indices.compactMap { index -> (index: Int, oid: OID)? in
@@ -49,7 +49,7 @@ final class CatalogLocks {
       else { return nil }
       return (index, oid)
     }
-    for stored in Self.detachedTables(of: objects.map(\.oid), in: catalog, session) {
+    for stored in Self.detachedTables(of: objects.map(\.oid), in: catalog, node) {
       try storage.lockSchemaKey(of: stored, lock)
     }
     let rows = try storage.lock(keys, lock)
@@ -59,8 +59,8 @@ final class CatalogLocks {
       else { return nil }
       return current.storage
     }
-    if !names.isEmpty { try session.perform(.refreshDirectory) }
-    for stored in names.compactMap(session.directory.detachedTable) {
+    if !names.isEmpty { try node.perform(.refreshDirectory) }
+    for stored in names.compactMap(node.directory.detachedTable) {
       try storage.lockSchemaKey(of: stored, lock)
       #if PLANTED_BUGS
         if PlantedBug.schemaEpochNotRaised.isPlanted { continue }
@@ -70,10 +70,10 @@ final class CatalogLocks {
     for (index, _) in objects { completed[keys[index]] = lock.mode }
   }
 
-  private static func detachedTables(of oids: [OID], in catalog: StoredCatalog, _ session: SessionState) -> [TableID] {
+  private static func detachedTables(of oids: [OID], in catalog: StoredCatalog, _ node: NodeClient) -> [TableID] {
     oids.compactMap { oid in
       guard case .table(let table)? = catalog.relation(oid) else { return nil }
-      return session.directory.detachedTable(named: table.storage)
+      return node.directory.detachedTable(named: table.storage)
     }
   }
 
@@ -87,7 +87,7 @@ final class CatalogLocks {
   /// Takes the deferred locks on those descriptors that are still `written`. Throws as `YieldingLock.acquire` does.
   func upgradeForCommit(
     of written: [CatalogKey], in table: CatalogTable, as catalog: StoredCatalog, _ storage: StorageTransaction,
-    _ session: SessionState
+    _ node: NodeClient
   ) throws {
     #if PLANTED_BUGS
       if PlantedBug.tableLockNotUpgraded.isPlanted { return }
@@ -100,10 +100,10 @@ final class CatalogLocks {
     guard let first = due.first else { return }
     let mode = due.reduce(first.mode) { $0.joined(with: $1.mode) }
     let keys = due.map { table.key(.object($0.oid)) }
-    try YieldingLock(storage: storage, session: session).acquire(mode) {
-      Self.detachedTables(of: due.map(\.oid), in: catalog, session).map(SchemaEpoch.schemaKey) + keys
+    try YieldingLock(storage: storage, node: node).acquire(mode) {
+      Self.detachedTables(of: due.map(\.oid), in: catalog, node).map(SchemaEpoch.schemaKey) + keys
     } by: { request in
-      try lock(keys, request, as: catalog, storage, session)
+      try lock(keys, request, as: catalog, storage, node)
     }
   }
 }

@@ -13,7 +13,7 @@ import FSTables
 /// that has begun during it, so the timeout grows only while long transactions keep arriving.
 struct YieldingLock {
   let storage: StorageTransaction
-  let session: SessionState
+  let node: NodeClient
 
   private static let timeoutMilliseconds: ClosedRange<UInt16> = 10...20_000
   private static let savepoint = "yielding lock"
@@ -22,7 +22,7 @@ struct YieldingLock {
   func acquire(_ mode: LockMode, on keys: () -> [[UInt8]], by attempt: (SessionLock) throws -> Void) throws {
     storage.beginStatement()
     var request = SessionLock(mode)
-    let deadline = session.settings.current.lockTimeout.map { session.host.now + $0 } ?? .never
+    let deadline = node.lockTimeout.map { node.host.now + $0 } ?? .never
     var timeout = Self.timeoutMilliseconds.lowerBound
     try storage.addDeferred(.savepoint(Self.savepoint))
     while true {
@@ -31,7 +31,7 @@ struct YieldingLock {
       do {
         try attempt(request)
         return try storage.addDeferred(.release(savepoint: Self.savepoint))
-      } catch let error as SQLError where error.state == .lockNotAvailable && session.host.now < deadline {
+      } catch let error as SQLError where error.state == .lockNotAvailable && node.host.now < deadline {
         try storage.rollBack(toSavepoint: Self.savepoint)
         timeout = min(2 * timeout, Self.timeoutMilliseconds.upperBound)
       }

@@ -21,7 +21,7 @@ package final class TemporarySchema {
     var claims: Set<OID> = []
   }
 
-  private unowned(unsafe) let session: SessionState
+  private unowned(unsafe) let node: NodeClient
   private let database: DatabaseDescriptor
   let store: TemporaryStore
   private var contents = Contents()
@@ -33,7 +33,7 @@ package final class TemporarySchema {
   private var commitActions: [(table: OID, action: Syntax.CommitAction)] = []
   /// The stored tables that the commit in progress empties. Never iterated.
   private var emptied: Set<OID> = []
-  private let drop: ([OID], SessionState) throws -> Void
+  private let drop: ([OID]) throws -> Void
   /// Iterated only where the order does not matter.
   private var storedTables: [OID: Table] = [:]
   /// Whether the transaction has written a temporary row of the catalog.
@@ -43,19 +43,22 @@ package final class TemporarySchema {
   package static let storageToken = SchemaDescriptor.temporaryAlias
 
   /// `drop` removes objects with all that depends on them.
-  package init(_ session: SessionState, drop: @escaping ([OID], SessionState) throws -> Void) {
-    self.session = session
+  init(
+    in database: DatabaseDescriptor, _ node: NodeClient, _ statements: StatementStack,
+    drop: @escaping ([OID]) throws -> Void
+  ) {
+    self.node = node
     self.drop = drop
-    database = session.transaction.database
-    store = TemporaryStore(session)
-    definitionMemory = MemoryReservation(session.memory)
+    self.database = database
+    store = TemporaryStore(node, statements)
+    definitionMemory = MemoryReservation(node.memory)
   }
 
   // MARK: - The catalog
 
   private func updateContents() {
     guard contents.generation != store.catalogGeneration else { return }
-    session.leaveLane()
+    node.leaveLane()
     contents = Contents(generation: store.catalogGeneration)
     for row in store.rows.catalog {
       guard let key = CatalogKey(encoded: row.key.dropFirst(StateKey.rowPrefixBytes)) else { continue }
@@ -67,7 +70,7 @@ package final class TemporarySchema {
   func adding(to shared: StoredCatalog, of database: DatabaseDescriptor) -> StoredCatalog {
     guard database == self.database else { return shared }
     if overlay.merged.shared === shared, overlayGeneration == store.catalogGeneration { return overlay.merged }
-    session.leaveLane()
+    node.leaveLane()
     updateContents()
     do { try overlay.merge(contents.entries, into: shared) } catch {
       preconditionFailure("a temporary object is decoded before it is written")
@@ -119,7 +122,7 @@ package final class TemporarySchema {
       commitActions.filter { $0.action == action }.compactMap { transaction.catalog.table($0.table) }
     }
     let dropped = tables(with: .drop)
-    if !dropped.isEmpty { try drop(dropped.map(\.oid), session) }
+    if !dropped.isEmpty { try drop(dropped.map(\.oid)) }
     let cleared = tables(with: .deleteRows)
     for table in cleared {
       for (child, _) in transaction.catalog.references(to: table)
@@ -140,7 +143,7 @@ package final class TemporarySchema {
       store.rollBack()
     }
     updateContents()
-    session.charge(work: 4 * contents.claims.count)
+    node.charge(work: 4 * contents.claims.count)
     store.commit { emptied.contains($0) || !contents.claims.contains($0) }
     emptied = []
     if exchange(&changesCatalog, with: false) {
@@ -148,6 +151,6 @@ package final class TemporarySchema {
       commitActions.removeAll { !existing.contains(.object($0.table)) }
       storedTables = storedTables.filter { contents.claims.contains($0.key) }
     }
-    return session.hasClient && contents.entries.contains { $0.key != .object(.temporarySchema) }
+    return node.identity.hasClient && contents.entries.contains { $0.key != .object(.temporarySchema) }
   }
 }

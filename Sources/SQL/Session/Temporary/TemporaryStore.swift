@@ -17,7 +17,8 @@ import FSTables
 ///
 /// Invariant: the calls of a request take effect in order, and none does after one has failed.
 final class TemporaryStore {
-  private unowned(unsafe) let session: SessionState
+  private unowned(unsafe) let node: NodeClient
+  private let statements: StatementStack
   private(set) var rows: TemporaryRows
   private var committed: TemporaryRows
   /// Lacks the savepoints that are older than this object. The store was empty at those.
@@ -39,9 +40,10 @@ final class TemporaryStore {
   /// About what the first write after a savepoint copies.
   private static let savepointBytes = 16 << 10
 
-  init(_ session: SessionState) {
-    self.session = session
-    rows = TemporaryRows(session.memory)
+  init(_ node: NodeClient, _ statements: StatementStack) {
+    self.node = node
+    self.statements = statements
+    rows = TemporaryRows(node.memory)
     committed = rows
   }
 
@@ -69,7 +71,7 @@ final class TemporaryStore {
   func execute(_ request: SessionRequest) -> SessionReply {
     failure = nil
     var reply = SessionReply(
-      results: [], failure: nil, directory: session.directory, oldestSnapshot: session.oldestSnapshot)
+      results: [], failure: nil, directory: node.directory, oldestSnapshot: node.oldestSnapshot)
     var rest = request.calls[...]
     while let call = rest.first, reply.failure == nil {
       let shared = rest.prefix { !$0.hasTemporaryKey }
@@ -96,7 +98,7 @@ final class TemporaryStore {
   {
     var part = request
     part.calls = calls
-    let earlier = exchange(&reply, with: session.host.execute(part))
+    let earlier = exchange(&reply, with: node.host.execute(part))
     reply.shards.formUnion(earlier.shards)
     return exchange(&reply.results, with: earlier.results)
   }
@@ -137,7 +139,7 @@ final class TemporaryStore {
       return .states(states)
     case .scan(let range, let limit, _):
       let page = try (earlier ?? rows).scan(range, limit: limit)
-      session.charge(work: Self.rowWork + 4 * page.rows.count)
+      node.charge(work: Self.rowWork + 4 * page.rows.count)
       return .page(page.rows, rest: page.rest)
     case .write(let changes):
       for change in changes where isTemporary(change.key) { try write(change.key, change.row) }
@@ -157,7 +159,7 @@ final class TemporaryStore {
     throws -> [Row]
   {
     var others = others[...]
-    let memory = MemoryReservation(session.memory)
+    let memory = MemoryReservation(node.memory)
     return try keys.map { key in
       guard isTemporary(key) else { return others.removeFirst() }
       let row = try row(key, in: earlier)
@@ -174,24 +176,24 @@ final class TemporaryStore {
   }
 
   private func row(_ key: [UInt8], in earlier: TemporaryRows? = nil) throws -> [UInt8]? {
-    session.charge(work: Self.rowWork)
+    node.charge(work: Self.rowWork)
     guard let id = counter(of: key) else { return try (earlier ?? rows).row(key) }
     return counters[id]
   }
 
   private func write(_ key: [UInt8], _ row: [UInt8]?) throws {
-    session.charge(work: Self.rowWork)
+    node.charge(work: Self.rowWork)
     if let id = counter(of: key) {
       counters[id] = row
       return
     }
     if let last = savepoints.indices.last, savepoints[last].memory == nil {
-      savepoints[last].memory = try MemoryReservation(session.memory, bytes: Self.savepointBytes)
+      savepoints[last].memory = try MemoryReservation(node.memory, bytes: Self.savepointBytes)
     }
     try rows.write(key, row)
     // Dropping a table must work while there is no space for files.
     guard StateKey.table(of: key) != .temporaryCatalog else { return catalogGeneration += 1 }
-    let statement = session.statement
+    let statement = statements.current
     do {
       try rows.limitMemory(to: min(max(statement.spillBytes, Self.bufferBytes.min), Self.bufferBytes.max), statement)
     } catch let error as SQLError where error.state == .queryCanceled {

@@ -12,17 +12,17 @@ package final class TextSearchCache {
   private static let dictionariesMax = 32
 
   /// Throws 42704 unless the OID is that of an object of this kind.
-  package static func find(_ kind: AddOnKind, _ oid: OID, _ session: SessionState) throws -> AddOnDescriptor {
+  package static func find(_ kind: AddOnKind, _ oid: OID, _ statement: StatementContext) throws -> AddOnDescriptor {
     let found =
-      try BuiltInAddOns.find(oid) ?? session.transaction.catalog.addOn(oid) ?? session.names().catalog.addOn(oid)
+      try BuiltInAddOns.find(oid) ?? statement.catalog.addOn(oid) ?? statement.names().catalog.addOn(oid)
     guard let found, found.kind == kind else {
       throw SQLError(.undefinedObject, "\(kind.rawValue) with OID \(oid) does not exist")
     }
     return found
   }
 
-  package func dictionary(_ oid: OID, _ session: SessionState) throws -> SearchDictionary {
-    guard let definition = try Self.find(.dictionary, oid, session).dictionary else { throw SQLError.invalidCatalog }
+  package func dictionary(_ oid: OID, _ statement: StatementContext) throws -> SearchDictionary {
+    guard let definition = try Self.find(.dictionary, oid, statement).dictionary else { throw SQLError.invalidCatalog }
     if let known = dictionaries.first(where: { $0.definition == definition }) { return known.loaded }
     let loaded = try SearchDictionary(definition)
     if dictionaries.count == Self.dictionariesMax { dictionaries.removeFirst() }
@@ -31,10 +31,10 @@ package final class TextSearchCache {
   }
 
   /// Returns a configuration's dictionaries for each token type.
-  package func configuration(_ oid: OID, _ session: SessionState) throws -> [[SearchDictionary]] {
+  package func configuration(_ oid: OID, _ statement: StatementContext) throws -> [[SearchDictionary]] {
     if let recent, recent.oid == oid { return recent.dictionaries }
-    let mappings = try Self.find(.configuration, oid, session).mappings ?? []
-    let loaded = try mappings.map { list in try list.map { try dictionary($0, session) } }
+    let mappings = try Self.find(.configuration, oid, statement).mappings ?? []
+    let loaded = try mappings.map { list in try list.map { try dictionary($0, statement) } }
     if BuiltInAddOns.find(oid) != nil { recent = (oid, loaded) }
     return loaded
   }

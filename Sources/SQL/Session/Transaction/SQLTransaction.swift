@@ -6,7 +6,6 @@ import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables
-import Synchronization
 
 /// What a transaction knows about one statement, kept while the statements of a routine run inside it.
 struct SuspendedStatement {
@@ -45,11 +44,14 @@ package final class SQLTransaction {
     @inline(__always) init(_ isolationLevel: IsolationLevel, isReadOnly: Bool, _ session: SessionState) {
       characteristics = TransactionCharacteristics(isolationLevel: isolationLevel, isReadOnly: isReadOnly)
       startTime = session.timer.startTime
-      initialSettingsVersion = session.settingsVersion
+      initialSettingsVersion = session.settings.version
     }
   }
 
   unowned(unsafe) let session: SessionState
+  package let node: NodeClient
+  private let statements: StatementStack
+  private let participants: TransactionParticipants
   package let database: DatabaseDescriptor
   package let storage: StorageTransaction
   package let definitions: TransactionCatalog
@@ -74,18 +76,21 @@ package final class SQLTransaction {
     within outer: TransactionID? = nil
   ) {
     self.session = session
+    node = session.node
+    statements = session.statements
+    participants = session.participants
     self.database = database
     foreignKeys = ForeignKeyChecks(session)
     triggers = TriggerDispatcher(session)
     initialSettings = session.settings.committed
     let level = isolation.map(IsolationLevel.init) ?? session.settings.current.isolationLevel
     state = State(level, isReadOnly: session.settings.current.isReadOnly, session)
-    storage = StorageTransaction(.main, isolation: level.isolation, within: outer, session)
+    storage = StorageTransaction(.main, isolation: level.isolation, within: outer, node)
     locks = TransactionLocks(storage)
-    definitions = TransactionCatalog(of: database, storage, session)
-    definitions.use(cached: session.catalog(of: database), with: session.temporary)
+    definitions = TransactionCatalog(of: database, storage, node)
+    definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     // The mode that the statement had in an earlier transaction does not apply to this one.
-    session.statement.readMode = .snapshot
+    statements.current.readMode = .snapshot
   }
 
   /// Whether `restart` can make this ended transaction as new. One that has only read and written rows qualifies.
@@ -103,10 +108,10 @@ package final class SQLTransaction {
     state = State(settings.isolationLevel, isReadOnly: settings.isReadOnly, session)
     storage.reset(isolation: isolationLevel.isolation)
     definitions.reset()
-    definitions.use(cached: session.catalog(of: database), with: session.temporary)
+    definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     foreignKeys.reset()
     if !changedRows.isEmpty { changedRows.reset() }
-    session.statement.readMode = .snapshot
+    statements.current.readMode = .snapshot
   }
 
   // MARK: - Characteristics
@@ -152,8 +157,19 @@ package final class SQLTransaction {
   }
 
   private var isEarly: Bool { state.statementCount == 0 && savepoints.isEmpty }
+  /// Throws 25006 in a read-only transaction or on a standby.
+  package func checkWritable(_ command: String) throws {
+    guard isReadOnly || node.isStandby else { return }
+    // The cluster may have been promoted since the last request.
+    if !isReadOnly { try node.perform(.refreshDirectory) }
+    guard isReadOnly || node.isStandby else { return }
+    throw SQLError(
+      .readOnlyTransaction, "cannot execute \(command) in a read-only transaction",
+      hint: node.isStandby ? "This cluster is a standby. Connect to the primary." : nil)
+  }
+
   /// Whether rolling back and starting again would lose nothing.
-  package var isUnused: Bool { state.statementCount == 0 && session.settingsVersion == state.initialSettingsVersion }
+  package var isUnused: Bool { state.statementCount == 0 && session.settings.version == state.initialSettingsVersion }
 
   // MARK: - The catalog
 
@@ -166,11 +182,11 @@ package final class SQLTransaction {
 
   package var catalog: CatalogSnapshot {
     CatalogSnapshot(
-      stored: stored, directory: database == .standard ? session.directory : nil,
+      stored: stored, directory: database == .standard ? node.directory : nil,
       hidden: definitions.changes?.hiddenTables ?? [], context: session)
   }
 
-  private func catalogLocation() throws -> CatalogLocation? { try session.catalogLocation(of: database) }
+  private func catalogLocation() throws -> CatalogLocation? { try node.catalogLocation(of: database) }
 
   func existingCatalogTable() throws -> CatalogTable? { try catalogLocation()?.table }
 
@@ -186,7 +202,7 @@ package final class SQLTransaction {
   /// Starts a statement. At read committed, it gets a new snapshot.
   package func beginStatement(isCounted: Bool) throws {
     if isCounted { state.statementCount += 1 }
-    session.updateDirectory()
+    node.updateDirectory()
     try renewSnapshot()
     // At the other levels, even a statement that reads nothing fixes the snapshot.
     if storage.isolation != .readCommitted, storage.beginTimestamp == nil { try storage.execute([]) }
@@ -241,19 +257,19 @@ package final class SQLTransaction {
     let hasPreconditions = storage.hasPreconditions
     locks.descriptors.settlePending(areTaken: !hasPreconditions)
     if storage.isolation == .readCommitted || hasPreconditions { definitions.forgetCheck() }
-    session.statement.readMode = .snapshot
+    statements.current.readMode = .snapshot
     storage.beginStatement()
     if definitions.needsReload {
-      try definitions.load(with: session.temporary)
+      try definitions.load(with: session.temporary.schema)
     } else if !definitions.isChecked, !definitions.isChanged {
-      definitions.use(cached: session.catalog(of: database), with: session.temporary)
+      definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     }
   }
 
   /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
   package func prepare(for plan: StatementPlan) throws {
     for locked in plan.lockedTables where !isReadOnly || !locked.table.oid.isTemporary {
-      try session.checkWritable(locked.command)
+      try checkWritable(locked.command)
     }
     guard plan.usesCatalog else { return }
     let callsRoutines = plan.routineCalls.areAny
@@ -264,10 +280,10 @@ package final class SQLTransaction {
     let readsAlone =
       readsLatest && plan.lockedTables.isEmpty && storage.beginTimestamp == nil && !definitions.isChecked
       && !callsRoutines
-    session.statement.readMode = readsAlone ? .withoutTransaction : readsLatest ? .latest : .snapshot
+    statements.current.readMode = readsAlone ? .withoutTransaction : readsLatest ? .latest : .snapshot
     if readsAlone { return }
     let found = try catalogLocation()
-    if plan.needsSnapshot { takeLocalSnapshot(for: plan, in: found?.directory ?? session.directory, storage) }
+    if plan.needsSnapshot { takeLocalSnapshot(for: plan, in: found?.directory ?? node.directory, storage) }
     guard let location = found else { return }
     guard readsLatest || !plan.lockedTables.isEmpty else { return expectCatalog(at: location) }
     // The lock on a descriptor shows that it is current, so a plan that uses nothing else needs no check of the version.
@@ -306,7 +322,7 @@ package final class SQLTransaction {
   }
 
   private func expectCatalog(at location: CatalogLocation) {
-    definitions.expect(at: location, readsLatest: session.statement.readsLatest)
+    definitions.expect(at: location, readsLatest: statements.current.readsLatest)
   }
 
   /// Makes the checks that `prepare` has arranged, unless a request already has. Throws `StaleCatalog`.
@@ -314,7 +330,7 @@ package final class SQLTransaction {
 
   /// Throws `StaleCatalog` unless the plan's catalog is current, also if the statement will not read its row.
   package func confirmPlan() throws {
-    if session.statement.readMode == .withoutTransaction {
+    if statements.current.readMode == .withoutTransaction {
       _ = try definitions.requestLatest([])
     } else {
       try checkPreconditions()
@@ -323,7 +339,7 @@ package final class SQLTransaction {
 
   /// Makes `catalog` the one at the snapshot. Throws `StaleCatalog` if a plan depends on an older one.
   package func confirmCatalog() throws {
-    guard !definitions.isChecked, session.statement.readMode != .withoutTransaction,
+    guard !definitions.isChecked, statements.current.readMode != .withoutTransaction,
       let location = try catalogLocation()
     else {
       return try checkPreconditions()
@@ -335,8 +351,8 @@ package final class SQLTransaction {
   /// Like `confirmCatalog`, for a statement at read committed that reads only the rows that it locks. It takes no snapshot
   /// unless the catalog has changed.
   package func confirmLatestCatalog() throws {
-    session.statement.readMode = .latest
-    defer { session.statement.readMode = .snapshot }
+    statements.current.readMode = .latest
+    defer { statements.current.readMode = .snapshot }
     try confirmCatalog()
   }
 
@@ -359,7 +375,7 @@ package final class SQLTransaction {
     definitions.noteStale()
     try renewSnapshot()
     guard !unconfirmed.isEmpty, let newer = try AdoptedDefinitions(of: unconfirmed, in: self) else { return }
-    definitions.adopt(newer, with: session.temporary)
+    definitions.adopt(newer, with: session.temporary.schema)
   }
 
   /// Nil unless the transaction is serializable.
@@ -391,13 +407,13 @@ package final class SQLTransaction {
 
   /// Locks rows of a catalog. The lock on a table's descriptor is the lock on the table.
   package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock) throws {
-    try locks.catalogRows.lock(keys, lock, as: stored, storage, session)
+    try locks.catalogRows.lock(keys, lock, as: stored, storage, node)
   }
 
   // MARK: - Nested statements
 
   @inline(never) func prepareForRoutines(of plan: StatementPlan) throws {
-    session.statement.tablesInUse = plan.routineCalls.tablesInUse
+    statements.current.tablesInUse = plan.routineCalls.tablesInUse
     guard plan.routineCalls.needCommand, plan.needsSnapshot else { return }
     try storage.beginCommand(sharesSnapshot: plan.routineCalls.includeStable)
   }
@@ -406,7 +422,7 @@ package final class SQLTransaction {
   func suspendStatement() throws -> SuspendedStatement {
     let reads = try storage.suspend()
     return SuspendedStatement(
-      reads: reads, readMode: exchange(&session.statement.readMode, with: .snapshot), catalog: definitions.suspend(),
+      reads: reads, readMode: exchange(&statements.current.readMode, with: .snapshot), catalog: definitions.suspend(),
       foreignKeys: foreignKeys.suspend())
   }
 
@@ -414,8 +430,8 @@ package final class SQLTransaction {
     locks.settlePending()
     storage.resume(statement.reads)
     foreignKeys.resume(statement.foreignKeys)
-    session.statement.readMode = statement.readMode
-    definitions.resume(statement.catalog, with: session.temporary)
+    statements.current.readMode = statement.readMode
+    definitions.resume(statement.catalog, with: session.temporary.schema)
   }
 
   // MARK: - Tables
@@ -424,20 +440,20 @@ package final class SQLTransaction {
   package func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
     if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
     let name = index?.storage ?? table.storage
-    var found = session.directory.table(named: name) ?? session.temporary?.storedTable(named: name)
+    var found = node.directory.table(named: name) ?? session.temporary.schema?.storedTable(named: name)
     if found == nil {
       // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
-      if session.statement.readMode == .withoutTransaction { throw StaleCatalog() }
+      if statements.current.readMode == .withoutTransaction { throw StaleCatalog() }
       try checkPreconditions()
-      try session.perform(.refreshDirectory)
-      found = session.directory.table(named: name)
+      try node.perform(.refreshDirectory)
+      found = node.directory.table(named: name)
     }
     // A standby creates and drops tables shortly after it has applied the rows of the catalog.
-    guard found != nil || !session.isStandby else {
+    guard found != nil || !node.isStandby else {
       throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
     }
     // A cluster that was a standby has dropped tables without waiting for older snapshots.
-    if found == nil, try session.perform(.getLatest([catalogTable().key(.version)])).rows[0] != self.stored.version {
+    if found == nil, try node.perform(.getLatest([catalogTable().key(.version)])).rows[0] != self.stored.version {
       throw SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
     }
     guard let stored = found, KeyValueTable.matches(stored.description) else {
@@ -453,7 +469,7 @@ package final class SQLTransaction {
   /// Reads the latest version of a row outside any transaction. Returns nil if there is none. Throws `StaleCatalog`.
   package func committedRow(_ key: [UInt8]) throws -> (row: [UInt8], etag: Timestamp)? {
     let isChecked = try isCatalogKnownToBeLatest()
-    if isChecked, let local = session.local {
+    if isChecked, let local = node.local {
       switch key.withBytes(local.committedRow) {
       case .found(let row, let etag): return ([UInt8](copying: row), etag)
       case .missing: return nil
@@ -473,10 +489,10 @@ package final class SQLTransaction {
   // MARK: - Savepoints
 
   package func addSavepoint(_ name: String) throws {
-    let bytes = 2 * MemoryLayout<Savepoint>.stride + session.settingsBytes + foreignKeys.state.copyBytes
-    let memory = try MemoryReservation(session.memory, bytes: bytes)
+    let bytes = 2 * MemoryLayout<Savepoint>.stride + session.settings.byteCount + foreignKeys.state.copyBytes
+    let memory = try MemoryReservation(node.memory, bytes: bytes)
     let savepoint = Savepoint(
-      name: name, number: session.cursors.savepointAdded(), settings: session.settings, isReadOnly: isReadOnly,
+      name: name, number: session.cursors.savepointAdded(), settings: session.settings.values, isReadOnly: isReadOnly,
       definitions: definitions.mark, foreignKeys: foreignKeys.state, triggers: triggers.state, memory: memory)
     savepoints.push(savepoint)
     try storage.addSavepoint(name)
@@ -498,24 +514,22 @@ package final class SQLTransaction {
     if storage.hasPreconditions { definitions.forgetCheck() }
     try storage.rollBack(toSavepoint: name)
     let savepoint = savepoints.rollBack(to: position)
-    session.settings = savepoint.settings
-    session.settingsVersion += 1
+    session.settings.values = savepoint.settings
+    session.settings.version += 1
     state.characteristics.isReadOnly = savepoint.isReadOnly
     locks.rolledBackToSavepoint()
     session.sequences.forgetLocks()
-    definitions.rollBack(to: savepoint.definitions, with: session.temporary)
+    definitions.rollBack(to: savepoint.definitions, with: session.temporary.schema)
     foreignKeys.restore(savepoint.foreignKeys)
     triggers.restore(savepoint.triggers)
-    session.cursors.rollBack(to: savepoint.number)
-    session.advisoryLocks.rollBack(to: savepoint.number)
-    session.notifications?.rollBack(to: savepoint.number)
+    participants.rollBack(to: savepoint.number)
   }
 
   /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.
   package func abandonFailedWork() {
     guard let last = savepoints.innermost else {
       storage.rollBack()
-      return session.advisoryLocks.transactionEnded()
+      return session.advisoryLocks.transactionEnded(hasCommitted: false)
     }
     // If this fails, the client's ROLLBACK TO SAVEPOINT repeats it and reports the error.
     try? rollBack(toSavepoint: last.name)
@@ -531,15 +545,15 @@ package final class SQLTransaction {
     let session = session
     try triggers.fireDeferred(isCommitting: true)
     try foreignKeys.checkPending()
-    try session.temporary?.prepareCommit(of: self)
+    try participants.prepareCommit(of: self, .beforeCatalog)
     if definitions.changes != nil { try DefinitionWriter(self).prepareCommit() }
-    try session.notifications?.prepareCommit(of: self)
+    try participants.prepareCommit(of: self, .afterCatalog)
     if storage.isolation == .serializable { try definitionReads?.validateAtCommit() }
-    try session.advisoryLocks.verify()
+    try participants.prepareCommit(of: self, .last)
     try end(storage)
     assert(storage.beginTimestamp == nil, "the commit has ended the node's transaction")
     if definitions.isChanged {
-      try? CatalogCommit(catalogTable(), in: self, session).publishOverloads(among: changes.writes.keys)
+      try? CatalogCommit(catalogTable(), in: self).publishOverloads(among: changes.writes.keys)
     }
     finish(with: session.settings.committed, hasCommitted: true)
     if !changedRows.isEmpty { noteCommitted(rows: changedRows.tables) }
@@ -548,7 +562,7 @@ package final class SQLTransaction {
 
   /// Counts rows that have been written in each table, and has its statistics renewed once they are stale.
   package func noteCommitted(rows: [(oid: OID, rows: Int)]) {
-    if session.engine.staleStatistics.note(rows, in: database, stored) { session.host.requestSweep() }
+    if node.engine.staleStatistics.note(rows, in: database, stored) { node.host.requestSweep() }
   }
 
   package func rollBack() {
@@ -562,27 +576,17 @@ package final class SQLTransaction {
     session.sequences.forgetLocks()
     definitions.transactionEnded()
     triggers.transactionEnded()
-    if let usage = session.databaseUsage {
-      if hasCommitted {
-        usage.commits.wrappingAdd(1, ordering: .relaxed)
-      } else {
-        usage.rollbacks.wrappingAdd(1, ordering: .relaxed)
-      }
-    }
-    session.cursors.transactionEnded(hasCommitted: hasCommitted)
-    session.advisoryLocks.transactionEnded()
-    if session.temporary?.transactionEnded(hasCommitted: hasCommitted) == false { session.temporary = nil }
-    if session.notifications?.transactionEnded(hasCommitted: hasCommitted) == false { session.notifications = nil }
+    participants.transactionEnded(hasCommitted: hasCommitted)
     if definitions.isChanged {
-      session.engine.sweeps.add(changes.writes.finish(hasCommitted: hasCommitted), in: database)
+      node.engine.sweeps.add(changes.writes.finish(hasCommitted: hasCommitted), in: database)
     }
-    if definitions.isChanged || state.auditRecordCount > 0 { session.host.requestSweep() }
+    if definitions.isChanged || state.auditRecordCount > 0 { node.host.requestSweep() }
     if session.settings.current !== settings || session.settings.committed !== settings {
-      session.settings = (settings, settings)
+      session.settings.values = (settings, settings)
     }
-    if session.settingsVersion != state.initialSettingsVersion {
-      session.settingsVersion += 1
-      session.settingsMemory.shrink(to: session.settingsBytes)
+    if session.settings.version != state.initialSettingsVersion {
+      session.settings.version += 1
+      session.settings.releaseUnusedMemory()
     }
   }
 }

@@ -6,22 +6,6 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// What a `TransactionCatalog` needs from its session to load a catalog or to send a request. The methods that every statement
-/// calls take their inputs as arguments instead.
-protocol CatalogSource: AnyObject {
-  var engine: SQLEngine { get }
-  var directory: TableDirectory { get }
-
-  /// Returns the lane's cached catalog, which may be out of date.
-  func catalog(of database: DatabaseDescriptor) -> StoredCatalog
-  /// Returns nil if no object has ever been created in the default database. Throws 3D000.
-  func catalogLocation(of database: DatabaseDescriptor) throws -> CatalogLocation?
-  func catalogReader(_ table: CatalogTable, in storage: StorageTransaction) -> CatalogReader
-  func catalogGrowth(of database: DatabaseDescriptor) -> CatalogGrowth
-  func perform(_ call: SessionCall) throws -> SessionResult
-  func autonomously<Result>(_ body: (StorageTransaction) throws -> Result) throws -> Result
-}
-
 /// A transaction's version of the catalog, and the checks that this version is the one at its snapshot.
 ///
 ///     unchecked ── expect ─► checked by the next request ── StaleCatalog ─► needs a reload ── load ─► checked
@@ -51,7 +35,7 @@ package final class TransactionCatalog {
 
   private let database: DatabaseDescriptor
   private let storage: StorageTransaction
-  private unowned(unsafe) let source: any CatalogSource
+  private let node: NodeClient
   private var state = State()
   private(set) var stored: StoredCatalog
   /// Set once the transaction uses definitions that are newer than its snapshot.
@@ -61,10 +45,10 @@ package final class TransactionCatalog {
   /// Empty unless the transaction is serializable.
   var reads = DefinitionReads.State()
 
-  init(of database: DatabaseDescriptor, _ storage: StorageTransaction, _ source: any CatalogSource) {
+  init(of database: DatabaseDescriptor, _ storage: StorageTransaction, _ node: NodeClient) {
     self.database = database
     self.storage = storage
-    self.source = source
+    self.node = node
     stored = .empty
   }
 
@@ -119,7 +103,7 @@ package final class TransactionCatalog {
 
   /// Reads the catalog at the snapshot, with the transaction's writes. Throws 3D000.
   func load(with temporary: TemporarySchema?) throws {
-    let loader = try source.catalogLocation(of: database).map { source.catalogReader($0.table, in: storage) }
+    let loader = try node.catalogLocation(of: database).map { CatalogReader($0.table, in: storage, node) }
     let known = stored.withoutLayers
     let loaded =
       try storage.seeingAllWrites {
@@ -131,7 +115,7 @@ package final class TransactionCatalog {
     guard !isSealed || state.readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
     let isPublished = try !isChanged && !isSealed && mayBeLatest(loaded)
-    stored = isPublished ? source.engine.publish(loaded, of: database) : loaded
+    stored = isPublished ? node.engine.publish(loaded, of: database) : loaded
     addLayers(temporary)
     changes?.writes.noteLoaded()
     state.isChecked = true
@@ -141,10 +125,10 @@ package final class TransactionCatalog {
   /// Returns false if the transaction's snapshot is so old that its catalog would displace a newer one, and all plans with it.
   private func mayBeLatest(_ loaded: StoredCatalog) throws -> Bool {
     guard storage.isolation != .readCommitted || storage.fixedSnapshot != nil,
-      loaded.version != source.catalog(of: database).version, let location = try source.catalogLocation(of: database)
+      loaded.version != node.catalog(of: database).version, let location = try node.catalogLocation(of: database)
     else { return true }
     // A snapshot can be readable although the latest version is not.
-    guard let latest = try? source.perform(.getLatest([location.versionKey])) else { return false }
+    guard let latest = try? node.perform(.getLatest([location.versionKey])) else { return false }
     return latest.rows[0] == loaded.version
   }
 
@@ -188,10 +172,10 @@ package final class TransactionCatalog {
 
   /// Reads rows outside any transaction. Throws `StaleCatalog`.
   func requestLatest(_ keys: [[UInt8]], checksCatalog: Bool = true) throws -> [RowState] {
-    guard checksCatalog, let location = try source.catalogLocation(of: database) else {
-      return try source.perform(.getLatest(keys)).states
+    guard checksCatalog, let location = try node.catalogLocation(of: database) else {
+      return try node.perform(.getLatest(keys)).states
     }
-    let states = try source.perform(.getLatest([location.versionKey] + keys)).states
+    let states = try node.perform(.getLatest([location.versionKey] + keys)).states
     guard states[0].row == stored.version else { throw StaleCatalog() }
     return Array(states.dropFirst())
   }
@@ -199,10 +183,10 @@ package final class TransactionCatalog {
   /// Throws 40001 if a table was converted after the snapshot. The snapshot then has neither of the two tables, although
   /// the name has never ceased to exist.
   package func checkForMissedConversion() throws {
-    guard database == .standard, let table = CatalogTable(database, in: source.directory),
-      case let known = stored, try source.perform(.getLatest([table.key(.version)])).rows[0] != known.version
+    guard database == .standard, let table = CatalogTable(database, in: node.directory),
+      case let known = stored, try node.perform(.getLatest([table.key(.version)])).rows[0] != known.version
     else { return }
-    let latest = try source.autonomously { try source.catalogReader(table, in: $0).loadCommitted(database) }
+    let latest = try node.autonomously { try CatalogReader(table, in: $0, node).loadCommitted(database) }
     for new in latest.convertedTables where known.row(of: new.oid) == nil {
       throw SQLError(
         .serializationFailure, "could not serialize access due to concurrent update",
@@ -229,7 +213,7 @@ package final class TransactionCatalog {
   /// Returns the account of what the transaction adds to the catalog, which it creates if necessary.
   func growth() -> CatalogGrowth {
     let changes = openChanges()
-    let growth = changes.writes.growth ?? source.catalogGrowth(of: database)
+    let growth = changes.writes.growth ?? CatalogGrowth(of: database, node)
     changes.writes.growth = growth
     return growth
   }

@@ -6,18 +6,18 @@ import FSSQLTypes
 
 extension BuiltInTrigger {
   /// Returns the row to write, or nil to skip the change. Throws 39P01 if the trigger is of the wrong kind.
-  func run(_ call: TriggerCall, _ session: SessionState) throws -> [Datum]? {
+  func run(_ call: TriggerCall, _ statement: StatementContext) throws -> [Datum]? {
     let needsOld = self == .suppressRedundantUpdates
     guard call.site.trigger.timing == .before, let new = call.new, call.old != nil || !needsOld else {
       throw SQLError(
         .triggerProtocolViolated, "\(name) must be fired BEFORE \(needsOld ? "" : "INSERT OR ")UPDATE, FOR EACH ROW")
     }
-    guard needsOld, let old = call.old else { return try withSearchVector(new, call, session) }
+    guard needsOld, let old = call.old else { return try withSearchVector(new, call, statement) }
     return old.elementsEqual(new) { $0.isIdentical(to: $1) } ? nil : new
   }
 
   /// The arguments name the `tsvector` column, the configuration or its column, and the columns with the text.
-  private func withSearchVector(_ row: [Datum], _ call: TriggerCall, _ session: SessionState) throws -> [Datum] {
+  private func withSearchVector(_ row: [Datum], _ call: TriggerCall, _ statement: StatementContext) throws -> [Datum] {
     let arguments = call.site.trigger.arguments
     let columns = call.site.columns
     guard arguments.count >= 3 else {
@@ -43,19 +43,19 @@ extension BuiltInTrigger {
       guard try Syntax.Name(text: arguments[1]).schema != nil else {
         throw SQLError.invalidParameter("text search configuration name \"\(arguments[1])\" must be schema-qualified")
       }
-      configuration = try TextFormat.parse(Array(arguments[1].utf8), as: .regconfig, session.statement)
+      configuration = try TextFormat.parse(Array(arguments[1].utf8), as: .regconfig, statement)
     }
     let sources: [Int] = try arguments.dropFirst(2).map { try position($0, [.text, .varchar]) }
     guard call.site.assignsAny(of: sources.map { columns[$0].id }) else { return row }
     let texts: [[UInt8]] = sources.filter { !row[$0].isNull }.map { row[$0].bytes }
     let types: [SQLType] = [.regconfig, .text]
-    let function = session.statement.functions.functions["to_tsvector"]?.first { $0.parameters == types }
+    let function = statement.functions.functions["to_tsvector"]?.first { $0.parameters == types }
     guard case .scalar(let parse)? = function?.body else { preconditionFailure("to_tsvector is built in") }
-    session.leaveLane()
+    statement.leaveLane()
     let document = Datum.bytes(Array(texts.joined(separator: " ".utf8)))
     var result = row
     result[target] = try parse(
-      Call(values: [configuration, document], types: types, resultType: .tsvector, context: session.statement))
+      Call(values: [configuration, document], types: types, resultType: .tsvector, context: statement))
     return result
   }
 }

@@ -61,7 +61,7 @@ package final class TriggerDispatcher {
     // A statement whose plan is out of date starts again, so no function may have run by then.
     try transaction.checkPreconditions()
     let trigger = call.site.trigger
-    if let builtIn = BuiltInTrigger(rawValue: trigger.function) { return try builtIn.run(call, session) }
+    if let builtIn = BuiltInTrigger(rawValue: trigger.function) { return try builtIn.run(call, session.statement) }
     guard let routine = transaction.catalog.routine(trigger.function) else {
       throw SQLError(.undefinedFunction, "the function of trigger \"\(trigger.name)\" has been dropped")
     }
@@ -84,7 +84,7 @@ package final class TriggerDispatcher {
     var callerNeedsWorker = false
     defer { if callerNeedsWorker { session.leaveLane() } }
     try queue.forEach { site, event in
-      if session.host.releaseWorker() { callerNeedsWorker = true }
+      if session.node.host.releaseWorker() { callerNeedsWorker = true }
       if isDeferred(site) {
         try session.statement.routineAccess.checkCanLeave("a deferred trigger")
         try addDeferred(event, of: site)

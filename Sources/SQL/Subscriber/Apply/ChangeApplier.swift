@@ -154,14 +154,15 @@ final class ChangeApplier {
   private func compile(_ relation: SourceRelation) throws -> TargetTable {
     let session = target.state
     let table = try target.lockTable(relation.name)
-    if compiledFor?.catalog !== session.transaction.stored || compiledFor?.directory !== session.directory
+    if compiledFor?.catalog !== session.transaction.stored || compiledFor?.directory !== session.node.directory
       || compiled.count > Self.compiledTablesMax
     {
       compiled = [:]
-      compiledFor = (session.transaction.stored, session.directory)
+      compiledFor = (session.transaction.stored, session.node.directory)
     }
     if let known = compiled[relation.id], known.mapping.relation === relation { return known }
-    let result = try TargetTable(ColumnMapping(relation, to: table), session, keepAlive: keepAlive)
+    let result = try TargetTable(
+      ColumnMapping(relation, to: table), session.access, session.statements, keepAlive: keepAlive)
     try noteColumns(of: relation, in: table)
     compiled[relation.id] = result
     return result

@@ -42,21 +42,19 @@ final class ChangeStream {
   private static let replyRequestDelay = Nanoseconds.seconds(10)
   private static let silenceMax = Nanoseconds.seconds(60)
 
-  private var now: Instant { target.state.host.now }
+  private var now: Instant { target.state.node.host.now }
   private var clockTime: Int64 { target.state.statement.clockTime }
 
   init(
     into target: TargetSession, isolatedThrough: UInt64, failedLSN: UInt64?, _ job: SubscriptionJob,
     _ service: SubscriptionService
-  )
-    throws
-  {
+  ) throws {
     self.target = target
     self.isolatedThrough = isolatedThrough
     self.failedLSN = failedLSN
     self.job = job
     self.service = service
-    source = try SourceServer(target.definition, service, target.state)
+    source = try SourceServer(target.definition, service, target.state.node)
     // The first copy may have taken hours.
     try source.verifyPosition(of: target)
     reached = target.position

@@ -16,8 +16,8 @@ struct FirstCopy {
   func run() throws {
     let pending = try pendingNames()
     guard !pending.isEmpty else { return }
-    let source = try SourceServer(target.definition, service, target.state)
-    let lsn = try source.beginSnapshot(nonce: target.state.host.random())
+    let source = try SourceServer(target.definition, service, target.state.node)
+    let lsn = try source.beginSnapshot(nonce: target.state.node.host.random())
     let published = Dictionary(try source.tables().map { ($0.name.quoted, $0) }) { first, _ in first }
     let tables = try pending.map { (name: String) -> SourceTable in
       if let table = published[name] { return table }

@@ -32,12 +32,12 @@ final class RowFinder {
   private let mapping: ColumnMapping
   private let columns: PartitionColumns
   private let context: ExecutionContext
-  private let session: SessionState
+  private let statements: StatementStack
   private let keepAlive: () throws -> Void
   private let largeValues = LargeValueReader()
 
   init(
-    _ layout: TableLayout, _ mapping: ColumnMapping, _ context: ExecutionContext, _ session: SessionState,
+    _ layout: TableLayout, _ mapping: ColumnMapping, _ context: ExecutionContext, _ statements: StatementStack,
     keepAlive: @escaping () throws -> Void
   ) throws {
     let table = layout.table
@@ -50,13 +50,13 @@ final class RowFinder {
     var best = path(layout)
     primary = best
     for index in table.indexes where index.isValid && index.method == .btree && index.expressions.isEmpty {
-      let other = path(try session.transaction.layout(of: table, index: index))
+      let other = path(try statements.current.layout(of: table, index: index))
       if !best.isUnique, other.isUnique || other.positions.count > best.positions.count { best = other }
     }
     self.best = best
     self.mapping = mapping
     self.context = context
-    self.session = session
+    self.statements = statements
     self.keepAlive = keepAlive
     columns = try PartitionColumns(table, of: mapping.table)
   }
@@ -83,7 +83,7 @@ final class RowFinder {
 
   private func decode(_ key: [UInt8], _ stored: [UInt8], from source: LargeValueReader.Source) throws -> [Datum] {
     largeValues.release()
-    let values = try largeValues.decode(key: key, row: stored, in: primary.layout, from: source, session.statement)
+    let values = try largeValues.decode(key: key, row: stored, in: primary.layout, from: source, statements.current)
     return columns.forTable(values)
   }
 
@@ -92,13 +92,13 @@ final class RowFinder {
     try context.flushWrites()
     let values: [Datum] = best.positions.map { pattern[$0] }
     let isUnique = best.isUnique && best.layout.isUnique(values)
-    let storage = session.transaction.storage
+    let storage = statements.current.storage
     let wanted = mapping.relation.hasFullIdentity ? 1 : 2
     var found: [KeyedRow] = []
     var rest: KeyRange? = range(of: values)
     while let range = rest, found.count < wanted {
       try keepAlive()
-      try session.checkInterrupt()
+      try statements.current.checkInterrupt()
       let page = try storage.execute([.scan(range, limit: SQLLimits.batchRowsMax, .never)])[0].page
       rest = page.rest
       for entry in page.rows where found.count < wanted {

@@ -32,7 +32,7 @@ final class TargetSession {
   /// It shares the host of `other`, which must stay idle meanwhile.
   init(
     _ definition: SubscriptionDescriptor, at position: SubscriptionPosition, in database: DatabaseDescriptor,
-    processID: Int32, beside other: SessionState
+    processID: Int32, beside other: NodeClient
   ) throws {
     self.definition = definition
     self.position = position
@@ -40,9 +40,9 @@ final class TargetSession {
       engine: other.engine, host: other.host, client: input, user: definition.owner, database: database.name,
       parameters: Self.settings + [("application_name", "subscription " + definition.name)], processID: processID)
     state = session.state
-    guard state.database.oid == database.oid, let store = SubscriptionStore(state) else { throw Superseded() }
+    guard state.identity.database.oid == database.oid, let store = SubscriptionStore(state) else { throw Superseded() }
     self.store = store
-    row = try PositionRow(of: definition.oid, in: database, state)
+    row = try PositionRow(of: definition.oid, in: database, state.node.directory)
     for table in try store.tables(of: definition.oid) { tables[table.oid] = table }
   }
 
@@ -62,11 +62,11 @@ final class TargetSession {
   /// Like `execute`, for work that needs no SQL.
   func statement<Result>(_ body: () throws -> Result) throws -> Result {
     try begin()
-    state.startStatementTimer()
+    state.node.startStatementTimer()
     defer { state.timer.stop() }
     return try state.statements.run {
       try state.access.require("the owner of a subscription must be a superuser") { $0.isSuperuser }
-      try state.transaction.beginStatement(isCounted: true)
+      try state.openTransaction().beginStatement(isCounted: true)
       try state.transaction.confirmCatalog()
       return try body()
     }

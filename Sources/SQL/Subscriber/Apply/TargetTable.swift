@@ -20,7 +20,8 @@ final class TargetTable {
   }
 
   let mapping: ColumnMapping
-  private let session: SessionState
+  private let access: SessionAccess
+  private let statements: StatementStack
   private let context: ExecutionContext
   private let keepAlive: () throws -> Void
   private let router: PartitionRouter?
@@ -35,13 +36,17 @@ final class TargetTable {
   private static let leavesMax = 256
 
   /// The table's descriptor must be locked.
-  init(_ mapping: ColumnMapping, _ session: SessionState, keepAlive: @escaping () throws -> Void) throws {
+  init(
+    _ mapping: ColumnMapping, _ access: SessionAccess, _ statements: StatementStack,
+    keepAlive: @escaping () throws -> Void
+  ) throws {
     let table = mapping.table
-    let context = ExecutionContext(session.statement, parameters: [])
+    let context = ExecutionContext(statements.current, parameters: [])
     defer { context.end() }
-    let binder = Binder(session.statement, names: session.cachedNames)
+    let binder = Binder(statements.current, names: statements.current.cachedNames)
     self.mapping = mapping
-    self.session = session
+    self.access = access
+    self.statements = statements
     self.context = context
     self.keepAlive = keepAlive
     defaults = try mapping.unpublished.map { (position: Int) -> (position: Int, value: ScalarExpression) in
@@ -59,7 +64,7 @@ final class TargetTable {
   /// The context of an error names the change. The object cannot be used after one.
   func apply(_ changes: [SourceChange]) throws {
     try audit(changes)
-    context.begin(session.statement, parameters: [])
+    context.begin(statements.current, parameters: [])
     defer { context.end() }
     do {
       let lookups: [Lookup?] = try changes.indices.map { number in
@@ -79,7 +84,7 @@ final class TargetTable {
       try context.finishWrites()
     } catch let error as SQLError {
       let number: Int? = opened.compactMap { $0.changeBeingWritten }.first ?? current
-      let subject: String? = number.map { mapping.describe(changes[$0], session.statement) }
+      let subject: String? = number.map { mapping.describe(changes[$0], statements.current) }
       throw error.adding(context: subject ?? "changes of table \(mapping.relation.name.quoted)")
     }
     opened = []
@@ -89,13 +94,13 @@ final class TargetTable {
   private func audit(_ changes: [SourceChange]) throws {
     var privileges: Privileges = []
     for change in changes { privileges.formUnion(change.old == nil ? .insert : change.new == nil ? .delete : .update) }
-    let object = session.securable(Relation.table(mapping.table))
-    try session.access.authorize([Requirement(object: object, privileges: privileges, role: session.user)])
+    let object = access.securable(Relation.table(mapping.table))
+    try access.authorize([Requirement(object: object, privileges: privileges, role: access.identity.user)])
   }
 
   private func lookup(_ change: SourceChange) throws -> Lookup? {
     guard let old = change.old else { return nil }
-    let pattern = try mapping.pattern(old, of: change, session.statement)
+    let pattern = try mapping.pattern(old, of: change, statements.current)
     // Routing can fail, because the identity need not contain the partition key.
     let table: TableDescriptor? = if let router { try? router.leaf(for: pattern) } else { mapping.table }
     let leaf = try table.map(open)
@@ -110,7 +115,7 @@ final class TargetTable {
     }
     var row = found?.row.values ?? mapping.emptyRow
     if found == nil { for (position, value) in defaults { row[position] = try value.value() } }
-    try mapping.assign(tuple, of: change, to: &row, session.statement)
+    try mapping.assign(tuple, of: change, to: &row, statements.current)
     let leaf = try open(router?.leaf(for: row) ?? mapping.table)
     if let found, found.leaf !== leaf {
       if try found.leaf.write(found.row, nil, number: number) { try leaf.write(nil, row, number: number) }
@@ -121,7 +126,7 @@ final class TargetTable {
 
   private func find(_ lookup: Lookup) throws -> (leaf: TargetLeaf, row: FoundRow) {
     if let leaf = lookup.leaf, let row = try leaf.find(lookup.pattern, key: lookup.key) { return (leaf, row) }
-    for table in router == nil ? [] : session.transaction.stored.leaves(of: mapping.table) {
+    for table in router == nil ? [] : statements.current.catalog.stored.leaves(of: mapping.table) {
       let leaf = try open(table)
       if leaf !== lookup.leaf,
         let row = try leaf.find(lookup.pattern, key: leaf.finder.primaryKey(for: lookup.pattern)),
@@ -138,8 +143,8 @@ final class TargetTable {
   private func open(_ table: TableDescriptor) throws -> TargetLeaf {
     if router == nil, let only = opened.first { return only }
     if let known = leaves[table.oid], known.isOpen { return known }
-    if router != nil { try session.statement.lock(partition: table, .share, isRestartable: false) }
-    let leaf = try leaves[table.oid] ?? TargetLeaf(table, mapping, context, session, keepAlive: keepAlive)
+    if router != nil { try statements.current.lock(partition: table, .share, isRestartable: false) }
+    let leaf = try leaves[table.oid] ?? TargetLeaf(table, mapping, context, statements, keepAlive: keepAlive)
     try leaf.open()
     leaves[table.oid] = leaf
     opened.append(leaf)
@@ -166,12 +171,12 @@ private final class TargetLeaf {
   private var pendingKeys: Set<Int> = []
 
   init(
-    _ table: TableDescriptor, _ mapping: ColumnMapping, _ context: ExecutionContext, _ session: SessionState,
+    _ table: TableDescriptor, _ mapping: ColumnMapping, _ context: ExecutionContext, _ statements: StatementStack,
     keepAlive: @escaping () throws -> Void
   ) throws {
-    let binder = Binder(session.statement, names: session.cachedNames)
+    let binder = Binder(statements.current, names: statements.current.cachedNames)
     var rules = try binder.rules(for: table)
-    rules.partition = try PartitionConstraint(rules, in: session.transaction.catalog.stored, binder)
+    rules.partition = try PartitionConstraint(rules, in: statements.current.catalog.stored, binder)
     var firing = table
     firing.triggers = table.replicaTriggers
     self.context = context
@@ -180,7 +185,7 @@ private final class TargetLeaf {
     checker = ConstraintChecker(rules, Evaluator(context))
     triggers = try binder.triggers(of: firing, for: [.insert, .update, .delete]).map { try TriggerRunner($0, context) }
     generator = try RowGenerator(rules, context)
-    finder = try RowFinder(writer.primary, mapping, context, session, keepAlive: keepAlive)
+    finder = try RowFinder(writer.primary, mapping, context, statements, keepAlive: keepAlive)
   }
 
   func open() throws {

@@ -18,7 +18,7 @@ final class SubscriptionEditor {
   private var slotCreator: SourceServer?
 
   private var storage: StorageTransaction { session.transaction.storage }
-  private var database: DatabaseDescriptor { session.database }
+  private var database: DatabaseDescriptor { session.identity.database }
 
   /// Each one that runs occupies a thread.
   private static let subscriptionsMax = 100
@@ -33,9 +33,9 @@ final class SubscriptionEditor {
   }
 
   func run(text: String) throws {
-    try session.checkWritable(command.tag)
+    try session.transaction.checkWritable(command.tag)
     try session.access.require("must be superuser to manage subscriptions") { $0.isSuperuser }
-    try session.perform(.refreshDirectory)
+    try session.node.perform(.refreshDirectory)
     do {
       try AuditLog(session).recording(.schemaChange, command.tag, statement: text) {
         switch command.action {
@@ -79,7 +79,7 @@ final class SubscriptionEditor {
     var definition = changed
     definition.revision += 1
     try store.write(.definition(definition.oid), definition.json, in: storage)
-    try PositionRow(of: definition.oid, in: database, session).beginEpoch(in: storage)
+    try PositionRow(of: definition.oid, in: database, session.node.directory).beginEpoch(in: storage)
   }
 
   private func setConnection(_ text: String, of definition: inout SubscriptionDescriptor) throws {
@@ -110,7 +110,7 @@ final class SubscriptionEditor {
     }
     let createsSlot = try options.flag("create_slot") ?? connects
     var definition = SubscriptionDescriptor(
-      oid: 0, database: database.oid, name: command.name, owner: session.user, cluster: service.clusterID)
+      oid: 0, database: database.oid, name: command.name, owner: session.identity.user, cluster: service.clusterID)
     definition.isEnabled = try options.flag("enabled") ?? connects
     definition.slot = command.name
     try options.apply(to: &definition)
@@ -121,33 +121,33 @@ final class SubscriptionEditor {
     try setConnection(connection, of: &definition)
     try setPublications(publications, of: &definition)
 
-    try RoleLocks(session).lock(owner: definition.owner)
+    try RoleLocks(session.access, session.transaction).lock(owner: definition.owner)
     let store = try SubscriptionStore(creatingIn: session)
     definition.oid = try allocateOID(store)
     try claimName(of: definition, store)
     var position = SubscriptionPosition()
     if connects {
-      let source = try SourceServer(definition, service, session)
+      let source = try SourceServer(definition, service, session.node)
       try refresh(definition, from: source, copies: options.flag("copy_data") ?? true, store)
       if createsSlot {
         position.lsn = try source.createSlot()
         slotCreator = source
-        session.notify("created replication slot \"\(definition.slot ?? "")\" on publisher")
+        session.notices.add("created replication slot \"\(definition.slot ?? "")\" on publisher")
       }
     } else {
-      session.notify(
+      session.notices.add(
         "the subscription has no tables until ALTER SUBSCRIPTION ... REFRESH PUBLICATION", .warning, severity: .warning)
     }
     try store.write(.definition(definition.oid), definition.json, in: storage)
     try store.write(.status(definition.oid), SubscriptionStatus().json, in: storage)
-    try PositionRow(of: definition.oid, in: database, session).write(position, in: storage)
+    try PositionRow(of: definition.oid, in: database, session.node.directory).write(position, in: storage)
   }
 
   private func allocateOID(_ store: SubscriptionStore) throws -> OID {
     guard try store.summaries().count < Self.subscriptionsMax else {
       throw SQLError(.configurationLimitExceeded, "a cluster can have at most \(Self.subscriptionsMax) subscriptions")
     }
-    return try session.autonomously { (storage: StorageTransaction) -> OID in
+    return try session.node.autonomously { (storage: StorageTransaction) -> OID in
       let last: OID? = try store.lock(.lastOID, in: storage)
       let oid: OID = last.map { $0 &+ 1 } ?? Self.firstOID
       try store.write(.lastOID, oid.json, in: storage)
@@ -160,7 +160,7 @@ final class SubscriptionEditor {
     _ definition: SubscriptionDescriptor, from source: SourceServer, copies: Bool, _ store: SubscriptionStore
   ) throws {
     for name in try source.missingPublications() {
-      session.notify("publication \"\(name)\" does not exist at the source", .undefinedObject, severity: .warning)
+      session.notices.add("publication \"\(name)\" does not exist at the source", .undefinedObject, severity: .warning)
     }
     let names = try session.names()
     var added = Set(try source.tables().map { try names.replicationTarget($0.name).oid })
@@ -195,7 +195,7 @@ final class SubscriptionEditor {
       try claimName(of: definition, store)
       try store.write(.name(database: database.oid, command.name), nil, in: storage)
     case .setOwner(let role):
-      definition.owner = role.name(in: session)
+      definition.owner = role.name(in: session.identity)
       try store.checkCanOwn(definition.owner)
     case .connection(let text): try setConnection(text, of: &definition)
     case .setOptions:
@@ -238,7 +238,7 @@ final class SubscriptionEditor {
         .objectNotInPrerequisiteState, "a disabled subscription cannot be refreshed", hint: "Enable it first.")
     }
     try requireNoBlock("ALTER SUBSCRIPTION with a refresh")
-    try refresh(definition, from: SourceServer(definition, service, session), copies: copies, store)
+    try refresh(definition, from: SourceServer(definition, service, session.node), copies: copies, store)
     definition.ignoredTable = nil
   }
 
@@ -247,7 +247,7 @@ final class SubscriptionEditor {
       return nil
     }
     let lsn = try LogSequenceNumber(text: Array(text.utf8)).position
-    let applied = try PositionRow(of: definition.oid, in: database, session).lock(in: storage)?.lsn ?? 0
+    let applied = try PositionRow(of: definition.oid, in: database, session.node.directory).lock(in: storage)?.lsn ?? 0
     guard lsn > 0, lsn >= applied else {
       throw SQLError.invalidParameter("cannot skip LSN \(lsn.asLSN), because the subscription is at \(applied.asLSN)")
     }
@@ -261,7 +261,7 @@ final class SubscriptionEditor {
       let known = try store.definitions(in: database.oid).first(where: { $0.name == command.name })
     else {
       guard ifExists else { throw missing }
-      return session.notify(missing.message + ", skipping")
+      return session.notices.add(missing.message + ", skipping")
     }
     let source = try known.slot == nil ? nil : releaseSlot(of: known, store)
     let definition = try lock(store, in: storage)
@@ -270,7 +270,7 @@ final class SubscriptionEditor {
     }
     if let source, let slot = definition.slot {
       let outcome = try source.dropSlot() ? "dropped" : "found no"
-      session.notify("\(outcome) replication slot \"\(slot)\" on publisher")
+      session.notices.add("\(outcome) replication slot \"\(slot)\" on publisher")
     }
     let oid = definition.oid
     let tables: [SubscriptionStore.Key] = try store.tables(of: oid).map { .table(subscription: oid, $0.oid) }
@@ -278,7 +278,7 @@ final class SubscriptionEditor {
       .name(database: database.oid, command.name), .definition(oid), .status(oid),
     ]
     for key in tables + records { try store.write(key, nil, in: storage) }
-    try PositionRow(of: oid, in: database, session).write(nil, in: storage)
+    try PositionRow(of: oid, in: database, session.node.directory).write(nil, in: storage)
   }
 
   /// Connects to the source, and then disables the subscription in a transaction of its own, so that its worker leaves the slot.
@@ -287,11 +287,11 @@ final class SubscriptionEditor {
     try requireNoBlock("DROP SUBSCRIPTION")
     try service.checkOwnsSlot(of: definition, hint: hint)
     let source: SourceServer
-    do { source = try SourceServer(definition, service, session) } catch var error as PGError {
+    do { source = try SourceServer(definition, service, session.node) } catch var error as PGError {
       error.hint = hint
       throw error
     }
-    try session.autonomously { storage in
+    try session.node.autonomously { storage in
       var latest = try lock(store, in: storage)
       latest.isEnabled = false
       try revise(latest, store, in: storage)

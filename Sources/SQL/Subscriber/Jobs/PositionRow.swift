@@ -14,8 +14,8 @@ struct Superseded: Error {}
 struct PositionRow {
   private let key: [UInt8]
 
-  init(of subscription: OID, in database: DatabaseDescriptor, _ session: SessionState) throws {
-    guard let catalog = CatalogTable(database, in: session.directory) else {
+  init(of subscription: OID, in database: DatabaseDescriptor, _ directory: TableDirectory) throws {
+    guard let catalog = CatalogTable(database, in: directory) else {
       throw SQLError(.serializationFailure, "the SQL catalog was dropped concurrently")
     }
     key = catalog.key(.subscription(subscription))

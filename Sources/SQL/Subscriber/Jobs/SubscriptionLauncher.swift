@@ -48,19 +48,19 @@ package final class SubscriptionLauncher {
 
   /// Returns when the session is terminated.
   package func run() {
-    while session.host.interruption == nil {
+    while session.node.host.interruption == nil {
       // On a busy machine, a worker thread's low priority would delay the heartbeats.
-      session.host.beginShortStep()
+      session.node.host.beginShortStep()
       // While the table is unavailable, no node can write a heartbeat.
       do { try poll() } catch { heartbeats = [:] }
-      session.host.sleep(service.summaries.isEmpty ? Self.idlePollInterval : Self.pollInterval)
+      session.node.host.sleep(service.summaries.isEmpty ? Self.idlePollInterval : Self.pollInterval)
     }
     for worker in running { worker.terminate() }
   }
 
   private func poll() throws {
-    let start = session.host.now
-    if SubscriptionStore(session) == nil { try session.perform(.refreshDirectory) }
+    let start = session.node.host.now
+    if SubscriptionStore(session) == nil { try session.node.perform(.refreshDirectory) }
     guard let store = SubscriptionStore(session) else { return }
     let summaries = try store.summaries()
     service.latest.withLock { $0 = summaries }
@@ -74,7 +74,7 @@ package final class SubscriptionLauncher {
       let current = wanted.first { $0.definition.oid == worker.job.oid }
       if current?.definition.revision != worker.job.revision || current?.status.launcher != id { worker.terminate() }
     }
-    let wasDelayed = session.host.now - start > Self.heartbeatInterval
+    let wasDelayed = session.node.host.now - start > Self.heartbeatInterval
     for summary in wanted {
       if wasDelayed, summary.status.launcher != id { heartbeats[summary.definition.oid] = nil }
       try? supervise(summary, store)
@@ -83,7 +83,7 @@ package final class SubscriptionLauncher {
 
   private func supervise(_ summary: SubscriptionSummary, _ store: SubscriptionStore) throws {
     let oid = summary.definition.oid
-    let now = session.host.now
+    let now = session.node.host.now
     if heartbeats[oid]?.number != summary.status.heartbeat { heartbeats[oid] = (summary.status.heartbeat, now) }
     let age = now - (heartbeats[oid]?.since ?? now)
     let job = running.first { $0.job.oid == oid }?.job
@@ -94,7 +94,7 @@ package final class SubscriptionLauncher {
     }
     guard try claim(summary, reporting: job, store), job == nil else { return }
     let next = SubscriptionJob(summary.definition)
-    let terminate = spawn("subscription \(oid)") { [service, engine = session.engine] host, processID in
+    let terminate = spawn("subscription \(oid)") { [service, engine = session.node.engine] host, processID in
       SubscriptionWorker(next, service, engine: engine, host: host, processID: processID).run()
       next.hasEnded.store(true, ordering: .releasing)
     } _: { [service] error in
@@ -112,7 +112,7 @@ package final class SubscriptionLauncher {
     -> Bool
   {
     let key = SubscriptionStore.Key.status(summary.definition.oid)
-    return try session.autonomously { (storage: StorageTransaction) -> Bool in
+    return try session.node.autonomously { (storage: StorageTransaction) -> Bool in
       guard var status: SubscriptionStatus = try store.lock(key, in: storage, waits: false),
         status.heartbeat == summary.status.heartbeat
       else { return false }

@@ -38,30 +38,30 @@ final class SubscriptionWorker {
 
   /// Returns when the subscription has stopped or changed, or the session is terminated.
   func run() {
-    while session.host.interruption == nil {
+    while session.node.host.interruption == nil {
       session.leaveLane()
       do { try attempt() } catch is Superseded { return } catch { noteRetry(after: error, lsn: nil) }
-      session.host.sleep(.milliseconds(pauseMilliseconds))
+      session.node.host.sleep(.milliseconds(pauseMilliseconds))
     }
   }
 
   private func attempt() throws {
-    try session.perform(.refreshDirectory)
+    try session.node.perform(.refreshDirectory)
     guard let store = SubscriptionStore(session),
-      let database = try session.databases().first(where: { $0.oid == job.database })
+      let database = try session.node.databases().first(where: { $0.oid == job.database })
     else { throw SQLError(.invalidCatalogName, "the database of the subscription does not exist") }
-    let row = try PositionRow(of: job.oid, in: database, session)
-    let (definition, position) = try session.autonomously { storage in
+    let row = try PositionRow(of: job.oid, in: database, session.node.directory)
+    let (definition, position) = try session.node.autonomously { storage in
       (try lockDefinition(store, storage), try row.beginEpoch(in: storage))
     }
     var uncommitted: ClosedRange<UInt64>?
     do {
       try service.checkOwnsSlot(of: definition, hint: "Make sure that the other cluster no longer follows the source.")
-      let target = try TargetSession(definition, at: position, in: database, processID: processID, beside: session)
+      let target = try TargetSession(definition, at: position, in: database, processID: processID, beside: session.node)
       defer { target.session.close() }
       job.progress.processID = processID
       try target.session.payingForTransients {
-        try SourceServer(definition, service, target.state).verifyPosition(of: target)
+        try SourceServer(definition, service, target.state.node).verifyPosition(of: target)
         try FirstCopy(target: target, job: job, service: service).run()
         let stream = try ChangeStream(
           into: target, isolatedThrough: isolatedThrough, failedLSN: failedLSN, job, service)
@@ -69,7 +69,7 @@ final class SubscriptionWorker {
         try stream.run()
       }
     } catch {
-      guard !(error is Superseded), session.host.interruption == nil else { throw Superseded() }
+      guard !(error is Superseded), session.node.host.interruption == nil else { throw Superseded() }
       failedLSN = uncommitted?.lowerBound
       let isTransient = Self.isTransient(error)
       if !isTransient || SQLError(error).state == .deadlockDetected, let uncommitted,
@@ -80,7 +80,7 @@ final class SubscriptionWorker {
       }
       let lsn: UInt64? = isTransient ? nil : uncommitted?.lowerBound
       let stops = !isTransient && (definition.disablesOnError || definition.cluster != service.clusterID)
-      try session.autonomously { storage in
+      try session.node.autonomously { storage in
         try record(stops ? Self.failure(error, of: definition, lsn: lsn) : nil, store, storage)
         // The error may be due to the rows of a newer worker.
         guard try row.lock(in: storage)?.epoch == position.epoch else { throw Superseded() }

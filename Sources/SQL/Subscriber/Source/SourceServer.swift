@@ -30,15 +30,15 @@ final class SourceServer {
     """
 
   /// Each wait runs on a worker thread, and ends if the session is interrupted.
-  init(_ definition: SubscriptionDescriptor, _ service: SubscriptionService, _ session: SessionState) throws {
+  init(_ definition: SubscriptionDescriptor, _ service: SubscriptionService, _ node: NodeClient) throws {
     self.definition = definition
     var target = try PGConnectionString(definition.secretConnection).confined(toFilesIn: service.filesDirectory)
     target["replication"] = "database"
     if target["application_name"]?.isEmpty != false { target["application_name"] = definition.name }
     for keyword in ["keepalives_idle", "keepalives_interval"] where target[keyword] == nil { target[keyword] = "10" }
     connection = try PGConnection(target) {
-      session.leaveLane()
-      try session.checkInterrupt()
+      node.leaveLane()
+      try node.checkInterrupt()
     }
     guard connection.serverVersion >= 150_000 else { throw SQLError.unsupported("a source older than PostgreSQL 15") }
     try connection.query(Self.settings + (connection.serverVersion >= 170_000 ? "; SET transaction_timeout = 0" : ""))

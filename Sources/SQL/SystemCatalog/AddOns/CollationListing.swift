@@ -44,7 +44,7 @@ enum CollationListing {
       guard var definition = try call.session.names().catalog.descriptor(of: collation)?.collation else {
         throw SQLError(.undefinedObject, "collation with OID \(collation.oid) does not exist")
       }
-      if collation == .default { definition.locale = call.session.database.locale }
+      if collation == .default { definition.locale = call.session.identity.database.locale }
       return try definition.makeCollator()?.identity.version.map(Datum.text) ?? .null
     }
     // `CollationBinder` replaces it in a statement that has any other collation.

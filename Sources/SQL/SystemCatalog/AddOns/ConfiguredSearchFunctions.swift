@@ -23,7 +23,7 @@ extension FunctionTable {
       addConfigured(syntax.rawValue, [.text], .tsquery) { call, analyzer in
         let query = try QueryBuilder(analyzer).query(call[0].bytes, in: syntax)
         if query == nil {
-          call.session.notify("text-search query contains only stop words or doesn't contain lexemes, ignored")
+          call.session.notices.add("text-search query contains only stop words or doesn't contain lexemes, ignored")
         }
         return try TSQuery.datum(query)
       }
@@ -96,7 +96,7 @@ extension FunctionTable {
     ]
     let debug = Function.Body.rows(fields: fields) { call in
       let oid = try call.values.count == 2 ? OID(call[0].int) : call.defaultConfiguration()
-      let mappings = try TextSearchCache.find(.configuration, oid, call.session).mappings ?? []
+      let mappings = try TextSearchCache.find(.configuration, oid, call.session.statement).mappings ?? []
       var tokenizer = try Tokenizer(call[call.values.count - 1].bytes, call.context)
       return { () throws -> [Datum]? in
         guard let token = try tokenizer.next() else { return nil }
@@ -122,7 +122,7 @@ extension Call {
   }
 
   fileprivate func analyzer(_ configuration: OID) throws -> TextAnalyzer {
-    TextAnalyzer(try session.textSearch.configuration(configuration, session), context)
+    TextAnalyzer(try session.textSearch.configuration(configuration, session.statement), context)
   }
 
   /// Checks the first argument, which is the name or the OID of a parser.
@@ -134,7 +134,7 @@ extension Call {
 
   /// Returns an array, which is empty for a stop word, or null if the dictionary does not know the token.
   func lexemes(of token: [UInt8], in dictionary: OID) throws -> Datum {
-    switch try session.textSearch.dictionary(dictionary, session).lexize(token, letters: context.letters) {
+    switch try session.textSearch.dictionary(dictionary, session.statement).lexize(token, letters: context.letters) {
     case .lexeme(let text), .filtered(let text): .list([.bytes(text)], of: .text)
     case .stopWord: .list([], of: .text)
     case .unrecognized: .null

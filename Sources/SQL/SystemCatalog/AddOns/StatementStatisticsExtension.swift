@@ -40,7 +40,9 @@ enum StatementStatisticsExtension {
   static var functions: FunctionTable {
     var table = FunctionTable()
     let listing = Function.Body.rows(fields: fields) { call in
-      var iterator = try rows(showsText: call[0].isTrue, call.session).makeIterator()
+      var iterator = try rows(
+        showsText: call[0].isTrue, call.session.node, call.session.access, call.session.notices, call.session
+      ).makeIterator()
       return { iterator.next() }
     }
     table.add("pg_stat_statements", [.bool], .record, .volatile, body: listing)
@@ -49,18 +51,18 @@ enum StatementStatisticsExtension {
       guard call.values.allSatisfy({ $0.int == 0 }) else {
         throw SQLError.unsupported("resetting only some statements", hint: "Call pg_stat_statements_reset().")
       }
-      _ = try ClusterReport(.resetStatementStatistics, call.session)
+      _ = try ClusterReport(.resetStatementStatistics, call.session.node, call.session.notices)
       return .bytes([])
     }
     return table
   }
 
   /// Returns the statements that the current role may see.
-  private static func totals(_ session: SessionState) throws -> [Totals] {
+  private static func totals(_ node: NodeClient, _ access: SessionAccess, _ notices: Notices) throws -> [Totals] {
     var list: [Totals] = []
     var positions: [Key: Int] = [:]
-    for record in try ClusterReport(.statementStatistics, session).records() {
-      guard let user = record.text("user_name"), session.access.canSee(rowOf: user) else { continue }
+    for record in try ClusterReport(.statementStatistics, node, notices).records() {
+      guard let user = record.text("user_name"), access.canSee(rowOf: user) else { continue }
       let key = Key(
         user: user, database: record.text("database") ?? "", fingerprint: record.integer("fingerprint") ?? 0)
       let position = positions[key] ?? list.count
@@ -77,10 +79,12 @@ enum StatementStatisticsExtension {
   }
 
   /// The counters of PostgreSQL's buffers, log, planner and compiler are zero.
-  private static func rows(showsText: Bool, _ session: SessionState) throws -> [[Datum]] {
-    let databases = try session.databases()
-    let zeros: [Datum] = try fields.map { try TextFormat.parse(Array("0".utf8), as: $0.type, session) }
-    return try totals(session).map { (entry: Totals) -> [Datum] in
+  private static func rows(
+    showsText: Bool, _ node: NodeClient, _ access: SessionAccess, _ notices: Notices, _ context: any TypeContext
+  ) throws -> [[Datum]] {
+    let databases = try node.databases()
+    let zeros: [Datum] = try fields.map { try TextFormat.parse(Array("0".utf8), as: $0.type, context) }
+    return try totals(node, access, notices).map { (entry: Totals) -> [Datum] in
       let database: OID = databases.first { $0.name == entry.key.database }?.oid ?? 0
       let mean: Double = entry.totalMilliseconds / Double(max(entry.calls, 1))
       let known: [String: Datum] = [

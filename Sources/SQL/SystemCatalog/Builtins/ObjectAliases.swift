@@ -14,20 +14,22 @@ struct ObjectAliases {
     let inputs: [OID]
   }
 
-  private let session: SessionState
+  private let access: SessionAccess
+  private let statement: StatementContext
   /// Replaces the session's catalog and search path.
   private let givenNames: NameResolver?
 
-  init(_ session: SessionState, names: NameResolver?) {
-    self.session = session
+  init(_ access: SessionAccess, _ statement: StatementContext, names: NameResolver?) {
+    self.access = access
+    self.statement = statement
     givenNames = names
   }
 
-  private func resolver() throws -> NameResolver { try givenNames ?? session.names() }
+  private func resolver() throws -> NameResolver { try givenNames ?? statement.names() }
 
   /// Throws 0A000 for an object that only PostgreSQL has, and otherwise PostgreSQL's errors.
   func oid(named text: String, as type: SQLType) throws -> OID {
-    if type != .regclass { session.leaveLane() }
+    if type != .regclass { statement.leaveLane() }
     switch type {
     case .regtype: return try typeOID(named: text)
     case .regrole: return try roleOID(named: text)
@@ -48,13 +50,13 @@ struct ObjectAliases {
 
   /// Returns nil if there is no such object.
   func name(of oid: OID, as type: SQLType) throws -> String? {
-    session.leaveLane()
+    statement.leaveLane()
     switch type {
     case .regtype:
       return try SQLType(oid: oid)?.displayName ?? PostgresBuiltins.type(oid)?.displayName
         ?? resolver().name(of: oid, as: type)
     case .regrole:
-      return try session.access.currentPolicy().roles.first { Role.oid($0.name) == oid }.map {
+      return try access.currentPolicy().roles.first { Role.oid($0.name) == oid }.map {
         Quoting.identifier($0.name)
       }
     case .regproc, .regprocedure, .regoper, .regoperator:
@@ -80,13 +82,13 @@ struct ObjectAliases {
       let oid = name.isArray ? type.array : type.oid
       if ImplementedBuiltins.hasType(oid) { return oid }
     }
-    return try Binder(session.statement, names: resolver()).resolve(name).type.oid
+    return try Binder(statement, names: resolver()).resolve(name).type.oid
   }
 
   private func roleOID(named text: String) throws -> OID {
     let name = try Syntax.Name(text: text)
     guard name.schema == nil else { throw SQLError(.invalidName, "invalid name syntax") }
-    guard try session.access.currentPolicy().role(named: name.name) != nil else { throw SQLError.noRole(name.name) }
+    guard try access.currentPolicy().role(named: name.name) != nil else { throw SQLError.noRole(name.name) }
     return Role.oid(name.name)
   }
 

@@ -26,7 +26,8 @@ extension FunctionTable {
         guard case .table(let table)? = try Relation.find(call[0], type, call.session) else { return .bool(false) }
         let access = call.session.access
         return .bool(
-          access.principal(in: try access.currentPolicy()).policies(of: table, in: call.session.database.oid) != nil)
+          access.principal(in: try access.currentPolicy()).policies(of: table, in: call.session.identity.database.oid)
+            != nil)
       }
     }
     addInquiry("has_language_privilege") { principal, values, type, request, _ in
@@ -49,7 +50,7 @@ extension FunctionTable {
       guard request == "usage" || request == "member" else {
         throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
       }
-      return principal.inherits(role.name, in: session.database.oid)
+      return principal.inherits(role.name, in: session.identity.database.oid)
         || request == "member" && principal.isMember(of: role.name)
     }
   }
@@ -57,7 +58,7 @@ extension FunctionTable {
   private mutating func addColumnInquiries() {
     addInquiry("has_any_column_privilege") { principal, values, type, request, session in
       guard let relation = try Relation.find(values[0], type, session) else { return nil }
-      let object = session.securable(relation)
+      let object = session.access.securable(relation)
       let columns: [UInt16?] = relation.columns.map { $0.id }
       return try ([nil] + columns).contains {
         try Self.holds(request, among: .ofColumns, principal, on: object, column: $0)
@@ -75,7 +76,8 @@ extension FunctionTable {
           throw SQLError(
             .undefinedColumn, "column \"\(wanted.string)\" of relation \"\(relation.identity.name)\" does not exist")
         }
-        return try Self.holds(request, among: .ofColumns, principal, on: session.securable(relation), column: column.id)
+        return try Self.holds(
+          request, among: .ofColumns, principal, on: session.access.securable(relation), column: column.id)
       }
     }
   }
@@ -144,7 +146,7 @@ extension FunctionTable {
           let policy = try call.session.access.currentPolicy()
           let role: String
           if user.isEmpty {
-            role = call.session.user
+            role = call.session.identity.user
           } else if user == [.name], name != "pg_has_role", call[0].string == AccessList.Item.everyone {
             role = AccessList.Item.everyone
           } else {
@@ -190,11 +192,11 @@ extension Securable {
     let (found, state): (Securable?, SQLState)
     switch kind {
     case .database:
-      found = try session.databases().first { matches($0.oid, $0.name) }.map(Securable.init)
+      found = try session.node.databases().first { matches($0.oid, $0.name) }.map(Securable.init)
       state = .invalidCatalogName
     case .schema:
       let schema = type == .oid ? names.catalog.schema(OID(value.int)) : names.catalog.schema(named: value.string)
-      found = schema.map(session.securable)
+      found = schema.map(session.access.securable)
       state = .invalidSchemaName
     case .function:
       let oid = try type == .oid ? OID(value.int) : session.oid(named: value.string, as: .regprocedure)
@@ -212,7 +214,7 @@ extension Securable {
       if let relation, kind == .sequence, relation.kind != .sequence {
         throw SQLError.wrongKind(Syntax.Name(name: relation.identity.name), .sequence)
       }
-      return relation.map(session.securable)
+      return relation.map(session.access.securable)
     }
     guard found != nil || type == .oid else {
       throw SQLError(state, "\(kind.rawValue) \"\(value.string)\" does not exist")

@@ -19,7 +19,7 @@ enum SequenceFunctions {
     }
     table.add("pg_sequence_parameters", [.oid], .record, .stable, body: parameters)
     table.add("pg_sequence_last_value", [.regclass], .int8, .volatile) { call in
-      let counter = try Sequences.read(sequence(call, needing: [.select, .usage]), call.session)
+      let counter = try Sequences.read(sequence(call, needing: [.select, .usage]), call.session.transaction)
       return counter.isUsed ? .int(counter.value) : .null
     }
   }
@@ -28,7 +28,7 @@ enum SequenceFunctions {
     guard case .sequence(let sequence)? = try call.session.names().catalog.relation(OID(call[0].int)) else {
       throw SQLError(.wrongObjectType, "relation with OID \(call[0].int) is not a sequence")
     }
-    try call.session.access.require(anyOf: privileges, on: call.session.securable(.sequence(sequence)))
+    try call.session.access.require(anyOf: privileges, on: call.session.access.securable(.sequence(sequence)))
     return sequence
   }
 }

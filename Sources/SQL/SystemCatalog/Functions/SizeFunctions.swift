@@ -35,14 +35,14 @@ extension FunctionTable {
         let session = call.session
         let database: DatabaseDescriptor? =
           try type == .oid
-          ? session.databases().first { $0.oid == call[0].int } : session.database(named: call[0].string)
+          ? session.node.databases().first { $0.oid == call[0].int } : session.node.database(named: call[0].string)
         return try database.map(StoredSizes(session).bytes(ofDatabase:)) ?? .null
       }
       add("pg_tablespace_size", [type], .int8, .volatile) { call in
         guard type == .oid ? call[0].int == SystemTable.defaultTablespace : call[0].string == "pg_default" else {
           throw SQLError(.undefinedObject, "the tablespace does not exist")
         }
-        return .int(try StoredSizes(call.session).bytes(in: call.session.directory.tables))
+        return .int(try StoredSizes(call.session).bytes(in: call.session.node.directory.tables))
       }
     }
     // A value of variable length counts as its binary form with a length of four bytes.
@@ -72,10 +72,12 @@ private struct StoredSizes {
     guard let relation = try session.names().catalog.relation(OID(oid.int)) else { return .null }
     let names = storage(relation)
     guard !relation.identity.oid.isTemporary else {
-      return .integer(names.compactMap { session.temporary?.byteCount(of: $0) }.reduce(0, +))
+      return .integer(names.compactMap { session.temporary.schema?.byteCount(of: $0) }.reduce(0, +))
     }
-    if names.contains(where: { session.directory.table(named: $0) == nil }) { try session.perform(.refreshDirectory) }
-    return .int(try bytes(in: names.compactMap { session.directory.table(named: $0) }))
+    if names.contains(where: { session.node.directory.table(named: $0) == nil }) {
+      try session.node.perform(.refreshDirectory)
+    }
+    return .int(try bytes(in: names.compactMap { session.node.directory.table(named: $0) }))
   }
 
   /// Throws 42501.
@@ -83,11 +85,13 @@ private struct StoredSizes {
     try session.access.require("permission denied for database \(database.name)") {
       $0.has(.monitor) || $0.privileges(on: Securable(database)).contains(.connect)
     }
-    try session.perform(.refreshDirectory)
-    let directory = session.directory
+    try session.node.perform(.refreshDirectory)
+    let directory = session.node.directory
     var names = [database.catalogName]
     if let table = CatalogTable(database, in: directory) {
-      let catalog = try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
+      let catalog = try session.node.autonomously {
+        try CatalogReader(table, in: $0, session.node).loadCommitted(database)
+      }
       names += catalog.relations.flatMap { $0.ownStorage }
     }
     let native: [Table] = database == .standard ? directory.nativeTables : []
@@ -101,7 +105,7 @@ private struct StoredSizes {
     for start in stride(from: 0, to: tables.count, by: Self.tablesPerRequest) {
       try session.checkInterrupt()
       let ids = tables[start...].prefix(Self.tablesPerRequest).map { $0.id.rawValue }
-      total += try session.retrying { try measure(ids) }
+      total += try session.node.retrying { try measure(ids) }
     }
     return total
   }
@@ -109,7 +113,7 @@ private struct StoredSizes {
   private func measure(_ tables: [UInt32]) throws -> Int64 {
     // Other replicas report the shards of an unreachable node, so it needs no warning.
     let report = try ClusterReport(
-      .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, session)
+      .tableSizes, argument: DiagnosticRequest.argument(listing: tables), warns: false, session.node, session.notices)
     // By table and shard. Iterated only where the order does not matter.
     var largest: [[Int64?]: Int64] = [:]
     for record in report.records() {

@@ -81,7 +81,7 @@ enum SlotFunctions {
     let options: [(name: String, value: String?)] = stride(from: 0, to: words.count, by: 2).map {
       (words[$0].string, words[$0 + 1].string)
     }
-    let output = try PGOutput(options: options, session)
+    let output = try PGOutput(options: options, session.access, session.settings, session.statement)
     let end: LogSequenceNumber = call[1].isNull ? .zero : LogSequenceNumber(call[1])
     let countMax: Int = call[2].isNull || call[2].int == 0 ? .max : Int(call[2].int)
     let messages = RowSpool(width: 3, session.statement)

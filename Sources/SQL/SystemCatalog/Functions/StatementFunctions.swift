@@ -7,15 +7,15 @@ import FSSQLTypes
 enum StatementFunctions {
   static func add(to table: inout FunctionTable) {
     table.add("current_query", [], .text, [.volatile, .acceptsNull]) { call in
-      call.session.clientStatement.map { Datum.bytes($0.text) } ?? .null
+      call.session.monitoring.clientStatement.map { Datum.bytes($0.text) } ?? .null
     }
     table.add("txid_current pg_current_xact_id", [], .int8, .stable) {
-      .int(try Sequences.transactionNumber($0.session))
+      .int(try Sequences.transactionNumber($0.session.transaction))
     }
     table.add("txid_current_if_assigned pg_current_xact_id_if_assigned", [], .int8, .stable) { call in
       let transaction = call.session.transaction
       guard transaction.number != 0 || transaction.storage.hasWritten else { return .null }
-      return .int(try Sequences.transactionNumber(call.session))
+      return .int(try Sequences.transactionNumber(call.session.transaction))
     }
     table.add("pg_jit_available", [], .bool, .volatile) { _ in .bool(false) }
 

@@ -96,7 +96,7 @@ enum PublicationListing {
   @Sendable private static func publishedTables(_ view: SystemView) throws -> [Row] {
     var rows: [Row] = []
     for publication in view.catalog.stored.publications {
-      try view.session.checkInterrupt()
+      try view.node.checkInterrupt()
       for route in publication.routes(in: view.catalog) {
         let table = route.table
         let listed: [ColumnDescriptor] = route.membership?.columns?.map(table.column) ?? table.columns
@@ -119,9 +119,9 @@ enum PublicationListing {
       "pid:int4", "usename:name", "application_name:text", "client_port:int4", "backend_start:timestamptz",
       "reply_time:timestamptz",
     ]
-    return try ClusterReport(.activity, view.session).records("sessions").compactMap { record -> Row? in
+    return try ClusterReport(.activity, view.node, view.notices).records("sessions").compactMap { record -> Row? in
       guard let state = record.text("sender_state"), let user = record.text("usename"),
-        view.session.access.canSee(rowOf: user)
+        view.access.canSee(rowOf: user)
       else { return nil }
       var row = Row(record.row(copied.map(PostgresTables.field)))
       row["usesysid"] = SystemView.roleOID(user)

@@ -35,7 +35,7 @@ struct RoutineListing {
   }
 
   private func securable(_ routine: RoutineDescriptor) -> Securable {
-    Securable(routine, in: view.session.transaction.database)
+    Securable(routine, in: view.transaction.database)
   }
 
   // MARK: - pg_catalog
@@ -213,7 +213,7 @@ struct RoutineListing {
     for routine in view.sources.routines {
       for oid in Set(routine.usedObjects).sorted() {
         guard let relation = view.catalog.relation(oid), (relation.kind == .sequence) == (noun == "sequence"),
-          principal.owns(view.session.securable(relation))
+          principal.owns(view.access.securable(relation))
         else { continue }
         var row = naming(routine)
         row[noun + "_schema"] = view.schemaName(relation.identity.schema)

@@ -78,7 +78,7 @@ struct RoutinePrinter {
     }
     var tag = "$" + routine.kind.rawValue
     while routine.source.contains(tag) {
-      try view.session.checkInterrupt()
+      try view.node.checkInterrupt()
       tag += "x"
     }
     lines.append(try standardBody() ?? "AS \(tag)$\(routine.source)\(tag)$")

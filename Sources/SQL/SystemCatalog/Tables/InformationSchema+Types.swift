@@ -31,7 +31,7 @@ extension InformationSchema {
   private func sees(_ type: TypeDescriptor, isOwned: Bool = false) -> Bool {
     if principal.inherits(type.owner) { return true }
     guard !isOwned, let definition = view.catalog.stored.userType(type.oid) else { return false }
-    return !principal.privileges(on: Securable(definition, in: view.session.database)).isEmpty
+    return !principal.privileges(on: Securable(definition, in: view.identity.database)).isEmpty
   }
 
   func domains(areOwned: Bool) throws -> [Row] {

@@ -6,7 +6,7 @@ import FSSQLTypes
 // The views of `information_schema` that span several kinds of objects.
 
 extension InformationSchema {
-  private var database: DatabaseDescriptor { view.session.transaction.database }
+  private var database: DatabaseDescriptor { view.transaction.database }
 
   private func object(_ kind: String, _ schema: OID, _ name: String) -> Row {
     merged(naming("object", schema, name), ["object_type": .text(kind)])

@@ -100,12 +100,12 @@ struct InformationSchema {
 
   func merged(_ parts: Row...) -> Row { parts.reduce(into: [:]) { $0.assign($1) } }
 
-  private func owns(_ relation: Relation) -> Bool { principal.owns(view.session.securable(relation)) }
+  private func owns(_ relation: Relation) -> Bool { principal.owns(view.access.securable(relation)) }
 
   /// Whether the user owns the relation, or has one of these privileges on it or on a column.
   private func sees(_ relation: Relation, with privileges: Privileges = SecurableKind.table.privileges) -> Bool {
     owns(relation)
-      || !principal.privileges(onAnyColumnOf: view.session.securable(relation)).isDisjoint(with: privileges)
+      || !principal.privileges(onAnyColumnOf: view.access.securable(relation)).isDisjoint(with: privileges)
   }
 
   private func sees(_ column: ColumnDescriptor, of object: Securable) -> Bool {
@@ -120,7 +120,7 @@ struct InformationSchema {
 
   func schemata() -> [Row] {
     sources.schemas.filter { schema in
-      let object = view.session.securable(schema)
+      let object = view.access.securable(schema)
       return principal.owns(object) || !principal.privileges(on: object).isEmpty
     }.map {
       ["catalog_name": .text(view.names.database), "schema_name": .text($0.name), "schema_owner": .text($0.owner)]
@@ -194,8 +194,8 @@ struct InformationSchema {
     var row: Row = [
       "character_set_name": .text("UTF8"), "character_repertoire": .text("UCS"), "form_of_use": .text("UTF8"),
     ]
-    if let collation = PredefinedCollations.named(view.session.database.locale.collate),
-      collation.name == view.session.database.locale.collate
+    if let collation = PredefinedCollations.named(view.identity.database.locale.collate),
+      collation.name == view.identity.database.locale.collate
     {
       row = merged(row, naming("default_collate", collation.schema, collation.name))
     }
@@ -223,10 +223,10 @@ struct InformationSchema {
 
   private func columns(of relations: [Relation]) throws -> [Row] {
     try relations.flatMap { relation in
-      try view.session.checkInterrupt()
+      try view.node.checkInterrupt()
       let table = naming(relation)
       let updatable = try view.updatableColumns(of: relation, for: .update)
-      let object = view.session.securable(relation)
+      let object = view.access.securable(relation)
       return try relation.columns.enumerated().filter { sees($0.element, of: object) }.map { position, column in
         merged(
           try row(of: column, in: relation, isUpdatable: updatable?[position] == true), table, typeColumns(of: column),
@@ -444,13 +444,13 @@ struct InformationSchema {
   // MARK: - Roles and privileges
 
   func enabledRoles() -> [Row] {
-    principal.policy.roles.filter { principal.inherits($0.name, in: view.session.database.oid) }.map {
+    principal.policy.roles.filter { principal.inherits($0.name, in: view.identity.database.oid) }.map {
       ["role_name": .text($0.name)]
     }
   }
 
   func memberships(onlyGrantable: Bool) -> [Row] {
-    let databaseOwner = principal.policy.owner(of: Securable(view.session.database))
+    let databaseOwner = principal.policy.owner(of: Securable(view.identity.database))
     let ownership = Role.Membership(role: PredefinedRole.databaseOwner.rawValue, grantor: Role.administratorName)
     return principal.policy.roles.filter { principal.inherits($0.name) }.flatMap { role in
       let memberships = role.memberships + (role.name == databaseOwner ? [ownership] : [])
@@ -470,7 +470,7 @@ struct InformationSchema {
   /// A privilege on a table applies to each of its columns.
   func columnPrivileges(includesPublic: Bool) -> [Row] {
     allRelations.flatMap { relation in
-      let object = view.session.securable(relation)
+      let object = view.access.securable(relation)
       let name = naming(relation)
       let common = grants(of: .ofColumns, on: relation, includesPublic: includesPublic)
       return relation.columns.flatMap { (column: ColumnDescriptor) -> [Row] in
@@ -483,7 +483,7 @@ struct InformationSchema {
   /// Returns a row for each of these privileges that one of the user's roles has granted or has been granted.
   private func grants(of privileges: Privileges, on relation: Relation, includesPublic: Bool) -> [Row] {
     grants(
-      of: privileges, on: view.session.securable(relation), named: naming(relation), includesPublic: includesPublic)
+      of: privileges, on: view.access.securable(relation), named: naming(relation), includesPublic: includesPublic)
   }
 
   func grants(

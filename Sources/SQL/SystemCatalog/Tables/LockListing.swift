@@ -11,7 +11,7 @@ import FSTables
 ///     holder:  transactionid X, ExclusiveLock, granted
 ///     waiter:  transactionid X, ShareLock, not granted        and a granted `tuple` lock, which names the table
 struct LockListing {
-  static let table = SystemTable("pg_locks") { try LockListing($0.session).rows }
+  static let table = SystemTable("pg_locks") { try LockListing($0.node, $0.notices).rows }
 
   /// A session, or a transaction of the row API, which like a prepared transaction of PostgreSQL has no pid.
   private struct Owner {
@@ -33,10 +33,10 @@ struct LockListing {
   /// A lock can consist of several keys. Never iterated.
   private var listed: Set<[Datum]> = []
 
-  private init(_ session: SessionState) throws {
-    activity = try ClusterActivity(session, includesHeldLocks: true)
-    names = StorageNames(within: session)
-    now = session.host.wallTime - Microseconds.unixEpoch
+  private init(_ node: NodeClient, _ notices: Notices) throws {
+    activity = try ClusterActivity(node, notices, includesHeldLocks: true)
+    names = StorageNames(within: node)
+    now = node.host.wallTime - Microseconds.unixEpoch
     for record in activity.sessions where record.integer("xact_start") != nil {
       let owner = Owner(processID: record.integer("pid"), transaction: nil)
       add("virtualxid", ["virtualxid": .text(owner.virtualID)], .exclusive, of: owner)
@@ -47,7 +47,7 @@ struct LockListing {
     // A lock is awaited as long as one of its keys is.
     for lock in activity.locks where lock.integer("wait_us") != nil { add(lock) }
     for lock in activity.locks where lock.integer("wait_us") == nil { add(lock) }
-    try session.checkInterrupt()
+    try node.checkInterrupt()
   }
 
   /// Returns the low 32 bits of a transaction's begin timestamp.

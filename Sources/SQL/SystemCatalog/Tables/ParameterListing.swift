@@ -20,7 +20,7 @@ package struct ParameterListing {
     let value = try session.show(name).value
     // A parameter that the session computes has no stored value to return to.
     let boot = (try? Settings().get(name).value) ?? value
-    let reset = (try? session.initialSettings.get(name).value) ?? value
+    let reset = (try? session.settings.initial.get(name).value) ?? value
     func optional(_ text: String?) -> Datum { text.map(Datum.text) ?? .null }
     func inBaseUnit(_ value: String) -> Datum { .text(ParameterUnit(parameter?.unit).plainText(of: value)) }
     let context =
@@ -32,7 +32,7 @@ package struct ParameterListing {
       "name": .text(name), "setting": inBaseUnit(value), "unit": optional(parameter?.unit),
       "category": .text(parameter?.category ?? "Customized Options"), "short_desc": .text(Self.summary(of: name)),
       "context": .text(context), "vartype": .text(valueType),
-      "source": .text(value != reset ? "session" : session.parameterSources[name.asciiLowercased] ?? "default"),
+      "source": .text(value != reset ? "session" : session.settings.sources[name.asciiLowercased] ?? "default"),
       "min_val": optional(parameter?.minimum), "max_val": optional(parameter?.maximum),
       "enumvals": choices.isEmpty ? .null : .list(choices, of: .text), "boot_val": inBaseUnit(boot),
       "reset_val": inBaseUnit(reset), "sourceline": .null,

@@ -50,9 +50,9 @@ struct SubscriptionListing {
   private func number(_ value: (some BinaryInteger)?) -> Datum { value.map { Datum.int(Int64(clamping: $0)) } ?? .null }
 
   private func position(of definition: SubscriptionDescriptor) throws -> SubscriptionPosition? {
-    guard let database = try session.databases().first(where: { $0.oid == definition.database }),
-      let catalog = CatalogTable(database, in: session.directory),
-      let row = try session.perform(.getLatest([catalog.key(.subscription(definition.oid))])).rows[0]
+    guard let database = try session.node.databases().first(where: { $0.oid == definition.database }),
+      let catalog = CatalogTable(database, in: session.node.directory),
+      let row = try session.node.perform(.getLatest([catalog.key(.subscription(definition.oid))])).rows[0]
     else { return nil }
     return try SubscriptionPosition(json: Array(KeyValueTable.value(in: row)))
   }

@@ -29,7 +29,7 @@ extension SystemTable {
       }
     },
     SystemTable("pg_default_acl") { view in
-      try view.policy.defaultLists(in: view.session.database).map { oid, list -> Row in
+      try view.policy.defaultLists(in: view.identity.database).map { oid, list -> Row in
         [
           "oid": .integer(oid), "defaclrole": SystemView.roleOID(list.owner),
           "defaclnamespace": .integer(list.defaultsSchema ?? 0),
@@ -89,22 +89,22 @@ extension SystemTable {
       return ["objoid": .integer(oid), "classoid": .integer(list), "privtype": .text("i"), "initprivs": privileges]
     }
     let schemas = [SchemaDescriptor.system, .standard, .information].filter { view.catalog.schema($0.oid) != nil }
-    return schemas.compactMap { row($0.oid, in: SystemOID.namespace, view.session.securable($0)) }
-      + descriptors.all.compactMap { row($0.oid, in: SystemOID.relation, view.session.securable(.system($0))) }
+    return schemas.compactMap { row($0.oid, in: SystemOID.namespace, view.access.securable($0)) }
+      + descriptors.all.compactMap { row($0.oid, in: SystemOID.relation, view.access.securable(.system($0))) }
   }
 }
 
 extension SystemView {
   var policy: AccessPolicy { get throws { try session.access.currentPolicy() } }
 
-  var principal: Principal { get throws { Principal(session.user, in: try policy) } }
+  var principal: Principal { get throws { Principal(session.identity.user, in: try policy) } }
 
   static func roleOID(_ name: String) -> Datum { .integer(Role.oid(name)) }
 
   /// Returns nil if no role has this OID.
   func roleName(_ oid: Datum) throws -> String? { try policy.roles.first { Self.roleOID($0.name) == oid }?.name }
 
-  func owner(of relation: Relation) throws -> String { try policy.owner(of: session.securable(relation)) }
+  func owner(of relation: Relation) throws -> String { try policy.owner(of: session.access.securable(relation)) }
 
   /// Returns the object's access list. Null stands for the default privileges of its kind.
   func accessList(of object: Securable) throws -> Datum {
@@ -117,7 +117,9 @@ extension SystemView {
 
   /// Adds `attacl` to a relation's rows of `pg_attribute`.
   func addingAccessLists(to rows: [SystemTable.Row], of relation: Relation) throws -> [SystemTable.Row] {
-    guard relation.kind != .index, let list = try policy[session.securable(relation).key]?.list else { return rows }
+    guard relation.kind != .index, let list = try policy[session.access.securable(relation).key]?.list else {
+      return rows
+    }
     return rows.map { original in
       var row = original
       if let id = row["attnum"].flatMap({ UInt16(exactly: $0.int) }), !list.items(on: id).isEmpty {

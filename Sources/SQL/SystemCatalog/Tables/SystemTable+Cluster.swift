@@ -11,7 +11,7 @@ extension SystemTable {
 
   static let clusterTables: [SystemTable] = [
     SystemTable("pg_database") { view in
-      try view.session.databases().map { database -> Row in
+      try view.node.databases().map { database -> Row in
         let properties = DatabaseProperties(of: database, in: try view.policy)
         let icu: Datum = database.locale.icu.map(Datum.text) ?? .null
         return [
@@ -31,7 +31,7 @@ extension SystemTable {
     },
     ParameterListing.table,
     SystemTable("pg_prepared_statements") { view in
-      view.session.namedStatements().map { name, statement -> Row in
+      view.session.monitoring.namedStatements().map { name, statement -> Row in
         let types: [Datum] = (statement.parameterTypes ?? []).map { .integer($0.oid) }
         return [
           "name": .text(name), "statement": .bytes(statement.text), "prepare_time": .int(statement.preparedAt),
@@ -45,9 +45,9 @@ extension SystemTable {
 
   /// The total is an estimate, and 0 for a table that has not been analyzed.
   @Sendable private static func indexBuilds(_ view: SystemView) throws -> [Row] {
-    let database = view.session.transaction.database
-    guard let catalog = CatalogTable(database, in: view.session.engine.directory) else { return [] }
-    return try view.session.autonomously { storage in
+    let database = view.transaction.database
+    guard let catalog = CatalogTable(database, in: view.node.engine.directory) else { return [] }
+    return try view.node.autonomously { storage in
       var rows: [Row] = []
       try storage.scan(catalog.builds, .never) { page in
         for case (.build(let index), let value)? in page.map(catalog.decode) {

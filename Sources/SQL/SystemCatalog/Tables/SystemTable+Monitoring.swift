@@ -42,30 +42,32 @@ extension SystemTable {
   ]
 
   private static func table(
-    _ oid: OID, _ name: String, _ columns: String, rows: @escaping @Sendable (SessionState, [Field]) throws -> [Row]
+    _ oid: OID, _ name: String, _ columns: String, rows: @escaping @Sendable (SystemView, [Field]) throws -> [Row]
   ) -> SystemTable {
     let fields = SystemTable(oid, name, columns) { _ in [] }.descriptor.columns
-    return SystemTable(oid, name, columns) { try rows($0.session, fields) }
+    return SystemTable(oid, name, columns) { try rows($0, fields) }
   }
 
   /// Returns a table whose rows are those of the nodes' reports.
   private static func gathered(_ oid: OID, _ name: String, _ kind: DiagnosticRequest.Kind, _ columns: String)
     -> SystemTable
   {
-    table(oid, name, columns) { session, columns in
-      try ClusterReport(kind, session).records().filter { session.access.canSee(rowOf: $0.text("user_name")) }.map {
+    table(oid, name, columns) { view, columns in
+      try ClusterReport(kind, view.node, view.notices).records().filter {
+        view.access.canSee(rowOf: $0.text("user_name"))
+      }.map {
         Row($0.row(columns))
       }
     }
   }
 
-  @Sendable private static func sessions(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
-    let activity = try ClusterActivity(session)
-    let databases = try session.databases()
+  @Sendable private static func sessions(_ view: SystemView, _ columns: [Field]) throws -> [Row] {
+    let activity = try ClusterActivity(view.node, view.notices)
+    let databases = try view.node.databases()
     let awaited = Dictionary(activity.locks.map { (activity.processID(ofLock: $0), LockTarget($0).kind) }) { first, _ in
       first
     }
-    return activity.sessions.filter { session.access.canSee(rowOf: $0.text("usename")) }.map { record in
+    return activity.sessions.filter { view.access.canSee(rowOf: $0.text("usename")) }.map { record in
       var row = Row(record.row(columns))
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
       row["usesysid"] = record.text("usename").map(SystemView.roleOID) ?? .null
@@ -86,9 +88,8 @@ extension SystemTable {
 
   /// As in PostgreSQL, every user sees that a session is copying, but only its process and its database unless it may monitor it.
   @Sendable private static func copies(_ view: SystemView) throws -> [Row] {
-    let session = view.session
-    let databases = try session.databases()
-    return try ClusterReport(.activity, session).records("sessions").compactMap { record -> Row? in
+    let databases = try view.node.databases()
+    return try ClusterReport(.activity, view.node, view.notices).records("sessions").compactMap { record -> Row? in
       guard let command = record.text("command") else { return nil }
       func number(_ name: String) -> Datum { record.integer(name).map(Datum.int) ?? .null }
       let details: [String: Datum] = [
@@ -96,7 +97,7 @@ extension SystemTable {
         "bytes_processed": number("bytes_processed"), "bytes_total": .int(0),
         "tuples_processed": number("tuples_processed"), "tuples_excluded": .int(0),
       ]
-      let isVisible = session.access.canSee(rowOf: record.text("usename"))
+      let isVisible = view.access.canSee(rowOf: record.text("usename"))
       var row = Row(isVisible ? details : details.mapValues { _ in Datum.null })
       row["pid"] = number("pid")
       row["datid"] = databases.first { $0.name == record.text("datname") }.map { .integer($0.oid) } ?? .null
@@ -105,10 +106,10 @@ extension SystemTable {
     }
   }
 
-  @Sendable private static func transactions(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
-    let activity = try ClusterActivity(session)
+  @Sendable private static func transactions(_ view: SystemView, _ columns: [Field]) throws -> [Row] {
+    let activity = try ClusterActivity(view.node, view.notices)
     let idle = Set(activity.sessions.filter { $0.text("state") != "active" }.compactMap { $0.integer("pid") })
-    return activity.transactions.filter { session.access.canSee(rowOf: $0.text("user_name")) }.map { record in
+    return activity.transactions.filter { view.access.canSee(rowOf: $0.text("user_name")) }.map { record in
       var row = Row(record.row(columns))
       // The coordinator counts a session's transaction as running for its whole life.
       if record.integer("pid").map(idle.contains) == true { row["state"] = .text("idle") }
@@ -116,12 +117,12 @@ extension SystemTable {
     }
   }
 
-  @Sendable private static func lockWaits(_ session: SessionState, _ columns: [Field]) throws -> [Row] {
-    let activity = try ClusterActivity(session)
-    let names = StorageNames(within: session)
+  @Sendable private static func lockWaits(_ view: SystemView, _ columns: [Field]) throws -> [Row] {
+    let activity = try ClusterActivity(view.node, view.notices)
+    let names = StorageNames(within: view.node)
     return activity.lockWaits.compactMap { wait in
       let waiter = activity.waiter(of: wait)
-      guard session.access.canSee(rowOf: waiter?.text("user_name")) else { return nil }
+      guard view.access.canSee(rowOf: waiter?.text("user_name")) else { return nil }
       var row = Row(wait.row(columns))
       row["pid"] = waiter?.integer("pid").map(Datum.int) ?? .null
       row["user_name"] = waiter?.text("user_name").map(Datum.text) ?? .null

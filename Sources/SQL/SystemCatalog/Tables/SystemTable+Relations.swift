@@ -10,7 +10,7 @@ extension SystemTable {
       try view.sources.schemas.map { schema -> Row in
         [
           "oid": .integer(schema.oid), "nspname": .text(schema.name), "nspowner": SystemView.roleOID(schema.owner),
-          "nspacl": try view.accessList(of: view.session.securable(schema)),
+          "nspacl": try view.accessList(of: view.access.securable(schema)),
         ]
       }
     },
@@ -91,7 +91,7 @@ extension SystemTable {
     var row: Row = [
       "oid": .integer(oid), "relname": .text(name), "relnamespace": .integer(schema),
       "relowner": SystemView.roleOID(try view.owner(of: relation)),
-      "relacl": try relation.kind == .index ? .null : view.accessList(of: view.session.securable(relation)),
+      "relacl": try relation.kind == .index ? .null : view.accessList(of: view.access.securable(relation)),
       "relfilenode": .integer(relation.storageID ?? oid),
       "reltuples": .float(Double(Float(view.catalog.stored.statistics(of: oid)?.rows ?? -1))),
       "relpersistence": .text(oid.isTemporary ? "t" : "p"), "relnatts": .integer(relation.columns.count),

@@ -22,7 +22,7 @@ extension SystemTable {
         }
       }
     },
-    SystemTable("pg_shdepend") { view in try view.session.databases().flatMap { try dependents(in: $0, view) } },
+    SystemTable("pg_shdepend") { view in try view.node.databases().flatMap { try dependents(in: $0, view) } },
   ]
 
   /// Lists the owners of a database and its objects, and the roles in their access lists. Built-in roles are left out.
@@ -54,9 +54,9 @@ extension SystemTable {
     }
     var catalog = view.catalog.stored
     var relations = view.sources.userRelations
-    if database != session.database {
-      guard let table = CatalogTable(database, in: session.directory) else { return rows }
-      catalog = try session.autonomously { try CatalogReader(table, in: $0, session).loadCommitted(database) }
+    if database != session.identity.database {
+      guard let table = CatalogTable(database, in: session.node.directory) else { return rows }
+      catalog = try session.node.autonomously { try CatalogReader(table, in: $0, session.node).loadCommitted(database) }
       relations = catalog.relations
     }
     for schema in catalog.schemas { add(Securable(schema, in: database), schema.oid, in: SystemOID.namespace) }
@@ -82,7 +82,7 @@ extension SystemView {
     for role in list == SystemOID.role ? policy.roles : [] {
       if let text = role.comment { comments.append((Role.oid(role.name), text)) }
     }
-    for database in list == SystemOID.database ? try session.databases() : [] {
+    for database in list == SystemOID.database ? try session.node.databases() : [] {
       if let text = DatabaseProperties(of: database, in: policy).comment { comments.append((database.oid, text)) }
     }
     return comments

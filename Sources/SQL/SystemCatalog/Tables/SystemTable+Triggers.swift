@@ -43,7 +43,7 @@ extension SystemTable {
   /// Returns the columns that name a trigger, or nil if the user has no privilege on its relation other than SELECT.
   private static func naming(_ trigger: TriggerDescriptor, of relation: Relation, _ view: SystemView) throws -> Row? {
     let principal = try view.principal
-    let object = view.session.securable(relation)
+    let object = view.access.securable(relation)
     guard principal.owns(object) || !principal.privileges(on: object).subtracting(.select).isEmpty else { return nil }
     let schema = view.schemaName(relation.identity.schema)
     return [
@@ -56,7 +56,7 @@ extension SystemTable {
     var rows: [Row] = []
     for (trigger, relation) in view.triggers {
       guard var row = try naming(trigger, of: relation, view) else { continue }
-      if try view.principal.owns(view.session.securable(relation)) {
+      if try view.principal.owns(view.access.securable(relation)) {
         row["action_condition"] = try view.condition(of: trigger, on: relation, isPretty: false).map { Datum.text($0) }
       }
       row["action_statement"] = .text(view.action(of: trigger))
@@ -92,7 +92,7 @@ extension SystemTable {
   @Sendable private static func columnUsageRows(_ view: SystemView) throws -> [Row] {
     var rows: [Row] = []
     let principal = try view.principal
-    for table in view.sources.tables where principal.owns(view.session.securable(.table(table))) {
+    for table in view.sources.tables where principal.owns(view.access.securable(.table(table))) {
       for column in table.columns {
         for id in column.generation?.columns ?? [] {
           rows.append([

@@ -62,7 +62,9 @@ extension SystemTable {
       if let collation = SQLType(definition).underlying?.collation { row["typcollation"] = .integer(collation.oid) }
       return row
     }
-    if relation == nil { rows[0]["typacl"] = try view.accessList(of: Securable(definition, in: view.session.database)) }
+    if relation == nil {
+      rows[0]["typacl"] = try view.accessList(of: Securable(definition, in: view.identity.database))
+    }
     let descriptor = view.catalog.typeDescriptor(definition.object)
     if case .composite = definition.kind {
       rows[0]["typtype"] = .text("c")

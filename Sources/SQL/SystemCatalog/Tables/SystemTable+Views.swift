@@ -81,9 +81,10 @@ extension SystemTable {
   @Sendable private static func sequenceRows(_ view: SystemView) throws -> [Row] {
     let principal = try view.principal
     return try view.sources.sequences.map { sequence -> Row in
-      try view.session.checkInterrupt()
-      let privileges = principal.privileges(on: view.session.securable(.sequence(sequence)))
-      let counter = privileges.isDisjoint(with: [.select, .usage]) ? nil : try Sequences.read(sequence, view.session)
+      try view.node.checkInterrupt()
+      let privileges = principal.privileges(on: view.access.securable(.sequence(sequence)))
+      let counter =
+        privileges.isDisjoint(with: [.select, .usage]) ? nil : try Sequences.read(sequence, view.transaction)
       return [
         "schemaname": view.schemaName(sequence.schema), "sequencename": .text(sequence.name),
         "sequenceowner": .text(sequence.owner), "data_type": .integer(sequence.type.oid),

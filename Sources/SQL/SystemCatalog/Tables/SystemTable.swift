@@ -114,7 +114,7 @@ package final class SystemTable: Sendable {
     for column in wanted {
       guard let key = keys[column.position] else { preconditionFailure("only a key column is looked up") }
       for value in column.values {
-        try view.session.checkInterrupt()
+        try view.node.checkInterrupt()
         guard let found = key.sources(of: value, in: view.catalog) else { return RowSources(view.catalog) }
         oids.formUnion(found)
       }

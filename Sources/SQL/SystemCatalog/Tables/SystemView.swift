@@ -19,6 +19,11 @@ package struct SystemView {
     sources = RowSources(names.catalog)
   }
 
+  package var node: NodeClient { session.node }
+  var identity: SessionIdentity { session.identity }
+  var access: SessionAccess { session.access }
+  var notices: Notices { session.notices }
+  var transaction: SQLTransaction { session.transaction }
   var catalog: CatalogSnapshot { names.catalog }
   package var printer: DefinitionPrinter { DefinitionPrinter(session.statement, names: names) }
 

@@ -54,7 +54,6 @@ private struct UsageViews {
   }
 
   let view: SystemView
-  private var session: SessionState { view.session }
   /// Temporary tables of different sessions share their OIDs, and so their counters.
   private var tables: [TableDescriptor] { view.sources.tables.filter { !$0.oid.isTemporary } }
 
@@ -64,9 +63,10 @@ private struct UsageViews {
   private func counts(of pairs: [OID]) throws -> Counts {
     var counts = Counts()
     for start in stride(from: 0, to: pairs.count, by: DiagnosticRequest.numbersMax) {
-      try session.checkInterrupt()
+      try view.node.checkInterrupt()
       let argument = DiagnosticRequest.argument(listing: Array(pairs[start...].prefix(DiagnosticRequest.numbersMax)))
-      for record in try ClusterReport(.usage, argument: argument, warns: start == 0, session).records() {
+      for record in try ClusterReport(.usage, argument: argument, warns: start == 0, view.node, view.notices).records()
+      {
         counts.records[record.integer("oid") ?? 0, default: []].append(record)
       }
     }
@@ -75,7 +75,7 @@ private struct UsageViews {
 
   private func countsOfRelations() throws -> Counts {
     let oids: [OID] = tables.flatMap { table in [table.oid] + table.allIndexes.map { $0.oid } }
-    return try counts(of: oids.flatMap { [session.database.oid, $0] })
+    return try counts(of: oids.flatMap { [view.identity.database.oid, $0] })
   }
 
   private func naming(_ relation: Relation) -> Row {
@@ -84,9 +84,9 @@ private struct UsageViews {
   }
 
   func databases() throws -> [Row] {
-    let databases = try session.databases()
+    let databases = try view.node.databases()
     let counts = try counts(of: databases.flatMap { [$0.oid, 0] })
-    let sessions = try ClusterReport(.activity, warns: false, session).records("sessions")
+    let sessions = try ClusterReport(.activity, warns: false, view.node, view.notices).records("sessions")
     return databases.map { database in
       var row: Row = ["datid": .integer(database.oid), "datname": .text(database.name)]
       row["numbackends"] = .integer(sessions.count { $0.text("datname") == database.name })
@@ -115,9 +115,9 @@ private struct UsageViews {
 
   /// Counts the rows of a small table. For another one, returns the result of ANALYZE, or until then the balance of the writes.
   private func liveRows(of table: TableDescriptor, _ counts: Counts) throws -> Int64 {
-    try session.checkInterrupt()
-    let range = try session.transaction.layout(of: table.ignoringCollatorVersions).wholeRange
-    let page = try session.autonomously { try $0.execute([.scan(range, limit: Self.countedRowsMax, .never)])[0].page }
+    try view.node.checkInterrupt()
+    let range = try view.transaction.layout(of: table.ignoringCollatorVersions).wholeRange
+    let page = try view.node.autonomously { try $0.execute([.scan(range, limit: Self.countedRowsMax, .never)])[0].page }
     guard page.rest != nil else { return Int64(page.rows.count) }
     let analyzed = view.catalog.stored.statistics(of: table.oid).flatMap { Int64(exactly: $0.rows.rounded()) }
     let written = counts.sum("n_tup_ins", of: table.oid) &- counts.sum("n_tup_del", of: table.oid)
@@ -144,8 +144,8 @@ private struct UsageViews {
   func distributions() throws -> [Row] {
     let principal = try view.principal
     var rows: [Row] = []
-    for table in view.sources.tables where principal.policies(of: table, in: session.database.oid) == nil {
-      let object = session.securable(.table(table))
+    for table in view.sources.tables where principal.policies(of: table, in: view.identity.database.oid) == nil {
+      let object = view.access.securable(.table(table))
       guard let statistics = view.catalog.stored.statistics(of: table.oid), statistics.rows > 0 else { continue }
       for known in statistics.columns where principal.privileges(on: object, column: known.id).contains(.select) {
         guard let column = table.columns.first(where: { $0.id == known.id }) else { continue }

@@ -50,7 +50,7 @@ final class CatalogNameTranslator: NameTranslator {
   func translate(_ report: [UInt8], then done: @escaping ([UInt8]) -> Void) {
     let hasStarted = run { [hasQuorum = node.knowsSystemLeader] session in
       session.leaveLane()
-      let names = hasQuorum ? StorageNames(refreshingIn: session) : StorageNames(cachedIn: session.engine)
+      let names = hasQuorum ? StorageNames(refreshingIn: session) : StorageNames(cachedIn: session.node.engine)
       return Reply(outcome: .result, body: ReportTranslator(names: names).translate(report))
     } then: {
       // After a trap, the stored names are better than no report.
@@ -87,8 +87,8 @@ extension TableArgument {
       guard storage == nil, scope != nil else { return storage ?? name }
       throw Problem(.tableNotFound, "There is no table \(name) in this schema. GET /v1/tables lists the tables.")
     case .key(let path, let shard):
-      session.startStatementTimer(timeout: timeout)
-      guard let catalog = try? session.readRetention() else { throw Self.unavailable }
+      session.node.startStatementTimer(timeout: timeout)
+      guard let catalog = try? session.node.readRetention() else { throw Self.unavailable }
       guard let storage = catalog.tableName(of: shard), StorageName.isStored(storage) else { return path }
       let relation = names.relation(storedIn: storage)
       guard names.isCurrent else { throw Self.unavailable }

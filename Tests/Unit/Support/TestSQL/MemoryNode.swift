@@ -164,6 +164,11 @@ final class MemoryHost: SessionHost {
     return checksLeft < 0 ? .terminated : nil
   }
 
+  /// Returns a session without a client. The host must outlive it.
+  func makeSession(user: String, processID: Int32 = 0) -> SessionState {
+    SessionState(engine: node.engine, host: self, user: user, processID: processID)
+  }
+
   func execute(_ request: SessionRequest) -> SessionReply {
     var (results, failure) = ([SessionResult](), SessionFailure?.none)
     for call in request.calls where failure == nil {
