@@ -3,7 +3,7 @@
 import re
 import unittest
 
-from swift_sources import Modules, read_sources
+from swift_sources import SOURCES, Modules, read_sources
 
 # The classes that may be extended outside their folders, as "Module.Class", with the reasons. This list may only shrink.
 EXTENDED_ELSEWHERE = {
@@ -14,6 +14,8 @@ EXTENDED_ELSEWHERE = {
 EXTENDED_ELSEWHERE_MAX = 3
 # A SQL statement passes through types with these names, in modules that need not import each other.
 UNIQUE_NAMES = ["Transaction", "StatementRunner", "Catalog"]
+# Other files take the components of a session that they use (Docs/Decisions/0170). This number may only shrink.
+SESSION_STATE_FILES_MAX = 70
 # The file with a module's overview, if it is not named after the module.
 OVERVIEWS = {"FileStoreClient": "Client", "Simulator": "Simulation", "fsbench": "Fsbench", "fscluster": "Fscluster"}
 
@@ -99,6 +101,12 @@ class ModuleStructure(unittest.TestCase):
 
     def test_each_overview_lists_the_folders_of_its_module(self):
         self.assertEqual(overview_errors(self.files), [])
+
+    def test_few_files_name_the_whole_session(self):
+        tests = {str(path): path.read_text(encoding="utf-8") for path in (SOURCES.parent / "Tests").rglob("*.swift")}
+        naming = [path for path, text in {**self.files, **tests}.items() if re.search(r"\bSessionState\b", text)]
+        self.assertIn("SQLSession/State/SessionState.swift", naming)
+        self.assertLessEqual(len(naming), SESSION_STATE_FILES_MAX, naming)
 
     def test_no_type_hides_an_imported_type(self):
         self.assertEqual(hidden_types(self.files), [])
