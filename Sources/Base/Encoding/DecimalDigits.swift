@@ -1,7 +1,5 @@
 // Formats numbers in decimal, eight digits at a time.
 
-import FSPrimitives
-
 /// Returns the eight ASCII digits of `value`, which must be below 10⁸, with leading zeros. The first digit is the least
 /// significant byte, so that writing the result in little-endian order gives the text.
 ///

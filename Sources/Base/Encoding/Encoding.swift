@@ -1,4 +1,6 @@
-// Encoding: the text encodings that all other targets share.
+// Encoding: the binary and text encodings that all other targets share. It imports none of them.
+//
+// `ByteWriter` and `ByteReader` are the cursors of all disk and wire formats, and `stableHash` is their hash.
 //
 // This target has the only JSON scanner (`JSON/`), the only CSV tokenizer (`CSV/`), the only calendar arithmetic, and
 // the only coders for base64, hexadecimal digits and percent-encoding. It knows nothing about tables or requests.

@@ -1,7 +1,5 @@
 // Small helpers over raw bytes.
 
-import FSPrimitives
-
 extension Array where Element == UInt8 {
   /// `withUnsafeBytes` with a typed error.
   @inlinable @inline(__always)

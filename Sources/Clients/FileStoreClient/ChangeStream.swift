@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSchema
 
 /// Follows a change feed on a connection of its own, and returns its lines.

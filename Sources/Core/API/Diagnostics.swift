@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// A request for a report that a node's driver produces from its own memory (Docs/Decisions/0061). Any node passes it on, and

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSTables
 
 /// An operator's change of the settings for a failover (Docs/Decisions/0118).

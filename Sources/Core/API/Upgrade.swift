@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSTables
 
 /// A call about the cluster version (Docs/Decisions/0066). The node that receives it handles it.

@@ -1,5 +1,6 @@
 // Group membership and the encoding of a configuration entry.
 
+import FSEncoding
 import FSPrimitives
 
 /// A replica's identity: its node, and the incarnation of the node's data directory when it became a member.

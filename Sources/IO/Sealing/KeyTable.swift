@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// The `keys` file of a data directory: its data keys, each wrapped by a master key. The file is always replaced as a

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 /// The unwrapped data keys of a directory, and the table they came from.
 ///

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSQL
 import FSSQLPlanner
 import FSSQLSession

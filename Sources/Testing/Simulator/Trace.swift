@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// The trace of a run: a hash of everything that happened and, optionally, a text log.

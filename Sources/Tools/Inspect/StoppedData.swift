@@ -1,5 +1,6 @@
 import FSAdmin
 import FSCLinux
+import FSEncoding
 import FSJournal
 import FSNode
 import FSPrimitives

@@ -1,7 +1,7 @@
 import FSAdmin
+import FSEncoding
 import FSJournal
 import FSNode
-import FSPrimitives
 import FSRaft
 import FSSealing
 import FSStore

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSNode
 import FSPrimitives
 import FSRaft

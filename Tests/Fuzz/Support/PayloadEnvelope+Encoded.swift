@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 @testable import FSNode
 

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSJournal
 import FSPrimitives
 import FSRaft

@@ -1,4 +1,3 @@
-import FSPrimitives
 import Testing
 
 @testable import FSEncoding

@@ -1,7 +1,5 @@
 // Appends JSON to a byte buffer.
 
-import FSPrimitives
-
 /// Appends `text`, valid UTF-8, as a JSON string with its quotes. Only quote, backslash and control characters are
 /// escaped.
 package func appendJSONString(_ text: UnsafeRawBufferPointer, to out: inout [UInt8]) {

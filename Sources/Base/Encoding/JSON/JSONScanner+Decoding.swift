@@ -1,8 +1,6 @@
 // Decodes a string piece by piece, for a caller that has its own rules for `\u` escapes, as SQL's `json` and `jsonb`
 // do. Bytes that are not ASCII are copied without validation. After an error, `offset` is at the offending byte.
 
-import FSPrimitives
-
 extension JSONScanner {
   /// Where `decodeString(to:)` stopped.
   package enum StringStop: Sendable {

@@ -1,7 +1,5 @@
 // Converts scanned tokens to values: unescaped strings and minified copies of whole values.
 
-import FSPrimitives
-
 extension JSONScanner {
   /// Appends the unescaped contents of the string.
   package func unescape(_ string: JSONString, to out: inout [UInt8]) {

@@ -1,5 +1,3 @@
-import FSPrimitives
-
 /// Detects duplicate member names in an object, even if they are escaped differently. One instance serves all objects
 /// in a document as a stack: `begin` opens an object's names and `end` removes them.
 package struct NameSet {

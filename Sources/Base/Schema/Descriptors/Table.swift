@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 /// A table description and the row layout derived from it. It is immutable, created once per schema version, and
 /// shared.

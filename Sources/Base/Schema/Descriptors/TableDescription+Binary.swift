@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 // A table description in the catalog and in commands. Layout: Docs/Internals/Formats-tables.md, "Table description".
 

@@ -11,7 +11,6 @@
 //                        all complemented if negative.        12.5 → 03 42 19 64
 
 import FSEncoding
-import FSPrimitives
 
 private let terminator: UInt8 = 0x01
 private let escapedZero: UInt8 = 0xFF

@@ -2,7 +2,7 @@
 // keys, keeps rows with the same first value together and in order, and lets shards be key ranges as in any other
 // table.
 
-import FSPrimitives
+import FSEncoding
 
 extension Table {
   static let hashBytes = 2

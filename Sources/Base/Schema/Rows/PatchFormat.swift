@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 // The patch format, which lists new values for some columns of a row.
 //

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 /// The format of the rows that a typed read returns. The rows follow each other without a header.
 ///

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 extension Table {
   /// Appends the row as one JSON object, with the column indexes in `columns` in that order, or all columns in table

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 /// A column value of type timestamp: microseconds since 1970-01-01T00:00:00Z, in the years 0000 to 9999, as RFC 3339.
 /// (Not to be confused with `Timestamp`, the version of a row.)

@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPlacement
 import FSPrimitives
 import FSRaft

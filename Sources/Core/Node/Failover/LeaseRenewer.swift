@@ -1,5 +1,6 @@
 import DequeModule
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSTables
 

@@ -1,4 +1,5 @@
 import DequeModule
+import FSEncoding
 import FSPrimitives
 import FSRaft
 import FSStore

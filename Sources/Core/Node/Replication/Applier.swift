@@ -1,4 +1,5 @@
 import DequeModule
+import FSEncoding
 import FSJournal
 import FSPrimitives
 import FSRaft

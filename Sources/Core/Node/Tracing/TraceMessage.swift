@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 
 /// Continues a trace on another node. Each message precedes the one that it is about, which is the same as without

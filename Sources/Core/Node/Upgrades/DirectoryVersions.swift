@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSTables
 
 /// What a data directory requires of the binary that opens it. It is stored in the file `peers`, so it can be checked

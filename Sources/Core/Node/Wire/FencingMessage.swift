@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 /// The messages with which nodes detect outdated copies of a data directory (DiskFencing.swift).
 package enum FencingMessage: Equatable, Sendable {

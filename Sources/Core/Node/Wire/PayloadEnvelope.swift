@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// The header of a payload, which lets the receiver detect duplicates. It identifies the sender's data directory, its

@@ -1,5 +1,6 @@
 // Reading around damage. A tree with unreadable pages is treated as a sequence of readable and unreadable key ranges.
 
+import FSEncoding
 import FSPrimitives
 
 /// The contents of a tree from a given key up to `end`.

@@ -8,6 +8,7 @@
 //             32     8      bytes of keys and values
 //             40     n      metadata
 
+import FSEncoding
 import FSPrimitives
 
 /// The in-memory state of a shard. It is allocated separately and has a stable address.

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSStore
 
 /// Copies of consecutive entries of a tree, in one buffer. A command reads them first, and then stages a change for each.

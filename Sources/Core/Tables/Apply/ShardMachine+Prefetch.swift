@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSchema
 import FSStore
 

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 /// Tables by id and by name. A copy takes constant time, and a lookup or a change takes O(log n).

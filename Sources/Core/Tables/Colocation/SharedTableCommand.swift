@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSchema
 
 /// A change to the tables of a shared shard. Retries and late delivery are safe.

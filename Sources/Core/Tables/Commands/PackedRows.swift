@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 /// Encoded puts and deletes of one table in one buffer, which is the body of `POST /v1/restore/rows`. The node copies them into

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 // The records that a shard stores for writes with an idempotency key. They are in the same tree as the rows, so

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// Shows that a lane's process is alive, and so keeps the advisory locks of its sessions valid (Docs/Decisions/0116).

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSVectors
 
 /// The groups of one `ScanResult`, in the order of their first rows.

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSchema
 
 // The binary forms of `ScanProgram` and `ScanResult` (Docs/Internals/Formats-sql.md, "Scan programs").

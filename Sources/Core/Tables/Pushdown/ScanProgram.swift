@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// What a shard computes from the rows of a table or an index: a filter, a choice of columns, and optionally partial

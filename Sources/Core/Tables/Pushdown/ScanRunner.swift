@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSVectors
 
 /// Runs a `ScanProgram` on blocks of rows. A shard does that for a request, and a session for the blocks that it reads directly.

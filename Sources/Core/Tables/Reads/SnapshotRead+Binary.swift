@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSchema
 
 // The binary forms of `SnapshotRead` and `SnapshotResponse` (Docs/Internals/Formats-tables.md, "Transactions").

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSchema
 
 /// Checks a shard's state entry by entry, in key order, without a store or a node. It classifies and validates each

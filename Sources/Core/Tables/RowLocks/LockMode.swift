@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 /// The mode of a lock on a key. The modes and their conflicts are those of PostgreSQL (Docs/Decisions/0114).
 ///

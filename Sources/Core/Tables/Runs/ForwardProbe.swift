@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSStore
 
 /// Looks up ascending rows among the entries of one kind whose keys start with a row's key, as in a merge join.

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 /// What a session asks of the leader of a counter's shard. The result is `SequenceValues`.
 package enum SequenceOperation: Hashable, Sendable {

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 

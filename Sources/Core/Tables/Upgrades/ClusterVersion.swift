@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 /// The set of commands, messages and formats that a cluster may use (Docs/Decisions/0066).
 ///

@@ -1,6 +1,5 @@
 import FSCOpenSSL
 import FSEncoding
-import FSPrimitives
 
 /// The claims of a bearer token.
 package struct TokenClaims: Equatable, Sendable {

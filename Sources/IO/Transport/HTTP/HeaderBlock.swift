@@ -1,6 +1,5 @@
 import FSCNghttp2
 import FSEncoding
-import FSPrimitives
 import Glibc
 
 /// A builder for the header fields of a response, a request or trailers. It is reusable, so a message needs no

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// The server side of one HTTP/1.1 or HTTP/1.0 connection (RFC 9112).

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// The node whose data a device holds. It only serves messages; the device's ID ties it to a data directory.

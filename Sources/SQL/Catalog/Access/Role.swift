@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSQLTypes
 
 /// A user or a group, as in PostgreSQL. Roles belong to the cluster, not to a database.

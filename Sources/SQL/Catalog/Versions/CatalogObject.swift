@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSQLTypes
 
 /// One decoded row of a catalog. The versions of the catalog in which it is the same share this object.

@@ -1,5 +1,5 @@
 import FSAPI
-import FSPrimitives
+import FSEncoding
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
@@ -106,7 +106,7 @@ package struct InheritedRecords {
   private func decode(_ row: [UInt8]) throws -> (sequence: UInt64, expiry: Int64, result: CommandResult) {
     let value = Array(KeyValueTable.value(in: row))
     do {
-      return try FSPrimitives.decode(value) { (reader) throws(DecodeError) in
+      return try FSEncoding.decode(value) { (reader) throws(DecodeError) in
         (try reader.read(UInt64.self), try reader.read(Int64.self), try CommandResult(from: &reader))
       }
     } catch { throw SQLError(.dataCorrupted, "an idempotency record is invalid") }

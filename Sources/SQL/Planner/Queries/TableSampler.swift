@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSQLFunctions
 import FSSQLSyntax
 import FSSQLTypes

@@ -1,5 +1,5 @@
 import FSCPgQuery
-import FSPrimitives
+import FSEncoding
 import FSSQLSyntax
 import FSSQLTypes
 

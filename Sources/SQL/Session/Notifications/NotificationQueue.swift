@@ -12,6 +12,7 @@
 // 3. A page has its own number. A listener whose next page has been overwritten fails, and never skips it.
 
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLStorage

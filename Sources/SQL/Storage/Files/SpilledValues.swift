@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 import FSSQLTypes
 
 /// Values of a foreign key that wait for their check or action in a part of a temporary file.

@@ -1,6 +1,5 @@
 import FSCZstd
 import FSEncoding
-import FSPrimitives
 import FSSchema
 
 /// Converts a part of a large value to the row of its chunk, and back. Docs/Internals/Formats-sql.md has the layout.

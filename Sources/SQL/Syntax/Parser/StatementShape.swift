@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 import FSSQLTypes
 
 /// A number or a string in the text of a statement. A sign is not part of it.

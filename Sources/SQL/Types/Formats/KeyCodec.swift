@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 /// Encodes values so that comparing the bytes gives their order, and equal values have equal bytes. Only
 /// `KeyPrinter` reads keys.

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 /// The text forms of values, which are those of PostgreSQL's input and output functions.
 package enum TextFormat {

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSJournal
 import FSNode
 import FSPrimitives

@@ -1,5 +1,5 @@
 import FSAPI
-import FSPrimitives
+import FSEncoding
 import FSTables
 import FSTransport
 

@@ -1,4 +1,4 @@
-import FSPrimitives
+import FSEncoding
 
 /// Writes a protobuf message. Every added field is written, even if it has the default value.
 package struct ProtoWriter {

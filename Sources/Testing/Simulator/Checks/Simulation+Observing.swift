@@ -1,4 +1,5 @@
 import FSCheckers
+import FSEncoding
 import FSJournal
 import FSNode
 import FSPrimitives

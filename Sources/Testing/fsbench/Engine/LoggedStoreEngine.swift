@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// The store with a journal on real files. Each group of rows is one log entry and one durable write. A durable group

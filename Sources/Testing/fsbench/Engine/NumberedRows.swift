@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 
 /// A data set too large to hold in memory, whose keys and values are computed from the row number. The 16-byte keys

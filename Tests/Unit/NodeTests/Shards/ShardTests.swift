@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPlacement
 import FSPrimitives
 import FSStore

@@ -1,6 +1,7 @@
 // An in-memory cluster that tests drive step by step. Disk I/O completes at once unless it is held, links deliver at
 // once unless they are cut, and the clock advances only when a test advances it.
 
+import FSEncoding
 import FSJournal
 import FSPlacement
 import FSPrimitives

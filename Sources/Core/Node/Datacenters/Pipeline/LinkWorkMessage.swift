@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSTables
 

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 /// A map from state keys to values that can be walked in key order, and that knows its newest element.
 ///

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSAdmin
+import FSEncoding
 import FSPrimitives
 import FSSealing
 import FSVolume
