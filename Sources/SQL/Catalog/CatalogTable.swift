@@ -1,4 +1,3 @@
-import FSAPI
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -5,8 +5,7 @@
 // by the `Cost` of the rows that `Estimator` derives from statistics. A subquery that remains correlated finds its rows in a hash
 // table (`CorrelatedFilter`). Last, `PushdownPlanner` compiles the filters and aggregates that shards can compute.
 //
-// The executor asks two more questions while it compiles: how to scan one partition (`LeafScanPlanner`), and which columns an
-// operator has to keep (`ColumnDemand`).
+// The scan of a partition is planned only when the executor reaches it (`LeafScanPlanner`).
 //
 // - Joins/, Subqueries/ and Pushdown/: the steps above.
 // - SystemTables/: finds the rows of system tables by their keys.

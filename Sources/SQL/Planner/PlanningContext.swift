@@ -31,6 +31,8 @@ package protocol PlanningContext: FunctionContext {
   /// Like those of `TypeContext`, but with this catalog and search path instead of the session's.
   func oid(named name: String, as type: SQLType, using names: NameResolver) throws -> OID
   func name(of oid: OID, as type: SQLType, using names: NameResolver) throws -> String?
+  /// Throws 55000 unless the cluster has been finalized at `version` or later.
+  func require(_ version: ClusterVersion, for feature: String) throws
   /// Whether the current role is a superuser. It may have to read the access policy.
   func isSuperuser() throws -> Bool
   /// Returns the executor's evaluator, so that a folded constant has the value that execution would give it.

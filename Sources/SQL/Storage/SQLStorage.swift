@@ -17,7 +17,6 @@
 // - Scans/: reads a range with several helpers, or by a program on the shards.
 // - Copy/: converts the fields of COPY FROM into vectors.
 // - Sorting/: sorts vectors of rows, in memory or through files (Docs/Decisions/0100).
-// - Triggers/: keeps the rows of AFTER triggers until they fire (Docs/Decisions/0127).
 // - Files/: encrypted temporary files of bytes and of rows.
 // - Temporary/: the rows of temporary tables, which never reach the node (Docs/Decisions/0133).
 //

@@ -1,5 +1,3 @@
-import FSAPI
-
 /// A five-character error code. The names are those of PostgreSQL's manual, appendix A.
 package struct SQLState: Hashable, Sendable {
   package let code: String
@@ -127,7 +125,7 @@ package struct SQLState: Hashable, Sendable {
 
 /// An error or a notice, with the fields of PostgreSQL's ErrorResponse message. The message follows PostgreSQL's style: it
 /// starts in lower case and has no final period, while the detail and the hint are sentences.
-@usableFromInline package struct SQLError: Error, Equatable, Sendable {
+@usableFromInline package struct SQLError: Error, Sendable {
   package enum Severity: String, Sendable {
     case debug = "DEBUG"
     case log = "LOG"
@@ -162,8 +160,8 @@ package struct SQLState: Hashable, Sendable {
   package var dataType: String?
   /// The name of the corresponding function in PostgreSQL. It is set only where drivers depend on it.
   package var routine: String?
-  /// The node's error, if this is its translation.
-  package var cause: Problem?
+  /// The error of a lower layer, if this is its translation.
+  package var underlyingError: (any Error)?
 
   package init(
     _ state: SQLState, _ message: String, detail: String? = nil, hint: String? = nil, at location: Int? = nil
@@ -302,34 +300,4 @@ extension SQLError {
   package var isRaised: Bool { routine == Self.raiseRoutine }
 
   package var isDataException: Bool { state.code.hasPrefix("22") }
-}
-
-extension SQLError {
-  /// Translates an error of the node. Only a commit can have an unknown outcome.
-  package init(_ problem: Problem) {
-    let (state, message): (SQLState, String) =
-      switch problem.code {
-      case .outcomeUnknown: (.statementCompletionUnknown, "the outcome of the commit is unknown")
-      case .serializationFailure, .conflict:
-        (.serializationFailure, "could not serialize access due to concurrent update")
-      case .tableNotFound: (.serializationFailure, "a table was dropped or rewritten concurrently")
-      case .deadlock: (.deadlockDetected, "deadlock detected")
-      case .transactionExpired, .transactionNotFound, .transactionFinished:
-        (.serializationFailure, "the transaction was aborted")
-      case .noQuorum, .notReady, .deadlineExceeded, .wrongNode: (.serializationFailure, "a shard is unavailable")
-      case .snapshotTooOld: (.snapshotTooOld, "snapshot too old")
-      case .standby: (.readOnlyTransaction, "cannot write to a standby cluster")
-      case .diskFull: (.diskFull, "the disk is full")
-      case .overloaded: (.insufficientResources, "the node is overloaded")
-      case .tooLarge: (.programLimitExceeded, "a limit was exceeded")
-      case .draining: (.adminShutdown, "terminating connection because the node is shutting down")
-      default: (.internalError, problem.code.title)
-      }
-    self.init(state, message, detail: problem.detail)
-    cause = problem
-    if state == .statementCompletionUnknown {
-      hint = "Check whether the changes are present before running the transaction again."
-    }
-    if state == .adminShutdown { severity = .fatal }
-  }
 }

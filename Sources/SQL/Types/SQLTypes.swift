@@ -11,7 +11,7 @@
 //     binary form ◄─ BinaryFormat ─►┘         └─► Cast ─► a Datum of another type
 //
 // - Values/: `Datum`, `SQLType`, casts, type modifiers such as the length of a `varchar`, and the values of typed columns.
-// - Formats/: the text and binary forms, keys, and the values of the row API.
+// - Formats/: the text and binary forms, and keys.
 // - Numeric/: decimals of arbitrary precision, with PostgreSQL's rules for the scale of a result.
 // - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
 // - JSON/: `JSONDocument` keeps the text of a `json` value, and `JSONB` is the normalized tree of a `jsonb` value.

@@ -1,5 +1,4 @@
 import FSSQLTypes
-import FSTables
 
 extension FuzzTarget {
   /// A line with the name of a type, and then a value, which is parsed both as text and as binary. It needs no session, and so
@@ -85,7 +84,6 @@ private final class FixedContext: TypeContext {
 
   func oid(named name: String, as type: SQLType) throws -> OID { throw SQLError.unsupported("the name of an object") }
   func name(of oid: OID, as type: SQLType) -> String? { nil }
-  func require(_ version: ClusterVersion, for feature: String) {}
   func charge(work: Int) {}
   func noteValue(bytes: Int) {}
   func leaveLane() {}

@@ -2,7 +2,6 @@
 
 import FSSQLFunctions
 import FSSQLTypes
-import FSTables
 import FSVectors
 import Testing
 
@@ -22,7 +21,6 @@ private final class PlainContext: FunctionContext {
 
   func oid(named name: String, as type: SQLType) -> OID { 0 }
   func name(of oid: OID, as type: SQLType) -> String? { nil }
-  func require(_ version: ClusterVersion, for feature: String) {}
   func check(_ value: Datum, against domain: UserType) {}
   func random() -> UInt64 { 0 }
   func checkInterrupt() {}

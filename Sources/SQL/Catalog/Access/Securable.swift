@@ -1,4 +1,3 @@
-import FSAPI
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema

@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
 import FSSchema
+import FSTables
 
 /// What one session has derived from the tables that calls have named. It is valid for one database, catalog and directory.
 final class RowTables {

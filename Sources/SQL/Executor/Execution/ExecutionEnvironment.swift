@@ -20,6 +20,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   // MARK: Tables
 
   var catalog: CatalogSnapshot { get }
+  /// Has the optimizer plan the scan of one partition, when the scan `whole` of its table first reaches it.
+  func planScan(ofLeaf leaf: TableDescriptor, in tree: PartitionTree, for whole: Scan) throws -> Scan
 
   /// Makes a statement that `readsLatest` take a snapshot with its next read, which may throw `StaleCatalog`. A row and the
   /// chunks of its large values are several reads, between which the row could change.

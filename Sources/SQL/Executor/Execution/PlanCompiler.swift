@@ -1,4 +1,3 @@
-import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax

@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
@@ -106,7 +105,7 @@ final class PartitionScanOperator: Operator {
 
   private func leaf(_ table: TableDescriptor) throws -> Leaf {
     try leaves.value(for: table.oid) {
-      let plan = try LeafScanPlanner(tree).scan(of: table, for: scan, context.environment.planning)
+      let plan = try context.environment.planScan(ofLeaf: table, in: tree, for: scan)
       return try Leaf(plan, columns: columns, plans.expressions(for: VectorSet([])))
     }
   }

@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLTypes
-import FSTables
 
 // Type names, conversions and common types.
 
@@ -234,5 +233,4 @@ private final class NamingContext: TypeContext {
   func leaveLane() { context.leaveLane() }
   func oid(named name: String, as type: SQLType) throws -> OID { try names.oid(named: name, as: type) }
   func name(of oid: OID, as type: SQLType) throws -> String? { names.name(of: oid, as: type) }
-  func require(_ version: ClusterVersion, for feature: String) throws { try context.require(version, for: feature) }
 }

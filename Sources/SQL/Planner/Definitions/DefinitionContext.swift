@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLTypes
-import FSTables
 
 /// The fixed settings with which the literals of stored definitions are written and read: UTC, the standard styles, and no search path.
 ///
@@ -30,7 +29,6 @@ final class DefinitionContext: TypeContext {
   func charge(work: Int) { context.charge(work: work) }
   func noteValue(bytes: Int) { context.noteValue(bytes: bytes) }
   func leaveLane() { context.leaveLane() }
-  func require(_ version: ClusterVersion, for feature: String) throws { try context.require(version, for: feature) }
 
   func oid(named name: String, as type: SQLType) throws -> OID {
     let own: [SchemaDescriptor] = ownSchema.flatMap(names.catalog.schema).map { [$0] } ?? []

@@ -232,21 +232,6 @@ package struct SortColumn: Equatable {
   package var collationKey: Function?
 }
 
-package struct SortOrder: Equatable {
-  package var isDescending = false
-  package var nullsFirst = false
-
-  package init(isDescending: Bool = false, nullsFirst: Bool = false) {
-    self.isDescending = isDescending
-    self.nullsFirst = nullsFirst
-  }
-
-  package func compare(_ a: Datum, _ b: Datum) -> Int {
-    guard a.isNull == b.isNull else { return a.isNull == nullsFirst ? -1 : 1 }
-    return isDescending ? b.compare(a) : a.compare(b)
-  }
-}
-
 /// The output columns of a set operation, and the corresponding columns of its inputs.
 package struct SetColumns {
   package var output: [ColumnID]

@@ -1,7 +1,7 @@
-import FSAPI
 import FSSQLCatalog
 import FSSQLTypes
 import FSSchema
+import FSTables
 import Synchronization
 
 /// The stored tables that a plan can read at its snapshot. If they are in one shard, a local snapshot is enough
@@ -77,21 +77,4 @@ package final class ScannedTables: Sendable {
     CriticalSection.run { resolved.withLock { $0 = scope } }
     return scope
   }
-}
-
-/// The IDs of `ScannedTables` according to one directory.
-package final class ReadScope: Sendable {
-  /// There is at least one.
-  package let tables: [TableID]
-  private let indexedTables: [(index: TableID, table: TableID)]
-  fileprivate let directoryGeneration: UInt64
-
-  fileprivate init(tables: [TableID], indexedTables: [(index: TableID, table: TableID)], directoryGeneration: UInt64) {
-    self.tables = tables
-    self.indexedTables = indexedTables
-    self.directoryGeneration = directoryGeneration
-  }
-
-  /// Returns the table of an index, if the plan follows that index's entries to their rows.
-  package func table(indexedBy index: TableID) -> TableID? { indexedTables.first { $0.index == index }?.table }
 }

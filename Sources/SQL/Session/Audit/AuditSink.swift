@@ -28,7 +28,7 @@ extension SQLError {
       .ioError, "could not write an audit record",
       detail: "The node's audit queue is full or cannot be written, and audit_fail_closed is on.",
       hint: "Connect to another node.")
-    error.cause = .auditUnavailable
+    error.underlyingError = Problem.auditUnavailable
     return error
   }
 }

@@ -1,6 +1,7 @@
 import FSAPI
 import FSSQLCatalog
 import FSSQLTypes
+import FSTables
 
 /// Holds what a session has derived from objects of the catalog, for as long as the catalog and the directory stay the same.
 struct CatalogCache<Value> {

@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQLCatalog
+import FSTables
 
 /// Where a database's catalog is stored, according to one directory. A session keeps the last one, because every statement
 /// needs it.

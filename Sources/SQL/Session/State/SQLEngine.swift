@@ -2,6 +2,7 @@ import FSAPI
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 import Synchronization
 
 /// The state that the sessions of one lane share.

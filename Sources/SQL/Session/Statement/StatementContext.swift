@@ -2,6 +2,7 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLFunctions
+import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
@@ -101,9 +102,6 @@ extension StatementContext: FunctionContext {
 
   package func oid(named name: String, as type: SQLType) throws -> OID { try session.oid(named: name, as: type) }
   package func name(of oid: OID, as type: SQLType) throws -> String? { try session.name(of: oid, as: type) }
-  package func require(_ version: ClusterVersion, for feature: String) throws {
-    try node.require(version, for: feature)
-  }
   package func check(_ value: Datum, against domain: UserType) throws {
     try domainChecks.check(value, against: domain, self)
   }
@@ -140,6 +138,9 @@ extension StatementContext: PlanningContext {
   package func name(of oid: OID, as type: SQLType, using names: NameResolver) throws -> String? {
     try node.engine.builtIns.name(of: oid, as: type, using: names, session)
   }
+  package func require(_ version: ClusterVersion, for feature: String) throws {
+    try node.require(version, for: feature)
+  }
   package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
 }
@@ -170,6 +171,10 @@ extension StatementContext: ExecutionEnvironment {
   package var largeValueSettings: LargeValueSettings { node.engine.largeValues }
 
   package var loadSettings: LoadSettings { node.engine.loads }
+
+  package func planScan(ofLeaf leaf: TableDescriptor, in tree: PartitionTree, for whole: Scan) throws -> Scan {
+    try LeafScanPlanner(tree).scan(of: leaf, for: whole, self)
+  }
 
   package func switchToSnapshot() throws {
     readMode = .snapshot

@@ -1,4 +1,3 @@
-import FSSQLPlanner
 import FSSQLTypes
 import FSVectors
 

@@ -1,6 +1,6 @@
 import FSAPI
 import FSPrimitives
-import FSSQLPlanner
+import FSSQLCatalog
 import FSSchema
 import FSTables
 

@@ -1,6 +1,5 @@
 import FSAPI
 import FSPrimitives
-import FSSQLPlanner
 import FSSQLTypes
 
 // Statements that run inside other statements (Docs/Decisions/0124).

@@ -1,7 +1,6 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLPlanner
 import FSSQLTypes
 import FSSchema
 import FSTables

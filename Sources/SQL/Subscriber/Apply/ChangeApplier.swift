@@ -4,6 +4,7 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
 /// Queues changes, and applies those of each table together.
 ///

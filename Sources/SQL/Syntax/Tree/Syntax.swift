@@ -1,5 +1,4 @@
 import FSSQLTypes
-import FSTables
 
 /// The syntax tree: statements as they were written, before any name is resolved. Locations are byte offsets in the text.
 package enum Syntax {

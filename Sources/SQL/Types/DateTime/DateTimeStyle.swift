@@ -1,5 +1,3 @@
-import FSTables
-
 /// The parameters `DateStyle` and `IntervalStyle`, which control the text forms of dates and intervals.
 package struct DateTimeStyle: Equatable, Sendable {
   package var dates = DateStyle()
@@ -91,7 +89,4 @@ package final class StandardStyleContext: TypeContext {
   package func leaveLane() { base.leaveLane() }
   package func oid(named name: String, as type: SQLType) throws -> OID { try base.oid(named: name, as: type) }
   package func name(of oid: OID, as type: SQLType) throws -> String? { try base.name(of: oid, as: type) }
-  package func require(_ version: ClusterVersion, for feature: String) throws {
-    try base.require(version, for: feature)
-  }
 }

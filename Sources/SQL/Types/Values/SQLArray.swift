@@ -1,5 +1,3 @@
-import FSTables
-
 /// An array with up to six dimensions, or none if it is empty (Docs/Decisions/0130).
 ///
 /// Invariant: the number of elements is a multiple of `stride`. The length of the first dimension follows from it, so an array with

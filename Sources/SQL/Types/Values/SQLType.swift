@@ -1,5 +1,3 @@
-import FSTables
-
 /// The identifier of a type, a table or another object in the catalog.
 @usableFromInline package typealias OID = UInt32
 
@@ -360,8 +358,6 @@ package protocol TypeContext: WorkCounter {
   /// Converts between the name and the OID of an object. The type is an alias of `oid`, such as `regclass`.
   func oid(named name: String, as type: SQLType) throws -> OID
   func name(of oid: OID, as type: SQLType) throws -> String?
-  /// Throws 55000 unless the cluster has been finalized at `version` or later.
-  func require(_ version: ClusterVersion, for feature: String) throws
 }
 
 /// Called between the steps of a long computation. Throws if the statement has to stop.

@@ -6,6 +6,7 @@ import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes
+import FSTables
 
 /// A real SQL session on one process of a simulated machine. Its methods are called by a coroutine.
 ///

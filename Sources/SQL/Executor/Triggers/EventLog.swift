@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 

@@ -1,7 +1,6 @@
 import FSEncoding
 import FSPrimitives
 import FSSchema
-import FSTables
 
 /// An immutable view of the user tables that a node knows. It shares the structure of the node's catalog, so the cost of making
 /// one does not depend on the number of tables.

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSSQLTypes
 import FSSchema
 
 // Conversions between SQL's values and those of the tables that were created through the row API.

@@ -4,7 +4,7 @@ import FSSQLTypes
 /// The columns that the consumers of a plan's node need. An operator that copies rows leaves out the others.
 ///
 /// Most plans have no such operator, so the sets are computed only when they are asked for. A nil set stands for all columns.
-package final class ColumnDemand {
+final class ColumnDemand {
   private enum Source {
     case columns([ColumnID]?)
     case consumer(ColumnDemand, of: Plan)
@@ -13,19 +13,19 @@ package final class ColumnDemand {
   private let source: Source
 
   /// Creates the demand of whatever reads the root of a plan.
-  package init(_ columns: [ColumnID]?) { source = .columns(columns) }
+  init(_ columns: [ColumnID]?) { source = .columns(columns) }
 
   /// Creates the demand for a node that is an input of the given consumer.
-  package init(_ plan: Plan, below consumer: ColumnDemand) { source = .consumer(consumer, of: plan) }
+  init(_ plan: Plan, below consumer: ColumnDemand) { source = .consumer(consumer, of: plan) }
 
   /// The columns that the node must return.
-  package var ofOutput: Set<ColumnID>? {
+  var ofOutput: Set<ColumnID>? {
     guard case .consumer(let consumer, _) = source else { return nil }
     return consumer.ofInputs
   }
 
   /// The columns that the node's inputs must return: those that it passes on, and those that it uses itself.
-  package private(set) lazy var ofInputs: Set<ColumnID>? = computeDemandOfInputs()
+  private(set) lazy var ofInputs: Set<ColumnID>? = computeDemandOfInputs()
 
   private func computeDemandOfInputs() -> Set<ColumnID>? {
     switch source {

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 
