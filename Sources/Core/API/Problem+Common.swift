@@ -88,3 +88,11 @@ extension Problem {
         + "Scan the other ranges of the table, then drop it.")
   }
 }
+
+extension Problem {
+  /// Rejects a request because `audit_fail_closed` is on and the node cannot store its record.
+  package static let auditUnavailable = Problem(
+    .notReady,
+    "The node cannot write an audit record, and audit_fail_closed is on. The request was not executed. Use another node.",
+    retry: .elsewhere)
+}

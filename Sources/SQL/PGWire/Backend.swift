@@ -1,6 +1,5 @@
 import FSEncoding
 import FSPrimitives
-import FSSQL
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSSQL
 import FSSQLPlanner
 import FSSQLSession
 import FSSQLTypes

@@ -6,6 +6,8 @@ import FSSQLTypes
 package protocol BuiltInCatalog: Sendable {
   var functions: FunctionTable { get }
   var systemTables: SystemTableSet { get }
+  /// The settings that SHOW ALL lists.
+  var listedSettings: [(name: String, summary: String)] { get }
 
   /// Returns one vector for each of the columns at these positions. Throws 42501 for a restricted table.
   ///

@@ -9,6 +9,7 @@
 // once for each batch, row or key. Only `Vector` is used for each value, so its accessors are `@inlinable` (Docs/Decisions/0079).
 //
 // - Transaction/: the node's transaction, with its reads, locks and writes. Start with StorageTransaction.swift.
+// - Requests/: the node's requests and errors in SQL's terms, such as the privileges that an operation needs.
 // - Layout/: the keys and the encoding of rows and index entries (Docs/Internals/Formats-sql.md).
 // - Vectors/: the values of one column for a batch of rows (Docs/Decisions/0098).
 // - LargeValues/: values that are stored outside their rows (Docs/Decisions/0104).

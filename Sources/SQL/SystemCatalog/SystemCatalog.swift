@@ -9,6 +9,9 @@ package struct SystemCatalog: BuiltInCatalog {
 
   package var functions: FunctionTable { .builtIn }
   package var systemTables: SystemTableSet { SystemTable.descriptors }
+  package var listedSettings: [(name: String, summary: String)] {
+    ParameterListing.names.map { ($0, ParameterListing.summary(of: $0)) }
+  }
 
   package func read(
     _ table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?, _ session: SessionState

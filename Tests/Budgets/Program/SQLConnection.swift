@@ -4,7 +4,10 @@ import FSNode
 import FSPrimitives
 import FSSQL
 import FSSQLCatalog
+import FSSQLDecoding
+import FSSQLDefinitions
 import FSSQLPlanner
+import FSSQLProcedural
 import FSSQLSession
 import FSSQLSystemCatalog
 import FSSQLTypes
@@ -22,7 +25,7 @@ final class SQLConnection {
     let host = TrioHost()
     let client = client
     let engine = SQLEngine(
-      version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 0, nonce: 1,
+      version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(), plpgsql: PLpgSQL(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 0, nonce: 1,
       autoAnalyze: false)
     self.host = host
     tables = TableService(engine: engine, host: host)

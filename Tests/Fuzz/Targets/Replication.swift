@@ -1,6 +1,6 @@
 import FSSQLTypes
 
-@testable import FSSQL
+@testable import FSSQLSession
 @testable import FSSQLDecoding
 @testable import FSSQLSubscriber
 @testable import TestSQL

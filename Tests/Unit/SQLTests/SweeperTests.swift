@@ -1,6 +1,6 @@
 import FSAPI
-import FSSQL
 import FSSQLCatalog
+import FSSQLDefinitions
 import FSSQLSession
 import FSSchema
 import Testing

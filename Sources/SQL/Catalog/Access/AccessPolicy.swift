@@ -9,7 +9,6 @@
 // A decision uses a policy that was current less than `AccessPolicy.lease` ago. A transaction that takes a right away waits
 // for longer than that between its commit and its acknowledgement. A denial is always confirmed with the latest policy.
 
-import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQLSyntax

@@ -1,4 +1,3 @@
-import FSAPI
 import FSSQLTypes
 import FSSchema
 
@@ -70,12 +69,4 @@ package struct QueuedAuditRecord: Codable, Sendable {
 
   /// JSON without a line break.
   package var line: [UInt8] { json }
-}
-
-extension Problem {
-  /// Rejects a request because `audit_fail_closed` is on and the node cannot store its record.
-  package static let auditUnavailable = Problem(
-    .notReady,
-    "The node cannot write an audit record, and audit_fail_closed is on. The request was not executed. Use another node.",
-    retry: .elsewhere)
 }

@@ -1,28 +1,26 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLExecutor
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSTables
 
-/// A row of `pg_replication_slots`.
-package struct SlotStatus {
-  package let name: String
-  package let database: DatabaseDescriptor
-  package let isTemporary: Bool
-  /// Nil unless the slot is in use.
-  package let processID: Int32?
-  /// Nil while the slot is being created.
-  package let positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?
-  package let isLost: Bool
+/// The entry point of the module.
+package struct LogicalDecoding: SlotProvider {
+  package init() {}
+
+  package func slots(for session: SessionState) -> any SlotCommands { ReplicationSlots(session) }
+
+  package func makeSweeper(engine: SQLEngine, host: any SessionHost) -> () throws -> Void {
+    SlotSweeper(engine: engine, host: host).sweep
+  }
 }
 
 /// Creates, lists, opens and drops slots for a session. A rollback undoes none of that.
-package struct ReplicationSlots {
+package struct ReplicationSlots: SlotCommands {
   private let session: SessionState
-
-  package static let plugin = "pgoutput"
 
   package init(_ session: SessionState) { self.session = session }
 
@@ -97,7 +95,7 @@ package struct ReplicationSlots {
         .invalidName, "replication slot name \"\(name.prefix(100))\" is invalid",
         hint: "Use 1 to 63 lower-case letters, digits and underscores.")
     }
-    guard plugin == Self.plugin else {
+    guard plugin == SlotStatus.plugin else {
       throw SQLError.unsupported("the output plugin \"\(plugin.prefix(100))\"", hint: "Use pgoutput.")
     }
     guard session.identity.hasClient || !isTemporary else {
@@ -166,6 +164,30 @@ package struct ReplicationSlots {
       if try !visit(event), case .commit = event { break }
     }
     if confirms { try reader.confirmDurably(reader.position) }
+  }
+
+  /// Returns the LSN, the transaction's ID and the bytes of each message of `pgoutput`, as `read` finds them. No transaction begins
+  /// after `countMax` messages.
+  package func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool) throws -> RowSpool {
+    let output = try PGOutput(options: options, session.access, session.settings, session.statement)
+    let messages = RowSpool(width: 3, session.statement)
+    var xid = Datum.null
+    try read(name, upTo: end, confirms: confirms) { event in
+      if case .begin(let transaction) = event { xid = .integer(transaction.xid) }
+      try output.encode(event) { lsn, message in try messages.append([lsn.datum, xid, .bytes(message)]) }
+      return messages.count < countMax
+    }
+    return messages
+  }
+
+  /// Sends a slot's changes to a replication connection, until the client ends the stream.
+  package func stream(_ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient, activity: SessionActivity) throws {
+      let reader = try open(name, from: start)
+      defer { reader.close() }
+      let plugin = try PGOutput(options: options, session.access, session.settings, session.statement)
+      try ChangeSender(reader, plugin, to: client, activity: activity, session).run()
+      // A subscriber waits for both tags.
+      try client.complete(tag: CommandTag("COPY", count: 0))
   }
 
   /// Confirms an LSN, or the current one if that is lower, and returns it. Throws 55000 if the slot is further already.

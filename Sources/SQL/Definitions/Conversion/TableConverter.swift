@@ -39,7 +39,13 @@ struct TableConverter {
     table.storage = try editor.createStorage(for: table.name)
     try editor.refresh()
     try DefinitionWriter(transaction).copying(old, to: table) { try copyRows(of: old, to: table) }
-    table.conversion = try InheritedRecords(editor.transaction).copy(from: native, to: table, editor)
+    let conversion = try InheritedRecords(editor.transaction).copy(from: native, to: table) {
+      try editor.createStorage(for: table.name)
+    }
+    if let id = conversion.records.flatMap(StorageName.parse)?.id {
+      try editor.write(.claim(id), Array(String(conversion.expiry + InheritedRecords.marginMicroseconds).utf8))
+    }
+    table.conversion = conversion
     table.conversion?.lineage = try editor.node.readRetention().lineage(of: native.id)?.rawValue
     try editor.save(.table(table))
     try editor.refresh()

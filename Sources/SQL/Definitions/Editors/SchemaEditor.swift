@@ -15,7 +15,7 @@ package struct SchemaEditor {
 
   let session: SessionState
   /// Finds a prepared statement, and evaluates the arguments of EXECUTE. Returns nil unless the statement is a query.
-  package var preparedQuery: ((String, [Syntax.Expression]) throws -> (query: Syntax.Query, arguments: Arguments)?)?
+  package var preparedQuery: PreparedQueryLookup?
   /// Applies to `lockRelation`, `lockTable` and all writes of descriptors.
   private var schemaLock = SchemaLock.exclusive
   /// Set during CREATE UNLOGGED TABLE, which stores that hint only after it has added the foreign keys.

@@ -33,7 +33,7 @@ package final class DirectTableService {
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
     access = session.access
-    session.nested.host = NestedDispatcher(dispatcher: nil)
+    session.nested.host = .withoutClient
   }
 
   /// Returns the table of an operation that may be served, and otherwise nil.

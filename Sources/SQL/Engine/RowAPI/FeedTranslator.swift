@@ -1,10 +1,8 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLDecoding
 import FSSQLSession
 import FSSQLStorage
-import FSSQLSystemCatalog
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -198,13 +196,12 @@ final class FeedTranslator {
     }
     guard versions.contains(where: { $0 != nil }) else { return [] }
     return try sources.reading(database) { transaction in
-      let view = call.view
       let described = versions.map { version in
         version.map { stored -> (table: TableDescriptor, scope: TableScope, json: [UInt8]) in
           let table = stored.resolvingTypes(transaction.stored.userType)
           return (
             table, TableScope(database, schema: transaction.catalog.schema(table.schema)?.name ?? ""),
-            TableDefinitions.describe(table, view)
+            TableDefinitions.describe(table, call)
           )
         }
       }

@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLSyntax
 import FSSchema
 import FSTables

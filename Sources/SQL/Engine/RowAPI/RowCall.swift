@@ -3,7 +3,6 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
-import FSSQLSystemCatalog
 import FSSchema
 import FSTables
 
@@ -54,7 +53,6 @@ final class RowCall {
   var statement: StatementContext { session.statement }
   /// It exists within `transaction` and `withCachedCatalog`.
   var currentTransaction: SQLTransaction { session.transaction }
-  var view: SystemView { SystemView(session: session, names: session.cachedNames) }
   var catalog: CatalogSnapshot { session.transaction.catalog }
 
   func passToNode(_ operation: Operation) throws -> Reply { try session.node.passToNode(operation) }

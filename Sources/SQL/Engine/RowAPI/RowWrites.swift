@@ -2,7 +2,6 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLDefinitions
 import FSSQLExecutor
 import FSSQLSession
 import FSSQLStorage

@@ -1,10 +1,9 @@
 import FSAPI
 import FSEncoding
 import FSSQLCatalog
-import FSSQLDefinitions
+import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
-import FSSQLSystemCatalog
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -67,9 +66,9 @@ struct TableDefinitions {
       }
       return Reply(
         outcome: .result,
-        body: Array(#"{"tables":["#.utf8) + tables.map { Self.describe($0, call.view) }.joined(separator: ",".utf8)
+        body: Array(#"{"tables":["#.utf8) + tables.map { Self.describe($0, call) }.joined(separator: ",".utf8)
           + "]}".utf8)
-    case .describeTable(let name): return Reply(outcome: .result, body: Self.describe(try table(name), call.view))
+    case .describeTable(let name): return Reply(outcome: .result, body: Self.describe(try table(name), call))
     case .dropTable(let name):
       // The node can drop a table of the row API by itself, unless there are privileges to check and to remove.
       let isUnrestricted = try session.access.isAdministrator && session.access.currentPolicy().version == nil
@@ -85,13 +84,11 @@ struct TableDefinitions {
       try recording("ALTER TABLE", name) {
         let texts = try statements.alter(JSONValue.parse(body).withBoundedMarks)
         if table.native != nil, !texts.isEmpty {
-          let editor = SchemaEditor(session)
-          try editor.begin("ALTER TABLE")
-          table = try editor.lockTable(editor.qualifiedName(.table(table))) ?? table
+          table = try session.node.engine.definitions.lockForAltering(table, session)
         }
         try execute(texts, on: table.oid)
       }
-      return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, call.view))
+      return Reply(outcome: .result, body: Self.describe(call.catalog.table(table.oid) ?? table, call))
     default: preconditionFailure("the operation concerns definitions")
     }
   }
@@ -117,8 +114,7 @@ struct TableDefinitions {
       {
         throw Problem(.invalidArgument, "Index \(names[0].name) belongs to table \(owner.name).")
       }
-      _ = try SchemaEditor(session).run(definition)
-      try SchemaEditor(session).refresh()
+      try session.node.engine.definitions.runAndRefresh(definition, session)
     }
   }
 
@@ -127,7 +123,7 @@ struct TableDefinitions {
       var statements = DefinitionStatements(schema: call.schemaName, table: "")
       let text = try statements.create(JSONValue.parse(body).withBoundedMarks)
       try recording("CREATE TABLE", statements.table) { try execute([text]) }
-      var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), call.view))
+      var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), call))
       reply.resource = .table(statements.table)
       return reply
     }
@@ -137,7 +133,7 @@ struct TableDefinitions {
     }
     // The lock on the name keeps SQL from taking it in the meantime.
     if CatalogTable(.standard, in: session.node.engine.directory) != nil {
-      _ = try SchemaEditor(session).claim(Syntax.Name(schema: call.schemaName, name: name))
+      try session.node.engine.definitions.claim(Syntax.Name(schema: call.schemaName, name: name), session)
     }
     let reply = try call.passToNode(.createTable(body: body))
     if reply.outcome == .created {
@@ -147,8 +143,8 @@ struct TableDefinitions {
     return reply
   }
 
-  /// Returns the JSON description of a table. Without a view, the texts of defaults are empty and indexes are left out.
-  static func describe(_ table: TableDescriptor, _ view: SystemView?) -> [UInt8] {
+  /// Returns the JSON description of a table. Without a call, the texts of defaults are empty and indexes are left out.
+  static func describe(_ table: TableDescriptor, _ call: RowCall?) -> [UInt8] {
     func object(_ members: KeyValuePairs<String, JSONValue?>) -> JSONValue {
       .object(members.compactMap { name, value in value.map { JSONValue.Member(name: name, value: $0) } })
     }
@@ -157,6 +153,7 @@ struct TableDefinitions {
       native.description.appendJSON(to: &json)
       return json
     }
+    var printer: DefinitionPrinter? { call.map { DefinitionPrinter($0.session.statement, names: $0.session.cachedNames) } }
     let key = table.primaryKey?.columns.map(\.id) ?? []
     let columns = table.columns.map { column in
       let type = key.contains(column.id) && !column.type.rowType.canBeKey ? .text : column.type.rowType
@@ -164,12 +161,12 @@ struct TableDefinitions {
         "name": .string(column.name), "type": .string(type.name), "nullable": column.isNotNull ? nil : .bool(true),
         "sql_type": .string(column.type.displayName(modifier: column.modifier)),
         "sql_default": column.defaultValue.map {
-          .string((try? view?.printer.display($0, in: nil, isPretty: true)) ?? "")
+          .string((try? printer?.display($0, in: nil, isPretty: true)) ?? "")
         },
       ])
     }
     let indexes = table.indexes.compactMap { index in
-      (try? view?.printer.keys(of: index, in: table, isPretty: true)).map { keys in
+      (try? printer?.keys(of: index, in: table, isPretty: true)).map { keys in
         let columns = zip(index.columns, keys).map { JSONValue.string($0.id == 0 ? $1.text : table.column($0.id).name) }
         return object([
           "name": .string(index.name), "columns": .array(columns), "unique": .bool(index.isDeclaredUnique),
@@ -177,7 +174,7 @@ struct TableDefinitions {
         ])
       }
     }
-    let stored = view?.node.engine.directory.table(named: table.storage)?.description
+    let stored = call?.session.node.engine.directory.table(named: table.storage)?.description
     return object([
       "name": .string(table.name), "columns": .array(columns),
       "primary_key": .array(key.map { .string(table.column($0).name) }),

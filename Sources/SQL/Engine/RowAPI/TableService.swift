@@ -24,7 +24,7 @@ package final class TableService {
 
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
-    session.nested.host = NestedDispatcher(dispatcher: nil)
+    session.nested.host = .withoutClient
   }
 
   /// Returns the final reply. Errors are replies too.

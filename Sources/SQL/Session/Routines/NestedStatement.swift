@@ -59,16 +59,6 @@ package final class PositionalArguments: VariableSource {
   }
 }
 
-/// What routines need from the modules above this one.
-package protocol RoutineHost {
-  var plpgsql: any ProceduralLanguage { get }
-  /// Runs a statement that is neither a query nor a modification, as if in a transaction block.
-  func run(utility statement: PreparedStatement, _ session: SessionState) throws -> StatementResult
-  func endTransaction(commits: Bool) throws
-  /// Sends a notice to the client, if there is one.
-  func send(_ notice: SQLError) throws
-}
-
 extension SQLError {
   /// A position in a routine's statement would be taken for one in the client's.
   var withoutPosition: SQLError {

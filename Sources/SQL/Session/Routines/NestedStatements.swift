@@ -21,7 +21,7 @@ import FSSQLTypes
 package final class NestedStatements {
   package unowned(unsafe) let session: SessionState
   /// Nil in those of the node's own sessions that evaluate no expressions of users.
-  package var host: (any RoutineHost)?
+  package var host: NestedDispatcher?
   /// When a routine last did something that a rollback does not undo, after which the client's statement must not be retried.
   private var lastingEffectAt: Instant?
   private(set) var innermost: RoutineFrame?
@@ -40,7 +40,7 @@ package final class NestedStatements {
   package func allowsRetry(ofStatementAt start: Instant) -> Bool { lastingEffectAt.map { $0 < start } ?? true }
   func noteLastingEffect() { lastingEffectAt = session.node.host.now }
 
-  func requireHost() throws -> any RoutineHost {
+  func requireHost() throws -> NestedDispatcher {
     guard let host else { throw SQLError.unsupported("calling a user-defined function in this operation") }
     return host
   }

@@ -160,7 +160,9 @@ package final class RoutineRunner {
   // MARK: - Invocation
 
   private func language(_ language: RoutineDescriptor.Language) throws -> any ProceduralLanguage {
-    language == .sql ? SQLLanguage() : try nested.requireHost().plpgsql
+    if language == .sql { return SQLLanguage() }
+    _ = try nested.requireHost()
+    return session.node.engine.plpgsql
   }
 
   private func entry(for routine: BoundRoutine, trigger: OID? = nil) -> Entry {

@@ -60,6 +60,9 @@ package final class SQLEngine: Sendable {
   /// The value of `server_version`. Drivers decide by its number which syntax they send.
   package let serverVersion: String
   let builtIns: any BuiltInCatalog
+  package let definitions: any DefinitionCommands
+  package let decoding: any SlotProvider
+  let plpgsql: any ProceduralLanguage
   package let memory: MemoryPool
   /// Where statements keep the rows that do not fit in memory, and how much of them. If nil, such statements fail.
   let spillDirectory: String?
@@ -88,7 +91,8 @@ package final class SQLEngine: Sendable {
 
   /// The nonce must be random. Without `autoAnalyze`, only ANALYZE refreshes statistics.
   package init(
-    version: String, builtIns: any BuiltInCatalog, budget: StatementBudget, resultCacheBytes: Int,
+    version: String, builtIns: any BuiltInCatalog, definitions: any DefinitionCommands, decoding: any SlotProvider,
+    plpgsql: any ProceduralLanguage, budget: StatementBudget, resultCacheBytes: Int,
     planCacheBytes: Int = 4 << 20, catalogBudget: CatalogBudget = CatalogBudget(), nonce: UInt32,
     spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
@@ -99,6 +103,9 @@ package final class SQLEngine: Sendable {
     self.loads = loads
     self.subscriptions = subscriptions
     self.builtIns = builtIns
+    self.definitions = definitions
+    self.decoding = decoding
+    self.plpgsql = plpgsql
     staleStatistics = StaleStatistics(isEnabled: autoAnalyze)
     self.audit = audit
     self.monitor = monitor

@@ -1,5 +1,4 @@
 import FSPGClient
-import FSSQL
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession

@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSQL
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage

@@ -1,6 +1,5 @@
 import FSPGClient
 import FSPrimitives
-import FSSQL
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage

@@ -307,6 +307,16 @@ package enum ForeignKeyAction: String, Codable, Sendable {
   case cascade = "c"
   case setNull = "n"
   case setDefault = "d"
+
+  package var sql: String {
+    switch self {
+    case .noAction: "NO ACTION"
+    case .restrict: "RESTRICT"
+    case .cascade: "CASCADE"
+    case .setNull: "SET NULL"
+    case .setDefault: "SET DEFAULT"
+    }
+  }
 }
 
 /// The options of a foreign key. They are stored in the catalog as JSON, so renaming a property changes the format.

@@ -1,5 +1,4 @@
 import FSSQLCatalog
-import FSSQLDecoding
 import FSSQLExecutor
 import FSSQLFunctions
 import FSSQLSession
@@ -11,10 +10,10 @@ enum SlotFunctions {
 
   private static func rows(_ view: SystemView) throws -> [SystemTable.Row] {
     let checksRetention = view.wantedColumns.contains { $0 == "wal_status" || $0 == "restart_lsn" }
-    let slots = try ReplicationSlots(view.session).list(checksRetention: checksRetention)
+    let slots = try view.session.node.engine.decoding.slots(for: view.session).list(checksRetention: checksRetention)
     return slots.map { slot -> SystemTable.Row in
       var row: SystemTable.Row = [
-        "slot_name": .text(slot.name), "plugin": .text(ReplicationSlots.plugin), "slot_type": .text("logical"),
+        "slot_name": .text(slot.name), "plugin": .text(SlotStatus.plugin), "slot_type": .text("logical"),
         "datoid": .integer(slot.database.oid), "database": .text(slot.database.name),
         "temporary": .bool(slot.isTemporary), "xmin": .null, "catalog_xmin": .null, "safe_wal_size": .null,
       ]
@@ -29,17 +28,17 @@ enum SlotFunctions {
 
   static func add(to table: inout FunctionTable) {
     table.add("pg_current_wal_lsn pg_current_wal_insert_lsn pg_current_wal_flush_lsn", [], .lsn, .volatile) {
-      try ReplicationSlots($0.session).currentLSN().datum
+      try $0.slots.currentLSN().datum
     }
     // A standby's progress is not measured in LSNs.
     table.add("pg_last_wal_receive_lsn pg_last_wal_replay_lsn", [], .lsn, .volatile) { _ in .null }
     table.add("pg_drop_replication_slot", [.name], .void, .volatile) { call in
-      try ReplicationSlots(call.session).drop(call[0].string, waits: false)
+      try call.slots.drop(call[0].string, waits: false)
       return .bytes([])
     }
     let creation = nameAndLSN("lsn") { call in
       guard call.optional(3) != .bool(true) else { throw SQLError.unsupported("decoding of prepared transactions") }
-      return try ReplicationSlots(call.session).create(
+      return try call.slots.create(
         call[0].string, plugin: call[1].string, isTemporary: call.optional(2) == .bool(true),
         atTransactionSnapshot: false)
     }
@@ -47,7 +46,7 @@ enum SlotFunctions {
       "pg_create_logical_replication_slot", [.name, .name, .bool, .bool], .record, .volatile, optional: 2,
       body: creation)
     let advance = nameAndLSN("end_lsn") { call in
-      try ReplicationSlots(call.session).advance(call[0].string, to: LogSequenceNumber(call[1]))
+      try call.slots.advance(call[0].string, to: LogSequenceNumber(call[1]))
     }
     table.add("pg_replication_slot_advance", [.name, .lsn], .record, .volatile, body: advance)
     let fields: [Field] = [Field("lsn", .lsn), PostgresTables.field("xid:xid"), Field("data", .bytea)]
@@ -71,8 +70,7 @@ enum SlotFunctions {
 
   /// All messages are collected before the first is returned, so that no cursor keeps the slot locked.
   private static func changes(_ call: Call, confirms: Bool) throws -> Function.RowIterator {
-    let session = call.session
-    try session.access.requireReplication()
+    try call.session.access.requireReplication()
     guard !call[0].isNull else { throw SQLError(.nullValueNotAllowed, "slot name must not be null") }
     let words = Array(call.values.dropFirst(3))
     guard words.count % 2 == 0, !words.contains(where: { $0.isNull }) else {
@@ -81,17 +79,14 @@ enum SlotFunctions {
     let options: [(name: String, value: String?)] = stride(from: 0, to: words.count, by: 2).map {
       (words[$0].string, words[$0 + 1].string)
     }
-    let output = try PGOutput(options: options, session.access, session.settings, session.statement)
     let end: LogSequenceNumber = call[1].isNull ? .zero : LogSequenceNumber(call[1])
     let countMax: Int = call[2].isNull || call[2].int == 0 ? .max : Int(call[2].int)
-    let messages = RowSpool(width: 3, session.statement)
-    var xid = Datum.null
-    try ReplicationSlots(session).read(call[0].string, upTo: end == .zero ? nil : end, confirms: confirms) { event in
-      if case .begin(let transaction) = event { xid = .integer(transaction.xid) }
-      try output.encode(event) { lsn, message in try messages.append([lsn.datum, xid, .bytes(message)]) }
-      return messages.count < countMax
-    }
+    let messages = try call.slots.messages(of: call[0].string, upTo: end == .zero ? nil : end, countMax: countMax, options: options, confirms: confirms)
     var positions = (0..<messages.count).makeIterator()
     return { try positions.next().map(messages.row) }
   }
+}
+
+extension Call {
+  fileprivate var slots: any SlotCommands { session.node.engine.decoding.slots(for: session) }
 }

@@ -3,13 +3,13 @@ import FSSQLSession
 import FSSQLTypes
 
 /// The run-time parameters as `pg_settings` and SHOW ALL list them.
-package struct ParameterListing {
+struct ParameterListing {
   private let session: SessionState
 
   init(_ session: SessionState) { self.session = session }
 
   /// As in PostgreSQL, a few parameters such as `role` are not listed.
-  package static let names = Settings.names.filter {
+  static let names = Settings.names.filter {
     PostgresBuiltins.parameter(named: $0).map { $0.valueType != nil } ?? true
   }
 
@@ -40,7 +40,7 @@ package struct ParameterListing {
   }
 
   /// Returns one sentence about a parameter.
-  package static func summary(of name: String) -> String {
+  static func summary(of name: String) -> String {
     if TuningParameters.contains(name) { return withoutEffect }
     return summaries[name] ?? "Has PostgreSQL's meaning. FileStore supports only this value."
   }

@@ -213,15 +213,3 @@ extension Relation {
     }
   }
 }
-
-extension ForeignKeyAction {
-  package var sql: String {
-    switch self {
-    case .noAction: "NO ACTION"
-    case .restrict: "RESTRICT"
-    case .cascade: "CASCADE"
-    case .setNull: "SET NULL"
-    case .setDefault: "SET DEFAULT"
-    }
-  }
-}

@@ -9,6 +9,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLStorage
 import FSSchema
 import FSTables
 import FSTransport

@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQLCatalog
+import FSSQLStorage
 import FSTables
 
 /// What a request requires of its user. The switches have no default, so a new route or operation does not compile without

@@ -3,6 +3,7 @@ import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSSQLCatalog
+import FSSQLStorage
 import FSTransport
 
 /// Responds to requests over HTTP and gRPC, counts the responses, and logs the errors that an operator must see.

@@ -2,6 +2,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLStorage
 import FSTables
 
 /// The background work of access control and auditing.

@@ -2,6 +2,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSQL
+import FSSQLDefinitions
 import FSSQLSession
 import FSServer
 import FSTransport

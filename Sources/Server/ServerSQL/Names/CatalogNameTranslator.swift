@@ -4,6 +4,7 @@ import FSNode
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSServer

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLStorage
 import FSSchema
 
 /// Rewrites the JSON of the node's listings and reports, in which SQL's tables have their stored names and keys.

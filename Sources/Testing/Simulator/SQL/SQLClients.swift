@@ -2,8 +2,10 @@ import FSAPI
 import FSFiber
 import FSNode
 import FSPrimitives
-import FSSQL
 import FSSQLCatalog
+import FSSQLDecoding
+import FSSQLDefinitions
+import FSSQLProcedural
 import FSSQLSession
 import FSSQLStorage
 import FSSQLSystemCatalog
@@ -232,7 +234,7 @@ final class SQLClients: ScriptedClient {
     let machine = chosen ?? world.machines[anyNode()]
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
-        version: "0", builtIns: SystemCatalog(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
+        version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(), plpgsql: PLpgSQL(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
         nonce: UInt32(truncatingIfNeeded: random.next()),
         largeValues: LargeValueWorkload.settings(seed: world.options.seed), loads: chooseLoadSettings()
       )

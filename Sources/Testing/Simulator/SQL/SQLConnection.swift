@@ -1,7 +1,6 @@
 import FSAPI
 import FSNode
 import FSPrimitives
-import FSSQL
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession

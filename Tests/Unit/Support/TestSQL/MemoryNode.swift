@@ -2,6 +2,9 @@ import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLDecoding
+import FSSQLDefinitions
+import FSSQLProcedural
 import FSSQLSession
 import FSSQLStorage
 import FSSQLSystemCatalog
@@ -36,7 +39,7 @@ final class MemoryNode {
     directory = TableDirectory(
       generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .third : .second)
     engine = SQLEngine(
-      version: "test", builtIns: SystemCatalog(), budget: StatementBudget(bytes: memoryBytes),
+      version: "test", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(), plpgsql: PLpgSQL(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
       spillDirectory: spillDirectory, largeValues: largeValues, loads: loads)
   }

@@ -1,15 +1,14 @@
 import FSSQLPlanner
-import FSSQLProcedural
-import FSSQLSession
 import FSSQLTypes
 
-/// Connects routines to the languages, and to the statements that only this module can run.
-struct NestedDispatcher: RoutineHost {
+/// Connects routines to the client, and to the statements that only a `StatementDispatcher` can run.
+package struct NestedDispatcher {
   /// Nil for a service without a client, such as the row API. The dispatcher holds the session, which holds this.
   unowned(unsafe) var dispatcher: StatementDispatcher?
 
-  var plpgsql: any ProceduralLanguage { PLpgSQL() }
+  package static var withoutClient: NestedDispatcher { NestedDispatcher(dispatcher: nil) }
 
+  /// Runs a statement that is neither a query nor a modification, as if in a transaction block.
   func run(utility statement: PreparedStatement, _ session: SessionState) throws -> StatementResult {
     if let dispatcher { return try dispatcher.runNested(statement) }
     let client = AbsentClient()
@@ -25,6 +24,7 @@ struct NestedDispatcher: RoutineHost {
     if commits { try blocks.commit() } else { blocks.rollBack() }
   }
 
+  /// Sends a notice to the client, if there is one.
   func send(_ notice: SQLError) throws { try dispatcher?.client.notify(notice) }
 }
 

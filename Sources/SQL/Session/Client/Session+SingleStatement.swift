@@ -3,7 +3,7 @@ import FSSQLPlanner
 import FSSQLTypes
 
 extension UntypedParameter {
-  func text(as type: SQLType) throws -> [UInt8]? {
+  package func text(as type: SQLType) throws -> [UInt8]? {
     switch self {
     case .null: return nil
     case .text(let text): return text

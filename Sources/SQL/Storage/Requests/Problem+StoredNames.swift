@@ -1,5 +1,6 @@
 import FSAPI
 import FSEncoding
+import FSSQLCatalog
 
 extension Problem {
   /// Whether `StorageNames.translate` may change the problem.

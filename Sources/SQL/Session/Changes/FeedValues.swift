@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
-import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema

@@ -1,6 +1,5 @@
 import FSEncoding
 import FSPrimitives
-import FSSQLDecoding
 import FSSQLSession
 import FSSQLTypes
 

@@ -1,7 +1,6 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLDefinitions
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
@@ -13,7 +12,7 @@ package final class RestoreService {
   package init(engine: SQLEngine, host: any SessionHost, user: String, timeout: Nanoseconds) {
     session = SessionState(engine: engine, host: host, user: user, processID: 0)
     session.node.startStatementTimer(timeout: timeout)
-    session.nested.host = NestedDispatcher(dispatcher: nil)
+    session.nested.host = .withoutClient
   }
 
   /// Returns the final reply. Errors are replies too, and a name that is taken gives `table-exists`.

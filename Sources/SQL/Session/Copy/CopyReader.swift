@@ -1,6 +1,5 @@
 import FSSQLCatalog
 import FSSQLExecutor
-import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 

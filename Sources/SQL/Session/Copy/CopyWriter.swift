@@ -2,7 +2,6 @@ import FSEncoding
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLPlanner
-import FSSQLSession
 import FSSQLTypes
 
 /// Sends the rows of COPY TO, each in a message of its own.

@@ -1,7 +1,6 @@
 import FSAPI
 import FSEncoding
 import FSSQLCatalog
-import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
@@ -19,12 +18,13 @@ package struct InheritedRecords {
 
   /// A record outlives its expiry by a minute, and their table by an hour, so that differences between clocks do not matter.
   private static let clockMarginMicroseconds: Int64 = 60_000_000
-  private static let marginMicroseconds: Int64 = 3_600_000_000
+  package static let marginMicroseconds: Int64 = 3_600_000_000
 
   package init(_ transaction: SQLTransaction) { self.transaction = transaction }
 
-  /// Copies the records of a native table that the transaction has locked.
-  func copy(from native: Table, to table: TableDescriptor, _ editor: SchemaEditor) throws -> ConversionDescriptor {
+  /// Copies the records of a native table that the transaction has locked. If there are any, `createStorage` is called once,
+  /// and returns the name of a new stored table.
+  package func copy(from native: Table, to table: TableDescriptor, createStorage: () throws -> String) throws -> ConversionDescriptor {
     let layout = try transaction.layout(of: table)
     var conversion = ConversionDescriptor()
     var next = RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(native.id)))
@@ -35,7 +35,7 @@ package struct InheritedRecords {
       }
       next = page.next
       guard let lifetime = page.records.map(\.ttlMilliseconds).max() else { continue }
-      let name = try conversion.records ?? editor.createStorage(for: table.name)
+      let name = try conversion.records ?? createStorage()
       conversion.records = name
       conversion.expiry = max(
         conversion.expiry, transaction.node.host.wallTime + 1_000 * Int64(lifetime) + Self.marginMicroseconds)
@@ -48,9 +48,6 @@ package struct InheritedRecords {
             (key(record.name, row: $0, in: target), record)
           }
         })
-    }
-    if let id = conversion.records.flatMap(StorageName.parse)?.id {
-      try editor.write(.claim(id), Array(String(conversion.expiry + Self.marginMicroseconds).utf8))
     }
     return conversion
   }

@@ -1,13 +1,11 @@
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLDecoding
-import FSSQLDefinitions
 import FSSQLSession
 
 /// A node's background work for SQL: it removes unused storage, abandoned slots and expired audit records, and refreshes stale statistics.
 package final class Maintenance {
   private let sweeper: StorageSweeper
-  private let slots: SlotSweeper
+  private let sweepSlots: () throws -> Void
   private let session: SessionState
   /// When each table may be analyzed again. Iterated only where the order does not matter.
   private var restingUntil: [StaleStatistics.Table: Instant] = [:]
@@ -17,9 +15,9 @@ package final class Maintenance {
 
   package init(engine: SQLEngine, host: any SessionHost) {
     sweeper = StorageSweeper(engine: engine, host: host)
-    slots = SlotSweeper(engine: engine, host: host)
+    sweepSlots = engine.decoding.makeSweeper(engine: engine, host: host)
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
-    session.nested.host = NestedDispatcher(dispatcher: nil)
+    session.nested.host = .withoutClient
   }
 
   /// Returns true if there is more to do later.
@@ -34,7 +32,7 @@ package final class Maintenance {
     }
     let isChained = (try? AuditLog(session).append()) != nil || session.node.isStandby
     let hasExpiredRecords = (try? AuditLog(session).prune()) ?? true
-    let areSlotsSwept = (try? slots.sweep()) != nil
+    let areSlotsSwept = (try? sweepSlots()) != nil
     return sweeper.sweep() || !areSlotsSwept || !isChained || hasExpiredRecords
       || !session.node.engine.staleStatistics.tables.isEmpty
   }

@@ -1,7 +1,6 @@
 import FSEncoding
 import FSSQLExecutor
 import FSSQLPlanner
-import FSSQLSession
 import FSSQLTypes
 
 /// Receives the results of statements, and provides the data of COPY. Methods may block, and throw if the client is gone.

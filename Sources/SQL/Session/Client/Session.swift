@@ -5,7 +5,6 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLFunctions
 import FSSQLPlanner
-import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes

@@ -2,7 +2,6 @@ import FSPrimitives
 import FSSQLExecutor
 import FSSQLOptimizer
 import FSSQLPlanner
-import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes

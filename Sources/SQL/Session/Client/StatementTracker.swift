@@ -1,5 +1,4 @@
 import FSPrimitives
-import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import Synchronization

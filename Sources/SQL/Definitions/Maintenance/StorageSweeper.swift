@@ -1,7 +1,6 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLDefinitions
 import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes

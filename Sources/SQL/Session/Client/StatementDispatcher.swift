@@ -1,13 +1,10 @@
 import FSAPI
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLDefinitions
 import FSSQLExecutor
 import FSSQLPlanner
-import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
-import FSSQLSystemCatalog
 import FSSQLTypes
 import FSTables
 
@@ -18,6 +15,7 @@ final class StatementDispatcher {
   unowned let client: any SessionClient
   private let activity: SessionActivity
   var statements = NamedObjects<PreparedStatement>()
+  private var definitions: any DefinitionCommands { session.node.engine.definitions }
 
   init(_ session: SessionState, blocks: TransactionBlocks, client: any SessionClient, activity: SessionActivity) {
     self.activity = activity
@@ -93,7 +91,7 @@ final class StatementDispatcher {
     }
   }
 
-  /// See `RoutineHost.run`.
+  /// See `NestedDispatcher.run`.
   func runNested(_ statement: PreparedStatement) throws -> StatementResult {
     let outer = exchange(&blocks.isInMultipleStatements, with: true)
     defer { blocks.isInMultipleStatements = outer }
@@ -140,13 +138,12 @@ final class StatementDispatcher {
     case .definition(let definition) where definition.isConcurrent:
       if case .reindexAll = definition { try blocks.requireNoBlock("REINDEX of a schema or a database") }
       try blocks.requireNoBlock(definition.tag + " CONCURRENTLY")
-      if try TemporaryEditor(SchemaEditor(session)).ignoresConcurrency(of: definition) {
+      if try definitions.ignoresConcurrency(of: definition, session) {
         return StatementResult(try define(definition, of: statement))
       }
       try blocks.commit()
       session.statement.routineAccess = .nothing
-      try ConcurrentIndexBuild(session, database: session.identity.database).run(
-        definition, text: statement.auditedText(hidesConstants: false))
+      try definitions.runConcurrently(definition, text: statement.auditedText(hidesConstants: false), session)
       return StatementResult(tag: definition.tag)
     case .definition(let definition):
       if case .alterPartition(_, _, .detach(isConcurrent: true), _) = definition {
@@ -168,7 +165,7 @@ final class StatementDispatcher {
       try withCatalog {
         try AuditLog(session).recording(
           .privilegeChange, change.tag, statement: statement.auditedText(hidesConstants: false)
-        ) { try change.run(session) }
+        ) { try definitions.run(change, session) }
       }
       return StatementResult(tag: change.tag)
     case .set(let name, let values, let isLocal, let tag):
@@ -205,8 +202,7 @@ final class StatementDispatcher {
       try session.node.perform(.refreshDirectory)
       try withCatalog {
         try analyzes
-          ? TableAnalyzer(SchemaEditor(session)).analyze(tables)
-          : tables.forEach { _ = try session.names().relation($0.table) }
+          ? definitions.analyze(tables, session) : tables.forEach { _ = try session.names().relation($0.table) }
       }
       return StatementResult(tag: tag)
     case .cursor(let command): return try run(command, of: statement, parameters)
@@ -216,7 +212,7 @@ final class StatementDispatcher {
       return StatementResult(tag: "SET CONSTRAINTS")
     case .lock(let tables, let mode, let waits):
       try blocks.requireTransaction("LOCK TABLE")
-      try withCatalog { try TableLocker(SchemaEditor(session), mode: mode).lock(tables, waits: waits) }
+      try withCatalog { try definitions.lock(tables, mode: mode, waits: waits, session) }
       return StatementResult(tag: "LOCK TABLE")
     case .subscription(let command):
       guard let subscriptions = session.node.engine.subscriptions else { throw SQLError.unsupported("a subscription") }
@@ -232,8 +228,7 @@ final class StatementDispatcher {
   }
 
   private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> CommandTag {
-    var editor = SchemaEditor(session)
-    editor.preparedQuery = { [self] name, arguments in
+    let preparedQuery: PreparedQueryLookup = { [self] name, arguments in
       let prepared = try self.statement(named: name)
       guard prepared.kind == .query, case .query(let query) = try prepared.parsed(session) else { return nil }
       return (query, (prepared.parameterTypes ?? [], try values(of: arguments, for: prepared, named: name)))
@@ -242,7 +237,7 @@ final class StatementDispatcher {
       try withCatalog {
         try AuditLog(session).recording(
           .schemaChange, definition.tag, statement: statement.auditedText(hidesConstants: false)
-        ) { try editor.run(definition) }
+        ) { try definitions.run(definition, preparedQuery: preparedQuery, session) }
       }
     }
   }
@@ -443,7 +438,7 @@ final class StatementDispatcher {
     guard name != "all" else {
       return StatementResult(
         tag: "SHOW", columns: ["name", "setting", "description"],
-        rows: try ParameterListing.names.map { [$0, try session.show($0).value, ParameterListing.summary(of: $0)] })
+        rows: try session.node.engine.builtIns.listedSettings.map { [$0.name, try session.show($0.name).value, $0.summary] })
     }
     let (canonical, value) = try session.show(name)
     return StatementResult(tag: "SHOW", columns: [canonical], rows: [[value]])
@@ -462,7 +457,7 @@ final class StatementDispatcher {
       try session.notifications.run(.unlisten(channel: nil), in: session.transaction)
     }
     if target == "ALL" || target == "TEMP", session.temporary.schema != nil {
-      try withCatalog { try TemporaryEditor(SchemaEditor(session)).discard() }
+      try withCatalog { try definitions.discardTemporaryObjects(session) }
     }
     if target == "ALL" || target == "SEQUENCES" { session.sequences = Sequences() }
     return StatementResult(tag: "DISCARD " + target)

@@ -1,8 +1,6 @@
 import FSPrimitives
 import FSSQLCatalog
-import FSSQLDecoding
 import FSSQLPlanner
-import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 
@@ -65,7 +63,7 @@ package final class ReplicationService {
 
   /// Returns the command tag.
   private func run(_ command: ReplicationCommand) throws -> String {
-    let slots = ReplicationSlots(session)
+    let slots = session.node.engine.decoding.slots(for: session)
     switch command {
     case .identifySystem:
       let position = try slots.currentLSN()
@@ -91,12 +89,7 @@ package final class ReplicationService {
       return "DROP_REPLICATION_SLOT"
     case .start(let name, let position, let options):
       try blocks.requireNoBlock("START_REPLICATION")
-      let reader = try slots.open(name, from: position)
-      defer { reader.close() }
-      let plugin = try PGOutput(options: options, session.access, session.settings, session.statement)
-      try ChangeSender(reader, plugin, to: client, activity: tracker.activity, session).run()
-      // A subscriber waits for both tags.
-      try client.complete(tag: CommandTag("COPY", count: 0))
+      try slots.stream(name, from: position, options: options, to: client, activity: tracker.activity)
       return "START_REPLICATION"
     }
   }

@@ -1,4 +1,3 @@
-import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 

@@ -1,0 +1,32 @@
+import FSSQLCatalog
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Finds the query of CREATE TABLE AS EXECUTE by its name, and evaluates its arguments. Returns nil for another kind of statement.
+package typealias PreparedQueryLookup = (String, [Syntax.Expression]) throws -> (query: Syntax.Query, arguments: (types: [SQLType], values: [Datum]))?
+
+/// Changes the catalog and the access policy. SQLDefinitions implements it.
+package protocol DefinitionCommands: Sendable {
+  // MARK: Statements
+
+  /// Runs CREATE, ALTER, DROP or a similar statement in the current transaction.
+  func run(_ definition: Syntax.Definition, preparedQuery: PreparedQueryLookup?, _ session: SessionState) throws -> CommandTag
+  /// Whether CONCURRENTLY has no effect, because the statement concerns a temporary table.
+  func ignoresConcurrency(of definition: Syntax.Definition, _ session: SessionState) throws -> Bool
+  /// Runs a statement with CONCURRENTLY, in transactions of its own. `text` is for the audit log.
+  func runConcurrently(_ definition: Syntax.Definition, text: String, _ session: SessionState) throws
+  /// Changes roles or privileges.
+  func run(_ change: Syntax.AccessChange, _ session: SessionState) throws
+  func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws
+  func lock(_ tables: [Syntax.Name], mode: TableLockMode, waits: Bool, _ session: SessionState) throws
+  func discardTemporaryObjects(_ session: SessionState) throws
+
+  // MARK: The HTTP API
+
+  /// Runs one of several statements of a call, and makes its changes visible to the next one.
+  func runAndRefresh(_ definition: Syntax.Definition, _ session: SessionState) throws
+  /// Locks a table as ALTER TABLE does, which converts a table of the row API. Returns its current descriptor.
+  func lockForAltering(_ table: TableDescriptor, _ session: SessionState) throws -> TableDescriptor
+  /// Locks the name of a new relation. Throws 42P07 if it is taken.
+  func claim(_ name: Syntax.Name, _ session: SessionState) throws
+}

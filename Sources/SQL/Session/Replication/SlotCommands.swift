@@ -1,0 +1,47 @@
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLTypes
+
+/// Gives access to replication slots. SQLDecoding implements it.
+package protocol SlotProvider: Sendable {
+  func slots(for session: SessionState) -> any SlotCommands
+  /// Returns a function that removes abandoned slots. After an error, it should be called again.
+  func makeSweeper(engine: SQLEngine, host: any SessionHost) -> () throws -> Void
+}
+
+/// What one session can do with replication slots. `ReplicationSlots` in SQLDecoding documents the methods.
+package protocol SlotCommands {
+  typealias PluginOptions = [(name: String, value: String?)]
+
+  func currentLSN() throws -> LogSequenceNumber
+  func list(checksRetention: Bool) throws -> [SlotStatus]
+  func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws -> LogSequenceNumber
+  func drop(_ name: String, waits: Bool) throws
+  func advance(_ name: String, to target: LogSequenceNumber) throws -> LogSequenceNumber
+  func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool) throws -> RowSpool
+  func stream(_ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient, activity: SessionActivity) throws
+}
+
+/// A row of `pg_replication_slots`.
+package struct SlotStatus {
+  package let name: String
+  package let database: DatabaseDescriptor
+  package let isTemporary: Bool
+  /// Nil unless the slot is in use.
+  package let processID: Int32?
+  /// Nil while the slot is being created.
+  package let positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?
+  package let isLost: Bool
+
+  /// The only output plugin.
+  package static let plugin = "pgoutput"
+
+  package init(name: String, database: DatabaseDescriptor, isTemporary: Bool, processID: Int32?, positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?, isLost: Bool) {
+    self.name = name
+    self.database = database
+    self.isTemporary = isTemporary
+    self.processID = processID
+    self.positions = positions
+    self.isLost = isLost
+  }
+}
