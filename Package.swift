@@ -78,9 +78,9 @@ func target(
 /// in release builds, and stay on in debug builds, tests and sanitizer runs (Docs/Decisions/0006).
 let hot: [SwiftSetting] = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 
-/// Returns a module of SQL. It may import the node's interface, and the given modules with everything below them.
+/// Returns a module of SQL. It may import the given modules, and everything below them.
 func sql(_ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = []) -> Target {
-  target(name, ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSVectors"] + dependencies, hot + more)
+  target(name, dependencies, hot + more)
 }
 
 /// Settings for targets off the request path, which are optimized for size (Docs/Decisions/0086).
@@ -127,6 +127,11 @@ let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collect
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 
+/// The modules that a program needs in order to create an `SQLEngine` and its services.
+let sqlEngine: [Target.Dependency] = [
+  "FSSQL", "FSSQLDefinitions", "FSSQLDecoding", "FSSQLProcedural", "FSSQLSystemCatalog",
+]
+
 let package = Package(
   name: "FileStore",
   products: [.library(name: "FileStoreClient", targets: ["FileStoreClient"])],
@@ -162,16 +167,16 @@ let package = Package(
     .systemLibrary(name: "FSCStemmer", path: folder("FSCStemmer")),
     .systemLibrary(name: "FSCPgQuery", path: folder("FSCPgQuery")),
     target("FSPrimitives", ["FSCLinux"]),
-    target("FSEncoding", ["FSPrimitives"]),
+    target("FSEncoding", []),
     target("FSYAML", ["FSCYaml"]),
     target("FSPGClient", ["FSCLibpq"]),
     target("FSSchema", ["FSPrimitives", "FSEncoding"]),
 
     // Pure components
-    target("FSRaft", ["FSPrimitives", deque], hot),
-    target("FSJournal", ["FSPrimitives", "FSRaft", deque], hot),
+    target("FSRaft", ["FSPrimitives", "FSEncoding", deque], hot),
+    target("FSJournal", ["FSPrimitives", "FSEncoding", "FSRaft", deque], hot),
     target("FSStore", ["FSPrimitives", "FSEncoding"], hot),
-    target("FSVectors", ["FSPrimitives"], hot),
+    target("FSVectors", [], hot),
     target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore", "FSVectors"], hot),
     target("FSAPI", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSTables"], hot),
     target("FSPlacement", ["FSPrimitives", "FSRaft"]),
@@ -187,28 +192,28 @@ let package = Package(
       ], hot),
 
     // SQL, which is a client of the node. Sources/SQL/Engine/SQL.swift has a map.
-    sql("FSSQLTypes", ["FSCPgQuery", "FSCFiber", "FSCICU"]),
+    sql("FSSQLTypes", ["FSEncoding", "FSVectors", "FSCFiber", "FSCICU"]),
     sql("FSSQLSyntax", ["FSSQLTypes", "FSCPgQuery"]),
     sql("FSSQLFunctions", ["FSSQLTypes", "FSCPCRE2", "FSCOpenSSL", "FSCStemmer", "FSCCrypt"]),
     target("FSSQLBuiltins", [], cold),
-    sql("FSSQLCatalog", ["FSSQLBuiltins", "FSSQLTypes", "FSSQLSyntax", "FSCOpenSSL"]),
+    sql("FSSQLCatalog", ["FSSQLBuiltins", "FSSQLSyntax", "FSTables", "FSCOpenSSL"]),
     sql("FSSQLPlanner", ["FSSQLFunctions", "FSSQLCatalog"]),
     sql("FSSQLOptimizer", ["FSSQLPlanner"]),
-    sql("FSSQLStorage", ["FSSQLPlanner", "FSCOpenSSL", "FSCZstd"]),
-    sql("FSSQLExecutor", ["FSSQLStorage", "FSSQLOptimizer"]),
-    sql("FSSQLSession", ["FSSQLExecutor", "FSCPgQuery"]),
+    sql("FSSQLStorage", ["FSSQLFunctions", "FSSQLCatalog", "FSAPI", "FSCOpenSSL", "FSCZstd"]),
+    sql("FSSQLExecutor", ["FSSQLStorage", "FSSQLPlanner"]),
+    sql("FSSQLSession", ["FSSQLExecutor", "FSSQLOptimizer", "FSCPgQuery"]),
     sql("FSSQLDefinitions", ["FSSQLSession"], cold),
     sql("FSSQLDecoding", ["FSSQLSession"]),
-    sql("FSSQLSystemCatalog", ["FSSQLDecoding"], cold),
+    sql("FSSQLSystemCatalog", ["FSSQLSession"], cold),
     sql("FSSQLProcedural", ["FSSQLSession"]),
-    sql("FSSQL", ["FSSQLDefinitions", "FSSQLProcedural", "FSSQLSystemCatalog"]),
-    sql("FSSQLSubscriber", ["FSSQL", "FSPGClient"]),
-    target("FSPGWire", ["FSSQL", "FSEncoding", "FSPrimitives"], hot),
+    sql("FSSQL", ["FSSQLSession"]),
+    sql("FSSQLSubscriber", ["FSSQLSession", "FSPGClient"]),
+    sql("FSPGWire", ["FSSQLSession"]),
 
     // I/O and cryptography
     target("FSRing", ["FSPrimitives", "FSCLinux", "FSCURing", "FSCNuma"]),
     target("FSFiber", ["FSPrimitives", "FSRing", "FSCFiber"], hot),
-    target("FSVolume", ["FSPrimitives", "FSRing", "FSCLinux"]),
+    target("FSVolume", ["FSPrimitives", "FSEncoding", "FSRing", "FSCLinux"]),
     target("FSTransport", ["FSPrimitives", "FSEncoding", "FSCLinux", "FSCOpenSSL", "FSCOpenSSLSetup", "FSCNghttp2"]),
     target("FSSealing", ["FSPrimitives", "FSEncoding", "FSCOpenSSL"]),
 
@@ -219,17 +224,17 @@ let package = Package(
       "FSServer",
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
-        "FSRing", "FSTransport", "FSSealing", "FileStoreClient", "FSSQLCatalog", "FSCZlib", "FSCZstd", "FSCConsole",
+        "FSRing", "FSTransport", "FSSealing", "FileStoreClient", "FSSQLStorage", "FSCZlib", "FSCZstd", "FSCConsole",
         "FSCCurl", "FSCProfiler", "FSVolume", "FSYAML", "FSFindings", deque, heap, logging,
       ], hot),
-    target("FSServerSQL", ["FSServer", "FSSQL", "FSPGWire", "FSSQLSubscriber", "FSFiber", deque, logging], hot),
+    target("FSServerSQL", ["FSServer", "FSPGWire", "FSSQLSubscriber", "FSFiber", deque, logging] + sqlEngine, hot),
     target("FileStoreClient", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRing", "FSTransport"]),
     target(
       "FSSimulator",
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
-        "FSCheckers", "FSSQL", "FSRing", "FSFiber",
-      ],
+        "FSCheckers", "FSRing", "FSFiber",
+      ] + sqlEngine,
       hot),
 
     // The libraries of fscluster
@@ -288,7 +293,7 @@ let package = Package(
     // Tests
     target("TestScale", [], path: "Tests/Unit/Support/TestScale"),
     target(
-      "TestSQL", ["FSSQL", "FSPGWire", "FSAPI", "FSEncoding", "FSSchema", "FSTables", "FSPrimitives"],
+      "TestSQL", ["FSPGWire", "FSAPI", "FSEncoding", "FSSchema", "FSTables", "FSPrimitives"] + sqlEngine,
       path: "Tests/Unit/Support/TestSQL"),
     target(
       "TestNodes",
@@ -297,7 +302,7 @@ let package = Package(
         "FSEncoding", "FSPrimitives", "FSServerSQL", logging,
       ],
       path: "Tests/Unit/Support/TestNodes"),
-    tests("PrimitivesTests", ["FSPrimitives"]),
+    tests("PrimitivesTests", ["FSPrimitives", "FSEncoding"]),
     tests("YAMLTests", ["FSYAML"]),
     tests("RaftTests", ["FSRaft", "FSPrimitives", "TestScale"], exclude: ["Scripts"]),
     tests("JournalTests", ["FSJournal", "FSRaft", "FSPrimitives", "TestScale"]),

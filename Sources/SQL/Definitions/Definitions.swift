@@ -6,48 +6,50 @@ import FSSQLSyntax
 package struct Definitions: DefinitionCommands {
   package init() {}
 
-  package func run(_ definition: Syntax.Definition, preparedQuery: PreparedQueryLookup?, _ session: SessionState) throws -> CommandTag {
-var editor = SchemaEditor(session)
-editor.preparedQuery = preparedQuery
-return try editor.run(definition)
+  package func run(_ definition: Syntax.Definition, preparedQuery: PreparedQueryLookup?, _ session: SessionState) throws
+    -> CommandTag
+  {
+    var editor = SchemaEditor(session)
+    editor.preparedQuery = preparedQuery
+    return try editor.run(definition)
   }
 
   package func ignoresConcurrency(of definition: Syntax.Definition, _ session: SessionState) throws -> Bool {
-try TemporaryEditor(SchemaEditor(session)).ignoresConcurrency(of: definition)
+    try TemporaryEditor(SchemaEditor(session)).ignoresConcurrency(of: definition)
   }
 
   package func runConcurrently(_ definition: Syntax.Definition, text: String, _ session: SessionState) throws {
-try ConcurrentIndexBuild(session, database: session.identity.database).run(definition, text: text)
+    try ConcurrentIndexBuild(session, database: session.identity.database).run(definition, text: text)
   }
 
   package func run(_ change: Syntax.AccessChange, _ session: SessionState) throws {
-try change.run(session)
+    try change.run(session)
   }
 
   package func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws {
-try TableAnalyzer(SchemaEditor(session)).analyze(targets)
+    try TableAnalyzer(SchemaEditor(session)).analyze(targets)
   }
 
   package func lock(_ tables: [Syntax.Name], mode: TableLockMode, waits: Bool, _ session: SessionState) throws {
-try TableLocker(SchemaEditor(session), mode: mode).lock(tables, waits: waits)
+    try TableLocker(SchemaEditor(session), mode: mode).lock(tables, waits: waits)
   }
 
   package func discardTemporaryObjects(_ session: SessionState) throws {
-try TemporaryEditor(SchemaEditor(session)).discard()
+    try TemporaryEditor(SchemaEditor(session)).discard()
   }
 
   package func runAndRefresh(_ definition: Syntax.Definition, _ session: SessionState) throws {
-_ = try SchemaEditor(session).run(definition)
-try SchemaEditor(session).refresh()
+    _ = try SchemaEditor(session).run(definition)
+    try SchemaEditor(session).refresh()
   }
 
   package func lockForAltering(_ table: TableDescriptor, _ session: SessionState) throws -> TableDescriptor {
-let editor = SchemaEditor(session)
-try editor.begin("ALTER TABLE")
-return try editor.lockTable(editor.qualifiedName(.table(table))) ?? table
+    let editor = SchemaEditor(session)
+    try editor.begin("ALTER TABLE")
+    return try editor.lockTable(editor.qualifiedName(.table(table))) ?? table
   }
 
   package func claim(_ name: Syntax.Name, _ session: SessionState) throws {
-_ = try SchemaEditor(session).claim(name)
+    _ = try SchemaEditor(session).claim(name)
   }
 }

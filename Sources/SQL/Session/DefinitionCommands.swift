@@ -3,14 +3,17 @@ import FSSQLSyntax
 import FSSQLTypes
 
 /// Finds the query of CREATE TABLE AS EXECUTE by its name, and evaluates its arguments. Returns nil for another kind of statement.
-package typealias PreparedQueryLookup = (String, [Syntax.Expression]) throws -> (query: Syntax.Query, arguments: (types: [SQLType], values: [Datum]))?
+package typealias PreparedQueryLookup = (String, [Syntax.Expression]) throws -> (
+  query: Syntax.Query, arguments: (types: [SQLType], values: [Datum])
+)?
 
 /// Changes the catalog and the access policy. SQLDefinitions implements it.
 package protocol DefinitionCommands: Sendable {
   // MARK: Statements
 
   /// Runs CREATE, ALTER, DROP or a similar statement in the current transaction.
-  func run(_ definition: Syntax.Definition, preparedQuery: PreparedQueryLookup?, _ session: SessionState) throws -> CommandTag
+  func run(_ definition: Syntax.Definition, preparedQuery: PreparedQueryLookup?, _ session: SessionState) throws
+    -> CommandTag
   /// Whether CONCURRENTLY has no effect, because the statement concerns a temporary table.
   func ignoresConcurrency(of definition: Syntax.Definition, _ session: SessionState) throws -> Bool
   /// Runs a statement with CONCURRENTLY, in transactions of its own. `text` is for the audit log.

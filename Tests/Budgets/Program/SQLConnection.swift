@@ -25,7 +25,8 @@ final class SQLConnection {
     let host = TrioHost()
     let client = client
     let engine = SQLEngine(
-      version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(), plpgsql: PLpgSQL(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 0, nonce: 1,
+      version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
+      plpgsql: PLpgSQL(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 0, nonce: 1,
       autoAnalyze: false)
     self.host = host
     tables = TableService(engine: engine, host: host)

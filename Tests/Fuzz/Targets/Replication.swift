@@ -1,7 +1,7 @@
 import FSSQLTypes
 
-@testable import FSSQLSession
 @testable import FSSQLDecoding
+@testable import FSSQLSession
 @testable import FSSQLSubscriber
 @testable import TestSQL
 

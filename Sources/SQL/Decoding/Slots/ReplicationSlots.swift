@@ -168,7 +168,9 @@ package struct ReplicationSlots: SlotCommands {
 
   /// Returns the LSN, the transaction's ID and the bytes of each message of `pgoutput`, as `read` finds them. No transaction begins
   /// after `countMax` messages.
-  package func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool) throws -> RowSpool {
+  package func messages(
+    of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool
+  ) throws -> RowSpool {
     let output = try PGOutput(options: options, session.access, session.settings, session.statement)
     let messages = RowSpool(width: 3, session.statement)
     var xid = Datum.null
@@ -181,13 +183,16 @@ package struct ReplicationSlots: SlotCommands {
   }
 
   /// Sends a slot's changes to a replication connection, until the client ends the stream.
-  package func stream(_ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient, activity: SessionActivity) throws {
-      let reader = try open(name, from: start)
-      defer { reader.close() }
-      let plugin = try PGOutput(options: options, session.access, session.settings, session.statement)
-      try ChangeSender(reader, plugin, to: client, activity: activity, session).run()
-      // A subscriber waits for both tags.
-      try client.complete(tag: CommandTag("COPY", count: 0))
+  package func stream(
+    _ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient,
+    activity: SessionActivity
+  ) throws {
+    let reader = try open(name, from: start)
+    defer { reader.close() }
+    let plugin = try PGOutput(options: options, session.access, session.settings, session.statement)
+    try ChangeSender(reader, plugin, to: client, activity: activity, session).run()
+    // A subscriber waits for both tags.
+    try client.complete(tag: CommandTag("COPY", count: 0))
   }
 
   /// Confirms an LSN, or the current one if that is lower, and returns it. Throws 55000 if the slot is further already.

@@ -153,7 +153,9 @@ struct TableDefinitions {
       native.description.appendJSON(to: &json)
       return json
     }
-    var printer: DefinitionPrinter? { call.map { DefinitionPrinter($0.session.statement, names: $0.session.cachedNames) } }
+    var printer: DefinitionPrinter? {
+      call.map { DefinitionPrinter($0.session.statement, names: $0.session.cachedNames) }
+    }
     let key = table.primaryKey?.columns.map(\.id) ?? []
     let columns = table.columns.map { column in
       let type = key.contains(column.id) && !column.type.rowType.canBeKey ? .text : column.type.rowType

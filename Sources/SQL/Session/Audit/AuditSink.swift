@@ -1,3 +1,4 @@
+import FSAPI
 import FSSQLCatalog
 import FSSQLTypes
 

@@ -24,7 +24,9 @@ package struct InheritedRecords {
 
   /// Copies the records of a native table that the transaction has locked. If there are any, `createStorage` is called once,
   /// and returns the name of a new stored table.
-  package func copy(from native: Table, to table: TableDescriptor, createStorage: () throws -> String) throws -> ConversionDescriptor {
+  package func copy(from native: Table, to table: TableDescriptor, createStorage: () throws -> String) throws
+    -> ConversionDescriptor
+  {
     let layout = try transaction.layout(of: table)
     var conversion = ConversionDescriptor()
     var next = RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(native.id)))

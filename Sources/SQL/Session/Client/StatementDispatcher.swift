@@ -438,7 +438,9 @@ final class StatementDispatcher {
     guard name != "all" else {
       return StatementResult(
         tag: "SHOW", columns: ["name", "setting", "description"],
-        rows: try session.node.engine.builtIns.listedSettings.map { [$0.name, try session.show($0.name).value, $0.summary] })
+        rows: try session.node.engine.builtIns.listedSettings.map {
+          [$0.name, try session.show($0.name).value, $0.summary]
+        })
     }
     let (canonical, value) = try session.show(name)
     return StatementResult(tag: "SHOW", columns: [canonical], rows: [[value]])

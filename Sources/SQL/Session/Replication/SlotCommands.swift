@@ -15,11 +15,15 @@ package protocol SlotCommands {
 
   func currentLSN() throws -> LogSequenceNumber
   func list(checksRetention: Bool) throws -> [SlotStatus]
-  func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws -> LogSequenceNumber
+  func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws
+    -> LogSequenceNumber
   func drop(_ name: String, waits: Bool) throws
   func advance(_ name: String, to target: LogSequenceNumber) throws -> LogSequenceNumber
-  func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool) throws -> RowSpool
-  func stream(_ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient, activity: SessionActivity) throws
+  func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool)
+    throws -> RowSpool
+  func stream(
+    _ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient,
+    activity: SessionActivity) throws
 }
 
 /// A row of `pg_replication_slots`.
@@ -36,7 +40,10 @@ package struct SlotStatus {
   /// The only output plugin.
   package static let plugin = "pgoutput"
 
-  package init(name: String, database: DatabaseDescriptor, isTemporary: Bool, processID: Int32?, positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?, isLost: Bool) {
+  package init(
+    name: String, database: DatabaseDescriptor, isTemporary: Bool, processID: Int32?,
+    positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?, isLost: Bool
+  ) {
     self.name = name
     self.database = database
     self.isTemporary = isTemporary

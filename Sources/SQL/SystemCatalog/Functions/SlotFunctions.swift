@@ -81,7 +81,8 @@ enum SlotFunctions {
     }
     let end: LogSequenceNumber = call[1].isNull ? .zero : LogSequenceNumber(call[1])
     let countMax: Int = call[2].isNull || call[2].int == 0 ? .max : Int(call[2].int)
-    let messages = try call.slots.messages(of: call[0].string, upTo: end == .zero ? nil : end, countMax: countMax, options: options, confirms: confirms)
+    let messages = try call.slots.messages(
+      of: call[0].string, upTo: end == .zero ? nil : end, countMax: countMax, options: options, confirms: confirms)
     var positions = (0..<messages.count).makeIterator()
     return { try positions.next().map(messages.row) }
   }

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSPrimitives
 
 // Text is held as valid UTF-8 without NUL. A character is a Unicode code point, as in PostgreSQL.
 

@@ -1,6 +1,5 @@
 import FSAPI
 import FSEncoding
-import FSSQLSession
 import FSSchema
 
 /// One statement from `POST /v1/sql` or the gRPC method `SQL/Execute`.

@@ -1,5 +1,4 @@
 import FSEncoding
-import FSSQL
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession

@@ -102,7 +102,8 @@ final class SQLSessions: SessionRunner {
     subscriptions = SubscriptionService(
       clusterID: node.settings.clusterID, node: "\(me.host)", filesDirectory: shared.subscriptionFiles)
     engine = SQLEngine(
-      version: Boot.version, builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(), plpgsql: PLpgSQL(), budget: shared.statementBudget,
+      version: Boot.version, builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
+      plpgsql: PLpgSQL(), budget: shared.statementBudget,
       resultCacheBytes: shared.resultCacheBytes / limits.laneCount,
       planCacheBytes: shared.planCacheBytes / limits.laneCount,
       catalogBudget: shared.catalogBudget, nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory,

@@ -234,7 +234,8 @@ final class SQLClients: ScriptedClient {
     let machine = chosen ?? world.machines[anyNode()]
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
-        version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(), plpgsql: PLpgSQL(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
+        version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
+        plpgsql: PLpgSQL(), budget: StatementBudget(bytes: 64 << 20), resultCacheBytes: 1 << 20,
         nonce: UInt32(truncatingIfNeeded: random.next()),
         largeValues: LargeValueWorkload.settings(seed: world.options.seed), loads: chooseLoadSettings()
       )

@@ -39,7 +39,8 @@ final class MemoryNode {
     directory = TableDirectory(
       generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .third : .second)
     engine = SQLEngine(
-      version: "test", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(), plpgsql: PLpgSQL(), budget: StatementBudget(bytes: memoryBytes),
+      version: "test", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
+      plpgsql: PLpgSQL(), budget: StatementBudget(bytes: memoryBytes),
       resultCacheBytes: 1 << 20, nonce: 1,
       spillDirectory: spillDirectory, largeValues: largeValues, loads: loads)
   }
