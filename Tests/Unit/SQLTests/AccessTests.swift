@@ -1,9 +1,9 @@
 import FSEncoding
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
 import Testing
 
-@testable import FSSQLCatalog
-@testable import FSSQLSession
-@testable import FSSQLTypes
 @testable import TestSQL
 
 @Suite struct AccessTests {

@@ -1,12 +1,12 @@
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables
 import Testing
 
-@testable import FSSQLSession
 @testable import TestSQL
 
 /// A catalog that is brought up to date must equal one that is read in full, and its indexes must agree with linear searches.

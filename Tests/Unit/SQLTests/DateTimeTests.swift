@@ -1,7 +1,7 @@
+import FSSQLTypes
 import Foundation
 import Testing
 
-@testable import FSSQLTypes
 @testable import TestSQL
 
 /// What the scripts `dates.sql` and `templates.sql` cannot compare with PostgreSQL.

@@ -1,11 +1,11 @@
 import FSEncoding
 import FSSQLCatalog
+import FSSQLDecoding
 import FSSchema
 import FSTables
 import Foundation
 import Testing
 
-@testable import FSSQLDecoding
 @testable import TestSQL
 
 /// The stored forms of Docs/Internals/Formats-sql.md.

@@ -1,8 +1,7 @@
 import FSCPgQuery
+import FSSQLSyntax
 import FSSQLTypes
 import Testing
-
-@testable import FSSQLSyntax
 
 /// The library has the grammar of PostgreSQL 17, and FileStore the dialect of 15. Scripts/newer-keywords.sql runs what 15 accepts.
 @Suite struct GrammarVersionTests {

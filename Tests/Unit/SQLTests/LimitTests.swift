@@ -1,6 +1,6 @@
+import FSSQLTypes
 import Testing
 
-@testable import FSSQLTypes
 @testable import TestSQL
 
 @Suite struct LimitTests {

@@ -1,7 +1,6 @@
+import FSSQLSyntax
 import Glibc
 import Testing
-
-@testable import FSSQLSyntax
 
 @Suite struct ParserThreadTests {
   @Test func threadsThatParseDoNotUseUpThreadSpecificKeys() throws {

@@ -1,10 +1,10 @@
+import FSSQLCatalog
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLTypes
 import Foundation
 import Testing
 
-@testable import FSSQLCatalog
-@testable import FSSQLPlanner
-@testable import FSSQLSession
-@testable import FSSQLTypes
 @testable import TestSQL
 
 /// What the script `stored-definitions.sql` cannot compare with PostgreSQL.

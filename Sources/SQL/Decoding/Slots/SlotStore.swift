@@ -22,14 +22,14 @@ struct LogPosition: Codable, Equatable {
 }
 
 /// The latest stored position of a database's numbering. No higher LSN has been announced.
-struct LogHead: Codable, Equatable {
+package struct LogHead: Codable, Equatable {
   /// Increases when the numbering continues after changes that were not counted. The slots of earlier epochs are lost.
   var epoch = 0
   var position = LogPosition(.zero, LogSequenceNumber(position: 1))
 }
 
 /// The stored state of a replication slot. The format is in Docs/Internals/Formats-sql.md.
-struct SlotRecord: Codable {
+package struct SlotRecord: Codable {
   let name: String
   /// The colocation group of its database, which no other database ever has.
   let group: String

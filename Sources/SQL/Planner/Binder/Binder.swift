@@ -372,7 +372,7 @@ extension Binder: SchemaAuthorizer {
 /// A named value: a column of a result or of a table in FROM.
 package struct Output {
   package var name: String
-  var value: Expression
+  package var value: Expression
 }
 
 /// A plan and the outputs that are yet to be computed from its columns. A literal's type may still be unknown.

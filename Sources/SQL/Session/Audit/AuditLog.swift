@@ -32,7 +32,7 @@ package struct AuditLog {
   /// A chained record.
   package struct Link: Encodable {
     package var sequence: UInt64
-    var record: String
+    package var record: String
     var hash: String
   }
 

@@ -65,7 +65,7 @@ package struct CatalogReader {
   }
 
   /// `ownKeys` are the rows that the transaction has written or rolled back since it has loaded `known`. Throws XX001 or 53200.
-  func load(_ database: DatabaseDescriptor, from known: StoredCatalog, ownKeys: [CatalogKey] = []) throws
+  package func load(_ database: DatabaseDescriptor, from known: StoredCatalog, ownKeys: [CatalogKey] = []) throws
     -> StoredCatalog
   {
     try apply(difference(from: known, ownKeys: ownKeys), of: database)

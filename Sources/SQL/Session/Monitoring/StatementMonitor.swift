@@ -44,7 +44,7 @@ package final class StatementMonitor: Sendable {
   private let observer: Observer?
   private let facts = SessionMutex<(startedAt: Int64, connectionsMax: Int, systemIdentifier: UInt64)>((0, 0, 0))
 
-  static let slowStatementsMax = 500
+  package static let slowStatementsMax = 500
 
   package init(observer: Observer?) { self.observer = observer }
 

@@ -29,9 +29,11 @@ package final class StatementNormalizer: Sendable {
   private static let summariesMax = 256
   private static let shapeBytesMax = 2_048
 
+  package init() {}
+
   /// Returns the summary of one valid statement. Only the first of several statements that differ in plain numbers and strings
   /// is normalized, also if they have no plan to share.
-  func summary(of text: ArraySlice<UInt8>) -> StatementSummary {
+  package func summary(of text: ArraySlice<UInt8>) -> StatementSummary {
     guard text.count <= Self.shapeBytesMax, let scanned = StatementShape(Array(text)), scanned.isScanned else {
       return StatementSummary(normalized: Self.normalize(text))
     }
@@ -47,7 +49,7 @@ package final class StatementNormalizer: Sendable {
 
   /// Replaces each number, string and boolean with a parameter symbol, and comments and runs of white space with one space.
   /// The symbols are numbered after the statement's own parameters. Text that cannot be scanned yields only a placeholder.
-  static func normalize(_ slice: ArraySlice<UInt8>) -> [UInt8] {
+  package static func normalize(_ slice: ArraySlice<UInt8>) -> [UInt8] {
     let text = LongStrings(in: Array(slice)).abbreviatedText
     let tokens = Tokens(text).list
     guard !tokens.isEmpty || text.isEmpty else { return Array("<unknown>".utf8) }

@@ -9,6 +9,8 @@ package struct StatementCounters {
   package var rows = 0
   package var retries = 0
   package var cacheHits = 0
+
+  package init() {}
 }
 
 /// What is measured for a finished execution.
@@ -101,7 +103,7 @@ package final class StatementTotals: Sendable {
 /// The totals of the executions on one node, by database, user and normalized text.
 ///
 /// Invariant: there are at most `entriesMax` entries, and each has at least one call.
-struct StatementStatistics {
+package struct StatementStatistics {
   private struct Key: Hashable {
     let fingerprint: Int64
     let database: Name
@@ -114,10 +116,12 @@ struct StatementStatistics {
   private var entries: [Key: StatementTotals] = [:]
   private var lastNumber: UInt64 = 0
 
-  static let entriesMax = 1_000
+  package static let entriesMax = 1_000
+
+  package init() {}
 
   /// Returns the totals to which the record was added.
-  @discardableResult mutating func add(_ record: StatementRecord) -> StatementTotals {
+  @discardableResult package mutating func add(_ record: StatementRecord) -> StatementTotals {
     let key = Key(fingerprint: record.summary.fingerprint, database: Name(record.database), user: Name(record.user))
     let totals = entries[key] ?? addEntry(key, record.summary)
     totals.add(record.sample)
@@ -152,7 +156,7 @@ struct StatementStatistics {
   }
 
   /// The rows of `fs_statement_statistics`, as JSON objects.
-  var rows: [[UInt8]] {
+  package var rows: [[UInt8]] {
     entries.sorted { $0.value.number < $1.value.number }.map { key, totals in
       let entry = totals.state.withLock { $0 }
       var json = JSONObjectWriter()

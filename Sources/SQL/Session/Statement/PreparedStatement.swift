@@ -255,7 +255,7 @@ package final class PreparedStatement {
   }
 
   /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
-  func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }
+  package func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }
 
   package func summary(_ node: NodeClient) -> StatementSummary {
     if let cachedSummary { return cachedSummary }

@@ -24,10 +24,10 @@ package final class ZoneDatabase: Sendable {
   private let directory: String
   private let cache = Mutex(Cache())
 
-  init(directory: String) { self.directory = directory }
+  package init(directory: String) { self.directory = directory }
 
   /// Ignores the case of the name. Throws 58030 if the database cannot be read.
-  func zone(named name: String) throws -> SQLTimeZone? {
+  package func zone(named name: String) throws -> SQLTimeZone? {
     guard let path = try paths()[name.asciiLowercased] else { return nil }
     if let known = CriticalSection.run({ cache.withLock { $0.zones[path] } }) { return known }
     let zone = ZoneRules(tzif: try contents(of: "\(directory)/\(path)")).map { SQLTimeZone(name: path, rules: $0) }

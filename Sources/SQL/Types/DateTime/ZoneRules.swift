@@ -40,7 +40,7 @@ package struct ZoneRules: Sendable {
     recurring?.observesDaylightSaving == true || transitions.contains { $0.type.offset != initial.offset }
   }
 
-  func type(at time: Int64) -> LocalTimeType {
+  package func type(at time: Int64) -> LocalTimeType {
     let count = transitionCount(through: time)
     if count == transitions.count, let recurring { return recurring.type(at: time) }
     return count == 0 ? initial : transitions[count - 1].type
@@ -73,7 +73,7 @@ extension ZoneRules {
   /// Decodes a file of version 2 or later (RFC 8536). Returns nil if it is malformed or counts leap seconds.
   ///
   /// A file has a block with 32-bit times, which is skipped, the same block with 64-bit times, and a POSIX zone.
-  init?(tzif bytes: [UInt8]) {
+  package init?(tzif bytes: [UInt8]) {
     var rest = bytes[...]
     guard TZifBlock(&rest, timeBytes: 4) != nil, let block = TZifBlock(&rest, timeBytes: 8) else { return nil }
     guard !block.hasLeapSeconds, let first = block.types.first else { return nil }
