@@ -9,8 +9,8 @@ import FSSQLTypes
 ///
 /// Each transaction is judged by the catalog as of its commit, so it yields the same rows whenever it is read. A transaction without
 /// a published change yields nothing.
-package final class PGOutput {
-  package typealias Emit = (LogSequenceNumber, [UInt8]) throws -> Void
+final class PGOutput {
+  typealias Emit = (LogSequenceNumber, [UInt8]) throws -> Void
 
   private let access: SessionAccess
   private let settings: SessionSettings
@@ -30,7 +30,7 @@ package final class PGOutput {
   private static let columnWork = 16
 
   /// Throws the errors of `PGOutputOptions`.
-  package init(
+  init(
     options: [(name: String, value: String?)], _ access: SessionAccess, _ settings: SessionSettings,
     _ statement: StatementContext
   ) throws {
@@ -43,10 +43,10 @@ package final class PGOutput {
   }
 
   /// Whether a message is Relation or Type. These share the LSN of the next change.
-  package static func isDescription(_ message: [UInt8]) -> Bool { message[0].is("R") || message[0].is("Y") }
+  static func isDescription(_ message: [UInt8]) -> Bool { message[0].is("R") || message[0].is("Y") }
 
   /// Passes each message to `emit`. Throws 42704 if a publication did not exist at the time of a change.
-  package func encode(_ event: DecodedEvent, emit: Emit) throws {
+  func encode(_ event: DecodedEvent, emit: Emit) throws {
     switch event {
     case .begin(let next):
       if next.catalogGeneration != transaction?.catalogGeneration {

@@ -7,39 +7,39 @@ import FSTables
 
 /// What a slot returns. A transaction has a `begin`, at most one `truncate`, any number of changes, and a `commit`. Their LSNs
 /// increase, and are the same for every slot and each time.
-package enum DecodedEvent {
+enum DecodedEvent {
   case begin(DecodedTransaction)
   case truncate([DecodedTruncation], lsn: LogSequenceNumber)
   case change(DecodedChange)
   case commit(DecodedTransaction)
 }
 
-package struct DecodedTransaction {
-  package let beginLSN: LogSequenceNumber
-  package let commitLSN: LogSequenceNumber
-  package let endLSN: LogSequenceNumber
+struct DecodedTransaction {
+  let beginLSN: LogSequenceNumber
+  let commitLSN: LogSequenceNumber
+  let endLSN: LogSequenceNumber
   /// Derived from the commit timestamp, and unrelated to `txid_current`.
-  package let xid: UInt32
+  let xid: UInt32
   /// The time of the commit in microseconds since 2000, up to about a second late.
-  package let time: Int64
+  let time: Int64
   /// The catalog as this transaction has left it.
-  package let catalog: CatalogSnapshot
+  let catalog: CatalogSnapshot
   /// Differs from that of the reader's previous transaction if `catalog` does.
-  package let catalogGeneration: Int
+  let catalogGeneration: Int
 }
 
 /// A table that a transaction has emptied, with the options of its last TRUNCATE.
-package struct DecodedTruncation {
+struct DecodedTruncation {
   let table: TableDescriptor
   let options: TruncateOptions
 }
 
 /// The net effect of a transaction on one row.
-package struct DecodedChange {
-  package enum Kind { case insert, update, delete }
+struct DecodedChange {
+  enum Kind { case insert, update, delete }
 
-  package let lsn: LogSequenceNumber
-  package let kind: Kind
+  let lsn: LogSequenceNumber
+  let kind: Kind
   /// It has both rows also if this is only one half of an update.
   let stored: RowChange
   let layout: TableLayout
@@ -48,10 +48,10 @@ package struct DecodedChange {
   let statement: StatementContext
 
   /// Never a partitioned table or a materialized view.
-  package var table: TableDescriptor { layout.table }
+  var table: TableDescriptor { layout.table }
 
   /// Decodes the rows, with a value for each of the table's columns. Throws 53200, or 55000 if a large value is gone.
-  package func rows() throws -> (old: [Datum]?, new: [Datum]?) {
+  func rows() throws -> (old: [Datum]?, new: [Datum]?) {
     node.noteValue(bytes: max(stored.before?.count ?? 0, stored.after?.count ?? 0))
     do {
       let rows = try FeedValues(node, statement).rows(of: stored, in: layout, snapshot: nil)

@@ -19,14 +19,14 @@ package struct LogicalDecoding: SlotProvider {
 }
 
 /// Creates, lists, opens and drops slots for a session. A rollback undoes none of that.
-package struct ReplicationSlots: SlotCommands {
+struct ReplicationSlots: SlotCommands {
   private let session: SessionState
 
-  package init(_ session: SessionState) { self.session = session }
+  init(_ session: SessionState) { self.session = session }
 
   /// Returns an LSN that is after every acknowledged commit in the session's database. It stands still while that has no valid slot.
   /// Throws 55000 on a standby.
-  package func currentLSN() throws -> LogSequenceNumber {
+  func currentLSN() throws -> LogSequenceNumber {
     guard try !isStandby() else {
       throw SQLError(.objectNotInPrerequisiteState, "recovery is in progress", hint: "Connect to the primary.")
     }
@@ -36,7 +36,7 @@ package struct ReplicationSlots: SlotCommands {
   }
 
   /// Returns the slots of all databases by name. Without `checksRetention`, which asks the shards, none is reported as lost.
-  package func list(checksRetention: Bool) throws -> [SlotStatus] {
+  func list(checksRetention: Bool) throws -> [SlotStatus] {
     guard let store = try SlotStore(session.node, session.advisoryLocks) else { return [] }
     return try store.slots().compactMap { slot -> SlotStatus? in
       let isActive = try SlotLock(slot.name, in: store).isTaken()
@@ -54,7 +54,7 @@ package struct ReplicationSlots: SlotCommands {
   ///
   /// With `atTransactionSnapshot`, the session's transaction gets a snapshot with exactly the commits before that point. It must be at
   /// repeatable read, and must not have run a query (25001).
-  package func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws
+  func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws
     -> LogSequenceNumber
   {
     let store = try prepare()
@@ -130,7 +130,7 @@ package struct ReplicationSlots: SlotCommands {
   }
 
   /// Drops a slot of any database. Throws 42704, or 55006 if it is in use and `waits` is not set.
-  package func drop(_ name: String, waits: Bool) throws {
+  func drop(_ name: String, waits: Bool) throws {
     let store = try prepare()
     let slot = try acquire(name, waits: waits, in: store)
     let lock = SlotLock(name, in: store)
@@ -142,7 +142,7 @@ package struct ReplicationSlots: SlotCommands {
 
   /// Locks a slot of the session's database until the reader is closed. It returns the transactions that commit at or after both `start`
   /// and the confirmed LSN. Throws 42704, 55006, or 55000 if the slot is lost or `start` has not been assigned yet.
-  package func open(_ name: String, from start: LogSequenceNumber) throws -> SlotReader {
+  func open(_ name: String, from start: LogSequenceNumber) throws -> SlotReader {
     let reader = try makeReader(name, from: start)
     guard start > reader.head.lsn + 1 else { return reader }
     reader.unlock()
@@ -153,7 +153,7 @@ package struct ReplicationSlots: SlotCommands {
 
   /// Passes events to `visit`, up to the present, the LSN `end`, or the first commit for which `visit` returns false. With `confirms`,
   /// the slot then moves past them.
-  package func read(_ name: String, upTo end: LogSequenceNumber?, confirms: Bool, visit: (DecodedEvent) throws -> Bool)
+  func read(_ name: String, upTo end: LogSequenceNumber?, confirms: Bool, visit: (DecodedEvent) throws -> Bool)
     throws
   {
     let reader = try makeReader(name, from: .zero)
@@ -168,7 +168,7 @@ package struct ReplicationSlots: SlotCommands {
 
   /// Returns the LSN, the transaction's ID and the bytes of each message of `pgoutput`, as `read` finds them. No transaction begins
   /// after `countMax` messages.
-  package func messages(
+  func messages(
     of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool
   ) throws -> RowSpool {
     let output = try PGOutput(options: options, session.access, session.settings, session.statement)
@@ -183,7 +183,7 @@ package struct ReplicationSlots: SlotCommands {
   }
 
   /// Sends a slot's changes to a replication connection, until the client ends the stream.
-  package func stream(
+  func stream(
     _ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient,
     activity: SessionActivity
   ) throws {
@@ -196,7 +196,7 @@ package struct ReplicationSlots: SlotCommands {
   }
 
   /// Confirms an LSN, or the current one if that is lower, and returns it. Throws 55000 if the slot is further already.
-  package func advance(_ name: String, to target: LogSequenceNumber) throws -> LogSequenceNumber {
+  func advance(_ name: String, to target: LogSequenceNumber) throws -> LogSequenceNumber {
     guard target != .zero else { throw SQLError.invalidParameter("invalid target WAL LSN") }
     let reader = try makeReader(name, from: target)
     defer { reader.unlock() }

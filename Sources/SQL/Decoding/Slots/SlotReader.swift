@@ -10,7 +10,7 @@ import FSSQLTypes
 ///         └──────── the round is empty ──┘
 ///
 /// After an error, it can only be closed.
-package final class SlotReader {
+final class SlotReader {
   private enum State {
     case collecting(ChangeRound?)
     case betweenTransactions(ChangeRound, checkpoint: Timestamp)
@@ -32,7 +32,7 @@ package final class SlotReader {
   private var decoded: LogPosition
   /// The stored head is not before this position.
   private(set) var head: LogPosition
-  package private(set) var confirmed: LogSequenceNumber
+  private(set) var confirmed: LogSequenceNumber
   /// The ends of the rounds that are not confirmed yet, in order. One of them will be the next restart position.
   private var checkpoints: [LogPosition] = []
   private var savedAt: Instant
@@ -65,15 +65,15 @@ package final class SlotReader {
   }
 
   /// The LSN for keepalives. Every transaction that commits before it has been returned completely, or is not wanted.
-  package var position: LogSequenceNumber { max(decoded.lsn, min(start, slot.confirmed)) }
+  var position: LogSequenceNumber { max(decoded.lsn, min(start, slot.confirmed)) }
 
   /// Whether every transaction has been returned that was committed before the first call of `next`.
-  package var hasCaughtUp: Bool { if case .collecting = state { feed.hasCaughtUp } else { false } }
+  var hasCaughtUp: Bool { if case .collecting = state { feed.hasCaughtUp } else { false } }
 
   // MARK: - Reading
 
   /// Returns the next event, or nil if there is none yet. It waits for one poll of the feed at most. Throws 55000 if the slot is lost.
-  package func next() throws -> DecodedEvent? {
+  func next() throws -> DecodedEvent? {
     try reportingLoss {
       for _ in 0..<Self.skippedStepsMax {
         switch state {
@@ -140,7 +140,7 @@ package final class SlotReader {
 
   /// Records that the consumer no longer needs the transactions that commit before an LSN. It is stored within about a second. An
   /// LSN that has not been assigned yet counts only up to the head, so that future transactions are not skipped.
-  package func confirm(_ lsn: LogSequenceNumber) throws {
+  func confirm(_ lsn: LogSequenceNumber) throws {
     confirmed = max(confirmed, min(lsn, head.lsn))
     try reportingLoss(saveIfDue)
   }
@@ -175,7 +175,7 @@ package final class SlotReader {
   }
 
   /// Stores the last confirmation if it can, and unlocks the slot.
-  package func close() {
+  func close() {
     if case .closed = state { return }
     if confirmed > slot.confirmed { try? save() }
     unlock()

@@ -6,7 +6,7 @@ import FSTables
 
 /// Removes the temporary slots of sessions that have ended and the slots of dropped databases, and invalidates the slots whose changes
 /// are gone. Clients see these states at once; a sweep only stops the shards from retaining changes for them.
-package final class SlotSweeper {
+final class SlotSweeper {
   private let session: SessionState
   private var nextRetentionCheck = Instant.zero
 
@@ -14,12 +14,12 @@ package final class SlotSweeper {
   /// An unavailable shard delays the node's other maintenance by this much.
   private static let timeout = Nanoseconds.seconds(10)
 
-  package init(engine: SQLEngine, host: any SessionHost) {
+  init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
   }
 
   /// After an error, the sweep should be repeated.
-  package func sweep() throws {
+  func sweep() throws {
     session.node.startStatementTimer(timeout: Self.timeout)
     defer { session.timer.stop() }
     // A slot is stored before it subscribes, so a subscription that is read first and has no slot is left over from a drop.

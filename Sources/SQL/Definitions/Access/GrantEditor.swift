@@ -251,7 +251,7 @@ struct GrantEditor {
 
 extension Syntax.AccessChange {
   /// Runs the statement within the session's transaction.
-  package func run(_ session: SessionState) throws {
+  func run(_ session: SessionState) throws {
     try SchemaEditor(session).begin(tag)
     func names(_ roles: [Syntax.RoleName]) -> [String] { roles.map { $0.name(in: session.identity) } }
     switch self {

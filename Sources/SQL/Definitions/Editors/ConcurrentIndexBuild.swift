@@ -14,7 +14,7 @@ import FSTables
 /// 3. The index becomes valid. A rebuilt one takes the place of the original.
 ///
 /// A build that fails removes its index. If it cannot, `StorageSweeper` does.
-package struct ConcurrentIndexBuild {
+struct ConcurrentIndexBuild {
   private let session: SessionState
   private let database: DatabaseDescriptor
 
@@ -22,13 +22,13 @@ package struct ConcurrentIndexBuild {
   private static let rowsPerStep = 100
   private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
 
-  package init(_ session: SessionState, database: DatabaseDescriptor) {
+  init(_ session: SessionState, database: DatabaseDescriptor) {
     self.session = session
     self.database = database
   }
 
   /// The session must have no transaction. The first one records the statement's `text` in the audit log.
-  package func run(_ definition: Syntax.Definition, text: String) throws {
+  func run(_ definition: Syntax.Definition, text: String) throws {
     func start<Result>(_ body: (SchemaEditor) throws -> Result) throws -> Result {
       try change { editor in
         try editor.begin(definition.tag)
@@ -170,7 +170,7 @@ package struct ConcurrentIndexBuild {
   }
 
   /// Removes an index that is not valid, and the record of its build. Without `waits`, throws 55P03 if a step is running.
-  package func remove(_ oid: OID, waits: Bool) throws {
+  func remove(_ oid: OID, waits: Bool) throws {
     try change { editor in
       try editor.lock([.build(oid)], SessionLock(.update, waits: waits))
       try report(nil, oid)

@@ -10,12 +10,12 @@ import FSTables
 ///
 /// A change first locks what it depends on, then takes a new snapshot and checks again, and finally writes descriptors. Other
 /// transactions see nothing before the commit.
-package struct SchemaEditor {
-  package typealias Arguments = (types: [SQLType], values: [Datum])
+struct SchemaEditor {
+  typealias Arguments = (types: [SQLType], values: [Datum])
 
   let session: SessionState
   /// Finds a prepared statement, and evaluates the arguments of EXECUTE. Returns nil unless the statement is a query.
-  package var preparedQuery: PreparedQueryLookup?
+  var preparedQuery: PreparedQueryLookup?
   /// Applies to `lockRelation`, `lockTable` and all writes of descriptors.
   private var schemaLock = SchemaLock.exclusive
   /// Set during CREATE UNLOGGED TABLE, which stores that hint only after it has added the foreign keys.
@@ -35,7 +35,7 @@ package struct SchemaEditor {
   var objectAccess: ObjectAccess { ObjectAccess(access, transaction) }
   var rebuilder: TableRebuilder { TableRebuilder(session) }
 
-  package init(_ session: SessionState) { self.session = session }
+  init(_ session: SessionState) { self.session = session }
 
   /// Returns an editor that locks relations in another way.
   func locking(_ lock: SchemaLock) -> SchemaEditor {
@@ -45,13 +45,13 @@ package struct SchemaEditor {
   }
 
   /// Must precede the first change of a statement.
-  package func begin(_ command: String) throws {
+  func begin(_ command: String) throws {
     try transaction.checkWritable(command)
     try node.requireCatalog(of: transaction.database)
     try transaction.confirmCatalog()
   }
 
-  package func run(_ definition: Syntax.Definition) throws -> CommandTag {
+  func run(_ definition: Syntax.Definition) throws -> CommandTag {
     let outer = exchange(&statement.routineAccess, with: RoutineAccess(during: definition))
     defer { statement.routineAccess = outer }
     try begin(definition.tag)
@@ -130,13 +130,13 @@ package struct SchemaEditor {
   }
 
   /// Updates `names` with the transaction's own changes, and at read committed with those of others.
-  package func refresh() throws {
+  func refresh() throws {
     try transaction.renewSnapshot()
     try transaction.confirmCatalog()
   }
 
   /// The right to a relation that a schema change requires.
-  package enum Right {
+  enum Right {
     case ownership
     /// Ownership of the relation or of its schema.
     case drop
@@ -179,7 +179,7 @@ package struct SchemaEditor {
   }
 
   /// Locks a table, and converts it if it is native. Returns nil if there is none and `ifExists` is set.
-  package func lockTable(_ name: Syntax.Name, ifExists: Bool = false, for right: Right = .ownership) throws
+  func lockTable(_ name: Syntax.Name, ifExists: Bool = false, for right: Right = .ownership) throws
     -> TableDescriptor?
   {
     guard let relation = try lockRelation(name, for: right) else {
@@ -235,7 +235,7 @@ package struct SchemaEditor {
     }
   }
 
-  package func qualifiedName(_ relation: Relation) -> Syntax.Name {
+  func qualifiedName(_ relation: Relation) -> Syntax.Name {
     Syntax.Name(schema: names.catalog.schema(relation.identity.schema)?.name, name: relation.identity.name)
   }
 
@@ -280,7 +280,7 @@ package struct SchemaEditor {
   }
 
   /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
-  package func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
+  func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
     let schema = try creationSchema(for: name)
     _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema.oid))], SessionLock(.share))
     try lock([.name(schema: schema.oid, name.name)])

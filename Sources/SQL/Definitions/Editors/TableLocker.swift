@@ -31,17 +31,17 @@ extension TableLockMode {
 }
 
 /// LOCK TABLE. Locking a view also locks the tables and views that it reads, with the rights of the view's owner.
-package struct TableLocker {
+struct TableLocker {
   private let editor: SchemaEditor
   private let mode: TableLockMode
 
-  package init(_ editor: SchemaEditor, mode: TableLockMode) {
+  init(_ editor: SchemaEditor, mode: TableLockMode) {
     self.editor = editor
     self.mode = mode
   }
 
   /// Checks all privileges before it takes any lock. Throws 42501, 42809, or 55P03 unless it `waits`.
-  package func lock(_ names: [Syntax.Name], waits: Bool) throws {
+  func lock(_ names: [Syntax.Name], waits: Bool) throws {
     if try !names.allSatisfy(isStoredTable) { try editor.node.perform(.refreshDirectory) }
     let named = try names.map(editor.statement.names().relation)
     for relation in named {

@@ -4,11 +4,11 @@ import FSSQLSyntax
 import FSSQLTypes
 
 /// Creates and empties the session's temporary schema. The objects in it have the same editors as all others.
-package struct TemporaryEditor {
+struct TemporaryEditor {
   private let editor: SchemaEditor
   private var session: SessionState { editor.session }
 
-  package init(_ editor: SchemaEditor) { self.editor = editor }
+  init(_ editor: SchemaEditor) { self.editor = editor }
 
   /// Whether a new object with this name belongs in the temporary schema, which need not exist yet.
   func isTarget(of name: Syntax.Name) -> Bool {
@@ -34,14 +34,14 @@ package struct TemporaryEditor {
   }
 
   /// Implements DISCARD TEMP. Nothing outside the schema depends on its objects, so their rows are simply deleted.
-  package func discard() throws {
+  func discard() throws {
     try editor.refresh()
     for key in session.temporary.schema?.keys() ?? [] { try editor.write(key, nil) }
     try editor.refresh()
   }
 
   /// Whether a CONCURRENTLY clause concerns a temporary table. It is then ignored, since that table has no other writers.
-  package func ignoresConcurrency(of definition: Syntax.Definition) throws -> Bool {
+  func ignoresConcurrency(of definition: Syntax.Definition) throws -> Bool {
     guard session.temporary.schema != nil else { return false }
     switch definition {
     case .createIndex(_, let table, _, _): return try editor.names.find(table)?.identity.oid.isTemporary == true

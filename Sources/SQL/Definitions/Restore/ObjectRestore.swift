@@ -12,7 +12,7 @@ import FSTables
 /// names. One transaction then writes the descriptors. Each step is a transaction that locks the restore's record.
 ///
 /// Invariant: until the restore is published, its record accounts for all of its storage.
-package struct ObjectRestore {
+struct ObjectRestore {
   /// The row `CatalogKey.restore`.
   private struct Record: Codable {
     var marker: String
@@ -36,14 +36,14 @@ package struct ObjectRestore {
   private static let rowsPerRequest = 256
 
   /// `home` is the database whose catalog gets the object. The session must have no transaction.
-  package init(_ session: SessionState, id: UInt32, in home: DatabaseDescriptor) {
+  init(_ session: SessionState, id: UInt32, in home: DatabaseDescriptor) {
     self.session = session
     self.home = home
     key = .restore(id)
   }
 
   /// Throws 42P07 if the target exists, and 55000 if an earlier step is missing.
-  package func run(_ call: RestoreCall) throws -> RestoreCall.Response {
+  func run(_ call: RestoreCall) throws -> RestoreCall.Response {
     try withRecord(freesSpace: call.step == .end) { record in
       switch (call.step, record) {
       case (.end, _):
@@ -70,7 +70,7 @@ package struct ObjectRestore {
 
   /// Ends the restore if its marker has been dropped. `record` must have been read before the call. Throws 55P03 if it is
   /// locked.
-  package func endIfAbandoned(record: [UInt8]) throws {
+  func endIfAbandoned(record: [UInt8]) throws {
     try session.node.perform(.refreshDirectory)
     guard try session.node.directory.table(named: Record(json: record).marker) == nil else { return }
     try withRecord(freesSpace: true, waits: false) { record in if let record { try end(record) } }

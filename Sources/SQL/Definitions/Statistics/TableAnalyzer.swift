@@ -10,7 +10,7 @@ import FSSQLTypes
 import FSTables
 
 /// ANALYZE: counts a table's rows, summarizes a random sample of them, and stores the result in the catalog.
-package struct TableAnalyzer {
+struct TableAnalyzer {
   private typealias Sample = (start: [UInt8], hash: [UInt8])?
 
   /// Most rows that enter the sample of a large table are replaced again, so a row is decoded only at the end, unless it is large.
@@ -25,10 +25,10 @@ package struct TableAnalyzer {
   private static let sampleRowsMax = 10_000
   private static let sampleValuesMax = 160_000
 
-  package init(_ editor: SchemaEditor) { self.editor = editor }
+  init(_ editor: SchemaEditor) { self.editor = editor }
 
   /// No targets mean all tables. A table's columns are analyzed together, also if only some are listed.
-  package func analyze(_ targets: [Syntax.MaintenanceTarget]) throws {
+  func analyze(_ targets: [Syntax.MaintenanceTarget]) throws {
     try editor.begin("ANALYZE")
     let relations =
       targets.isEmpty
@@ -63,7 +63,7 @@ package struct TableAnalyzer {
   ///
   /// Unless it `waits`, throws 55P03 if another transaction has written the table's statistics. Waiting would make that
   /// transaction deadlock if it then changed the table. Such an automatic refresh also takes only the weakest lock on the table.
-  package func analyze(_ oid: OID, waits: Bool = true) throws {
+  func analyze(_ oid: OID, waits: Bool = true) throws {
     guard let table = try editor.statement.names().catalog.table(oid) else { return }
     let statistics = try statistics(of: table)
     try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))
