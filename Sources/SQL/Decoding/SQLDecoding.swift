@@ -5,9 +5,8 @@
 //
 // No log is written. An LSN is computed by counting the changes since a stored position (`LogNumbering`).
 //
-// - Slots/: slots, LSNs and transactions. `ReplicationSlots` is the entry point.
-// - Publications/: `pgoutput`, which selects and encodes the published changes of a slot.
-// - Changes/: the large values of changed rows, which the feeds of the row API need too.
+// - Slots/: slots, LSNs and transactions. `LogicalDecoding`, the entry point, gives a session its `ReplicationSlots`.
+// - Publications/: `pgoutput`, which selects and encodes the published changes of a slot, and the stream to its consumer.
 //
 // # Invariants
 //

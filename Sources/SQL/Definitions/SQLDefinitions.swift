@@ -13,6 +13,8 @@
 //
 // `ConcurrentIndexBuild` is the exception. It runs many short transactions, so that writers can continue.
 //
+// Sessions and the row API enter through `Definitions`.
+//
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
 // - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
 // - Access/: roles and privileges.
@@ -23,7 +25,8 @@
 // - Routines/, Triggers/, Types/ and Views/: the editors of routines, triggers, types and materialized views.
 // - Hints/: storage parameters, which are checked and stored but have no effect.
 // - Templates/: copies a database for CREATE DATABASE … TEMPLATE.
-// - Restore/: creates objects and roles from the catalog in a backup.
+// - Restore/: creates objects and roles from the catalog in a backup. `RestoreService` serves the calls of `fscluster restore`.
+// - Maintenance/: removes unused storage, and refreshes statistics.
 //
 // # Invariants
 //

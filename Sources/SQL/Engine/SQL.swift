@@ -10,36 +10,42 @@
 //
 // # Modules
 //
-// Each module may import only those below it (Docs/Decisions/0079), and opens with an overview.
+// A module imports only modules of lower groups, so those of one group compile side by side (Docs/Decisions/0079 and 0171). Each
+// opens with an overview.
 //
-//     SQLSubscriber                         follows the publications of other servers
-//     SQL                                   the entry points
-//     SQLDefinitions    SQLSystemCatalog    CREATE, ALTER and GRANT; system tables and system functions
-//     SQLProcedural     SQLDecoding         PL/pgSQL; replication slots and pgoutput
-//     SQLSession                            sessions, transactions and statements' contexts
-//     SQLExecutor                           runs plans
-//     SQLStorage                            stored rows, the node's transaction, vectors and temporary files
-//     SQLOptimizer                          chooses indexes, joins and pushdown
-//     SQLPlanner                            makes plans
-//     SQLFunctions      SQLCatalog          functions and operators; the definitions of objects
-//     SQLBuiltins       SQLSyntax           the list of PostgreSQL's built-in objects; the parser
-//     SQLTypes                              values, errors and limits
+//     PGWire            PostgreSQL's protocol
+//     SQL               the row API and the calls about roles (this module)
+//     SQLDefinitions    CREATE, ALTER and GRANT, restores, and background maintenance
+//     SQLSystemCatalog  system tables and system functions
+//     SQLProcedural     PL/pgSQL
+//     SQLDecoding       replication slots and pgoutput
+//     SQLSubscriber     follows the publications of other servers
+//
+//     SQLSession        sessions, transactions, and the dispatch of statements
+//
+//     SQLOptimizer      chooses indexes, joins and pushdown
+//     SQLExecutor       runs plans
+//
+//     SQLPlanner        makes plans
+//     SQLStorage        stored rows, the node's transaction, vectors and temporary files
+//
+//     SQLCatalog        the definitions of objects
+//
+//     SQLSyntax         the parser
+//     SQLFunctions      functions and operators
+//
+//     SQLTypes          values, errors and limits
+//     SQLBuiltins       the list of PostgreSQL's built-in objects
+//
+// The creator of an `SQLEngine` passes it the entry points of the top group, which SQLSession knows only by their protocols.
 //
 // # This module
 //
-// It has the objects that the server and the simulator create, and decides which component runs a statement.
+// It serves the calls of the HTTP API that need the engine but have no SQL text.
 //
-// - Session/: `Session` has a method for each message of PostgreSQL's protocol. It keeps the portals, and gives each
-//   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
-//   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
-// - Copy/: the formats of COPY.
-// - Replication/: the commands of a replication connection, and the stream to a slot's consumer.
-// - Explain/: plans as text.
 // - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point, and
 //   `DirectTableService` the one for gets and puts that need no transaction.
 // - Access/: `AccessService` serves the calls of the HTTP API about roles and tokens.
-// - Maintenance/: removes unused storage, and refreshes statistics.
-// - Restore/: `RestoreService` serves the calls with which `fscluster restore` restores single objects.
 //
 // # Threads
 //

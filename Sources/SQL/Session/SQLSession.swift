@@ -29,10 +29,18 @@
 // either has changed, the request fails with `StaleCatalog` before it has any effect. The catalog is then loaded, and the
 // statement is planned again.
 //
+// - Client/: `Session` has a method for each message of PostgreSQL's protocol. It keeps the portals, and gives each
+//   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
+//   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
+// - Copy/: the formats of COPY.
+// - Replication/: the commands of a replication connection.
+// - Explain/: plans as text.
+// - Changes/: the large values of changed rows, for logical decoding and the feeds of the row API.
 // - State/: the engine, the session with its identity and its client of the node, settings, notices and cursors.
 // - Transaction/: the transaction, with its catalog, its table locks and its savepoints.
 // - AdvisoryLocks/: the advisory locks of a session and of its transaction.
-// - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper.
+// - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper. `InheritedRecords` has the
+//   idempotency records of a converted table.
 // - CatalogMemory/: the budget of the catalogs and of the access policy, and the lane's cache of catalogs.
 // - Snapshots/: what a transaction that keeps one snapshot does about the schema changes since then.
 // - Statement/: prepared statements, portals, contexts and the timer.
@@ -54,7 +62,8 @@
 // - Temporary/: a session's temporary objects.
 // - Triggers/: fires triggers, and has the built-in trigger functions.
 //
-// `SessionHost` is the only way to the node. `BuiltInCatalog` and `RoutineHost` are the only ways to the modules above.
+// `SessionHost` is the only way to the node. The engine holds the only ways to the modules above: `BuiltInCatalog`,
+// `DefinitionCommands`, `ProceduralLanguage`, `SlotProvider` and `SubscriptionCommands`.
 //
 // # Invariants
 //
