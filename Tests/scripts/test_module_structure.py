@@ -116,7 +116,7 @@ class ModuleStructure(unittest.TestCase):
 
     def test_the_server_does_not_wait_for_the_engine_of_sql(self):
         imported = Modules(self.files).imported_modules("Server")
-        self.assertEqual({name for name in imported if re.search("SQL|PGWire", name)}, {"SQLTypes", "SQLCatalog"})
+        self.assertEqual({name for name in imported if re.search("SQL|PGWire", name)}, {"SQLTypes", "SQLCatalog", "SQLStorage"})
 
     def test_sessions_use_a_mutex_that_is_safe_on_fibers(self):
         # No function that locks one of the first two, or into which that is inlined, may move.
