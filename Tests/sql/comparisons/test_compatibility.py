@@ -18,6 +18,7 @@ from client import Database
 from connection import Connection
 
 SCRIPTS = sorted((Path(__file__).resolve().parents[2] / "Unit/SQLTests/Scripts").glob("*.sql"))
+assert SCRIPTS, "the scripts of the unit tests are missing"
 
 
 @marks.full

@@ -13,6 +13,7 @@ from generator import Generator  # noqa: E402
 from grammar import TYPES  # noqa: E402
 
 SCRIPTS = sorted((Path(__file__).resolve().parents[2] / "Unit/SQLTests/Scripts").glob("*.sql"))
+assert SCRIPTS, "the scripts of the unit tests are missing"
 TOKEN = re.compile(r"'(?:[^']|'')*'|\w+|::|[^\w\s()',]+|\S")
 NUMBERS = ["0", "1", "-1", "64", "32768", "1000000", "2147483647", "(-2147483648)", "9223372036854775807", "(-9223372036854775808)", "1e308",
            "0.5", "1e-300", "null"]
