@@ -67,6 +67,10 @@ import Testing
     }
   }
 
+  @Test func aVerticalTabDoesNotContinueAString() {
+    #expect(failure("select E'a'\u{B}\n'\\''")?.state == .featureNotSupported)
+  }
+
   @Test func similarOlderSyntaxParses() throws {
     let text = """
       select '0x1F \u{B}', a1_0, a$1b /* 1_0 \u{B} */, timezone(a), a at time zone 'UTC';

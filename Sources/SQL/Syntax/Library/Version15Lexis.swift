@@ -117,8 +117,11 @@ package enum Version15Lexis {
     // Outside strings and comments, any other control character is a token.
     var marked = LongStrings(in: text).markedText
     for offset in marked.indices where marked[offset] == verticalTab { marked[offset] = 1 }
-    for token in Tokens(text, marked: marked).list where text[token.range.lowerBound] == verticalTab {
-      throw SQLError.unsupported("a vertical tab as white space", at: token.range.lowerBound)
+    let rescanned = Tokens(text, marked: marked)
+    let tab = rescanned.list.first { text[$0.range.lowerBound] == verticalTab }
+    // A tab between the parts of a string can also decide where the string ends, and so make only the second scan fail.
+    if tab != nil || (rescanned.failure != nil && tokens.failure == nil) {
+      throw SQLError.unsupported("a vertical tab as white space", at: tab?.range.lowerBound)
     }
   }
 
