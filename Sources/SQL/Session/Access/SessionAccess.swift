@@ -237,7 +237,7 @@ package final class SessionAccess {
   func usableSchemas(of path: [String]) -> [String] {
     hidesSchemas = false
     guard checksSearchPath, !isAdministrator else { return path }
-    let catalog = session.transaction.catalog
+    let catalog = session.openTransaction().catalog
     func usable(in policy: AccessPolicy) -> [String] {
       let principal = principal(in: policy)
       guard principal.role != nil, !principal.isSuperuser else { return path }

@@ -456,7 +456,7 @@ final class StatementDispatcher {
       session.routines.discardBodies()
       try session.cursors.close(nil)
       try session.advisoryLocks.releaseAll()
-      try session.notifications.run(.unlisten(channel: nil), in: session.transaction)
+      try session.notifications.run(.unlisten(channel: nil), in: session.openTransaction())
     }
     if target == "ALL" || target == "TEMP", session.temporary.schema != nil {
       try withCatalog { try definitions.discardTemporaryObjects(session) }
