@@ -21,12 +21,19 @@ SCRIPTS = sorted((Path(__file__).resolve().parents[2] / "Unit/SQLTests/Scripts")
 assert SCRIPTS, "the scripts of the unit tests are missing"
 
 
-@marks.full
 class Scripts(unittest.TestCase):
-    def test_scripts(self):
-        """The scripts query the catalog, so they need servers without the tables of other tests."""
-        for settings in (reference.start(self.addCleanup), postgres.connection_string(Database(self.addCleanup).cluster)):
-            self.assertEqual(sum(scripts.run(settings, path, records=False) for path in SCRIPTS), 0)
+    """The scripts query the catalog, so they need servers without the tables of other tests."""
+
+    def check(self, settings):
+        self.assertTrue(SCRIPTS)
+        self.assertEqual(sum(scripts.run(settings, path, records=False) for path in SCRIPTS), 0)
+
+    def test_scripts_on_real_nodes(self):
+        self.check(postgres.connection_string(Database(self.addCleanup).cluster))
+
+    @marks.full
+    def test_scripts_on_postgresql(self):
+        self.check(reference.start(self.addCleanup))
 
 
 class Compatibility(unittest.TestCase):
