@@ -11,12 +11,12 @@ let hasThreadsOnly = Context.environment["FILESTORE_THREADS"] != nil
 /// address sanitizer would otherwise take five times as long.
 let isOptimized = Context.environment["FILESTORE_OPTIMIZED"] != nil
 
-/// FILESTORE_TEST_TARGETS, which Tests/Unit/run sets, lists the test targets to build, separated by spaces. SwiftPM links all
+/// FILESTORE_TEST_TARGETS lists the test targets to build, separated by spaces. SwiftPM links all
 /// test targets into one program, so leaving out the others is the only way not to compile them.
 let selectedTests = Context.environment["FILESTORE_TEST_TARGETS"]?.split(separator: " ").map(String.init)
 
-/// FILESTORE_PROGRAMS lists the programs to build, separated by spaces. `swift build --product` takes only one, and
-/// building them one after another leaves cores idle.
+/// FILESTORE_PROGRAMS, which Cluster/build sets, lists the programs to build, separated by spaces. `swift build --product`
+/// takes only one, and building them one after another leaves cores idle.
 let selectedPrograms = Context.environment["FILESTORE_PROGRAMS"]?.split(separator: " ").map(String.init)
 
 let strict: [SwiftSetting] =
@@ -88,7 +88,8 @@ let cold: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .relea
 
 /// Settings for a program that leaves its work on rows and bytes to libraries. It compiles in a third of the time.
 let unoptimized: [SwiftSetting] = [
-  .unsafeFlags(["-Onone", "-assert-config", "Release"], .when(configuration: .release))
+  .unsafeFlags(
+    ["-Onone", "-assert-config", "Release", "-no-emit-module-separately-wmo"], .when(configuration: .release))
 ]
 
 func program(
@@ -348,6 +349,33 @@ let package = Package(
   ]
 )
 
+/// The modules that unit tests import with `@testable`. The tests link to the same optimized code as the programs
+/// (Docs/Decisions/0167). A module in this list exports its internal declarations, and takes longer to compile.
+let testable: Set = [
+  "FSEncoding", "FSSchema", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSAPI", "FSNode", "FSVolume", "FSTransport",
+  "FSSealing", "FSServer", "FileStoreClient", "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FSMigration",
+  "FSServerSQL", "FSSimulator", "fscluster", "fsbench", "TestSQL",
+]
+
+/// Flags for the tests' own code in a release build. Compiling it takes longer than running it.
+let quickToCompile = ["-Onone", "-index-ignore-system-modules", "-no-emit-module-separately-wmo"]
+
+/// Links the Swift runtime and Foundation statically, so that a node needs no toolchain (Docs/Decisions/0007). The option
+/// `--static-swift-stdlib` would also change how the modules are compiled, and Swift Testing has no static library.
+let staticRuntime: [LinkerSetting] =
+  [.unsafeFlags(["-static-stdlib"])]
+  + ["CoreFoundation", "_FoundationICU", "_FoundationCShims", "_FoundationCollections", "swiftSynchronization"].map {
+    .linkedLibrary($0)
+  }
+
+// An application that depends on FileStoreClient selects nothing, and so gets no unsafe flags.
+if selectedPrograms != nil || selectedTests != nil {
+  for target in package.targets {
+    var flags = testable.contains(target.name) ? ["-enable-testing"] : []
+    if target.path?.hasPrefix("Tests/Unit/") == true { flags += quickToCompile }
+    if !flags.isEmpty { target.swiftSettings?.append(.unsafeFlags(flags, .when(configuration: .release))) }
+  }
+}
 if let selectedTests {
   package.targets.removeAll { $0.type == .test && !selectedTests.contains($0.name) }
 }
@@ -355,6 +383,7 @@ if let selectedPrograms {
   let needed = transitiveClosure(of: selectedPrograms, in: package.targets)
   package.targets.removeAll { !needed.contains($0.name) }
   package.products.removeAll { !needed.contains($0.name) }
+  for target in package.targets where target.type == .executable { target.linkerSettings = staticRuntime }
 }
 if hasThreadsOnly {
   let others = [
@@ -390,4 +419,11 @@ for target in package.targets {
   let direct = directDependencies(of: target)
   let indirect = transitiveClosure(of: direct, in: package.targets).subtracting(direct)
   target.dependencies += indirect.sorted().map { .byName(name: $0) }
+}
+
+// Cluster/lib/libpg-query provides the parser. Every module above it needs the headers, in order to import the others.
+let parser = Context.packageDirectory + "/.build/libpg-query"
+for target in package.targets where directDependencies(of: target).contains("FSCPgQuery") {
+  target.swiftSettings?.append(.unsafeFlags(["-Xcc", "-I\(parser)/include"]))
+  target.linkerSettings = (target.linkerSettings ?? []) + [.unsafeFlags(["-L\(parser)/lib"])]
 }

@@ -38,7 +38,7 @@ final class LocalCluster: Sendable {
     let fscluster = binaries + "/fscluster"
     guard access(fscluster, X_OK) == 0, access(binaries + "/filestored", X_OK) == 0 else {
       throw ChaosError(
-        message: "fscluster and filestored are not in \(binaries): swift build -c release --static-swift-stdlib",
+        message: "fscluster and filestored are not in \(binaries): Cluster/build",
         isUsage: true)
     }
     // /tmp is often in memory, where flushes do nothing.

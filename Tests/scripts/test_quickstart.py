@@ -1,6 +1,7 @@
 """Cluster/quickstart: usage errors, which exit with 2 and change nothing. The `quickstart` stage tests a full run."""
 
 import os
+import pathlib
 import socket
 import subprocess
 import tempfile
@@ -90,6 +91,19 @@ class QuickstartArguments(unittest.TestCase):
         os.chmod(os.path.join(tools, "swift"), 0o755)
         self.assert_usage_error(self.run_script("--directory", self.directory, path=tools), "found: 5.10.1")
         self.assertFalse(os.path.exists(self.directory))
+
+    def test_installed_programs_need_no_toolchain_if_they_are_this_version(self):
+        tools = pathlib.Path(self.place.name)
+        for name in ("bash", "dirname", "realpath", "sed", "head"):
+            (tools / name).symlink_to(f"/usr/bin/{name}")
+        version = pathlib.Path(ROOT, "Sources/Base/Primitives/ReleaseVersion.swift").read_text(encoding="utf-8").split('"')[1]
+        # The foreign directory ends the run after the check of the toolchain.
+        os.mkdir(self.directory)
+        for server, options, error in ((version, [], "was not created by"), (version, ["--build"], "Swift 6.3"), ("1.0.0", [], "Swift 6.3")):
+            for name, printed in (("filestored", server), ("fscluster", version)):
+                (tools / name).write_text(f"#!/bin/sh\necho {printed}\n", encoding="utf-8")
+                (tools / name).chmod(0o755)
+            self.assert_usage_error(self.run_script("--directory", self.directory, *options, path=str(tools)), error)
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ def program(root):
     """Returns FSBENCH, which defaults to the program in .build/release."""
     path = os.environ.get("FSBENCH") or os.path.join(root, ".build", "release", "fsbench")
     if not os.access(path, os.X_OK):
-        raise Missing(f"{path} is missing: swift build -c release --static-swift-stdlib --product fsbench (or skip this part with --keys 0)")
+        raise Missing(f"{path} is missing: Cluster/build fsbench (or skip this part with --keys 0)")
     return os.path.abspath(path)
 
 

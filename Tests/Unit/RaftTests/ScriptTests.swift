@@ -7,7 +7,8 @@ import Testing
 @testable import FSRaft
 
 @Suite struct ScriptTests {
-  static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scripts")
+  /// Relative to the root of the repository, because `#filePath` names a copy in the kept build.
+  static let folder = URL.currentDirectory().appending(path: "Tests/Unit/RaftTests/Scripts")
 
   static var names: [String] {
     let files = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []

@@ -94,7 +94,8 @@ import Testing
 ///
 /// A script runs at cluster version 2, whose rows release 1.1 must be able to read, unless its name ends with `-3`.
 @Suite struct StoredStateTests {
-  private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Golden")
+  /// Relative to the root of the repository, because `#filePath` names a copy in the kept build.
+  private static let folder = URL.currentDirectory().appending(path: "Tests/Unit/SQLTests/Golden")
   private let node = MemoryNode(isFinalized: false)
 
   private static func names() throws -> [String] {

@@ -7,7 +7,8 @@ import Testing
 @testable import TestSQL
 
 @Suite struct ScriptTests {
-  private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scripts")
+  /// Relative to the root of the repository, because `#filePath` names a copy in the kept build.
+  private static let folder = URL.currentDirectory().appending(path: "Tests/Unit/SQLTests/Scripts")
 
   private static func names() throws -> [String] {
     try FileManager.default.contentsOfDirectory(atPath: folder.path).filter { $0.hasSuffix(".sql") }.sorted()

@@ -41,7 +41,7 @@ struct FailoverCommand: ParsableCommand {
     let directory = Program.ownDirectory
     let program = directory + "/ChaosTests"
     guard FileManager.default.isExecutableFile(atPath: program) else {
-      throw .usage("\(program) is missing: swift build -c release --static-swift-stdlib")
+      throw .usage("\(program) is missing: Cluster/build filestored fscluster ChaosTests")
     }
     let pipe = Pipe()
     let child = try Child(

@@ -95,7 +95,7 @@ struct NodeStarter {
     let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
     let path = URL(fileURLWithPath: own).deletingLastPathComponent().appendingPathComponent("filestored").path
     guard FileManager.default.isExecutableFile(atPath: path) else {
-      throw .usage("\(path) is missing", next: "Build it with `swift build -c release --product filestored`.")
+      throw .usage("\(path) is missing", next: "Build it with `Cluster/build filestored`.")
     }
     return path
   }
