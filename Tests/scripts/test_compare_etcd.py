@@ -347,7 +347,7 @@ class Keys(unittest.TestCase):
 
     def test_a_missing_fsbench_is_named(self):
         with mock.patch.dict(os.environ, {"FSBENCH": "/nowhere/fsbench"}):
-            self.assertRaisesRegex(Missing, "--product fsbench", keys.program, str(ROOT))
+            self.assertRaisesRegex(Missing, "Cluster/build fsbench", keys.program, str(ROOT))
 
     def test_a_failed_run_yields_no_measurements(self):
         with tempfile.TemporaryDirectory() as directory:
