@@ -51,7 +51,8 @@ PROBES = {
 
 # A row filter is compared by its text, in which the present differs between servers. It cannot depend on a user's objects.
 NOT_IN_ROW_FILTERS = (
-    "now", "today", "composite", "label", "relation", "relations", "type", "routine", "configuration", "function", "operator", "collation")
+    "now", "today", "composite", "label", "relation", "relations", "type", "routine", "configuration", "function", "operator", "collation",
+    "newer keyword")
 
 # What the probes mean. The schema `shadow` has other objects with the same names.
 COMMON = """
