@@ -94,7 +94,7 @@ package struct CatalogSnapshot {
   }
 
   private var nativeTables: [TableDescriptor] {
-    (directory?.nativeTables ?? []).filter(isVisible).map { TableDescriptor(native: $0, context) }
+    (directory?.typedTables ?? []).filter(isVisible).map { TableDescriptor(native: $0, context) }
   }
 
   /// Returns the table whose rows are in a stored table, which may have been dropped since.
@@ -108,9 +108,9 @@ package struct CatalogSnapshot {
     return TableDescriptor(native: native, context)
   }
 
-  /// `oid` is at least `firstNativeOID`. The table need not be visible.
+  /// `oid` is at least `firstImplicitOID`. The table need not be visible.
   func directoryEntry(withPart oid: OID) -> Table? {
-    directory?.table(TableID((oid - TableDescriptor.firstNativeOID) / 3))
+    directory?.table(TableID((oid - TableDescriptor.firstImplicitOID) / 3))
   }
 
   // MARK: - Lists, which take O(n) for each call
@@ -178,7 +178,7 @@ package struct CatalogSnapshot {
   /// Returns the table that has the check, foreign key, primary key or unique constraint with this OID.
   package func table(withConstraint oid: OID) -> TableDescriptor? {
     let table =
-      oid < TableDescriptor.firstNativeOID ? stored.index.table(withPart: oid)?.table : nativeTable(withPart: oid)
+      oid < TableDescriptor.firstImplicitOID ? stored.index.table(withPart: oid)?.table : nativeTable(withPart: oid)
     return table?.constraintOIDs.contains(oid) == true ? table : nil
   }
 
@@ -200,7 +200,7 @@ package struct CatalogSnapshot {
   }
 
   package func relation(_ oid: OID) -> Relation? {
-    guard oid >= TableDescriptor.firstNativeOID else {
+    guard oid >= TableDescriptor.firstImplicitOID else {
       return stored.relation(oid) ?? context.systemTables.withOID(oid).map(Relation.system)
     }
     return nativeTable(withPart: oid).flatMap { Relation.all(of: $0).first { $0.identity.oid == oid } }

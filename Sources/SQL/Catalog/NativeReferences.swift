@@ -11,7 +11,7 @@ extension ViewDescriptor {
   /// The native tables that the query names, each with its position in `references`.
   var nativeReferences: [(position: Int, name: String)] {
     let positions: [Int] = references.indices.filter {
-      references[$0].oid >= TableDescriptor.firstNativeOID && references[$0].columns != nil
+      references[$0].oid >= TableDescriptor.firstImplicitOID && references[$0].columns != nil
     }
     guard !positions.isEmpty else { return [] }
     let bytes = Array(text.utf8)
@@ -27,7 +27,7 @@ extension ViewDescriptor {
 
 extension CatalogSnapshot {
   /// Stands for a native table that no longer exists. No table has the id 0.
-  private static let missingNativeOID = TableDescriptor.firstNativeOID
+  private static let missingNativeOID = TableDescriptor.firstImplicitOID
 
   /// Returns the view with the OIDs that its native tables have in this cluster, even if the transaction has hidden them.
   package func rebound(_ view: ViewDescriptor) -> ViewDescriptor {
@@ -38,7 +38,7 @@ extension CatalogSnapshot {
       if let table = directory?.table(named: name),
         table.description.columns.elementsEqual(old.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
       {
-        oid = TableDescriptor.oid(ofNative: table)
+        oid = TableDescriptor.oid(ofImplicit: table)
       }
       result.references[position].oid = oid
       // The third of a table's OIDs is that of its primary key.
@@ -62,7 +62,7 @@ extension CatalogSnapshot {
   /// Returns the objects that depend on an OID of this cluster, sorted by their own.
   func dependents(of oid: OID) -> [CatalogObject] {
     let byOID = stored.index.members(of: .dependents(of: oid))
-    guard oid >= TableDescriptor.firstNativeOID, let table = directoryEntry(withPart: oid) else { return byOID }
+    guard oid >= TableDescriptor.firstImplicitOID, let table = directoryEntry(withPart: oid) else { return byOID }
     let candidates = byOID + stored.index.members(of: .users(ofNativeTable: table.name))
     var seen: Set<OID> = []
     let found = candidates.filter { seen.insert($0.oid).inserted && dependencies(of: $0).contains(oid) }

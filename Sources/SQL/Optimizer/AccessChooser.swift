@@ -186,7 +186,7 @@ struct AccessChooser {
   /// runs. The bounds of LIKE cover only the start of its pattern.
   private func isExact(_ restriction: Restriction, in rule: IndexRule) -> Bool {
     let type = restriction.target.type
-    return scan.table.native == nil && rule.index.method == .btree && restriction.target.column != nil
+    return scan.table.typedStorage == nil && rule.index.method == .btree && restriction.target.column != nil
       && (type.hasShortKeys || [.text, .varchar, .bpchar, .bytea, .numeric].contains(type))
       && restriction.value.isImmutable && (restriction.isList || restriction.source.function?.comparison != nil)
   }
@@ -245,7 +245,7 @@ extension SQLType {
 
 extension TableDescriptor {
   /// Whether rows are ordered only within each value of the first key column.
-  fileprivate var isHashed: Bool { native?.description.isHashed ?? false }
+  fileprivate var isHashed: Bool { typedStorage?.description.isHashed ?? false }
 }
 
 extension Access {

@@ -73,7 +73,7 @@ import Testing
   }
 
   @Test func aProgramSeesEachRowOnceWhereverItsResultsEnd() throws {
-    var program = ScanProgram(.nativeRows, columns: [.init(id: 1, missing: .init(.bytes, cell: nil))])
+    var program = ScanProgram(.typedRows, columns: [.init(id: 1, missing: .init(.bytes, cell: nil))])
     program.constants = [.init(.bytes, cell: Array("row-___7-%".utf8))]
     program.instructions = [.init(.like, 0, 1), .init(.require, 2, 2)]
     var random = SeededRandom(seed: 3)

@@ -111,7 +111,7 @@ import Testing
       .evaluate(descending, program, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "01", "0103000200",
       "0101010105", "01020001",
       "01", "0100", "010302", "05", Golden.seven)
-    var matching = ScanProgram(.nativeRows, columns: [.init(id: 3, missing: .init(.bytes, cell: nil))])
+    var matching = ScanProgram(.typedRows, columns: [.init(id: 3, missing: .init(.bytes, cell: nil))])
     matching.constants = [.init(.bytes, cell: [0x25])]
     matching.instructions = [.init(.like, 0, 1)]
     try expect(

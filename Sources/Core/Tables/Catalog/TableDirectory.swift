@@ -46,8 +46,8 @@ package final class TableDirectory: Sendable {
     index.userTables(from: prefix) { $0.utf8.starts(with: prefix.utf8) }
   }
 
-  /// The tables that do not belong to SQL, sorted by name. The cost follows the result.
-  package var nativeTables: [Table] {
+  /// The stored tables in the typed format, sorted by name. The cost follows the result.
+  package var typedTables: [Table] {
     let before = index.userTables(from: "") { Name($0) < Name(KeyValueTable.namePrefix) }
     return before + index.userTables(from: Self.afterSQLNames) { _ in true }
   }

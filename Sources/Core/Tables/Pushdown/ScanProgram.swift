@@ -15,7 +15,7 @@ package struct ScanProgram: Equatable, Sendable {
     /// Entries of a secondary index, which begin with their row's key.
     case indexEntries
     /// The rows of a table that was created through the row API.
-    case nativeRows
+    case typedRows
   }
 
   /// How a stored value, or *cell*, is interpreted (Docs/Internals/Formats-sql.md).

@@ -7,14 +7,14 @@ import FSVectors
 /// Decoding has two steps. This one goes row by row, because a field of SQL's rows can only be found by skipping those before it.
 /// The second one, in `CellColumn`, goes column by column, and only for the rows that are still wanted by then.
 ///
-/// The cells are always those of SQL (Docs/Internals/Formats-sql.md). `NativeColumn` translates those of the row API's tables.
+/// The cells are always those of SQL (Docs/Internals/Formats-sql.md). `TypedColumn` translates those of the row API's tables.
 package final class CellLocator {
   /// The rows that were located last.
   package private(set) var count = 0
 
   private let source: ScanProgram.Source
   private let columns: [ScanProgram.Column]
-  private let nativeColumns: [NativeColumn]
+  private let typedColumns: [TypedColumn]
   private let hasMissingValues: Bool
   /// The id of each column, and then one that no field has.
   private let ids: UnsafeMutablePointer<Int>
@@ -31,13 +31,13 @@ package final class CellLocator {
 
   /// The columns are sorted by id. Returns nil if the table does not have the source's format, or lacks a column.
   package init?(_ source: ScanProgram.Source, columns: [ScanProgram.Column], in table: Table) {
-    let nativeColumns = source == .nativeRows ? columns.compactMap { NativeColumn(id: $0.id, in: table) } : []
-    guard source == .nativeRows ? nativeColumns.count == columns.count : KeyValueTable.matches(table.description) else {
+    let typedColumns = source == .typedRows ? columns.compactMap { TypedColumn(id: $0.id, in: table) } : []
+    guard source == .typedRows ? typedColumns.count == columns.count : KeyValueTable.matches(table.description) else {
       return nil
     }
     self.source = source
     self.columns = columns
-    self.nativeColumns = nativeColumns
+    self.typedColumns = typedColumns
     hasMissingValues = columns.contains { $0.missing.cell != nil }
     ids = .allocate(capacity: columns.count + 1)
     for position in columns.indices { ids[position] = Int(columns[position].id) }
@@ -56,7 +56,7 @@ package final class CellLocator {
 
   package var columnCount: Int { columns.count }
   /// Whether the block must keep its keys.
-  package var needsKeys: Bool { nativeColumns.contains { $0.isKey } }
+  package var needsKeys: Bool { typedColumns.contains { $0.isKey } }
 
   /// Returns the cells of the column at a position. They are valid until the block changes.
   package subscript(position: Int) -> CellColumn {
@@ -89,8 +89,8 @@ package final class CellLocator {
     precondition(rows.lowerBound >= 0 && rows.upperBound <= block.count, "the block has the rows")
     prepare(rows: rows.count)
     defer { arena = block.arena }
-    guard source != .nativeRows else {
-      for (position, column) in nativeColumns.enumerated() {
+    guard source != .typedRows else {
+      for (position, column) in typedColumns.enumerated() {
         column.locate(rows, in: block, at: words + position * count)
       }
       return true

@@ -6,7 +6,7 @@ import FSVectors
 ///
 /// Booleans, integers and strings are the same in both formats, and stay in their rows. Other values, and those of key columns that
 /// need decoding, are added to the block's arena. The rows were validated when they were written.
-struct NativeColumn {
+struct TypedColumn {
   private let table: Table
   private let column: StoredColumn
 

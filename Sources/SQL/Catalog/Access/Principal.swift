@@ -125,7 +125,7 @@ package final class Principal {
   }
 
   /// Returns the privileges that it can use on a table of the row API without an audit record.
-  package func directPrivileges(onNativeTable table: String) -> Privileges {
+  package func directPrivileges(onTypedStorage table: String) -> Privileges {
     let name = Name(table)
     if let lastTable, lastTable.name == name { return lastTable.privileges }
     if nativeTables.count >= Self.nativeTablesMax { nativeTables = [:] }
@@ -134,12 +134,12 @@ package final class Principal {
     return held
   }
 
-  package func hasAnyPrivilege(onNativeTable table: String) -> Bool {
-    !StorageName.isStored(table) && !privileges(on: Securable(nativeTable: table)).isEmpty
+  package func hasAnyPrivilege(onTypedStorage table: String) -> Bool {
+    !StorageName.isStored(table) && !privileges(on: Securable(typedStorage: table)).isEmpty
   }
 
   private func findDirectPrivileges(on table: String) -> Privileges {
-    let object = Securable(nativeTable: table)
+    let object = Securable(typedStorage: table)
     guard isSuperuser || !StorageName.isStored(table) && !Name(table).isReserved,
       privileges(on: Securable(.standard)).contains(.connect),
       privileges(on: Securable(SchemaDescriptor.standard, in: .standard)).contains(.usage)

@@ -46,7 +46,7 @@ package struct Securable: Sendable {
   }
 
   /// A table of the row API is identified by its name, because its id differs on a standby and after a restore.
-  package init(nativeTable name: String) {
+  package init(typedStorage name: String) {
     kind = .table
     key = "acl/native/" + name
     database = DatabaseDescriptor.standard.oid
@@ -68,7 +68,7 @@ package struct Securable: Sendable {
   /// An index stands for its table.
   package init(_ relation: Relation, in database: DatabaseDescriptor) {
     switch relation {
-    case .table(let table) where table.native != nil: self.init(nativeTable: table.name)
+    case .table(let table) where table.typedStorage != nil: self.init(typedStorage: table.name)
     case .index(_, let table): self.init(.table(table), in: database)
     case .table(let table):
       self.init(.table, table.oid, table.name, owner: table.owner, in: database)

@@ -26,13 +26,13 @@ package struct TableDescriptor: Codable, Sendable {
     var publications: [Publication.TableMembership]? = nil
     var partitionKey: PartitionKey? = nil
     var partitionOf: PartitionLink? = nil
-    var native: Table? = nil
+    var typedStorage: StoredDescription? = nil
     var hints: StorageHints?
     var materialized: MaterializedQuery?
     var ofType: OID?
 
     private enum CodingKeys: CodingKey {
-      case partitionKey, partitionOf, publications
+      case partitionKey, partitionOf, publications, typedStorage
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -153,23 +153,26 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.conversion }
     set { fields.value.conversion = newValue }
   }
-  /// Set for a table that was created through the row API. It has no entry in the catalog.
-  package var native: Table? {
-    get { fields.value.native }
-    set { fields.value.native = newValue }
+  /// The columns and options of `storage` if it has the typed format (Docs/Decisions/0173). Unless the table `isImplicit`, the id is
+  /// meaningless, because it differs between clusters.
+  package var typedStorage: Table? {
+    get { fields.value.typedStorage?.table }
+    set { fields.value.typedStorage = newValue.map { StoredDescription(table: $0) } }
   }
+  /// Whether the descriptor was derived from typed storage that has not been adopted yet, and so has no entry in the catalog.
+  package var isImplicit: Bool { oid >= Self.firstImplicitOID }
 
   package init(
     oid: OID, schema: OID, name: String, owner: String, columns: [ColumnDescriptor], lastColumn: UInt16,
     storage: String, primaryKey: IndexDescriptor? = nil, indexes: [IndexDescriptor] = [],
     checks: [CheckDescriptor] = [], foreignKeys: [ForeignKeyDescriptor] = [], referencedBy: [OID] = [],
-    comment: String? = nil, revision: UInt32 = 0, conversion: ConversionDescriptor? = nil, native: Table? = nil
+    comment: String? = nil, revision: UInt32 = 0, conversion: ConversionDescriptor? = nil
   ) {
     fields = CopyOnWrite(
       Fields(
         oid: oid, schema: schema, name: name, owner: owner, columns: columns, lastColumn: lastColumn, storage: storage,
         primaryKey: primaryKey, indexes: indexes, checks: checks, foreignKeys: foreignKeys, referencedBy: referencedBy,
-        comment: comment, revision: revision, conversion: conversion, native: native))
+        comment: comment, revision: revision, conversion: conversion))
   }
 
   package init(from decoder: any Decoder) throws { fields = CopyOnWrite(try Fields(from: decoder)) }
@@ -259,13 +262,13 @@ package struct TableDescriptor: Codable, Sendable {
 
 extension TableDescriptor {
   /// Native tables get three OIDs each, from this one on: for the table, its primary key's index, and the constraint.
-  package static let firstNativeOID: OID = 0x7000_0000
+  package static let firstImplicitOID: OID = 0x7000_0000
 
-  package static func oid(ofNative table: Table) -> OID { firstNativeOID &+ 3 &* table.id.rawValue }
+  package static func oid(ofImplicit table: Table) -> OID { firstImplicitOID &+ 3 &* table.id.rawValue }
 
   init(native table: Table, _ context: any TypeContext) {
     let description = table.description
-    let oid = Self.oid(ofNative: table)
+    let oid = Self.oid(ofImplicit: table)
     let columns = description.columns.map { column in
       let type = SQLType(column.type)
       let value = Datum(column.defaultValue)
@@ -283,6 +286,7 @@ extension TableDescriptor {
     self.init(
       oid: oid, schema: SchemaDescriptor.standard.oid, name: table.name, owner: Role.administratorName,
       columns: columns, lastColumn: columns.last?.id ?? 0,
-      storage: table.name, primaryKey: key, native: table)
+      storage: table.name, primaryKey: key)
+    typedStorage = table
   }
 }

@@ -114,7 +114,7 @@ extension Relation {
     guard kind != .index, kind != .sequence, let oid = RowTypeOID.of(object) else { return nil }
     let fields = columns.map(\.field)
     // System tables and the tables of the row API are not in the stored catalog, which could therefore not resolve the type.
-    let isStored = (16_384..<TableDescriptor.firstNativeOID).contains(object)
+    let isStored = (16_384..<TableDescriptor.firstImplicitOID).contains(object)
     return UserType(
       oid: oid, object: object, schema: schema, schemaName: schemaName, name: name, owner: owner,
       kind: .composite(fields), isStorable: isStored && fields.allSatisfy { $0.type.isStorable })

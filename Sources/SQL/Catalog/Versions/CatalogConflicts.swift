@@ -33,7 +33,7 @@ package struct CatalogConflicts {
       if own.index[oid]?.schema == nil, let schema = latest.schema(oid) { try checkIsEmpty(schema) }
     }
     // A native table has no descriptor. Dropping or converting it deletes only its statistics.
-    for case .statistics(let oid) in keys where oid >= TableDescriptor.firstNativeOID && own.statistics(of: oid) == nil
+    for case .statistics(let oid) in keys where oid >= TableDescriptor.firstImplicitOID && own.statistics(of: oid) == nil
     {
       changed += oid..<oid + 3
     }
@@ -55,7 +55,7 @@ package struct CatalogConflicts {
   }
 
   private func checkNativeDependencies(of object: CatalogObject) throws {
-    for oid in latest.dependencies(of: object) where oid >= TableDescriptor.firstNativeOID {
+    for oid in latest.dependencies(of: object) where oid >= TableDescriptor.firstImplicitOID {
       guard latest.relation(oid) == nil, latest.table(withConstraint: oid) == nil else { continue }
       throw Self.conflict("A table on which \(Self.describe(object)) depends has been dropped or converted.")
     }

@@ -142,7 +142,7 @@ struct RowPolicyEditor {
       guard table.oid.isTemporary || !reference.oid.isTemporary else {
         throw SQLError.unsupported("a policy of a permanent table that uses a temporary object")
       }
-      guard editor.names.catalog.table(reference.oid)?.native == nil else {
+      guard editor.names.catalog.table(reference.oid)?.typedStorage == nil else {
         throw SQLError.unsupported(
           "a policy that reads a table of the row API", hint: "Read it through a view, or convert it with ALTER TABLE.")
       }

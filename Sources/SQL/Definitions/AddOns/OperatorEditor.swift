@@ -65,7 +65,7 @@ struct OperatorEditor {
     var addOn = AddOnDescriptor(oid: 0, schema: schema, name: name, owner: owner)
     addOn.operation = operation
     guard !schema.isTemporary,
-      !addOn.dependencies.contains(where: { $0.isTemporary || $0 >= TableDescriptor.firstNativeOID })
+      !addOn.dependencies.contains(where: { $0.isTemporary || $0 >= TableDescriptor.firstImplicitOID })
     else { throw SQLError.unsupported("an operator or a cast with a temporary object or a table of the row API") }
     try editor.requireUsage(of: operation.types)
     try editor.depend(on: addOn.dependencies)

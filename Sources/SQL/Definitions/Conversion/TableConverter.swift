@@ -23,7 +23,7 @@ struct TableConverter {
   ///
   /// Throws 22021, 23505 or 54000 with the key of a row that SQL cannot store.
   func convert(_ old: TableDescriptor) throws -> TableDescriptor {
-    guard let native = old.native else { return old }
+    guard let native = old.typedStorage else { return old }
     try editor.access.requireOwnership(of: editor.access.securable(.table(old)))
     // The caller's lock may admit transactions that are creating views of the table.
     try editor.lock([.object(old.oid)])
@@ -67,7 +67,7 @@ struct TableConverter {
     }
     var table = old
     table.oid = try editor.allocateOID(count: 3)
-    table.native = nil
+    table.typedStorage = nil
     let index = table.oid + 1
     let constraint = table.oid + 2
     table.primaryKey?.name = try editor.claimName(name, of: old, [], "pkey")

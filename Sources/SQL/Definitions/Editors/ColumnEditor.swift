@@ -77,7 +77,7 @@ struct ColumnEditor {
         throw SQLError.indeterminateCollation(for: "column \"\(column.name)\"")
       }
       if let definition = column.type.definition {
-        guard (16_384..<TableDescriptor.firstNativeOID).contains(definition.object) else {
+        guard (16_384..<TableDescriptor.firstImplicitOID).contains(definition.object) else {
           throw SQLError.unsupported("a column with the row type of a system table or a table of the row API")
         }
       }

@@ -185,7 +185,7 @@ struct IndexEditor {
       schemas = [schema]
     }
     return schemas.flatMap { catalog.relations(in: $0.oid) }.compactMap { (relation: Relation) -> Syntax.Name? in
-      guard case .table(let table) = relation, table.native == nil, !table.isPartitioned, !table.oid.isTemporary else {
+      guard case .table(let table) = relation, table.typedStorage == nil, !table.isPartitioned, !table.oid.isTemporary else {
         return nil
       }
       return editor.qualifiedName(relation)

@@ -120,7 +120,7 @@ struct ObjectDropper {
         try editor.objectAccess.dropped(TypeEditor(editor).securable($0))
       }
       switch catalog.relation(oid) {
-      case .table(let table)? where table.native != nil:
+      case .table(let table)? where table.typedStorage != nil:
         editor.transaction.changes.droppedNative.append(table.name)
       case .table(let table)?:
         for key in table.foreignKeys where !dropped.contains(key.parent) && key.inheritedFrom == nil {
@@ -135,7 +135,7 @@ struct ObjectDropper {
     let hasOldSnapshot = editor.transaction.storage.isolation != .readCommitted
     for oid in oids where catalog.schema(oid) == nil {
       if hasOldSnapshot || catalog.stored.statistics(of: oid) != nil { try editor.write(.statistics(oid), nil) }
-      if oid < TableDescriptor.firstNativeOID { try editor.write(.object(oid), nil) }
+      if oid < TableDescriptor.firstImplicitOID { try editor.write(.object(oid), nil) }
     }
     try editor.refresh()
   }

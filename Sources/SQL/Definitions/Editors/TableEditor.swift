@@ -202,7 +202,7 @@ struct TableEditor {
       guard !table.isPartitioned || !name.isOnly else {
         throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
       }
-      if table.native == nil {
+      if table.typedStorage == nil {
         oids.append(table.oid)
       } else {
         _ = try run(Syntax.Modification(table: name, action: .delete, returning: []))

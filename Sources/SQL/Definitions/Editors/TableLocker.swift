@@ -60,7 +60,7 @@ struct TableLocker {
       guard !relations.isEmpty else { return }
     }
     try editor.transaction.checkWritable("LOCK TABLE")
-    for case .table(let table) in relations where table.native != nil {
+    for case .table(let table) in relations where table.typedStorage != nil {
       throw SQLError.unsupported("locking a table that was created through the row API")
     }
     try editor.lock(
@@ -76,7 +76,7 @@ struct TableLocker {
   /// Whether a name means a table of the SQL catalog, whichever tables the row API has just created or dropped.
   private func isStoredTable(_ name: Syntax.Name) throws -> Bool {
     guard name.schema != nil, case .table(let table)? = try editor.statement.names().find(name) else { return false }
-    return table.native == nil
+    return table.typedStorage == nil
   }
 
   /// Returns the relations, followed by those that their views read, also indirectly.

@@ -46,7 +46,7 @@ struct HintEditor {
         throw SQLError.wrongKind(object.name, object.kind)
       }
       switch (relation, change) {
-      case (.table(let table), _) where table.native != nil, (.index(_, let table), _) where table.native != nil:
+      case (.table(let table), _) where table.typedStorage != nil, (.index(_, let table), _) where table.typedStorage != nil:
         throw SQLError.unsupported("a storage hint for a table of the row API")
       case (.table(var table), _):
         try apply(change, to: &table)

@@ -117,7 +117,7 @@ struct ObjectRestore {
       try editor.write(key, record.json)
     }
     // This trial finds the errors of `publish` before the rows are loaded. No stored object has the OIDs that it uses.
-    let unused = TableDescriptor.firstNativeOID
+    let unused = TableDescriptor.firstImplicitOID
     _ = try definitions(of: backup, call, record, RestoredRoles(session.access, session.transaction)) {
       unused &+ $0.lowerBound
     }

@@ -90,7 +90,7 @@ final class RestoredDefinitions {
     }
     if let existing = live.schema(named: name) {
       if destination.name.table == nil {
-        let relations = live.relations(in: existing.oid).filter { $0.identity.oid < TableDescriptor.firstNativeOID }
+        let relations = live.relations(in: existing.oid).filter { $0.identity.oid < TableDescriptor.firstImplicitOID }
         guard relations.isEmpty, live.routines(in: existing.oid).isEmpty, live.stored.types(in: existing.oid).isEmpty
         else {
           throw SQLError.taken("schema", name)
@@ -178,7 +178,7 @@ final class RestoredDefinitions {
         continue
       }
       let cause =
-        missing >= TableDescriptor.firstNativeOID
+        missing >= TableDescriptor.firstImplicitOID
         ? "a table of the row API"
         : (backup.objects[missing].map(backup.describe) ?? "an index or a schema") + ", which is missing or has changed"
       guard !(object is TableDescriptor) else {
@@ -373,7 +373,7 @@ final class RestoredDefinitions {
   /// Returns nil unless a live table has the parent's name, and a unique index on columns with the same names and types.
   private func attached(_ source: ForeignKeyDescriptor, toCounterpartOf old: TableDescriptor) -> ForeignKeyDescriptor? {
     guard let schema = live.schema(named: backup.schema(old.schema).name),
-      case .table(let parent)? = live.relation(named: old.name, in: schema.oid), parent.native == nil
+      case .table(let parent)? = live.relation(named: old.name, in: schema.oid), parent.typedStorage == nil
     else { return nil }
     var key = source
     for (position, id) in source.parentColumns.enumerated() {

@@ -34,7 +34,7 @@ struct RoutineDeclaration {
     routine.returnsSet = syntax.returnsSet
     if routine.returnsSet { routine.rows = RoutineDescriptor.defaultRows }
     try apply(syntax.attributes, to: &routine)
-    for type in routine.types where type.dependency ?? 0 >= TableDescriptor.firstNativeOID {
+    for type in routine.types where type.dependency ?? 0 >= TableDescriptor.firstImplicitOID {
       throw SQLError.unsupported(
         "the row type of a table of the row API in a signature", hint: "Use RETURNS TABLE, or a composite type.")
     }

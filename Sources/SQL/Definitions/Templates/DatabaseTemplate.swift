@@ -41,7 +41,7 @@ struct DatabaseTemplate {
         .invalidParameterValue, "the locale differs from that of the template database", hint: "Use TEMPLATE template0."
       )
     }
-    guard source != .standard || editor.node.directory.nativeTables.isEmpty else {
+    guard source != .standard || editor.node.directory.typedTables.isEmpty else {
       throw SQLError.unsupported("copying a database that has tables of the row API")
     }
     try DatabaseOccupancy(editor.node, editor.access, editor.notices).requireNoSessions(of: source, terminates: false)

@@ -38,7 +38,7 @@ struct FeedAccess {
   private func authorize(native table: Table, isAudited: Bool) throws {
     let byName = [
       Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
-      Requirement(object: Securable(nativeTable: table.name), privileges: .select),
+      Requirement(object: Securable(typedStorage: table.name), privileges: .select),
     ]
     guard try !readsAllRows() else { return try check(byName, isAudited: isAudited) }
     // The list is read first. If the table is current afterwards, that list was not a successor's.

@@ -132,7 +132,7 @@ struct FeedOpener {
 
   /// Returns the timestamp at which a table got its storage, unless that is native or retired.
   private func claimTime(of table: TableDescriptor, _ transaction: SQLTransaction) throws -> Timestamp? {
-    guard table.native == nil, let id = StorageName.parse(table.storage)?.id else { return nil }
+    guard table.typedStorage == nil, let id = StorageName.parse(table.storage)?.id else { return nil }
     return try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .snapshot)[0].version
   }
 

@@ -141,7 +141,7 @@ final class RowCall {
   /// Throws `NoSQLTable` if the node can serve a call about these tables.
   func requireSQL(among names: [String]) throws {
     guard hasNativeTables, request.transaction == nil, restrictions == nil,
-      names.allSatisfy({ find($0)?.native != nil })
+      names.allSatisfy({ find($0)?.typedStorage != nil })
     else { return }
     throw NoSQLTable()
   }

@@ -349,7 +349,7 @@ struct RowReads {
   }
 
   private func range(_ scan: ScanQuery, types: [SQLType], _ table: RowTable, _ layout: TableLayout) throws -> KeyRange {
-    if let native = table.descriptor.native { return try scan.withParameters { try KeyRange(native, $0) } }
+    if let native = table.descriptor.typedStorage { return try scan.withParameters { try KeyRange(native, $0) } }
     func values(_ bound: [UInt8]) throws -> [Datum] {
       let path =
         try scan.hasTextBounds

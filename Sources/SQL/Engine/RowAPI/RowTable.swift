@@ -44,11 +44,11 @@ final class RowTable {
 
   init(_ descriptor: TableDescriptor, _ statement: StatementContext) throws {
     let facade =
-      try descriptor.native ?? Table(TableDescription.parse(response: TableDefinitions.describe(descriptor, nil)))
+      try descriptor.typedStorage ?? Table(TableDescription.parse(response: TableDefinitions.describe(descriptor, nil)))
     self.descriptor = descriptor
     self.statement = statement
     self.facade = facade
-    isNative = descriptor.native != nil
+    isNative = descriptor.typedStorage != nil
     allPositions = Array(descriptor.columns.indices)
     keyPositions = facade.keyColumns
     keyTypes = facade.keyColumns.map { descriptor.columns[$0].type }

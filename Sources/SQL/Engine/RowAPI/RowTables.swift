@@ -20,7 +20,7 @@ final class RowTables {
 
     init(_ descriptor: TableDescriptor) {
       self.descriptor = descriptor
-      isSelfContained = descriptor.native == nil && !descriptor.columns.contains { ($0.type.element ?? $0.type).isOID }
+      isSelfContained = descriptor.typedStorage == nil && !descriptor.columns.contains { ($0.type.element ?? $0.type).isOID }
     }
 
     func table(for statements: StatementStack) throws -> RowTable {

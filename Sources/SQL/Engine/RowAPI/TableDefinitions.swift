@@ -51,7 +51,7 @@ struct TableDefinitions {
     }
     guard call.find(name) == nil else { return }
     try recording("CREATE TABLE", name) {
-      try ObjectAccess(session.access, session.transaction).dropped(Securable(nativeTable: name))
+      try ObjectAccess(session.access, session.transaction).dropped(Securable(typedStorage: name))
     }
   }
 
@@ -83,7 +83,7 @@ struct TableDefinitions {
       var statements = DefinitionStatements(schema: call.schemaName, table: table.name)
       try recording("ALTER TABLE", name) {
         let texts = try statements.alter(JSONValue.parse(body).withBoundedMarks)
-        if table.native != nil, !texts.isEmpty {
+        if table.typedStorage != nil, !texts.isEmpty {
           table = try session.node.engine.definitions.lockForAltering(table, session)
         }
         try execute(texts, on: table.oid)
@@ -128,7 +128,7 @@ struct TableDefinitions {
       return reply
     }
     // The node would accept the request if the table were converted in the meantime.
-    guard call.find(name)?.native == nil else {
+    guard call.find(name)?.typedStorage == nil else {
       throw Rejection(.tableExists, "Choose another name, or drop the table first with DELETE.", table: name)
     }
     // The lock on the name keeps SQL from taking it in the meantime.
@@ -138,7 +138,7 @@ struct TableDefinitions {
     let reply = try call.passToNode(.createTable(body: body))
     if reply.outcome == .created {
       try ObjectAccess(session.access, session.transaction).created(
-        Securable(nativeTable: name), schema: SchemaDescriptor.standard.oid, owner: session.identity.user)
+        Securable(typedStorage: name), schema: SchemaDescriptor.standard.oid, owner: session.identity.user)
     }
     return reply
   }
@@ -148,7 +148,7 @@ struct TableDefinitions {
     func object(_ members: KeyValuePairs<String, JSONValue?>) -> JSONValue {
       .object(members.compactMap { name, value in value.map { JSONValue.Member(name: name, value: $0) } })
     }
-    if let native = table.native {
+    if let native = table.typedStorage {
       var json: [UInt8] = []
       native.description.appendJSON(to: &json)
       return json

@@ -174,9 +174,9 @@ extension Binder {
     }
     // A native table has another OID on a standby and after a restore, but neither its name nor its columns can change.
     func find(_ reference: ViewDescriptor.Reference) -> Relation? {
-      guard reference.oid >= TableDescriptor.firstNativeOID else { return names.catalog.relation(reference.oid) }
+      guard reference.oid >= TableDescriptor.firstImplicitOID else { return names.catalog.relation(reference.oid) }
       guard case .table(let table)? = names.catalog.relation(named: name.name, in: SchemaDescriptor.standard.oid),
-        table.native != nil,
+        table.typedStorage != nil,
         table.columns.elementsEqual(reference.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
       else { return nil }
       return .table(table)

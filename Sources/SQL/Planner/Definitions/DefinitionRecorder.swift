@@ -150,7 +150,7 @@ package final class DefinitionRecorder {
       let fixed = DefinitionContext(context, names: names)
       _ = try TextFormat.format(reading.value, as: type, fixed)
       let relations: [OID] = fixed.namedObjects.map { RowTypeOID.relation(of: $0) ?? $0 }
-      guard relations.allSatisfy({ $0 < TableDescriptor.firstNativeOID }) else { return nil }
+      guard relations.allSatisfy({ $0 < TableDescriptor.firstImplicitOID }) else { return nil }
     }
     var bytes: [UInt8] = []
     try StoredFormat.append(reading.value, as: type, to: &bytes)
@@ -201,5 +201,5 @@ extension SQLType {
     !isOID && scalarParts.contains { $0.category == .dateTime || $0.category == .timespan || $0.namesObject }
   }
 
-  fileprivate var isOfNativeTable: Bool { base.definition?.object ?? 0 >= TableDescriptor.firstNativeOID }
+  fileprivate var isOfNativeTable: Bool { base.definition?.object ?? 0 >= TableDescriptor.firstImplicitOID }
 }

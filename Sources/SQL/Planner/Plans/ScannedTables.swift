@@ -27,7 +27,7 @@ package final class ScannedTables: Sendable {
     var names: Set<String> = []
     var lookups: [Lookup] = []
     func add(_ table: TableDescriptor, indexes: [IndexDescriptor]) {
-      if let native = table.native {
+      if let native = table.typedStorage {
         nativeIDs.insert(native.id)
       } else {
         names.insert(table.storage)

@@ -22,7 +22,7 @@ package struct LockTarget {
     storage = table.name
     guard KeyValueTable.isMetadata(storage) else {
       kind = SchemaEpoch.isSchemaKey(key) ? .relation : .tuple
-      if !StorageName.isStored(storage) { relation = TableDescriptor.oid(ofNative: table) }
+      if !StorageName.isStored(storage) { relation = TableDescriptor.oid(ofImplicit: table) }
       return
     }
     let parts = key.dropFirst(StateKey.rowPrefixBytes).dropLast(KeyValueTable.keyTerminator.count)

@@ -291,7 +291,7 @@ package final class SQLTransaction {
       definitions.noteCheckedByLocks()
     }
     expectCatalog(at: location)
-    for locked in plan.lockedTables where locked.table.native == nil {
+    for locked in plan.lockedTables where locked.table.typedStorage == nil {
       try locks.lock(locked.table, locked.isWritten ? .share : .keyShare, at: location, as: stored)
     }
   }
@@ -438,7 +438,7 @@ package final class SQLTransaction {
 
   /// Returns the layout of a table's rows, or of one of its secondary indexes.
   package func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
-    if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
+    if let native = table.typedStorage { return TableLayout(table, index: table.primaryKey, in: native) }
     let name = index?.storage ?? table.storage
     var found = node.directory.table(named: name) ?? session.temporary.schema?.storedTable(named: name)
     if found == nil {

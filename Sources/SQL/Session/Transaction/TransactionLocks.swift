@@ -41,7 +41,7 @@ package final class TransactionLocks {
     // A plan without `scannedTables` can reach partitions that it does not name.
     plan.scannedTables != nil
       && plan.namedObjects.allSatisfy { oid in
-        plan.lockedTables.contains { $0.table.oid == oid && $0.table.native == nil }
+        plan.lockedTables.contains { $0.table.oid == oid && $0.table.typedStorage == nil }
           || descriptors.isLocked(oid, in: catalog)
       }
   }

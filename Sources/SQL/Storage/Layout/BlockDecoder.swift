@@ -75,7 +75,7 @@ package final class BlockDecoder {
     self.cells = cells
     block = RowBlock(keepsKeys: columns.returnsKey || cells.needsKeys)
     types = columns.positions.map { all[$0].type }
-    isNative = layout.source == .nativeRows
+    isNative = layout.source == .typedRows
     hasOnlyTypedColumns = types.allSatisfy { $0 != .json && VectorType($0) != nil }
   }
 

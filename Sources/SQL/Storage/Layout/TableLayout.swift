@@ -46,7 +46,7 @@ package final class TableLayout: Sendable {
     let columns = index?.columns ?? []
     keyPositions = columns.compactMap { $0.id == 0 ? nil : table.position(ofColumn: $0.id) }
     keyColumns = columns.map { KeyColumn(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
-    isNative = table.native != nil
+    isNative = table.typedStorage != nil
     collators = index?.hasCollators == true ? columns.map { try? $0.collator?.open() } : nil
     hasPlainKeys = !isNative && collators == nil
     isSecondary = index?.storage != nil
@@ -64,7 +64,7 @@ package final class TableLayout: Sendable {
   }
 
   /// The format of the rows.
-  package var source: ScanProgram.Source { isNative ? .nativeRows : isSecondary ? .indexEntries : .rows }
+  package var source: ScanProgram.Source { isNative ? .typedRows : isSecondary ? .indexEntries : .rows }
 
   package var corruption: SQLError {
     SQLError(

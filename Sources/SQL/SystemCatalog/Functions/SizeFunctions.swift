@@ -94,7 +94,7 @@ private struct StoredSizes {
       }
       names += catalog.relations.flatMap { $0.ownStorage }
     }
-    let native: [Table] = database == .standard ? directory.nativeTables : []
+    let native: [Table] = database == .standard ? directory.typedTables : []
     return .int(try bytes(in: names.compactMap { directory.table(named: $0) } + native))
   }
 

@@ -95,7 +95,7 @@ package final class AccessControl {
 
   /// Returns whether the node may serve an operation on tables of the row API without a further check. The lease must be valid.
   @inline(__always) func allowsDirectly(_ operation: Operation, _ principal: Principal) -> Bool {
-    operation.allSatisfyTables { principal.directPrivileges(onNativeTable: $0).isSuperset(of: $1) && isNative($0) }
+    operation.allSatisfyTables { principal.directPrivileges(onTypedStorage: $0).isSuperset(of: $1) && isNative($0) }
   }
 
   /// An access list can outlive its table, and must not then apply to a table of SQL with the same name.
@@ -159,7 +159,7 @@ package final class AccessControl {
     case .login, .identity, .tables: return nil
     case .roles(let roles): return require(roles)
     case .shards(let table):
-      return table.map { principal.hasAnyPrivilege(onNativeTable: $0) } == true ? nil : require([.monitor, .backup])
+      return table.map { principal.hasAnyPrivilege(onTypedStorage: $0) } == true ? nil : require([.monitor, .backup])
     case .subscription(let name, let roles):
       let owner = node.catalog.subscription(named: name)?.owner ?? principal.name
       return require(Name(owner) == Name(principal.name) ? [.changes] + roles : roles)
