@@ -159,6 +159,9 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.typedStorage?.table }
     set { fields.value.typedStorage = newValue.map { StoredDescription(table: $0) } }
   }
+  /// Whether the rows are in typed storage with a user's name, which the node can serve by itself. A restore can also put typed rows
+  /// in a stored table with a `StorageName`. That table differs from SQL's other storage only in its format.
+  package var hasNamedStorage: Bool { fields.value.typedStorage != nil && !StorageName.isStored(storage) }
   /// Whether the descriptor was derived from typed storage that has not been adopted yet, and so has no entry in the catalog.
   package var isImplicit: Bool { oid >= Self.firstImplicitOID }
 
