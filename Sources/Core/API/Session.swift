@@ -162,6 +162,9 @@ package struct IdempotentWrite: Sendable {
   package var anchor: [UInt8]
   /// A hash of the request.
   package var fingerprint: UInt64
+  /// The same write on the stored tables, if the node could execute it without a fence. It replaces `fingerprint`, so that a retry
+  /// matches the record on either path.
+  package var equivalent: TypedWrite?
 
   package init(key: IdempotencyKey, anchor: [UInt8], fingerprint: UInt64) {
     (self.key, self.anchor, self.fingerprint) = (key, anchor, fingerprint)

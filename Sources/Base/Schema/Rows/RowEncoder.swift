@@ -19,6 +19,9 @@ package struct RowEncoder {
 
   package init() {}
 
+  /// The indexes of the non-key columns to which the last row or patch has given a value or null.
+  package var givenColumns: [Int] { (0..<changes.count).map { changes[$0].column } }
+
   /// Appends the row that `json` describes to `out`. `key` is the range of the encoded key in `out`, and any key
   /// columns in the object must match it.
   package mutating func appendRow(

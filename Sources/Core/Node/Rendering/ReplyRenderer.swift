@@ -117,7 +117,7 @@ final class ReplyRenderer {
     switch outcome {
     case .replayed(let first):
       lane.statistics.writesReplayed += 1
-      var reply = reply(first, to: operation)
+      var reply = reply(operation.kind == nil ? first : first.asSingleWrite, to: operation)
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute

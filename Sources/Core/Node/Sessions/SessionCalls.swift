@@ -508,14 +508,19 @@ final class SessionCalls {
 
   // MARK: - Idempotent writes
 
-  /// Returns the record that a batch with the same first row, key and fingerprint would have.
+  /// Returns the record of the equivalent write, or else that of a batch with the same first row, key and fingerprint.
   private func record(for write: IdempotentWrite) -> RecordedResult? {
+    if let equivalent = write.equivalent, let record = record(of: equivalent, write.key) { return record }
     guard let table = lane.catalog.table(StateKey.table(of: write.anchor)) else { return nil }
     let check = TypedWrite.Change(
       .check, TableReference(table), key: Array(write.anchor.dropFirst(StateKey.rowPrefixBytes)),
       condition: .ifMatch(Timestamp(write.fingerprint >> 2 | 1)))
+    return record(of: TypedWrite(batch: [check]), write.key)
+  }
+
+  private func record(of write: TypedWrite, _ key: IdempotencyKey) -> RecordedResult? {
     do throws(Rejection) {
-      try writePath.encode(lane.system, .idempotent(write.key, .write(TypedWrite(batch: [check]))))
+      try writePath.encode(lane.system, .idempotent(key, .write(write)))
       return try lane.commands.takeRecordedResult(partOperations: lane.settings.limits.partOperations)
     } catch { return nil }
   }

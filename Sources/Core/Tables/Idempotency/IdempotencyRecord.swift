@@ -111,6 +111,21 @@ extension IdempotencyRecord {
 }
 
 extension CommandResult {
+  /// Converts the recorded result of a single write to the form of a session, which treats that write as a batch of one.
+  package var asBatch: CommandResult {
+    guard case .row(let outcome) = self else { return self }
+    return outcome.isSuccess ? .batch([outcome]) : .batchFailed(operation: 0, outcome)
+  }
+
+  /// The inverse of `asBatch`.
+  package var asSingleWrite: CommandResult {
+    switch self {
+    case .batch(let outcomes) where outcomes.count == 1: .row(outcomes[0])
+    case .batchFailed(0, let outcome): .row(outcome)
+    default: self
+    }
+  }
+
   /// Whether the reply was determined by the rows. False if the command must be tried again or its table no longer
   /// exists.
   package var isRowOutcome: Bool {

@@ -37,7 +37,7 @@ package struct KeyRange: Hashable, Sendable {
   }
 
   /// Like the initializer for `ScanParameters`, for a typed read.
-  init(_ table: Table, _ scan: TypedRead.Scan) throws(Rejection) {
+  package init(_ table: Table, _ scan: TypedRead.Scan) throws(Rejection) {
     func stateKey(_ bound: [UInt8]?) throws(Rejection) -> [UInt8]? {
       guard let bound else { return nil }
       guard bound.count <= TableLimits.keyBytesMax,

@@ -237,6 +237,8 @@ package struct RetiredTable: Codable {
   package var isReplaced: Bool?
   /// The timestamp at which the table got this storage, if it is known.
   package var claimedAt: UInt64?
+  /// Identifies storage whose name can be reused (`InitialPlacement.lineage`). The record's key then has the table's OID.
+  package var lineage: UInt64?
 
   package init(
     table: TableDescriptor, schemaName: String, isReplaced: Bool? = nil,

@@ -64,7 +64,7 @@ package struct InheritedRecords {
         writer.write(new.record.sequence)
         writer.write(
           transaction.node.host.wallTime + 1_000 * Int64(new.record.ttlMilliseconds) + Self.clockMarginMicroseconds)
-        writer.writeBytes(Self.asBatch(new.record.reply).encoded())
+        writer.writeBytes(new.record.reply.asBatch.encoded())
         return (new.key, KeyValueTable.row(writer.bytes))
       })
   }
@@ -79,12 +79,6 @@ package struct InheritedRecords {
       key.sequence <= sequence
     else { return nil }
     return key.sequence == sequence ? .replayed(result) : .superseded
-  }
-
-  /// SQL treats a single write as a batch of one.
-  private static func asBatch(_ result: CommandResult) -> CommandResult {
-    guard case .row(let outcome) = result else { return result }
-    return outcome.isSuccess ? .batch([outcome]) : .batchFailed(operation: 0, outcome)
   }
 
   private func stored(_ name: String) throws -> TableID {
