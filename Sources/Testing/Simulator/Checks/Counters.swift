@@ -41,6 +41,7 @@ enum InterestingState: Int, CaseIterable {
   case feedResumed, cursorTooOld, dropInFeed
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
   case runCommitted, chunksChecked, largeValueInFeed, sqlQuery, advisoryLockHeld
+  case unfencedWrite, unfencedRead, fencedWrite, fencedRead, fenceLowered, fenceRuleChecked, cutOffFollowerChecked
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case failedOver, promotedThroughWitness, standbyLost, witnessLost
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
@@ -56,6 +57,7 @@ enum InterestingState: Int, CaseIterable {
   static let ofSQL: [InterestingState] = [
     .sqlCommitted, .indexChecked, .cacheChecked, .revocationChecked, .sqlTableSplit, .tableConverted,
     .runCommitted, .chunksChecked, .largeValueInFeed, .sqlQuery, .advisoryLockHeld,
+    .unfencedWrite, .unfencedRead, .fencedWrite, .fencedRead, .fenceLowered, .fenceRuleChecked,
   ]
 
   /// States that runs with a standby must reach, and that no others do.
@@ -82,7 +84,14 @@ enum InterestingState: Int, CaseIterable {
     case .transactionCommitted: "transaction committed"
     case .revocationChecked: "revocation checked in an open session"
     case .cacheChecked: "cached result compared with a new one"
-    case .tableConverted: "native table converted"
+    case .tableConverted: "typed storage converted or rewritten"
+    case .unfencedWrite: "typed storage written by the node"
+    case .unfencedRead: "typed storage read by the node"
+    case .fencedWrite: "typed storage written by a session"
+    case .fencedRead: "typed storage read by a session"
+    case .fenceLowered: "write by the node after a fence was lowered"
+    case .fenceRuleChecked: "schema change of typed storage checked"
+    case .cutOffFollowerChecked: "new policy checked on a follower that was cut off"
     case .chunksChecked: "chunks of large values counted"
     case .largeValueInFeed: "row of SQL checked in a feed"
     case .sqlTableSplit: "split SQL table checked"
@@ -240,7 +249,7 @@ extension SimulationCounters {
       + (hasFeed ? [] : InterestingState.ofChanges) + (hasSQL ? [] : InterestingState.ofSQL)
       + (hasLanes ? [] : [.movedBetweenLanes, .laneDeleted])
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
-    let excused = (InterestingState.ofScenarios + ofLinks + excluded).map {
+    let excused = (InterestingState.ofScenarios + ofLinks + excluded + [.cutOffFollowerChecked]).map {
       "state: \($0.name)"
     }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)

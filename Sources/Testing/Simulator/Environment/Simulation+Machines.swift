@@ -156,6 +156,7 @@ extension Simulation {
     for send in effects.linkSends { site?.carry(send, from: machine) }
     for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
     for (id, reply) in effects.sessionReplies { sql?.deliver(reply, to: id) }
+    for (id, request) in effects.sqlTableRequests { sql?.workers.run(request, id: id, on: machine) }
     if let failed = effects.failed {
       trace.log(now, "\(machine.id) failed: \(failed.text)")
       counters.count(.nodeFailed)

@@ -205,6 +205,7 @@ extension Simulation {
       (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.host % 2)", "z\(machine.host % 4)")
       settings.labels.prefersLeading = machine.host % 3 == 1
     }
+    settings.servesSQLTables = options.sql && !options.witness
     settings.historyRetention = traits.historyRetention
     settings.scrubEvery = .seconds(1 + options.seed % 3)
     (settings.transactions, settings.changes) = (transactionSettings(), changeSettings())

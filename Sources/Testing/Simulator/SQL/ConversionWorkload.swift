@@ -15,7 +15,8 @@ final class ConversionLog {
   fileprivate var tables = [Table()]
 }
 
-/// Converts native tables to tables of SQL while the row API and SQL insert rows, and while their shards are split.
+/// Copies tables from typed to key-value storage while the row API and SQL insert rows, and while their shards are split.
+/// Adding a column does that: by a conversion at cluster version 2, and by a rewrite at version 3.
 ///
 /// In the end each table has every acknowledged row, no row that failed for certain, and only one of its two forms.
 final class ConversionWorkload {
@@ -25,9 +26,9 @@ final class ConversionWorkload {
   private static let prefix = "converted"
   private static let tablesMax = 8
   private static let rowsMax = 300
-  /// Selects the tables that have been converted. Native ones have higher OIDs.
+  /// Selects the tables that have been converted.
   private static let converted =
-    "select relname from pg_class where relname like '\(prefix)%' and relkind = 'r' and oid < \(0x7000_0000)"
+    "select relname from pg_class c join pg_attribute on attrelid = c.oid where relname like '\(prefix)%' and attname = 'extra'"
 
   init(_ clients: SQLClients, log: ConversionLog) { (self.clients, self.log) = (clients, log) }
 
@@ -92,7 +93,7 @@ final class ConversionWorkload {
 
   func act(_ connection: SQLConnection) throws(SQLError) {
     let number = current
-    // A server orders a creation and a conversion by SQL's lock on the name. Simulated row API calls bypass SQL.
+    // A server orders a creation and a conversion by SQL's lock on the name. These creations bypass SQL.
     guard log.tables[number].isCreated, log.tables[number].pendingCreations == 0 else { return }
     guard below(3) > 0 else { return try insert(into: number, connection) }
     let alter = "alter table \(name(number)) add column if not exists extra integer"
@@ -131,7 +132,7 @@ final class ConversionWorkload {
     try connection.query(Self.converted + " order by 1").map { $0[0] }
   }
 
-  /// Whether the cluster still has the native form of a converted table.
+  /// Whether the cluster still has the typed storage of a converted table.
   func hasBothForms(_ connection: SQLConnection) throws(SQLError) -> Bool {
     let converted = try convertedTables(connection)
     return connection.machine.node?.tableNames.contains { converted.contains("\"\($0)\"") } ?? false
@@ -140,7 +141,7 @@ final class ConversionWorkload {
   func checkAtTheEnd(_ connection: SQLConnection, mayHaveLosses: Bool) throws(SQLError) {
     for _ in 0..<100 where try hasBothForms(connection) { connection.sleep(.milliseconds(200)) }
     if try hasBothForms(connection), connection.isUsable {
-      world.fail("a conversion drops the native table", "\(try convertedTables(connection))")
+      world.fail("a conversion drops the typed storage", "\(try convertedTables(connection))")
     }
     for (number, table) in log.tables.enumerated() where table.isCreated {
       if mayHaveLosses, try connection.query("select to_regclass('\(name(number))')") == [["null"]] { continue }

@@ -2,7 +2,6 @@ import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
-import FSSQL
 import FSSQLStorage
 import FSSQLTypes
 import FSSchema
@@ -124,12 +123,7 @@ final class LargeValueWorkload {
   // MARK: - The row API and feeds
 
   private func serve(_ operation: ClientOperation, _ connection: SQLConnection) -> NodeReply {
-    let request = SQLTableRequest(operation, timeout: .seconds(5))
-    let reply = TableService(engine: connection.engine, host: connection).serve(request)
-    if let problem = reply.problem, problem.code == .internalError, connection.isUsable {
-      world.fail("valid requests are understood", problem.detail)
-    }
-    return reply
+    connection.serve(SQLTableRequest(operation, timeout: .seconds(5)))
   }
 
   private func callRowAPI(_ connection: SQLConnection) {

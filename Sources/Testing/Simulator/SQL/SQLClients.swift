@@ -23,6 +23,7 @@ final class SQLClients: ScriptedClient {
   private lazy var workload = SQLWorkload(self, log: log)
   private lazy var access = AccessWorkload(self, log: log)
   private lazy var shards = SQLShards(self)
+  private(set) lazy var workers = TableWorkers(self)
   private let log: TransferLog
   private(set) var isStopped = false
   private var hasSchema = false
@@ -55,6 +56,7 @@ final class SQLClients: ScriptedClient {
       hasSchema = true
       for number in 0..<Self.clients { spawn(after: .zero) { [self] in runClient(number, $0) } }
       if focus == .mixed || focus == .access { callRowAPI() }
+      workload.fences?.callRowAPI()
       while isActive { _ = sweep(coroutine, while: { isActive }) }
     }
   }
@@ -142,10 +144,11 @@ final class SQLClients: ScriptedClient {
     spawn(after: .zero) { [self] coroutine in _ = connected(coroutine, to: machine, body) }
   }
 
-  private func spawn(after pause: Nanoseconds, _ body: @escaping (Coroutine) -> Void) {
+  func spawn(after pause: Nanoseconds, _ body: @escaping (Coroutine) -> Void) {
     weak var this: Coroutine?
     let coroutine = Coroutine(stacks: stacks) { this.map(body) }
     this = coroutine
+    coroutines.removeAll(where: \.isFinished)
     coroutines.append(coroutine)
     after(pause, coroutine.resume)
   }

@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSQL
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession
@@ -23,6 +24,7 @@ final class SQLConnection {
   private let generation: UInt64
   let engine: SQLEngine
   private var session: Session?
+  private var tableService: TableService?
   /// The handle on the node. It is set only during a slice, in which the coroutine runs within `Node.runLocalSessions`.
   private(set) var local: (any LocalSession)?
   /// The session leaves the lane at one in this many charges of work.
@@ -54,6 +56,9 @@ final class SQLConnection {
   var isLost: Bool { clients.isStopped || machine.generation != generation || machine.node?.isOpen != true }
 
   var isUsable: Bool { !isLost && !isTerminated }
+
+  /// The version that the session's latest request has seen.
+  var clusterVersion: ClusterVersion { directory.clusterVersion }
 
   /// Interrupts the session, as a server does when its client disconnects.
   func terminate() { if !exchange(&isTerminated, with: true) { wake() } }
@@ -95,6 +100,20 @@ final class SQLConnection {
   /// Runs a query whose last statement returns an integer. The result is 0 if there is no row.
   func number(_ text: String) throws(SQLError) -> Int { try query(text).first.flatMap { Int($0[0]) } ?? 0 }
 
+  /// Serves a call of the row API, as a server's worker does.
+  func serve(_ request: SQLTableRequest) -> NodeReply {
+    clients.world.trace.log(clients.world.now, "session \(id.rawValue) on \(machine.id) serves \(request.operation)")
+    enterLane()
+    defer { leaveLane() }
+    let service = tableService ?? TableService(engine: engine, host: self)
+    tableService = service
+    let reply = service.serve(request)
+    if let problem = reply.problem, problem.code == .internalError, isUsable {
+      clients.world.fail("valid requests are understood", problem.detail)
+    }
+    return reply
+  }
+
   /// Returns the notifications that have arrived. Unless the session `catchesUp` itself, it first polls as its lane's relay would.
   func receiveNotifications(catchesUp: Bool) throws(SQLError) -> [(channel: String, payload: String)] {
     defer { leaveLane() }
@@ -111,8 +130,12 @@ final class SQLConnection {
   /// Disconnects, which rolls back an open transaction.
   func close() {
     session.take()?.close()
-    whenRunning { [self] in if !isLost { clients.world.stepNode(machine, .sessionClosed(id)) } }
+    tableService = nil
+    report(.sessionClosed(id))
   }
+
+  /// Delivers an event to the node, unless its process ends first.
+  func report(_ event: NodeEvent) { whenRunning { [self] in if !isLost { clients.world.stepNode(machine, event) } } }
 
   /// Called by the simulation.
   func receive(_ reply: SessionReply) {

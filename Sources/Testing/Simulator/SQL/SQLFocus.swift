@@ -20,7 +20,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case sequences
   case runs
   case values
-  /// Roles, auditing and the conversion of native tables.
+  /// Roles, auditing and the rewriting of typed storage.
   case access
   /// Advisory locks whose holders are paused and isolated.
   case advisory
@@ -34,6 +34,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case slots
   /// Serializable transactions beside TRUNCATE, index changes, refreshes and new partitions.
   case storage
+  /// Schema changes of typed storage beside the node's own path for the row API.
+  case fences
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -41,7 +43,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   init(seed: UInt64) {
     let position = Int(seed % 97)
     let choices = Self.allCases.filter { $0 != .mixed && $0 != .planned }
-    self = position % 4 == 0 ? .mixed : choices[position % choices.count]
+    self = position % 4 == 0 ? .mixed : choices[(position - position / 4) % choices.count]
   }
 
   /// The tables whose leaders matter. Empty means all of SQL's.
@@ -57,6 +59,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .exclusion: ExclusionWorkload.tables + ExclusionWorkload.indexes
     case .slots: SlotWorkload.tables
     case .storage: StorageWorkload.tables
+    case .fences: FencedTable.names
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access: []
     }
@@ -68,7 +71,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
 extension Traits {
   /// Leaves out what costs time without exercising SQL, and turns on what the focus depends on.
   mutating func concentrate(_ options: SimulationOptions) {
-    duration = Nanoseconds(options.duration.rawValue / (options.standby ? 2 : 3))
+    duration = Nanoseconds(options.duration.rawValue / (options.standby || focus == .fences ? 2 : 3))
     clients = min(clients, 2)
     operationsMin = 0
     initialVoters = 3
@@ -79,6 +82,7 @@ extension Traits {
     compactsOften = false
     checkpointLogBytes = 192 << 10
     hasLeases = true
+    if focus == .fences, finalizedAt == .never { finalizedAt = .zero }
     // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
     if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.

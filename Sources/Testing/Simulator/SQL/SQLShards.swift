@@ -64,7 +64,7 @@ final class SQLShards {
     let gap: UInt64 =
       switch focus {
       case .leases, .sequences: 200 + below(2_000)
-      case .snapshots: 3_000 + below(5_000)
+      case .snapshots, .fences: 3_000 + below(5_000)
       default: 1_000 + below(3_000)
       }
     clients.after(.milliseconds(gap), disturb)

@@ -13,6 +13,7 @@ final class TransferLog {
   let sequences = SequenceLog()
   let snapshots = SnapshotLog()
   let runs = RunLog()
+  let fences = FenceLog()
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
   let access = AccessLog()
@@ -32,6 +33,8 @@ final class SQLWorkload {
   private unowned let clients: SQLClients
   private let log: TransferLog
   let conversions: ConversionWorkload
+  /// Nil if the run has another focus.
+  let fences: FenceWorkload?
   private(set) lazy var planned = PlannedChangeWorkload(clients)
   private lazy var locks = LockWorkload(clients)
   private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
@@ -54,6 +57,7 @@ final class SQLWorkload {
     self.clients = clients
     self.log = log
     conversions = ConversionWorkload(clients, log: log.conversions)
+    fences = [.mixed, .fences].contains(clients.focus) ? FenceWorkload(clients, log: log.fences) : nil
     sequences = SequenceWorkload(clients, log: log.sequences)
     snapshots = SnapshotWorkload(clients, log: log.snapshots)
   }
@@ -75,6 +79,7 @@ final class SQLWorkload {
       insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
       """)
     try snapshots.createSchema(connection)
+    try fences?.createSchema(connection)
     if clients.focus == .triggers { try triggers.createSchema(connection) }
     if clients.focus == .exclusion { try exclusion.createSchema(connection) }
     if clients.focus == .partitions { try connection.query(PartitionWorkload.schema) }
@@ -104,6 +109,7 @@ final class SQLWorkload {
     case .partitions: try partitions.act(connection)
     case .slots: try slots.act(connection)
     case .storage: try storage.act(connection)
+    case .fences: try fences?.act(connection)
     case .planned: planned.act(connection)
     }
   }
@@ -122,6 +128,7 @@ final class SQLWorkload {
 
   private func useAnyWorkload(_ connection: SQLConnection) throws(SQLError) {
     if below(5) == 0 { return try snapshots.act(connection) }
+    if below(8) == 0, let fences { return try fences.act(connection) }
     if below(7) == 0 { return try sequences.act(connection) }
     if below(8) == 0 { return try runs.act(connection) }
     if below(7) == 0 { return try largeValues.act(connection) }
@@ -332,6 +339,7 @@ final class SQLWorkload {
       rows.append(try connection.query("select * from \(table) order by 1"))
     }
     rows.append(try runs.allRows(connection))
+    if let fences { rows.append(try fences.allRows(connection)) }
     try largeValues.check(connection)
     return rows + [try connection.query(LargeValueWorkload.contents)]
   }
@@ -364,6 +372,7 @@ final class SQLWorkload {
     sequences.checkAtTheEnd(mayHaveLosses: log.mayHaveLosses)
     try runs.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     try conversions.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
+    try fences?.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses)
     log.finalConversions = try conversions.convertedTables(connection)
     try advisoryLocks.checkAtTheEnd(connection)
     if clients.focus == .triggers { try triggers.checkTables(connection) }

@@ -25,8 +25,8 @@ final class SnapshotLog {
 /// Three tables have two rows each, which a split can separate. Column `own` of a row is incremented alone. Column `common` of all
 /// rows is incremented by one transaction, which sometimes also moves `rights` to new storage.
 ///
-/// `natives` is a table of the row API. It always has a shard of its own, and no schema key. Validating such a key would close the
-/// commit timestamp in the shard, and hide a local snapshot that is taken too early.
+/// `middles` has typed storage, and always a shard of its own. Until it is adopted, it has no schema key. Validating such a key closes
+/// the commit timestamp in the shard, and hides a local snapshot that is taken too early.
 ///
 /// - A statement sees every increment that was acknowledged before it began.
 /// - All rows of one statement have the same `common`. A plan with the wrong catalog reads the wrong storage, and breaks that.
@@ -47,12 +47,12 @@ final class SnapshotWorkload {
   /// Only one client at a time waits for its snapshot to age.
   private var isReadingSlowly = false
 
-  private static let sqlTables = ["lefts", "rights"]
-  static let nativeTable = "natives"
-  static let tables = sqlTables + [nativeTable]
+  private static let keyValueTables = ["lefts", "rights"]
+  static let typedTable = "middles"
+  static let tables = keyValueTables + [typedTable]
   private static let ids = [0, 20]
 
-  static let storedTables = sqlTables.count + RevisionWorkload.storedTables
+  static let storedTables = keyValueTables.count + RevisionWorkload.storedTables
 
   init(_ clients: SQLClients, log: SnapshotLog) {
     self.clients = clients
@@ -66,13 +66,13 @@ final class SnapshotWorkload {
   /// May be repeated.
   func createSchema(_ connection: SQLConnection) throws(SQLError) {
     let columns = ["id", "own", "common"].map { #"{"name":"\#($0)","type":"int64"}"# }.joined(separator: ",")
-    let json = #"{"name":"\#(Self.nativeTable)","columns":[\#(columns)],"primary_key":["id"]}"#
+    let json = #"{"name":"\#(Self.typedTable)","columns":[\#(columns)],"primary_key":["id"]}"#
     let reply = connection.execute(
       SessionRequest(.main, [.perform(.createTable(body: Array(json.utf8))), .refreshDirectory]))
-    guard reply.directory.table(named: Self.nativeTable) != nil else {
-      throw SQLError(.serializationFailure, "the table of the row API was not created")
+    guard reply.directory.table(named: Self.typedTable) != nil else {
+      throw SQLError(.serializationFailure, "the typed storage was not created")
     }
-    let definitions = Self.sqlTables.map {
+    let definitions = Self.keyValueTables.map {
       "create table if not exists \($0) (id integer primary key, own integer not null, common integer not null)"
     }
     let rows = Self.ids.map { "(\($0), 0, 0)" }.joined(separator: ", ")
@@ -123,7 +123,7 @@ final class SnapshotWorkload {
       // The pause lets other nodes ask for a lease during the change.
       if below(3) == 0 { connection.sleep(.milliseconds(below(80))) }
     }
-    try connection.query("update rights set common = common + 1; update natives set common = common + 1; commit")
+    try connection.query("update rights set common = common + 1; update middles set common = common + 1; commit")
     common = max(common, value)
   }
 
@@ -146,7 +146,7 @@ final class SnapshotWorkload {
   private func someQuery() -> Query {
     let single = [clients.pick(Self.tables)]
     return clients.pick([
-      Query(tables: Self.tables), Query(tables: Self.sqlTables), Query(tables: single), Query(tables: single),
+      Query(tables: Self.tables), Query(tables: Self.keyValueTables), Query(tables: single), Query(tables: single),
       Query(tables: single, id: clients.pick(Self.ids)),
     ])
   }
@@ -169,7 +169,7 @@ final class SnapshotWorkload {
   /// Pauses the connection's node if it leads a row's shard, changes the row on another node, and asks for it just before the
   /// pause ends. An earlier statement would be concurrent with that write, and could miss it.
   private func readAfterPause(_ connection: SQLConnection) throws(SQLError) {
-    let row = Row(table: clients.pick(Self.sqlTables), id: clients.pick(Self.ids))
+    let row = Row(table: clients.pick(Self.keyValueTables), id: clients.pick(Self.ids))
     let query = Query(tables: [row.table], id: row.id)
     // The statement is then planned already, and the leader has a lease.
     try read(query, connection)
@@ -185,8 +185,8 @@ final class SnapshotWorkload {
   }
 
   private func checkConsistency(_ rows: [[String]], of query: Query) {
-    // The native table is created before its rows, and a standby can be read in between.
-    if rows.isEmpty, query.tables == [Self.nativeTable], world.site != nil { return }
+    // The typed storage is created before its rows, and a standby can be read in between.
+    if rows.isEmpty, query.tables == [Self.typedTable], world.site != nil { return }
     guard rows.count != query.rowCount || rows.contains(where: { $0[3] != rows[0][3] }) else { return }
     world.fail("a statement reads at one snapshot, with that snapshot's catalog", "\(query.text): \(rows)")
   }
@@ -215,7 +215,7 @@ final class SnapshotWorkload {
     else { return }
     isReadingSlowly = true
     defer { isReadingSlowly = false }
-    let query = Query(tables: Self.sqlTables)
+    let query = Query(tables: Self.keyValueTables)
     var isProtected = true
     func wait() {
       let end = world.now + retention + .seconds(3)
@@ -239,10 +239,12 @@ final class SnapshotWorkload {
     }
   }
 
-  /// Returns the ID, the term and the epoch of each shard of SQL's two tables. Nil unless the session's lane leads them all.
+  /// Returns the ID, the term and the epoch of each shard of the two key-value tables. Nil unless the session's lane leads them all.
   private func leaderships(of connection: SQLConnection) -> [[UInt64]]? {
     guard connection.isUsable, let node = connection.machine.node else { return nil }
-    let stored = node.catalog.userTables.filter { table in Self.sqlTables.contains { table.name.hasSuffix("." + $0) } }
+    let stored = node.catalog.userTables.filter { table in
+      Self.keyValueTables.contains { table.name.hasSuffix("." + $0) }
+    }
     var leaderships: [[UInt64]] = []
     for shard in stored.flatMap({ node.catalog.servingShards(of: $0.id) }) {
       guard let view = node.view(of: shard.id), view.isLeader else { return nil }

@@ -31,7 +31,10 @@ class ScriptedClient {
   }
 
   /// Sends a request. The reply is nil if the connection was refused or lost.
-  func call(_ operation: ClientOperation, at node: Int, then done: @escaping (NodeReply?) -> Void) {
+  func call(
+    _ operation: ClientOperation, at node: Int, mayViolateConstraint: Bool = false,
+    then done: @escaping (NodeReply?) -> Void
+  ) {
     world.requestNumber += 1
     let number = world.requestNumber
     pending[number] = { [self] reply in
@@ -41,7 +44,9 @@ class ScriptedClient {
         }
         world.trace.log(world.now, "scripted request \(number) receives \(text ?? "nothing")")
       }
-      if let problem = reply?.problem, Self.unexpectedErrors.contains(problem.code) {
+      if let problem = reply?.problem, Self.unexpectedErrors.contains(problem.code),
+        problem.code != .invalidRow || !mayViolateConstraint
+      {
         world.fail("valid requests are understood", problem.detail)
       }
       done(reply)

@@ -65,8 +65,18 @@ extension Simulation {
       machine,
       .requested(
         Request(
-          id: RequestID(request.number), deadline: deadline, operation: request.operation,
+          id: RequestID(request.number), deadline: deadline, operation: scoped(request.operation),
           isDirect: traits.routesItself(request.client))))
+  }
+
+  /// Keeps SQL's sessions out of the calls whose checks concern stored tables. The tables that clients create in this way are
+  /// implicit, and the sweeper adopts them while they are in use.
+  private func scoped(_ operation: ClientOperation) -> ClientOperation {
+    guard sql != nil else { return operation }
+    switch operation {
+    case .createTable, .feed, .snapshot: return operation.scoped(.storage)
+    default: return operation
+    }
   }
 
   func sendReply(_ reply: NodeReply, number: UInt64, from machine: Machine) {

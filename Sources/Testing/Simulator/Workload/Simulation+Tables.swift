@@ -47,7 +47,8 @@ extension Simulation {
   /// The additional tables, according to a running member.
   var tableNames: [String] {
     (members.lazy.compactMap(\.node).first?.tableNames ?? []).filter {
-      ![Workload.table, LockWorkload.table, RunWorkload.table, SnapshotWorkload.nativeTable].contains($0)
+      ![Workload.table, LockWorkload.table, RunWorkload.table, SnapshotWorkload.typedTable].contains($0)
+        && !FencedTable.names.contains($0)
         && !SQLWorkload.isStorage($0) && !ConversionWorkload.owns($0) && $0 != FailoverRecord.Witness.table
     }
   }
