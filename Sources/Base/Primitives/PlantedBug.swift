@@ -123,6 +123,10 @@
     case schemaEpochNotRaised = "schema-epoch-not-raised"
     /// A session that has only locked rows takes the schema epoch of an uncommitted change for that of its descriptor.
     case schemaEpochLearnedEarly = "schema-epoch-learned-early"
+    /// A schema change marks a table's fence, but does not wait until the shards have stopped the node's own path.
+    case fenceNotAwaited = "fence-not-awaited"
+    /// Followers keep serving reads from a state that precedes the fence for a new policy.
+    case followerIgnoresFence = "follower-ignores-fence"
     /// A schema change that has let writers continue commits without waiting for them.
     case tableLockNotUpgraded = "table-lock-not-upgraded"
     /// A partition is added while the writers of the default partition continue.

@@ -113,7 +113,7 @@ extension Operation {
       writer.write(UInt8(30))
       call.encode(into: &writer)
     case .shard(let request):
-      writer.write(UInt8(request.freesSpace ? 41 : 31))
+      writer.write(UInt8(request.obeysFences ? 110 : request.freesSpace ? 41 : 31))
       request.encode(into: &writer)
     case .read(let read):
       writer.write(UInt8(32))
@@ -141,6 +141,9 @@ extension Operation {
       writer.write(UInt8(38))
       writer.writeVarint(term?.rawValue ?? 0)
       command.encode(into: &writer)
+    case .scoped(.storage, let read) where read.isTableRead:
+      writer.write(UInt8(111))
+      read.encode(into: &writer)
     case .scoped(let scope, let operation):
       writer.write(UInt8(40))
       writer.writeOptional(scope.database)
@@ -224,6 +227,11 @@ extension Operation {
       var request = try ShardRequest(from: &reader)
       request.freesSpace = true
       self = .shard(request)
+    case 110:
+      var request = try ShardRequest(from: &reader)
+      request.obeysFences = true
+      self = .shard(request)
+    case 111 where !isInner: self = .scoped(.storage, try Self.readTableRead(&reader))
     case 32: self = .read(try TypedRead(from: &reader))
     case 33: self = .write(try TypedWrite(from: &reader))
     case 34: self = .lookups(try reader.readList(1...Operation.lookupsMax, Self.readLookup))
@@ -241,6 +249,14 @@ extension Operation {
       self = .scoped(scope, .transaction(try TransactionCall(from: &reader)))
     default: throw .invalid("unknown operation")
     }
+  }
+
+  private static func readTableRead(_ reader: inout ByteReader) throws(DecodeError) -> Operation {
+    var ahead = reader
+    let isSnapshotRead = try ahead.read(UInt8.self) == 14
+    let read = try Operation(from: &reader, isInner: !isSnapshotRead)
+    guard read.isTableRead else { throw .invalid("operation does not read a table") }
+    return read
   }
 
   private static func readLookup(_ reader: inout ByteReader) throws(DecodeError) -> Operation {

@@ -202,6 +202,14 @@ package enum Operation: Equatable, Sendable {
     }
   }
 
+  /// Whether a leader executes the operation by reading the rows or the description of tables that it names.
+  package var isTableRead: Bool {
+    switch self {
+    case .snapshot, .describeTable: true
+    default: supportsSnapshots
+    }
+  }
+
   /// Whether the operation can read from a snapshot.
   package var supportsSnapshots: Bool {
     switch self {

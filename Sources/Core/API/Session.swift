@@ -83,6 +83,12 @@ package enum SessionCall: Sendable {
   case awaitHolders([UInt8], LockMode)
   /// Raises the schema epoch in all shards of a table, after `lockSchemaKey`.
   case raiseSchemaEpoch(TableID)
+  /// Raises the `TableFence` in all shards of a table whose descriptor the transaction has locked against writers.
+  case raiseFence(TableID, to: FenceLevel)
+  /// Exempts the transaction's writes from the fence of a table whose descriptor it locks. It must precede all of them.
+  case passFence(TableID)
+  /// Waits until no follower read can miss a fence that has been raised. A transaction calls it at most once.
+  case expireFreshness
   /// Reads idempotency records of a locked table. The result is `records`.
   case readRecords(RecordPosition)
   case savepoint(String)
@@ -98,6 +104,8 @@ package enum SessionCall: Sendable {
   /// one succeed.
   case createTable(TableDescription)
   case dropTable(String)
+  /// Lowers the `TableFence` in all shards of a table, or fails with `mismatch`. It needs no transaction.
+  case lowerFence(TableID, to: FenceLevel, unlessRaisedSince: Timestamp)
   /// Waits until the reply's directory has every change that was acknowledged before the call.
   case refreshDirectory
   /// Takes or reads values of the sequence whose counter has this key. The result is `sequence`.

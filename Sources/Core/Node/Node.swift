@@ -16,6 +16,7 @@
 //     Status, Diagnostics                  reports about this node and its peers
 //     Cluster, Repair, Storage, Startup    background work, recovery
 //     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
+//     TableFences                          which calls of the row API the node leaves to sessions
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
 //     Transactions                         coordinators, row locks, the resolution of intents, sequences
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
@@ -182,7 +183,7 @@ package final class Node {
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
       statements: transactions.statements, runs: transactions.runs, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
-      leases: transactions.leaseHolder,
+      leases: transactions.leaseHolder, freshness: transactions.freshnessExpiry,
       participant: transactions.participant, spaceBudget: spaceBudget, advisoryLocks: transactions.advisoryLocks)
     feeds = ChangeFeeds(
       lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions,

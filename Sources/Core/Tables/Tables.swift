@@ -57,6 +57,7 @@
 //     Transactions   TransactionCommands, TransactionEntryWriter,    TransactionReader, TransactionLookup
 //                    OnePhaseCommit
 //     Runs           RunStager, RunResolver
+//     TableFences    TableFenceCommands
 //     TableLocks     TableLockCommands                               TableLockLookup
 //     Scans                                                          BlockScanner, CellLocator
 //     Pushdown                                                       ScanEvaluator, ScanRunner

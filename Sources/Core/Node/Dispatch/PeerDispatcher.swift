@@ -167,6 +167,8 @@ final class PeerDispatcher {
     case .transactions(.revokeLease(let revocation)): transactions.leaseHolder.revoke(revocation, by: node)
     case .transactions(.leaseRevoked(let revocation)):
       replicaSet.replica(revocation.shard).map { transactions.leaseGrantor.revoked(revocation, in: $0) }
+    case .transactions(.expireFreshness(let round)): transactions.freshnessExpiry.requested(round, by: node)
+    case .transactions(.freshnessExpired(let round)): transactions.freshnessExpiry.confirmed(round, by: node)
     case .trace(let message): lane.tracer.received(message, from: node, at: lane.now)
     case .fencing(let message): fencing.handleMessage(message, by: node)
     case .checkpointing(let time): checkpointer.peerIsCheckpointing(node, for: time)
@@ -223,6 +225,10 @@ final class PeerDispatcher {
     var request = PendingRequest(
       origin: origin, deadline: lane.now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)
     (request.mayForward, request.responseBytesMax) = (!replica.isLeader, responseBytesMax)
+    if case .scoped(.storage, let read) = operation, read.isTableRead {
+      request.operation = read
+      request.rewrites = .removedStorageScope
+    }
     router.admit(request, under: lane.tracer.takeParent(of: origin))
   }
 

@@ -18,8 +18,10 @@ struct Freshness {
   private enum Probe {
     case none
     case inFlight
-    /// The leader replied with a version that is not applied here yet.
-    case replied(Timestamp, sentAt: Instant)
+    /// The probe was sent before `expire`, so its reply shows nothing.
+    case outdated
+    /// The leader replied with a version that is not applied here yet. `sentAt` is nil for an outdated probe.
+    case replied(Timestamp, sentAt: Instant?)
   }
 
   /// Every write acknowledged before this time is applied here. Nil if unknown.
@@ -40,8 +42,21 @@ struct Freshness {
     return true
   }
 
-  mutating func replied(_ version: Timestamp, sentAt: Instant) { probe = .replied(version, sentAt: sentAt) }
+  mutating func replied(_ version: Timestamp, sentAt: Instant) {
+    probe = if case .inFlight = probe { .replied(version, sentAt: sentAt) } else { .replied(version, sentAt: nil) }
+  }
+
   mutating func probeFailed() { probe = .none }
+
+  /// Makes the staleness unknown until a later probe has been applied.
+  mutating func expire() {
+    freshAt = nil
+    switch probe {
+    case .none, .outdated: break
+    case .inFlight: probe = .outdated
+    case .replied(let version, _): probe = .replied(version, sentAt: nil)
+    }
+  }
 
   /// Returns true if the applied state has just reached the version of the last probe.
   mutating func applied(_ latest: Timestamp) -> Bool {

@@ -56,10 +56,11 @@ final class ReadPath {
   var changeReader: ChangeReader { ChangeReader(lane: lane, replicaSet: replicaSet) }
 
   /// Serves a read without entering it in the request table. Returns false if a page is missing, a staged batch is
-  /// partly written, a transaction is in the way, the rows are in another shard, or the table is gone. It may then
-  /// have become a table of SQL.
+  /// partly written, a transaction is in the way, the rows are in another shard, or the table is gone or fenced. A session
+  /// may then have to serve it.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard !replica.apply.isInBatch else { return false }
+    if mayHaveFences(replica), replica.fenceRejection(of: request) != nil { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
@@ -74,6 +75,10 @@ final class ReadPath {
       // The page is loaded and the read retried once the request is in the table.
       return false
     }
+  }
+
+  @inline(__always) private func mayHaveFences(_ replica: Replica) -> Bool {
+    replica === system ? lane.catalog.hasFenceMarkers : replica.machine.hasRaisedFences
   }
 
   /// Counts a new request towards the shard's load, and serves it immediately if it is a read that need not wait.
@@ -170,6 +175,7 @@ final class ReadPath {
     if replica.apply.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
     if needsTimestampCheck(replica, request) { return timestamps.awaitReadTimestamp(handle) }
     if case .shard(let read) = request.operation, lane.budget.defers(read) { return waitForTurn(handle) }
+    if mayHaveFences(replica), let reply = replica.fenceRejection(of: request) { return router.finish(handle, reply) }
     var partial = router.takePartial(of: handle) ?? PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)

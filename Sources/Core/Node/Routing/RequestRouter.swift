@@ -94,7 +94,8 @@ final class RequestRouter {
   func admit(_ request: PendingRequest) {
     lane.noteWork()
     if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
-    if request.shard == system.shard, case .client = request.origin, lane.hooks.sqlTables.concernsSQL(request.operation)
+    if case .client = request.origin, request.shard == system.shard || lane.catalog.hasFenceMarkers,
+      lane.hooks.sqlTables.concernsSQL(request.operation)
     {
       return lane.hooks.sqlTables.admit(request)
     }
@@ -259,7 +260,9 @@ final class RequestRouter {
     peerSet.send(
       .forward(
         request.shard, id: handle.rawValue, remaining: remainingTime(of: request, at: leader),
-        responseBytesMax: UInt32(clamping: request.responseBytesMax), request.operation), to: leader)
+        responseBytesMax: UInt32(clamping: request.responseBytesMax),
+        request.readsStorage ? request.storageOperation(at: lane.catalog.clusterVersion) : request.operation),
+      to: leader)
   }
 
   /// Routes the large requests for which a forward window has credit again. Called at the end of a turn.
@@ -412,8 +415,8 @@ final class RequestRouter {
       admit(
         PendingRequest(
           origin: .part(of: handle, number), deadline: request.deadline, shard: replicaSet.shard(of: part),
-          operation: part,
-          stage: .waitingForLeader, responseBytesMax: partBytesMax), under: tracer.context(of: handle))
+          operation: part, stage: .waitingForLeader, rewrites: request.readsStorage ? .removedStorageScope : [],
+          responseBytesMax: partBytesMax), under: tracer.context(of: handle))
     }
   }
 

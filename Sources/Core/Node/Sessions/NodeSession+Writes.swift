@@ -31,6 +31,7 @@ extension NodeSession: LocalWrites {
     case .savepoint(let savepoint): return components.coordinator.addSavepoint(savepoint, to: transaction) == nil
     case .release(let savepoint): return transaction.buffer.release(savepoint: savepoint)
     case .setCommands(let commands): transaction.buffer.setCommands(commands)
+    case .passFence(let table): transaction.passFence(of: table)
     case .useSnapshot(let timestamp): slot(name).use(timestamp)
     default: return false
     }

@@ -269,8 +269,7 @@ extension SessionCall {
     switch self {
     case .expect, .get, .inspect, .getLatest, .lock, .scan, .evaluate, .checkUnchanged, .takeSnapshot,
       .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .lockSchemaKey, .awaitHolders,
-      .raiseSchemaEpoch,
-      .readRecords, .sequence, .awaitRuns:
+      .raiseSchemaEpoch, .raiseFence, .lowerFence, .expireFreshness, .readRecords, .sequence, .awaitRuns:
       true
     // A release has begun before it can be cancelled, and continues in the background.
     case .advisory(.acquire), .advisory(.release): true

@@ -23,6 +23,7 @@ final class SessionCalls {
   private let runs: RunSender
   private let writePath: WritePath
   private let leases: CatalogLeaseHolder
+  private let freshness: FreshnessExpiry
   private let leaderSnapshots: LeaderSnapshots
 
   /// The time for a call without a timeout. It covers a failover. A lock wait is renewed after it.
@@ -33,10 +34,11 @@ final class SessionCalls {
 
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
-    writePath: WritePath, leases: CatalogLeaseHolder, leaderSnapshots: LeaderSnapshots
+    writePath: WritePath, leases: CatalogLeaseHolder, freshness: FreshnessExpiry, leaderSnapshots: LeaderSnapshots
   ) {
     self.runs = runs
     self.leases = leases
+    self.freshness = freshness
     self.leaderSnapshots = leaderSnapshots
     self.writePath = writePath
     (self.lane, self.client, self.coordinator, self.statements) = (lane, client, coordinator, statements)
@@ -85,6 +87,9 @@ final class SessionCalls {
       description.appendJSON(to: &json)
       changeTables(.createTable(body: json), allowing: .tableExists, until: deadline, then: finish)
     case .dropTable(let name): changeTables(.dropTable(name), allowing: .tableNotFound, until: deadline, then: finish)
+    case .lowerFence(let table, let level, let since):
+      let changer = FenceChanger(lane: lane, client: client, transaction: nil, limits: limits)
+      changer.apply(.lower(to: level, unlessRaisedSince: since), to: table, then: Self.reporting(to: done))
     case .refreshDirectory: client.refreshCatalog(until: min(deadline, limits.statement), then: finish)
     case .sequence(let key, let operation):
       let request = ShardRequest(.placeholder(on: lane.settings.me.node), .sequence(key, operation))
@@ -248,9 +253,8 @@ final class SessionCalls {
         done(failure.map { .failure($0) } ?? .success(.runs(transaction.runs?.takeProgress() ?? RunProgress())))
       }
     case .lockTable(let table):
-      TableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(table) {
-        done($0.map { .failure($0) } ?? .success(.done))
-      }
+      TableLocker(lane: lane, client: client, transaction: transaction, limits: limits).lock(
+        table, then: Self.reporting(to: done))
     case .revokeLeases(let key):
       revokeLeases(on: key, in: transaction, limits, pause: .milliseconds(1), until: readDeadline, then: finish)
     case .awaitHolders(let key, let mode): awaitHolders(of: key, mode, in: transaction, limits, then: done)
@@ -263,9 +267,16 @@ final class SessionCalls {
         done(.failure(failure))
       }
     case .raiseSchemaEpoch(let table):
-      SchemaEpochRaiser(lane: lane, client: client, transaction: transaction, limits: limits).raise(in: table) {
-        done($0.map { .failure($0) } ?? .success(.done))
-      }
+      SchemaEpochRaiser(lane: lane, client: client, transaction: transaction, limits: limits).raise(
+        in: table, then: Self.reporting(to: done))
+    case .raiseFence(let table, let level):
+      let changer = FenceChanger(lane: lane, client: client, transaction: transaction, limits: limits)
+      changer.apply(.raise(to: level), to: table, then: Self.reporting(to: done))
+    case .passFence(let table):
+      transaction.passFence(of: table)
+      finish(nil)
+    case .expireFreshness:
+      freshness.expireEverywhere(round: transaction.id.begin, limits, then: Self.reporting(to: done))
     case .readRecords(let position):
       let request = transaction.request(.readRecords(position))
       client.send(request, until: readDeadline) { [self] response in
@@ -280,8 +291,7 @@ final class SessionCalls {
     case .commitOnce(let write, let result): commit(transaction, as: write, result, then: done)
     case .commit: preconditionFailure("`commit(in:)` executes this call")
     case .begin, .beginWithoutSnapshot, .join, .perform, .takeLeaderSnapshot, .getLatest, .createTable, .dropTable,
-      .refreshDirectory,
-      .sequence, .advisory, .releaseSnapshot:
+      .refreshDirectory, .lowerFence, .sequence, .advisory, .releaseSnapshot:
       preconditionFailure("these calls need no transaction")
     }
   }
@@ -316,6 +326,10 @@ final class SessionCalls {
     coordinator.relieveMemory(transaction, until: deadline) {
       if let problem = $0 { done(problem) } else { writeRest() }
     }
+  }
+
+  private static func reporting(to done: @escaping Completion) -> (SessionFailure?) -> Void {
+    { failure in done(failure.map { .failure($0) } ?? .success(.done)) }
   }
 
   private typealias RowsCompletion = (Result<[RowState], SessionFailure>) -> Void

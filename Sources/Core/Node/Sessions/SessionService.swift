@@ -11,13 +11,14 @@ final class SessionService {
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
-    heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, participant: TransactionParticipant,
+    heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, freshness: FreshnessExpiry,
+    participant: TransactionParticipant,
     spaceBudget: SpaceBudget, advisoryLocks: AdvisoryLockService
   ) {
     let leaderSnapshots = LeaderSnapshots(lane: lane, client: client, heldSnapshots: heldSnapshots)
     let calls = SessionCalls(
       lane: lane, client: client, coordinator: coordinator, statements: statements, runs: runs, writePath: writePath,
-      leases: leases, leaderSnapshots: leaderSnapshots)
+      leases: leases, freshness: freshness, leaderSnapshots: leaderSnapshots)
     let directWrites = DirectWrites(lane: lane, reads: directReads, coordinator: coordinator, participant: participant)
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,

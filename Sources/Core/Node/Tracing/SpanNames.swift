@@ -50,7 +50,7 @@ extension ShardRequest.Action {
     switch self {
     case .get: "get"
     case .scan, .evaluate, .readRecords: "scan"
-    case .lock, .lockTable, .raiseSchemaEpoch: "lock"
+    case .lock, .lockTable, .raiseSchemaEpoch, .changeFence: "lock"
     case .check, .checkRange, .checkTable, .checkActive: "validate"
     case .write(let write): write.prepares ? "prepare" : "write"
     case .stage: "write"

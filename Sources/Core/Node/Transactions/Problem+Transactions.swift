@@ -26,6 +26,10 @@ extension Problem {
         .serializationFailure,
         "The transaction lost its lock on \(row), because the shard was split or merged, its leader changed, or the "
           + "coordinator was unreachable. \(Self.runAgain)")
+    case .tableChanged:
+      self.init(
+        .serializationFailure,
+        "The transaction has written \(row), and the table was then altered or locked. \(Self.runAgain)")
     case .deadlock:
       self.init(
         .deadlock, "The transaction waited for \(other), which holds \(row), in a cycle of waits. Run it again.")

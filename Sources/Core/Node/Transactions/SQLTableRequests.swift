@@ -3,9 +3,10 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Passes the row API's calls about tables of SQL to the driver, and returns its replies (Docs/Decisions/0055).
+/// Passes the calls of the row API that need a session to the driver, and returns its replies (Docs/Decisions/0055 and 0173).
 ///
-/// The node does not know these tables. It passes on every call whose table it does not have, and the driver's reply is final.
+/// These are the changes of definitions, and the calls whose table is not the name of typed storage or is behind a fence. The driver's
+/// reply is final.
 final class SQLTableRequests {
   private let lane: Lane
   private let router: RequestRouter
@@ -19,17 +20,20 @@ final class SQLTableRequests {
 
   private var hasSQLTables: Bool { lane.catalog.table(named: KeyValueTable.catalogName) != nil }
 
-  /// Returns whether an operation concerns SQL's tables, as far as its first table shows.
+  /// Returns whether an operation needs a session. A batch can also turn out to need one for a later table.
   func concernsSQL(_ operation: Operation) -> Bool {
     guard lane.settings.servesSQLTables else { return false }
     func isUnknown(_ name: String) -> Bool { lane.catalog.table(named: name) == nil && hasSQLTables }
+    if lane.catalog.hasFenceMarkers, lane.catalog.fenceCovers(operation) { return true }
     switch operation {
     case .scoped(let scope, let inner): return scope != .storage && !inner.isTransactionCall
     case .alterTable: return true
     case _ where operation.scansIndex: return true
     case .snapshot(_, let read), .follower(let read): return concernsSQL(read)
     case .listTables: return hasSQLTables
-    case .createTable: return operation.createdTable == nil || hasSQLTables
+    case .createTable: return operation.createdTable == nil || hasSQLTables || lane.catalog.clusterVersion >= .third
+    case .dropTable(let name) where lane.catalog.clusterVersion >= .third:
+      return hasSQLTables && lane.catalog.table(named: name)?.id.isSystem != true
     case .describeTable(let name), .dropTable(let name), .feed(.subscribe(_, let name?, _)): return isUnknown(name)
     // A feed of all tables may meet the first table of SQL at any time. A dropped table's name is unknown.
     case .feed(.open(let options)):
@@ -44,7 +48,7 @@ final class SQLTableRequests {
   }
 
   /// Returns whether a call has failed for a table that SQL may have: a later table of a batch, or one that has just been
-  /// converted.
+  /// fenced or rewritten.
   func mayConcernSQL(_ reply: Reply) -> Bool { lacksTable(reply) && hasSQLTables }
 
   private func lacksTable(_ reply: Reply) -> Bool {
@@ -69,8 +73,10 @@ final class SQLTableRequests {
     return true
   }
 
-  /// Passes on a new request for the system shard, and finishes it with the reply.
-  func admit(_ request: PendingRequest) {
+  /// Passes on a new request, and finishes it with the reply.
+  func admit(_ routed: PendingRequest) {
+    var request = routed
+    request.shard = lane.system.shard
     guard let handle = router.enqueue(request) else { return }
     pass(request.operation.unscoped, of: handle, request, in: nil)
   }

@@ -14,6 +14,9 @@ package enum TransactionMessage: Equatable, Sendable {
   case leaseRevoked(LeaseRevocation)
   /// Asks the system shard's leader to propose a renewal.
   case laneLease(LaneLeaseCommand)
+  /// The request and the reply in a round of `FreshnessExpiry`.
+  case expireFreshness(Timestamp)
+  case freshnessExpired(Timestamp)
 }
 
 /// Identifies one lease on a catalog's version.
@@ -83,6 +86,12 @@ extension TransactionMessage {
     case .laneLease(let command):
       writer.write(UInt8(93))
       command.encode(into: &writer)
+    case .expireFreshness(let round):
+      writer.write(UInt8(110))
+      writer.write(round.rawValue)
+    case .freshnessExpired(let round):
+      writer.write(UInt8(111))
+      writer.write(round.rawValue)
     case .revokeLease(let revocation):
       writer.write(UInt8(90))
       revocation.encode(into: &writer)
@@ -110,6 +119,8 @@ extension TransactionMessage {
     case 90: self = .revokeLease(try LeaseRevocation(from: &reader))
     case 91: self = .leaseRevoked(try LeaseRevocation(from: &reader))
     case 93: self = .laneLease(try LaneLeaseCommand(from: &reader))
+    case 110: self = .expireFreshness(Timestamp(try reader.read()))
+    case 111: self = .freshnessExpired(Timestamp(try reader.read()))
     default: throw .invalid("unknown transaction message")
     }
   }

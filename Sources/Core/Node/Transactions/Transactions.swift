@@ -30,6 +30,7 @@ final class Transactions {
   let client: ShardClient
   let leaseGrantor: CatalogLeaseGrantor
   let leaseHolder: CatalogLeaseHolder
+  let freshnessExpiry: FreshnessExpiry
   let participant: TransactionParticipant
   let resolver: TransactionResolver
   let coordinator: TransactionCoordinator
@@ -51,6 +52,7 @@ final class Transactions {
     client = ShardClient(lane: lane, replicaSet: replicaSet, router: router, directReads: directReads)
     leaseGrantor = CatalogLeaseGrantor(lane: lane, peerSet: peerSet)
     leaseHolder = CatalogLeaseHolder(lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client)
+    freshnessExpiry = FreshnessExpiry(lane: lane, replicaSet: replicaSet, peerSet: peerSet)
     participant = TransactionParticipant(
       lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client,
       leases: leaseGrantor)

@@ -19,6 +19,7 @@ package final class CatalogLoader {
 
   private let tree: ShardID
   private(set) var catalog: Catalog
+  private(set) var fences = TableFences()
   private var unread: ArraySlice<Section>
   /// The last key that was loaded from the first of `unread`.
   private var lastKey: [UInt8]?
@@ -64,7 +65,9 @@ package final class CatalogLoader {
       return catalog.take(table, table.values(key: key.rest(StateKey.rowPrefixBytes)), row, makeTable)
     }
     switch TableEntry(key, value) {
-    case .definition(let description): catalog.define(makeTable(description))
+    case .definition(let description, let fence):
+      catalog.define(makeTable(description))
+      fences[description.id] = fence
     case .closed(let id): catalog.close(id)
     case nil: preconditionFailure("a stored table definition must be valid")
     }

@@ -51,7 +51,9 @@ struct RowOperations {
 
   /// Evaluates one operation and stages its changes.
   private func stage(_ view: OperationView, _ version: Timestamp) throws(PrepareFailure) -> RowOutcome {
-    guard let table = area.catalog.table(view.table) else { return .tableNotFound }
+    guard let table = area.catalog.table(view.table), !area.state.fencesWrites(to: view.table) else {
+      return .tableNotFound
+    }
     guard !table.id.isSystem else { return .reserved }
     guard table.schema == view.schema else { return .schemaChanged }
     guard table.isValidKey(view.key) else { return .malformed }

@@ -6,7 +6,7 @@ import FSStore
 // into its leaf.
 
 extension ShardMachine {
-  /// An unretained reference to the table of the last put. The catalog of that generation keeps the table alive.
+  /// An unretained reference to the table of the last put, whose fence is open. The catalog of that generation keeps the table alive.
   struct CachedTable {
     let generation: UInt64
     let id: TableID
@@ -63,7 +63,7 @@ extension ShardMachine {
 
   private func cachedTable(_ id: TableID) -> CachedTable? {
     if let cached, cached.id == id, cached.generation == state.catalog.generation { return cached }
-    guard let table = state.catalog.table(id), !table.id.isSystem else { return nil }
+    guard let table = state.catalog.table(id), !table.id.isSystem, !state.fencesWrites(to: id) else { return nil }
     cached = CachedTable(
       generation: state.catalog.generation, id: id, schema: table.schema, table: Unmanaged.passUnretained(table))
     return cached

@@ -106,6 +106,8 @@ import FSStore
     precondition(loader.isFinished, "only a complete catalog is used")
     changeTimes = nil
     state.catalog = loader.catalog
+    state.fences = loader.fences
+    cached = nil
   }
 
   /// Applies one command. `version` is the command's timestamp and must exceed all earlier ones. `ahead` is where
@@ -193,16 +195,20 @@ import FSStore
     #if PLANTED_BUGS
       if PlantedBug.detachedTableServed.isPlanted { return true }
     #endif
-    if let table = rest.detachedTable { state.catalog.remove(table) }
+    if let table = rest.detachedTable {
+      state.catalog.remove(table)
+      state.fences[table] = TableFence()
+    }
     return true
   }
 
   /// Creates the machine of the shard that a split has filled. Returns nil before the split is applied, or if the rows
   /// were discarded.
   package func makeChild(of splitter: ShardSplitter) -> ShardMachine? {
-    splitter.filledChild.map {
-      ShardMachine($0.table, shard: splitter.child, totals: $0.totals, span: $0.span, beside: self)
-    }
+    guard let child = splitter.filledChild else { return nil }
+    let machine = ShardMachine(child.table, shard: splitter.child, totals: child.totals, span: child.span, beside: self)
+    machine.state.fences[child.table.id] = child.fence
+    return machine
   }
 
   // MARK: Staging
@@ -315,6 +321,9 @@ import FSStore
         state.span = next
         state.tally = nil
         changeTimes = nil
+      case .fenceSet(let table, let fence):
+        state.fences[table] = fence
+        cached = nil
       case .tableTotalsSet(let next): state.totals.tables = next
       case .changeTotalsSet(let next): state.totals.changes = next
       default: state.catalog.take(change)
@@ -333,6 +342,7 @@ import FSStore
   @usableFromInline @exclusivity(unchecked) fileprivate(set) var catalog: Catalog
   @usableFromInline @exclusivity(unchecked) fileprivate(set) var totals: ShardTotals
   @exclusivity(unchecked) fileprivate(set) var span: ShardSpan
+  @exclusivity(unchecked) fileprivate(set) var fences = TableFences()
   /// Incremented by every command that changes the tree.
   @exclusivity(unchecked) fileprivate(set) var changes: UInt64 = 0
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
@@ -428,7 +438,7 @@ extension Catalog {
     case .clusterVersionSet(let version): clusterVersion = version
     case .changeHorizonSet(let timestamp): changeHorizon = timestamp
     case .linkSet(let record): link = record
-    case .spanSet, .tableTotalsSet, .changeTotalsSet: break
+    case .spanSet, .fenceSet, .tableTotalsSet, .changeTotalsSet: break
     }
   }
 }

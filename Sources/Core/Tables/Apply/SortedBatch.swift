@@ -62,7 +62,7 @@ struct SortedBatch {
       bytes += view.stateKey.count + view.body.count
     }
     guard reader.isAtEnd, let previous, let table = area.catalog.table(previous.table), !table.id.isSystem,
-      table.schema == previous.schema
+      table.schema == previous.schema, !area.state.fencesWrites(to: table.id)
     else { return nil }
     return (table, bytes)
   }

@@ -59,6 +59,7 @@ struct Staging {
     // These occur only in user shards.
     case spanSet(ShardSpan)
     case defined(Table)
+    case fenceSet(TableID, TableFence)
     case closed(TableID)
     case tableTotalsSet(TableTotals)
   }

@@ -32,6 +32,7 @@ import FSStore
     var firstTables: [(generation: Generation, id: TableID)] = []
     @exclusivity(unchecked) var generation: UInt64 = 0
     var laneLeases: [LaneLease] = []
+    @exclusivity(unchecked) var fenceMarkers = FenceMarkers()
 
     init(_ tables: [Table]) { self.tables = TableIndex(tables) }
 
@@ -45,6 +46,7 @@ import FSStore
       leaseTerm = other.leaseTerm
       clusterVersion = other.clusterVersion
       laneLeases = other.laneLeases
+      fenceMarkers = other.fenceMarkers
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -106,6 +108,9 @@ import FSStore
     get { parts.laneLeases }
     _modify { ensureUnique(); yield &parts.laneLeases }
   }
+  /// Only the system catalog has any.
+  package var fenceMarkers: FenceMarkers { parts.fenceMarkers }
+  package var hasFenceMarkers: Bool { !parts.fenceMarkers.isEmpty }
   /// The tables in the states `closing` and `retained`, sorted.
   package private(set) var retained: [TableID] {
     get { parts.retained }
@@ -263,6 +268,7 @@ import FSStore
     let id = placement.table
     let isLive = (placement.state == .ready || placement.state == .pending) && table(id)?.description.isParent == false
     parts.placements[id] = placement
+    if let table = table(id) { parts.fenceMarkers.note(table, exists: isLive) }
     parts.byLineage[LineageKey(lineage: placement.lineage, table: id)] = isLive ? id : nil
   }
 

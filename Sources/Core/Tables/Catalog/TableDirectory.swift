@@ -11,6 +11,7 @@ package final class TableDirectory: Sendable {
   package let isStandby: Bool
   /// The version at which the cluster is known to be finalized.
   package let clusterVersion: ClusterVersion
+  package let fenceMarkers: FenceMarkers
   private let index: TableIndex
   private let retainedIDs: [TableID]
   /// The tables that have left their colocation group's shard. Never iterated.
@@ -23,6 +24,7 @@ package final class TableDirectory: Sendable {
     self.generation = generation
     isStandby = catalog.isFenced || lacksLease
     clusterVersion = catalog.clusterVersion
+    fenceMarkers = catalog.fenceMarkers
     index = catalog.tableIndex
     retainedIDs = catalog.dropping + catalog.retained
     detached = catalog.detachedTables
@@ -33,6 +35,7 @@ package final class TableDirectory: Sendable {
     self.generation = generation
     self.isStandby = isStandby
     self.clusterVersion = clusterVersion
+    fenceMarkers = tables.reduce(into: FenceMarkers()) { $0.note($1, exists: true) }
     index = TableIndex(tables)
     retainedIDs = []
     detached = []
@@ -66,11 +69,15 @@ package final class TableDirectory: Sendable {
     return found
   }
 
+  /// Whether any table has left its colocation group's shard.
   package var hasDetachedTables: Bool { !detached.isEmpty }
 
-  /// Returns a table if it has left its colocation group's shard, and so has a `SchemaEpoch`. A table never returns there.
+  /// Returns a table if it has shards of its own, and so has a `SchemaEpoch`. It has either left its colocation group's shard, to which
+  /// it never returns, or has no group.
   package func detachedTable(named name: String) -> TableID? {
-    guard hasDetachedTables, let id = table(named: name)?.id, detached.contains(id) else { return nil }
-    return id
+    guard let table = table(named: name), detached.contains(table.id) || table.description.colocation == nil else {
+      return nil
+    }
+    return table.id
   }
 }

@@ -89,7 +89,7 @@ struct SharedTableCommands {
     }
     var next = area.totals.tables
     next.entries -= 2
-    area.stage(contentsOf: [.removed(id), .tableTotalsSet(next)])
+    area.stage(contentsOf: [.removed(id), .fenceSet(id, TableFence()), .tableTotalsSet(next)])
     return .purged
   }
 }

@@ -6,7 +6,7 @@ import FSSchema
 // checkpoints, snapshots and the state hash include them.
 //
 //     state key               value
-//     10 | table id           the table's description
+//     10 | table id           the table's description, and its `TableFence` if that has ever been raised
 //     10 | table id | 00      nothing; the table is closed, and its rows are being removed
 //
 // A shard's schema never depends on how much of the system shard's log its node has applied. It consists of these
@@ -25,7 +25,7 @@ enum TableKey {
 }
 
 enum TableEntry {
-  case definition(TableDescription)
+  case definition(TableDescription, TableFence)
   case closed(TableID)
 
   /// Decodes an entry. Returns nil if it is malformed or of another kind.
@@ -37,9 +37,9 @@ enum TableEntry {
     }
     var reader = ByteReader(value)
     guard key.elementsEqual(TableKey.definition(id)), let description = try? TableDescription(from: &reader),
-      reader.isAtEnd, description.id == id
+      let fence = reader.isAtEnd ? TableFence() : try? TableFence(from: &reader), reader.isAtEnd, description.id == id
     else { return nil }
-    self = .definition(description)
+    self = .definition(description, fence)
   }
 }
 

@@ -316,7 +316,7 @@ package struct CommandWriter {
       hasDeletes = writes.contains { $0.row == nil }
       isOnePhaseCommit = true
     case .forget, .releaseTable, .raiseSchemaEpoch: operations = 1
-    case .lockTable: operations = 2
+    case .lockTable, .changeFence: operations = 2
     default: operations = 2 * request.intentsMax
     }
   }

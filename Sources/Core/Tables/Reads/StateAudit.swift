@@ -42,7 +42,7 @@ package struct StateAudit {
     if kind == StateKey.rowKind { return row(key, value) }
     if kind == TableKey.kind {
       guard let entry = TableEntry(key, value) else { return .wrong("an invalid table definition") }
-      if case .definition(let description) = entry { defined[description.id] = makeTable(description) }
+      if case .definition(let description, _) = entry { defined[description.id] = makeTable(description) }
       tableEntries += 1
       return .history
     }

@@ -4,7 +4,7 @@ import FSSchema
 
 /// Asks a shard to store a part of a `SortedRun` as intents.
 ///
-///     generation 4 | attempt 4 | anchor: sized | entries: sized
+///     generation 4 | attempt 4, whose highest bit is `passesFence` | anchor: sized | entries: sized
 package struct RunRequest: Equatable, Sendable {
   /// At least one, and at most `TransactionLimits.writtenRowsMax`.
   package var entries: SortedRun
@@ -15,7 +15,10 @@ package struct RunRequest: Equatable, Sendable {
   package var attempt: UInt32
   /// A key in the shard that decides the transaction's outcome.
   package var anchor: [UInt8]
+  /// See `RowWrite.passesFence`.
+  package var passesFence = false
 
+  private static var passesFenceFlag: UInt32 { 1 << 31 }
   /// The first byte of the action, and of its response.
   static let tag: UInt8 = 102
 
@@ -28,14 +31,16 @@ package struct RunRequest: Equatable, Sendable {
 
   func encode(into writer: inout ByteWriter) {
     writer.write(generation)
-    writer.write(attempt)
+    writer.write(attempt | (passesFence ? Self.passesFenceFlag : 0))
     writer.writeSized(anchor)
     entries.encode(into: &writer)
   }
 
   init(from reader: inout ByteReader) throws(DecodeError) {
     generation = try reader.read()
-    attempt = try reader.read()
+    let flagged: UInt32 = try reader.read()
+    attempt = flagged & ~Self.passesFenceFlag
+    passesFence = flagged != attempt
     anchor = try reader.readKey()
     entries = try SortedRun(from: &reader)
   }

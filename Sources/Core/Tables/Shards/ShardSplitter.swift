@@ -101,7 +101,7 @@ package final class ShardSplitter {
   }
 
   /// The child's initial state, available once the split has filled its tree.
-  private(set) var filledChild: (table: Table, totals: ShardTotals, span: ShardSpan)?
+  private(set) var filledChild: (table: Table, totals: ShardTotals, span: ShardSpan, fence: TableFence)?
 
   /// Counts rows, advancing `next` past each one, and collects the other entries. Returns the key at which to resume.
   private func read(from start: [UInt8], _ copies: inout Copies, _ store: Store) throws(PageMissing)
@@ -176,7 +176,7 @@ package final class ShardSplitter {
     (right.rows, right.stateHash) = (rows.count, rows.hash &+ copied.hash &+ (definition?.hash ?? 0))
     (right.transactions, right.tables) = (copied.transactions, TableTotals(entries: definition == nil ? 0 : 1))
     right.changes.bytes = copied.changeBytes
-    if fillsChild { filledChild = (table, right, spans.right) }
+    if fillsChild { filledChild = (table, right, spans.right, parent.fences[table.id]) }
     if parent.isShared, let definition {
       (left.stateHash, left.tables.entries) = (left.stateHash &- definition.hash, left.tables.entries - 1)
       left.tables.lastChild = child

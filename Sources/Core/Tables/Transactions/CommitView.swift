@@ -10,6 +10,9 @@ struct RowWriteView {
   let generation: UInt32
   let releasesLock: Bool
   let mode: LockMode
+  let passesFence: Bool
+
+  static var passesFenceFlag: UInt8 { 0x80 }
 
   init(from reader: inout ByteReader) throws(DecodeError) {
     key = try reader.readKeyBytes()
@@ -18,7 +21,8 @@ struct RowWriteView {
     generation = try reader.read()
     let flags = try reader.read(UInt8.self)
     releasesLock = flags & 1 != 0
-    mode = try LockMode.decode(flags >> 1) ?? .update
+    passesFence = flags & Self.passesFenceFlag != 0
+    mode = try LockMode.decode((flags & ~Self.passesFenceFlag) >> 1) ?? .update
   }
 
   /// Reads a list of writes. Throws unless their keys ascend.
@@ -40,6 +44,7 @@ struct RowWriteView {
     var write = RowWrite(key: Array(key), version: version, row: row.map { Array($0) }, generation: generation)
     write.releasesLock = releasesLock
     write.mode = mode
+    write.passesFence = passesFence
     return write
   }
 }

@@ -64,6 +64,9 @@ struct OnePhaseCommit {
     -> Conflict?
   {
     let key = write.key
+    if area.state.hasRaisedFences, !write.passesFence, area.state.fencesWrites(to: StateKey.table(of: key)) {
+      return Conflict(.tableChanged, key: Array(key))
+    }
     if area.totals.transactions.participants > 0,
       let other = try staging({ () throws(PageMissing) in try transactions.writer(of: key) }), other.id != id
     {

@@ -69,6 +69,9 @@ extension ShardRequest {
     case .raiseSchemaEpoch(let key, let epoch):
       writer.write(92, key: key)
       writer.writeTimestamp(epoch)
+    case .changeFence(let key, let change):
+      writer.write(110, key: key)
+      change.encode(into: &writer)
     case .readRecords(let position):
       writer.write(79 as UInt8)
       position.encode(into: &writer)
@@ -163,6 +166,7 @@ extension ShardRequest.Action {
       let key = try reader.readKey()
       guard let epoch = try reader.readTimestamp() else { throw .invalid("a schema epoch of zero") }
       self = .raiseSchemaEpoch(key, to: epoch)
+    case 110: self = .changeFence(try reader.readKey(), try TableFence.Change(from: &reader))
     case 79: self = .readRecords(try RecordPosition(from: &reader))
     case 89: self = .takeSnapshot(try SnapshotRead(from: &reader))
     case 90: self = .leaseVersion(try reader.readKey())
@@ -243,7 +247,7 @@ extension RowWrite {
       }
       fields.write(generation)
       let modeCode: UInt8 = mode == .update ? 0 : mode.rawValue
-      fields.write(modeCode << 1 | (releasesLock ? 1 : 0))
+      fields.write(modeCode << 1 | (releasesLock ? 1 : 0) | (passesFence ? RowWriteView.passesFenceFlag : 0))
     }
   }
 }
@@ -334,6 +338,7 @@ extension ShardResponse {
     case .shardLost: writer.write(11 as UInt8)
     case .wrongShard: writer.write(12 as UInt8)
     case .fenced: writer.write(14 as UInt8)
+    case .fenceChanged(let spanEnd): writer.write(110, key: spanEnd)
     case .schemaEpochRaised(let spanEnd): writer.write(92, key: spanEnd)
     case .tableLocked(let shard, let spanEnd):
       writer.write(77, key: spanEnd)
@@ -392,6 +397,7 @@ extension ShardResponse {
     case 13:
       let key = try reader.readKey()
       self = .blocked(by: try TransactionID(from: &reader), key: key)
+    case 110: self = .fenceChanged(spanEnd: Array(try reader.readSized(limit: ShardSpan.keyBytesMax)))
     case 92: self = .schemaEpochRaised(spanEnd: Array(try reader.readSized(limit: ShardSpan.keyBytesMax)))
     case 77:
       let spanEnd = Array(try reader.readSized(limit: ShardSpan.keyBytesMax))

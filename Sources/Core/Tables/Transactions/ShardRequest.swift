@@ -55,6 +55,8 @@ package struct ShardRequest: Equatable, Sendable {
     case releaseTable([UInt8])
     /// Raises the `SchemaEpoch` of the key's shard, unless it is already that high.
     case raiseSchemaEpoch([UInt8], to: Timestamp)
+    /// Changes the `TableFence` of the key's table in the key's shard. Raising it waits for other transactions' intents.
+    case changeFence([UInt8], TableFence.Change)
   }
 
   package var transaction: TransactionID
@@ -66,6 +68,8 @@ package struct ShardRequest: Equatable, Sendable {
   /// Whether the transaction drops or truncates something, so that a full disk admits its writes of SQL's metadata. It is
   /// sent to the leader, but not logged.
   package var freesSpace = false
+  /// Whether the node reads or locks for a call of the row API, so that a `TableFence` gives `tableDropped`. It is not logged either.
+  package var obeysFences = false
 
   package init(_ transaction: TransactionID, _ action: Action, discarded: [Range<UInt32>] = []) {
     (self.transaction, self.action, self.discarded) = (transaction, action, discarded)
@@ -87,7 +91,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .lockTable(let key, _, _), .releaseTable(let key), .raiseSchemaEpoch(let key, _), .sequence(let key, _): key
     case .readRecords(let position): position.shardKey
     case .takeSnapshot(let read): read.key
-    case .leaseVersion(let key), .revokeLeases(let key): key
+    case .leaseVersion(let key), .revokeLeases(let key), .changeFence(let key, _): key
     }
   }
 
@@ -111,6 +115,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
     case .takeSnapshot, .leaseVersion, .revokeLeases: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
+    case .changeFence: true
     }
   }
 
@@ -249,6 +254,8 @@ package struct RowWrite: Equatable, Sendable {
   package var releasesLock = false
   /// The mode of the row's lock, which an intent records.
   package var mode = LockMode.update
+  /// Whether a session has written the row under a lock on its descriptor, so that no `TableFence` applies.
+  package var passesFence = false
 
   package init(key: [UInt8], version: Timestamp?, row: [UInt8]?, generation: UInt32) {
     (self.key, self.version, self.row, self.generation) = (key, version, row, generation)

@@ -23,6 +23,8 @@ package enum ShardResponse: Hashable, Sendable {
   case tableLocked(ShardID, spanEnd: [UInt8])
   /// For `raiseSchemaEpoch`. `spanEnd` is the key at which the next shard starts, or empty.
   case schemaEpochRaised(spanEnd: [UInt8])
+  /// For `changeFence`. `spanEnd` is the key at which the next shard starts, or empty.
+  case fenceChanged(spanEnd: [UInt8])
   /// For `readRecords`.
   indirect case records(RecordPage)
   /// For `sequence`.
@@ -31,7 +33,7 @@ package enum ShardResponse: Hashable, Sendable {
   indirect case snapshot(SnapshotResponse)
   /// For `resolve`, `forget`, `checkActive`, `releaseTable` and `revokeLeases`.
   case done
-  /// For `takeSnapshot`, `leaseVersion` and `revokeLeases`: the leader cannot do that now.
+  /// For `takeSnapshot`, `leaseVersion`, `revokeLeases` and `changeFence`: the leader cannot do that now.
   case declined
 
   /// The transaction cannot continue.
@@ -106,6 +108,8 @@ package struct Conflict: Hashable, Sendable {
     case snapshotTooOld
     /// A request that does not wait has met a lock. The transaction can continue.
     case locked
+    /// The row was written without a session, and its table's fence has been raised since.
+    case tableChanged
   }
 
   package var reason: Reason

@@ -20,6 +20,7 @@ struct TransactionCommands {
   private var storedLocks: StoredLocks { StoredLocks(area: area) }
   private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
   private var lockCommands: TableLockCommands { TableLockCommands(area: area) }
+  private var fences: TableFenceCommands { TableFenceCommands(area: area) }
   private var idempotency: IdempotentWrites { IdempotentWrites(area: area) }
   private var changeIndex: ChangeCapture { ChangeCapture(area: area) }
   private var replicatedRows: ReplicatedRowWriter { ReplicatedRowWriter(area: area) }
@@ -38,6 +39,9 @@ struct TransactionCommands {
     if area.totals.transactions.hasTableLocks,
       let response = try staging({ () throws(PageMissing) in try locks.tableLockObstacle(to: request) })
     {
+      return .transaction(id, response)
+    }
+    if area.state.hasRaisedFences, let response = fences.obstacle(to: request.action) {
       return .transaction(id, response)
     }
     area.buffers.staging.isBatch = true
@@ -71,6 +75,9 @@ struct TransactionCommands {
       guard !area.catalog.isSystemCatalog else { return .malformed }
       try transactionEntries.raiseSchemaEpoch(to: epoch)
       response = .schemaEpochRaised(spanEnd: area.span.end)
+    case .changeFence(_, let change):
+      guard !area.catalog.isSystemCatalog else { return .malformed }
+      response = try fences.change(change, request, version)
     case .releaseTable:
       try lockCommands.releaseTable(request.table)
       response = .done

@@ -235,4 +235,6 @@ package final class StoredCatalog: Sendable {
   package func table(storedIn storage: String) -> TableDescriptor? {
     index.members(of: .named(storage)).lazy.compactMap(\.table).first { $0.storage == storage }
   }
+
+  package func table(_ oid: OID) -> TableDescriptor? { index[oid]?.table }
 }

@@ -255,7 +255,9 @@ struct SchemaEditor {
   func save(_ entry: CatalogEntry) throws {
     try RoleLocks(access, transaction).lock(newOwnerOf: entry, in: transaction.stored)
     switch entry {
-    case .table(let table): try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
+    case .table(let table):
+      try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
+      try DefinitionWriter(transaction).noteWrite(of: table)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)
     case .type(let type): try TypeUsers(of: type.oid, self).save(entry, columns: type.columns)
     default: try write(entry.key, entry.json)

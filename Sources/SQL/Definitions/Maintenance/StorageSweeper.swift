@@ -41,6 +41,7 @@ package final class StorageSweeper {
   }
 
   private let session: SessionState
+  private let fences: FenceSweeper
   /// By the name of the database's catalog.
   private var work = SortedMap<String, Work>()
   /// A new sweeper does not know what an earlier process has left.
@@ -62,6 +63,7 @@ package final class StorageSweeper {
 
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    fences = FenceSweeper(SchemaEditor(session))
   }
 
   /// Returns true if there is more to remove later.
@@ -73,7 +75,8 @@ package final class StorageSweeper {
     let requested = session.node.engine.sweeps.take()
     needsSurvey = needsSurvey || requested.needsSurvey
     for candidate in requested.candidates { updateWork(in: candidate.database) { $0.candidates.append(candidate.key) } }
-    guard needsSurvey || !work.isEmpty else { return false }
+    fences.add(requested.fences)
+    guard needsSurvey || !work.isEmpty || fences.hasWork else { return false }
     do {
       retention = try session.node.readRetention()
       let directory = session.node.engine.directory
@@ -85,10 +88,12 @@ package final class StorageSweeper {
       }
       if needsSurvey {
         for database in try session.node.databases() { updateWork(in: database) { $0.needsSurvey = true } }
+        try fences.survey()
         needsSurvey = false
       }
     } catch { return true }
-    var hasFailed = false
+    fences.sweep()
+    var hasFailed = fences.hasWork
     for item in work.values {
       do {
         let remaining = try sweep(item)

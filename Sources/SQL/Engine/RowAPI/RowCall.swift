@@ -20,6 +20,8 @@ final class RowCall {
   var policy: AccessPolicy
   /// Set by `authorizeRows` if the privileges on whole tables do not decide the call.
   var restrictions: RowRestrictions?
+  /// Whether the node has refused the call although the descriptors had allowed it.
+  var hasMetFence = false
 
   /// Throws `not-found` if the database does not exist.
   init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
@@ -140,10 +142,20 @@ final class RowCall {
 
   /// Throws `NoSQLTable` if the node can serve a call about these tables.
   func requireSQL(among names: [String]) throws {
-    guard hasNativeTables, request.transaction == nil, restrictions == nil,
-      names.allSatisfy({ find($0)?.typedStorage != nil })
-    else { return }
+    guard request.transaction == nil, restrictions == nil, names.allSatisfy(mayPassToNode) else { return }
     throw NoSQLTable()
+  }
+
+  /// Also reports a fence that is higher than its table requires.
+  private func mayPassToNode(_ name: String) -> Bool {
+    guard let table = find(name), table.hasNamedStorage else { return false }
+    guard !table.isImplicit else { return true }
+    let required = table.requiredFence(catalog.context)
+    if hasMetFence || node.directory.fence(of: table.storage) > required {
+      node.requestLowering(ofFence: table.storage)
+    }
+    let readsRows = request.operation.namesTables && !request.operation.isWrite
+    return !hasMetFence && (required == .open || required == .writes && readsRows)
   }
 }
 

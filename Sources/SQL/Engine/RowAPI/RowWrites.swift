@@ -136,7 +136,7 @@ struct RowWrites {
     var locked: StoredCatalog?
     while locked !== transaction.stored {
       locked = transaction.stored
-      try transaction.lockDescriptors(names.compactMap { call.find($0).flatMap { $0.typedStorage == nil ? $0.oid : nil } })
+      try transaction.lockDescriptors(names.compactMap { call.find($0).flatMap { $0.isImplicit ? nil : $0.oid } })
     }
     if transaction.stored !== authorized { try call.authorizeRows() }
     return try items.enumerated().map { position, item in

@@ -21,6 +21,7 @@ package final class TableService {
 
   /// Parsing this many bytes of a request is one unit of work (`WorkCounter`).
   private static let bytesPerWork = 2
+  private static let adoptionPause = Nanoseconds.milliseconds(20)
 
   package init(engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
@@ -54,13 +55,23 @@ package final class TableService {
       guard bytes <= PeerLimits.bodyBytesMax else {
         throw Problem(.tooLarge, "A row of this table has at most \(TableLimits.rowBytesMax) bytes.")
       }
-      let passed = try call.passToNode(request.operation)
-      guard passed.problem?.code == .tableNotFound else { return passed }
-      // The table may have been converted while the call was waiting for it.
-      do { return try reply(to: call) } catch is NoSQLTable { return passed }
+      return try passToNode(call)
     } catch {
       error.sqlError.map(session.access.audit)
       return Reply(Problem(error, of: request.operation))
+    }
+  }
+
+  /// Has the node serve a call, and takes the call back if a table turns out to be locked, altered or rewritten.
+  private func passToNode(_ call: RowCall) throws -> Reply {
+    while true {
+      let passed = try call.passToNode(call.request.operation)
+      guard passed.problem?.code == .tableNotFound else { return passed }
+      call.hasMetFence = true
+      try session.node.perform(.refreshDirectory)
+      do { return try reply(to: call) } catch is NoSQLTable {}
+      // An implicit table has no descriptor whose lock would wait for the transaction that adopts it.
+      try session.timer.sleep(Self.adoptionPause)
     }
   }
 

@@ -35,6 +35,16 @@ package struct DefinitionWriter {
     try transaction.storage.write([(try transaction.catalogTable().key(key), value.map(KeyValueTable.row))])
   }
 
+  /// Must follow each write of a table's descriptor, so that the commit establishes its fence.
+  package func noteWrite(of table: TableDescriptor) throws {
+    guard table.hasNamedStorage else { return }
+    if transaction.stored.table(table.oid) == nil {
+      transaction.locks.catalogRows.forgetLock(on: try transaction.catalogTable().key(.object(table.oid)))
+    }
+    let level = max(table.requiredFence(transaction.catalog.context), node.directory.fence(of: table.storage))
+    if level != .open { changes.concernsFences = true }
+  }
+
   /// Runs the part of a rewrite or a conversion that copies the rows of `old` to the storage of `new`.
   package func copying(_ old: TableDescriptor, to new: TableDescriptor, _ copy: () throws -> Void) rethrows {
     let before = transaction.changedRows.count(in: new.oid)
@@ -47,6 +57,7 @@ package struct DefinitionWriter {
     if definitions.isChanged {
       try transaction.locks.catalogRows.upgradeForCommit(
         of: changes.writes.keys, in: transaction.catalogTable(), as: transaction.stored, transaction.storage, node)
+      try establishFences()
     }
     if transaction.changesPolicy { try changes.policy.write(transaction.session.access, transaction) }
     if definitions.isChanged {
@@ -54,6 +65,18 @@ package struct DefinitionWriter {
         changing: changes.writes.keys, growth: changes.writes.growth)
       try changes.writes.copies.write(in: transaction)
     }
+  }
+
+  private func establishFences() throws {
+    guard changes.concernsFences else { return }
+    try transaction.reloadCatalog()
+    let catalog = transaction.catalog
+    let tables = changes.writes.keys.distinctEntries.compactMap { key -> TableDescriptor? in
+      guard case .object(let oid) = key, let table = catalog.table(oid), table.hasNamedStorage else { return nil }
+      return table
+    }
+    try TransactionFences(storage: transaction.storage, node: node).prepareCommit(
+      of: tables, in: transaction.catalogTable(), catalog)
   }
 
   /// Does what remains of the changes once they have committed. Throws 40003.

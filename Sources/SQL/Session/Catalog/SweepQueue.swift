@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLTypes
+import FSSchema
 
 /// Tells a lane's `StorageSweeper` where its sessions may have left something to remove.
 ///
@@ -13,6 +14,8 @@ package final class SweepQueue: Sendable {
 
   package struct Contents: Sendable {
     package var candidates: [Candidate] = []
+    /// The stored tables whose fences may be higher than required.
+    package var fences: Set<Name> = []
     package var needsSurvey = false
   }
 
@@ -30,6 +33,11 @@ package final class SweepQueue: Sendable {
         contents.needsSurvey = true
       }
     }
+  }
+
+  /// Returns false if the fence is queued already, or the queue is full. The next call that meets the fence adds it again.
+  func add(fence storage: String) -> Bool {
+    contents.withLock { $0.fences.count < Self.candidatesMax && $0.fences.insert(Name(storage)).inserted }
   }
 
   package func requestSurvey() { contents.withLock { $0.needsSurvey = true } }

@@ -16,6 +16,7 @@ import FSTables
 /// 3. It refreshes the directory. If the table is not detached, no session has learned that before.
 /// 4. Otherwise it locks the schema key of the current descriptor. If it excludes writers, it also raises the epoch. That fences the
 ///    writers that have lost their lock, and makes all sessions read the descriptor again.
+/// 5. If it excludes writers and the table has typed storage, it raises the table's fence, because the node's own writes take no lock.
 ///
 /// Invariant: a transaction that has written a descriptor excludes the table's writers when it commits.
 final class CatalogLocks {
@@ -29,6 +30,9 @@ final class CatalogLocks {
   /// Forgets the locks that a rollback to a savepoint may have released.
   func forgetLocks() { if !completed.isEmpty { completed = [:] } }
 
+  /// Makes the next lock on a descriptor take all steps. Those of a lock on a row that did not exist yet have found no table.
+  func forgetLock(on key: [UInt8]) { completed[key] = nil }
+
   func transactionEnded() {
     assert(isUsed || completed.isEmpty, "no lock is remembered after its transaction")
     guard isUsed else { return }
@@ -37,9 +41,9 @@ final class CatalogLocks {
     forgetLocks()
   }
 
-  /// `catalog` may be out of date.
+  /// `catalog` may be out of date. A commit needs no `raisesFences`, because it knows which fences its descriptors require.
   func lock(
-    _ keys: [[UInt8]], _ lock: SessionLock, as catalog: StoredCatalog,
+    _ keys: [[UInt8]], _ lock: SessionLock, raisesFences: Bool = true, as catalog: StoredCatalog,
     _ storage: StorageTransaction, _ node: NodeClient
   ) throws {
     isUsed = true
@@ -53,19 +57,22 @@ final class CatalogLocks {
       try storage.lockSchemaKey(of: stored, lock)
     }
     let rows = try storage.lock(keys, lock)
-    let names = try objects.compactMap { index, oid -> String? in
+    let tables = try objects.compactMap { index, oid -> TableDescriptor? in
       guard let row = rows[index],
         case .table(let current) = try catalog.decode(row, of: oid)
       else { return nil }
-      return current.storage
+      return current
     }
-    if !names.isEmpty { try node.perform(.refreshDirectory) }
-    for stored in names.compactMap(node.directory.detachedTable) {
+    if !tables.isEmpty { try node.perform(.refreshDirectory) }
+    for stored in tables.compactMap({ node.directory.detachedTable(named: $0.storage) }) {
       try storage.lockSchemaKey(of: stored, lock)
       #if PLANTED_BUGS
         if PlantedBug.schemaEpochNotRaised.isPlanted { continue }
       #endif
       if lock.mode.conflicts(with: .share) { try storage.execute([.raiseSchemaEpoch(stored)]) }
+    }
+    if raisesFences, lock.mode.conflicts(with: .share) {
+      for table in tables { try TransactionFences(storage: storage, node: node).raise(table, to: .writes) }
     }
     for (index, _) in objects { completed[keys[index]] = lock.mode }
   }
@@ -103,7 +110,7 @@ final class CatalogLocks {
     try YieldingLock(storage: storage, node: node).acquire(mode) {
       Self.detachedTables(of: due.map(\.oid), in: catalog, node).map(SchemaEpoch.schemaKey) + keys
     } by: { request in
-      try lock(keys, request, as: catalog, storage, node)
+      try lock(keys, request, raisesFences: false, as: catalog, storage, node)
     }
   }
 }

@@ -16,6 +16,8 @@ package final class DefinitionChanges {
   }
 
   var writes = CatalogWrites()
+  /// Whether a written descriptor has, or has had, a fence. It outlasts a rollback to a savepoint.
+  var concernsFences = false
   /// The native tables that are dropped after the commit.
   package var droppedNative: [String] = []
   /// The native tables that the commit replaces.

@@ -291,8 +291,9 @@ package final class SQLTransaction {
       definitions.noteCheckedByLocks()
     }
     expectCatalog(at: location)
-    for locked in plan.lockedTables where locked.table.typedStorage == nil {
+    for locked in plan.lockedTables where !locked.table.isImplicit {
       try locks.lock(locked.table, locked.isWritten ? .share : .keyShare, at: location, as: stored)
+      if locked.isWritten { try passFence(of: locked.table) }
     }
   }
 
@@ -300,7 +301,12 @@ package final class SQLTransaction {
   func lock(partition: TableDescriptor, _ mode: LockMode) throws {
     locks.settlePending()
     if let location = try catalogLocation() { try locks.lock(partition, mode, at: location, as: stored) }
+    if mode == .share { try passFence(of: partition) }
     try checkPreconditions()
+  }
+
+  @inline(__always) private func passFence(of table: TableDescriptor) throws {
+    if table.hasNamedStorage { try TransactionFences(storage: storage, node: node).pass(table) }
   }
 
   /// Spares the statement the oracle if all that its plan reads is in one shard.
@@ -393,6 +399,7 @@ package final class SQLTransaction {
       if !tables.isEmpty {
         let table = try catalogTable()
         for oid in tables { locks.descriptors.lock(oid, mode, in: table, as: stored, storage) }
+        for oid in tables where mode == .share { try stored.table(oid).map(passFence) }
       }
       do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
     }

@@ -27,7 +27,7 @@ package final class TransactionLocks {
   @inline(__always) func lock(
     _ table: TableDescriptor, _ mode: LockMode, at location: CatalogLocation, as catalog: StoredCatalog
   ) throws {
-    if location.directory.hasDetachedTables, !catalogRows.isUsed,
+    if location.directory.hasDetachedTables || table.hasNamedStorage, !catalogRows.isUsed,
       let id = location.directory.detachedTable(named: table.storage)
     {
       try descriptors.lock(table.oid, mode, bySchemaKeyOf: id, in: location.table, as: catalog, storage)
@@ -41,7 +41,7 @@ package final class TransactionLocks {
     // A plan without `scannedTables` can reach partitions that it does not name.
     plan.scannedTables != nil
       && plan.namedObjects.allSatisfy { oid in
-        plan.lockedTables.contains { $0.table.oid == oid && $0.table.typedStorage == nil }
+        plan.lockedTables.contains { $0.table.oid == oid && !$0.table.isImplicit }
           || descriptors.isLocked(oid, in: catalog)
       }
   }

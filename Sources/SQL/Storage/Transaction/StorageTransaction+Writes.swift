@@ -126,6 +126,9 @@ extension StorageTransaction {
     try execute([.lockSchemaKey(table, lock)])
   }
 
+  /// See `SessionCall.passFence`.
+  package func passFence(of table: TableID) { applyOrDefer(.passFence(table)) }
+
   // MARK: - Prefetching
 
   package func prefetch(_ wanted: Prefetch) throws {

@@ -40,8 +40,8 @@ package final class AccessControl {
   private(set) var nextRetry = Instant.never
   private var seenGeneration: UInt64 = 0
   private var catalogGeneration: UInt64?
-  /// The table that `isNative` has found last.
-  private var lastNative: (name: Name, generation: UInt64?)?
+  /// The table that `isServedByNode` has found last.
+  private var lastServed: (name: Name, generation: UInt64?)?
 
   private static let waitingMax = 10_000
 
@@ -93,16 +93,19 @@ package final class AccessControl {
 
   // MARK: - Decisions
 
-  /// Returns whether the node may serve an operation on tables of the row API without a further check. The lease must be valid.
+  /// Returns whether the node may serve an operation on typed storage without a further check. The lease must be valid.
   @inline(__always) func allowsDirectly(_ operation: Operation, _ principal: Principal) -> Bool {
-    operation.allSatisfyTables { principal.directPrivileges(onTypedStorage: $0).isSuperset(of: $1) && isNative($0) }
+    operation.allSatisfyTables {
+      principal.directPrivileges(onTypedStorage: $0).isSuperset(of: $1) && isServedByNode($0)
+    }
   }
 
-  /// An access list can outlive its table, and must not then apply to a table of SQL with the same name.
-  package func isNative(_ table: String) -> Bool {
-    if let known = lastNative, known.generation == catalogGeneration, known.name == Name(table) { return true }
-    guard node.table(named: table) != nil else { return false }
-    lastNative = (Name(table), catalogGeneration)
+  /// Whether the name means typed storage of which the node serves at least the reads. The access list under any other name may be
+  /// that of a dropped or renamed table.
+  package func isServedByNode(_ table: String) -> Bool {
+    if let known = lastServed, known.generation == catalogGeneration, known.name == Name(table) { return true }
+    guard node.table(named: table) != nil, node.catalog.fenceMarkers.level(of: table) != .all else { return false }
+    lastServed = (Name(table), catalogGeneration)
     return true
   }
 

@@ -35,7 +35,7 @@ final class LargeUploads {
     if case .idempotent(_, let write) = operation { operation = write }
     switch operation {
     case .put(let path, _, _), .patch(let path, _, _):
-      return view.scope.map { $0 != .storage } ?? !access.isNative(path.table)
+      return view.scope.map { $0 != .storage } ?? !access.isServedByNode(path.table)
     default: return false
     }
   }

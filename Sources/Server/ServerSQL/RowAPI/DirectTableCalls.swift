@@ -42,7 +42,7 @@ final class DirectTableCalls: @unchecked Sendable {
         DirectTableService.table(of: operation) != nil
       else { return false }
     } else {
-      guard let name = DirectTableService.table(of: request.operation), !access.isNative(name) else {
+      guard let name = DirectTableService.table(of: request.operation), !access.isServedByNode(name) else {
         return false
       }
     }

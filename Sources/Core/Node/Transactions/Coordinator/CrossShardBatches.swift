@@ -70,6 +70,7 @@ final class CrossShardBatches {
 
   private func write(_ batch: Batch, in transaction: Transaction) {
     transaction.isBusy = true
+    transaction.obeysFences = lane.catalog.clusterVersion >= .third
     statements.write(batch.operations, in: transaction, until: batch.request.deadline) {
       self.router.requests[batch.handle] != nil
     } then: { [self] result in

@@ -43,6 +43,10 @@ final class Transaction {
   var isReplicated = false
   /// See `ShardRequest.freesSpace`.
   var freesSpace = false
+  /// Whether the node is running a call of the row API by itself. See `ShardRequest.obeysFences`.
+  var obeysFences = false
+  /// The tables for which a session has called `passFence`.
+  var passedFences: [TableID] = []
   /// `Catalog.linkEpoch` when the transaction began.
   var linkEpoch: UInt64 = 0
   /// The number of rows in `buffer` at which `LockSpiller` stores the locks in their shards.
@@ -111,6 +115,8 @@ final class Transaction {
   func request(_ action: ShardRequest.Action) -> ShardRequest {
     var request = ShardRequest(id, action, discarded: buffer.discarded)
     request.freesSpace = freesSpace
+    request.obeysFences = obeysFences
+    if !passedFences.isEmpty { request.action = action.passingFences(of: passedFences) }
     if let runs { request.intentsMax = runs.intentsMax }
     return request
   }

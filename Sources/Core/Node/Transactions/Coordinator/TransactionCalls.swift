@@ -139,7 +139,11 @@ final class TransactionCalls {
     }
     let scope = request.operation.scope
     guard !sqlTables.concernsSQL(operation.scoped(scope)) else { return runInSQL() }
+    // The node's own write would pass the fence together with the session's.
+    if !transaction.passedFences.isEmpty, operation.isWrite, scope != .storage { return runInSQL() }
+    transaction.obeysFences = scope != .storage && lane.catalog.clusterVersion >= .third
     rows.run(call) { [self] reply in
+      transaction.obeysFences = false
       scope == nil && transaction.end == nil && sqlTables.mayConcernSQL(reply) ? runInSQL() : finish(reply)
     }
   }

@@ -77,11 +77,17 @@ final class TransactionParticipant {
   func execute(_ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
     if request.isWrite {
       if takeTurn(handle, request) { propose(replica, handle, request) }
-    } else if case .lock(let lock) = request.action, replica.machine.misrouting(of: request) == nil {
+    } else if case .lock(let lock) = request.action, replica.machine.misrouting(of: request) == nil,
+      !isBehindFence(request, at: replica)
+    {
       if takeTurn(handle, request) { acquire(replica, handle, lock, for: request.transaction) }
     } else {
       readPath.read(replica, handle)
     }
+  }
+
+  @inline(__always) private func isBehindFence(_ request: ShardRequest, at replica: Replica) -> Bool {
+    request.obeysFences && replica.machine.hasRaisedFences && replica.machine.fenceCovers(request.action)
   }
 
   /// Counts a request in this turn's budget. Returns false if it has to wait for a later one, and will then be routed again.
@@ -372,6 +378,7 @@ final class TransactionParticipant {
   /// Runs a read on the applied state. Throws if a page has to be loaded first.
   func read(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
     if let response = misrouting(of: request, at: replica) { return response }
+    if isBehindFence(request, at: replica) { return .tableDropped }
     var request = request
     let id = request.transaction
     switch request.action {
@@ -422,7 +429,10 @@ final class TransactionParticipant {
         return router.finish(handle, Reply(.conflict(Conflict(.locked, key: key, other: other))))
       }
     }
-    if case .lockTable = request.action, replica.isLeader { drain(replica) }
+    switch request.action {
+    case .lockTable, .changeFence: if replica.isLeader { drain(replica) }
+    default: break
+    }
     wait(replica, handle, request.transaction, key, .intent(other.begin, other))
   }
 
@@ -542,7 +552,7 @@ final class TransactionParticipant {
     replica.lockGate?.awaited.contains(id) == true
   }
 
-  /// Briefly delays new intents, because a split, merge, drop or table lock waits for the existing ones to be resolved.
+  /// Briefly delays new intents, because a split, merge, drop, table lock or fence waits for the existing ones to be resolved.
   func drain(_ replica: Replica) {
     let locks = locks(of: replica)
     // A load does not end within that time, so delaying the other transactions would gain nothing.

@@ -63,7 +63,7 @@ final class TransactionResolver {
     let hasParticipants = replica.machine.totals.transactions.participants > 0
     if hasParticipants { watch(replica) }
     switch response {
-    case .written, .staged, .blocked, .wrongShard, .spansShards, .schemaEpochRaised: break
+    case .written, .staged, .blocked, .wrongShard, .spansShards, .schemaEpochRaised, .fenceChanged, .declined: break
     // A shard without participants has nothing to examine. Waiters for intents must not run while a command is being applied.
     case _ where !hasParticipants && replica.locks?.handles(behind: id.begin).isEmpty != false:
       participant.finished(id, in: replica)
