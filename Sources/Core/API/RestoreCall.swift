@@ -1,3 +1,5 @@
+import FSSchema
+
 /// The body of `POST /v1/restore`: one step of restoring a table, a schema or a database of SQL (Docs/Decisions/0119).
 ///
 ///     begin ─► the client loads the definitions ─► prepare ─► the client loads the rows ─► publish ─► end
@@ -25,15 +27,18 @@ package struct RestoreCall: Codable, Equatable, Sendable {
 
   /// A stored table that the client has to fill.
   package struct Storage: Codable, Sendable {
-    /// Its names in the backup and in the cluster, and its colocation group.
+    /// Its names in the backup and in the cluster, and the colocation group of its database.
     package var source: String
     package var name: String
     package var group: String
+    /// Release 1.1 does not send it.
+    package var sharding: Sharding?
 
-    package init(source: String, name: String, group: String) {
+    package init(source: String, name: String, group: String, sharding: Sharding? = nil) {
       self.source = source
       self.name = name
       self.group = group
+      self.sharding = sharding
     }
   }
 

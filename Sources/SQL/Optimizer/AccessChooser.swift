@@ -142,7 +142,9 @@ struct AccessChooser {
         if isExact(match, in: rule) { access.impliedConditions.append(match.source) }
         continue
       }
-      guard rule.index.method.hasOrderedKeys, !access.prefix.isEmpty || !scan.table.isHashed else { return access }
+      guard rule.index.method.hasOrderedKeys, !access.prefix.isEmpty || !scan.isHashed(access.index) else {
+        return access
+      }
       var bounds: [Restriction] = []
       func bound(_ exclusive: Comparison, _ inclusive: Comparison) -> Access.Bound? {
         guard let match = usable.first(where: { $0.comparison == exclusive || $0.comparison == inclusive }) else {
@@ -243,9 +245,13 @@ extension SQLType {
   }
 }
 
-extension TableDescriptor {
-  /// Whether rows are ordered only within each value of the first key column.
-  fileprivate var isHashed: Bool { typedStorage?.description.isHashed ?? false }
+extension Scan {
+  /// Whether the entries of an index, or without one the rows, are ordered only within each value of their first key column.
+  fileprivate func isHashed(_ index: IndexDescriptor?) -> Bool {
+    guard let partitions else { return index == nil && table.isHashed }
+    // A partition's primary key can be attached to any unique index.
+    return index?.isUnique != false && partitions.catalog.hasHashedLeaf(table)
+  }
 }
 
 extension Access {
@@ -254,7 +260,7 @@ extension Access {
   /// Returns the direction in which this access returns rows in the given order, or nil if there is none.
   func direction(providing order: [SortColumn], in scan: Scan) -> Direction? {
     guard let index = index ?? scan.table.primaryKey, index.isValid,
-      !scan.table.isHashed || prefix.first?.isList == false
+      prefix.first?.isList == false || !scan.isHashed(self.index)
     else {
       return nil
     }

@@ -17,13 +17,15 @@ extension TableDescription {
     writer.writeSized(name)
     writer.write(schema)
     writer.write(nextColumn)
-    writer.write(UInt8((autoSplits ? 0 : 0x80) | (colocation == nil ? 0 : 2) | (isHashed ? 1 : 0)))
+    let parts: UInt8 = (database == nil ? 0 : 4) | (colocation == nil ? 0 : 2)
+    writer.write(UInt8((autoSplits ? 0 : 0x80) | parts | (isHashed ? 1 : 0)))
     writer.write(shards)
     writer.write(replicas)
     if let colocation {
       writer.writeSized(colocation.group)
       writer.write(colocation.parent.rawValue)
     }
+    if let database { writer.writeSized(database) }
     writer.writeVarint(UInt64(columns.count))
     for column in columns {
       writer.write(column.id)
@@ -50,13 +52,14 @@ extension TableDescription {
     nextColumn = try reader.read()
     let partition: UInt8 = try reader.read()
     (autoSplits, isHashed) = (partition & 0x80 == 0, partition & 1 != 0)
-    guard partition & 0x7C == 0 else { throw .invalid("an unknown partition") }
+    guard partition & 0x78 == 0 else { throw .invalid("an unknown partition") }
     shards = try reader.read()
     replicas = try reader.read()
     if partition & 2 != 0 {
       colocation = Colocation(
         group: try reader.readText(limit: TableLimits.nameBytesMax), parent: TableID(try reader.read()))
     }
+    if partition & 4 != 0 { database = try reader.readText(limit: TableLimits.nameBytesMax) }
     columns = []
     let count = try reader.readVarint()
     guard count >= 1, count <= TableLimits.columnsMax else { throw .invalid("an invalid number of columns") }

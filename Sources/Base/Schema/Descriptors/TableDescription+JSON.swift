@@ -42,6 +42,10 @@ extension TableDescription {
       append(",\"colocation\":", to: &out)
       appendJSONString(colocation.group, to: &out)
     }
+    if let database {
+      append(",\"database\":", to: &out)
+      appendJSONString(database, to: &out)
+    }
     out.append(UInt8(ascii: "}"))
   }
 }
@@ -66,36 +70,20 @@ private struct DescriptionParser {
   var name: String?
   var columns: [Column]?
   var keyNames: [String]?
-  var replicas: UInt32 = 3
-  var autoSplits = true
-  var colocation: Colocation?
-  var isHashed = false
-  var shards: UInt32 = 1
+  var sharding = Sharding()
+  var database: String?
 
   mutating func take(_ member: JSONValue.Member) throws(Rejection) {
+    if let option = Sharding.Option(rawValue: member.name) { return try sharding.set(option, to: member.value) }
     switch member.name {
     case "name": name = try tableName(member.value)
     case "columns": columns = try parseColumns(member.value)
     case "primary_key": keyNames = try parseKeyNames(member.value)
-    case "partition": isHashed = try isHash(member.value)
-    case "shards":
-      shards = try number(member)
-      guard shards <= TableLimits.hashShardsMax else {
-        throw invalid("A table must be created with 1 to \(TableLimits.hashShardsMax) shards.")
-      }
-    case "replicas":
-      replicas = try number(member)
-      guard replicas <= TableLimits.replicasMax else {
-        throw invalid("A table must have 1 to \(TableLimits.replicasMax) replicas.")
-      }
-    case "auto_split":
-      guard case .bool(let value) = member.value else { throw invalid("auto_split must be true or false.") }
-      autoSplits = value
-    case "colocation":
+    case "database" where name?.utf8.starts(with: KeyValueTable.namePrefix.utf8) == true:
       guard case .string(let group) = member.value, Name(group).isValid else {
-        throw invalid("colocation must name a group, in 1 to \(TableLimits.nameBytesMax) bytes of UTF-8 without NUL.")
+        throw invalid("database must name a group.")
       }
-      colocation = Colocation(group: group)
+      database = group
     default:
       throw invalid(
         "Unknown table description member \"\(member.name)\": use name, columns, primary_key, partition, shards, "
@@ -116,16 +104,14 @@ private struct DescriptionParser {
       primaryKey.append(id)
     }
     var description = TableDescription(id: TableID(0), name: name, columns: columns, primaryKey: primaryKey)
-    (description.replicas, description.autoSplits) = (replicas, autoSplits)
-    (description.isHashed, description.shards, description.colocation) = (isHashed, shards, colocation)
-    guard colocation == nil || shards == 1 else {
-      throw invalid("A colocated table starts in its group's shard: omit either colocation or shards.")
-    }
-    guard isHashed || shards == 1 else {
-      throw Rejection(
-        .notSupported,
-        "A range-partitioned table starts with one shard: omit shards, or set partition to hash.")
-    }
+    description.isHashed = sharding.isHashed
+    description.shards = sharding.shards
+    description.replicas = sharding.replicas
+    description.autoSplits = sharding.autoSplits
+    description.colocation = sharding.colocation.map { Colocation(group: $0) }
+    description.database = database
+    // SQL hashes the keys of its storage itself.
+    if database == nil || sharding.colocation != nil { try sharding.validate() }
     try checkSize(description.encoded().count, TableLimits.descriptionBytesMax)
     var json: [UInt8] = []
     description.appendJSON(to: &json)
@@ -194,21 +180,6 @@ private struct DescriptionParser {
       throw invalid("Column \(name) is in the primary key and cannot be nullable.", column: name)
     }
     return column.id
-  }
-
-  private func isHash(_ value: JSONValue) throws(Rejection) -> Bool {
-    switch value {
-    case .string("range"): false
-    case .string("hash"): true
-    default: throw invalid("partition must be \"range\" or \"hash\".")
-    }
-  }
-
-  private func number(_ member: JSONValue.Member) throws(Rejection) -> UInt32 {
-    guard case .number(let text) = member.value, text.allSatisfy({ $0 &- 0x30 < 10 }), text != [0x30] else {
-      throw invalid("\(member.name) must be a positive integer.")
-    }
-    return UInt32(String(decoding: text, as: UTF8.self)) ?? .max
   }
 }
 

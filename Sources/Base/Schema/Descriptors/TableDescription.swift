@@ -64,13 +64,17 @@ package struct TableDescription: Hashable, Sendable {
   package var nextColumn: UInt16
   /// Whether keys are prefixed with a hash of their first value (Keys/KeyHash.swift).
   package var isHashed = false
-  /// The number of equal-sized shards that a hash-partitioned table is divided into.
+  /// The number of equal-sized shards that a hash-partitioned table is divided into. The keys of key-value storage then
+  /// start with a `KeyBucket`, and `isHashed` is false.
   package var shards: UInt32 = 1
   /// The number of replicas per shard, if there are enough nodes.
   package var replicas: UInt32 = 3
   /// Whether the table is detached from its shared shard, split and merged automatically by size and load.
   package var autoSplits = true
   package var colocation: Colocation?
+  /// The colocation group of the database, for key-value storage that was created outside that group, and for the parent of a
+  /// group that such storage has started. It needs cluster version 3.
+  package var database: String?
 
   package init(id: TableID, name: String, columns: [Column], primaryKey: [UInt16]) {
     self.id = id
@@ -91,5 +95,6 @@ package struct TableDescription: Hashable, Sendable {
     (a.id, Name(a.name), a.schema, a.columns, a.primaryKey) == (b.id, Name(b.name), b.schema, b.columns, b.primaryKey)
       && (a.nextColumn, a.isHashed, a.shards, a.replicas, a.autoSplits, a.colocation)
         == (b.nextColumn, b.isHashed, b.shards, b.replicas, b.autoSplits, b.colocation)
+      && a.database == b.database
   }
 }

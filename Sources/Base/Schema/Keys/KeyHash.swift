@@ -23,7 +23,8 @@ extension Table {
   /// The start keys of the shards that the description requests, excluding the first shard.
   package var plannedBounds: [[UInt8]] {
     let count = min(Int(description.shards), TableLimits.hashShardsMax)
-    guard keyOffset > 0, count > 1 else { return [] }
+    guard count > 1 else { return [] }
+    guard keyOffset > 0 else { return (1..<count).map { KeyBucket(number: $0 * KeyBucket.count / count).bytes } }
     return (1..<count).map { withUnsafeBytes(of: UInt16(($0 << 16) / count).bigEndian, Array.init) }
   }
 }

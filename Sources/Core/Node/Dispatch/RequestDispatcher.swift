@@ -105,6 +105,9 @@ final class RequestDispatcher {
     switch operation {
     case .createTable(let body):
       let description = try TableDescription.parse(body)
+      guard description.database == nil || catalog.clusterVersion >= .third else {
+        throw Rejection(.notSupported, "The options of this table require cluster version 3.", table: description.name)
+      }
       try catalog.checkColocation(of: description)
       lane.commands.createTable(
         description, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.initialVoter))

@@ -36,7 +36,10 @@ struct TableCommands {
     let parent = area.catalog.parent(for: description)
     var new = [TableDescription]()
     if let group = description.colocation?.group {
-      if parent == nil { new.append(.parent(area.catalog.nextTable, of: group, replicas: description.replicas)) }
+      if parent == nil {
+        new.append(.parent(area.catalog.nextTable, of: group, replicas: description.replicas))
+        new[0].database = description.database
+      }
       description.colocation?.parent = parent?.id ?? area.catalog.nextTable
     }
     description.id = TableID(area.catalog.nextTable.rawValue + UInt32(new.count))

@@ -40,12 +40,10 @@ package struct Subscription: Hashable, Sendable {
 
   func covers(_ description: TableDescription) -> Bool {
     guard isForSlot else { return table ?? description.id == description.id }
-    let group = description.isInSQLDatabase ? description.colocation?.group : nil
-    return name.utf8.drop { $0 != UInt8(ascii: "@") }.dropFirst().elementsEqual((group ?? Self.defaultGroup).utf8)
+    let group = description.owningDatabase ?? KeyValueTable.defaultDatabase
+    return name.utf8.drop { $0 != UInt8(ascii: "@") }.dropFirst().elementsEqual(group.utf8)
   }
 
-  /// The colocation group of the default database, which also has the tables of the row API.
-  private static var defaultGroup: String { KeyValueTable.namePrefix + "filestore" }
   private static var slotPrefix: String { "fs_slot_" }
 
   /// `group` is the colocation group of the slot's database.

@@ -92,10 +92,15 @@ extension Catalog {
 }
 
 extension TableDescription {
-  /// Whether the table's colocation group is an SQL database.
-  package var isInSQLDatabase: Bool { colocation?.group.utf8.starts(with: KeyValueTable.namePrefix.utf8) ?? false }
+  /// The colocation group of the SQL database that has created the table. Nil for typed storage and its groups.
+  var owningDatabase: String? {
+    database ?? colocation.flatMap { Sharding.isReserved(group: $0.group) ? $0.group : nil }
+  }
 
-  /// Whether the table stores a table, an index or the catalog of an SQL database.
+  /// Whether the table is colocated, and belongs to an SQL database.
+  package var isInSQLDatabase: Bool { colocation != nil && owningDatabase != nil }
+
+  /// Whether the table stores a table, an index or the catalog of an SQL database in a shared shard.
   var isSQLStorage: Bool { isInSQLDatabase && !isParent }
 
   /// Returns the description of a group's parent. It never has rows, but every table needs a key.

@@ -94,7 +94,12 @@ package struct KeyRange: Hashable, Sendable {
       bound?.withBytes { Array(table.component(0, of: $0.rest(StateKey.rowPrefixBytes))) }
     }
     guard firsts.count < 2 || Set(firsts).count > 1 else { return }
-    throw Rejection(
+    throw unorderedBounds(in: table)
+  }
+
+  /// The error for the bounds of a scan that span several hashes.
+  package static func unorderedBounds(in table: Table) -> Rejection {
+    Rejection(
       .invalidArgument,
       "A hash-partitioned table is ordered only within one value of its first key column: give two of start, "
         + "end and prefix, both beginning with that value.", table: table.name)

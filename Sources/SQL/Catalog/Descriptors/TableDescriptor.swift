@@ -27,12 +27,13 @@ package struct TableDescriptor: Codable, Sendable {
     var partitionKey: PartitionKey? = nil
     var partitionOf: PartitionLink? = nil
     var typedStorage: StoredDescription? = nil
+    var sharding: Sharding? = nil
     var hints: StorageHints?
     var materialized: MaterializedQuery?
     var ofType: OID?
 
     private enum CodingKeys: CodingKey {
-      case partitionKey, partitionOf, publications, typedStorage
+      case partitionKey, partitionOf, publications, typedStorage, sharding
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -162,6 +163,19 @@ package struct TableDescriptor: Codable, Sendable {
   /// Whether the rows are in typed storage with a user's name, which the node can serve by itself. A restore can also put typed rows
   /// in a stored table with a `StorageName`. That table differs from SQL's other storage only in its format.
   package var hasNamedStorage: Bool { fields.value.typedStorage != nil && !StorageName.isStored(storage) }
+  /// Where the rows and the indexes are placed (Docs/Decisions/0175). A partitioned table only passes it on to new partitions.
+  /// After a change, the table needs new storage.
+  package var sharding: Sharding {
+    get { typedStorage.map { Sharding($0.description) } ?? fields.value.sharding ?? Sharding() }
+    set {
+      precondition(typedStorage == nil, "the options of typed storage never change")
+      fields.value.sharding = newValue.isDefault ? nil : newValue
+    }
+  }
+  /// The storage of a partitioned table stays empty, and so needs no shards of its own.
+  package var shardingOfStorage: Sharding { isPartitioned ? Sharding() : sharding }
+  /// Whether rows are ordered only within each value of the first key column.
+  package var isHashed: Bool { fields.value.sharding?.isHashed ?? typedStorage?.description.isHashed ?? false }
   /// Whether the descriptor was derived from typed storage that has not been adopted yet, and so has no entry in the catalog.
   package var isImplicit: Bool { oid >= Self.firstImplicitOID }
 

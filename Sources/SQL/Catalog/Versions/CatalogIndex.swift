@@ -42,6 +42,10 @@ struct CatalogIndex: Sendable {
     }
   }
 
+  func hasMembers(_ group: ObjectGroup) -> Bool {
+    !memberships.values(from: Membership(group: group.id, member: 0), limit: 1, while: { $0.group == group.id }).isEmpty
+  }
+
   /// Adds, replaces or removes an object.
   mutating func set(_ new: CatalogObject?, for oid: OID) {
     let old = objects[oid]

@@ -158,6 +158,7 @@ final class CatalogObject: Sendable {
     case .table(let table):
       groups += (table.constraintNames + [table.storage] + table.indexes.compactMap(\.storage)).map(ObjectGroup.named)
       if let link = table.partitionOf { groups.append(.partitions(of: link.parent)) }
+      if table.partitionOf != nil, table.isHashed { groups.append(.hashedPartitions) }
       for membership in table.publications { groups.append(.dependents(of: membership.publication)) }
       if table.conversion != nil { groups.append(.convertedTables) }
       if !table.rowSecurity.isUnused { groups.append(.securedTables) }
@@ -188,7 +189,7 @@ struct ObjectName {
 /// A set of objects that `CatalogIndex` can list.
 struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
-    case addOns, addOnsInSchema, operators, partitions, publications
+    case addOns, addOnsInSchema, operators, partitions, hashedPartitions, publications
     case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
     case routines, routinesInSchema, routinesNamed, nativeTableUsers, securedTables
   }
@@ -203,6 +204,7 @@ struct ObjectGroup: Hashable {
   static let convertedTables = ObjectGroup(.convertedTables)
   static let securedTables = ObjectGroup(.securedTables)
   static let publications = ObjectGroup(.publications)
+  static let hashedPartitions = ObjectGroup(.hashedPartitions)
   static let addOns = ObjectGroup(.addOns)
   /// It also has the casts.
   static let operators = ObjectGroup(.operators)

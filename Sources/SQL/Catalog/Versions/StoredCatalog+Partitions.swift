@@ -36,6 +36,11 @@ extension StoredCatalog {
     table.isPartitioned ? descendants(of: table.oid).filter { !$0.isPartitioned } : [table]
   }
 
+  /// Whether any table that holds rows of this partitioned table is hashed. It takes O(log n) unless the database has such partitions.
+  package func hasHashedLeaf(_ table: TableDescriptor) -> Bool {
+    index.hasMembers(.hashedPartitions) && leaves(of: table).contains { $0.isHashed }
+  }
+
   /// Returns the parent of a partition, the parent's parent, and so on.
   package func ancestors(of table: TableDescriptor) -> [TableDescriptor] {
     var found: [TableDescriptor] = []

@@ -163,7 +163,7 @@ struct IndexEditor {
   func add(_ definition: IndexDescriptor, to table: inout TableDescriptor, fills: Bool) throws {
     var index = definition
     try index.refreshCollators()
-    index.storage = try editor.createStorage(for: index.name, in: table.oid)
+    index.storage = try editor.createStorage(for: index, of: table)
     table.indexes.append(index)
     if fills { try editor.rebuilder.fill(index, of: table) }
   }
@@ -185,7 +185,8 @@ struct IndexEditor {
       schemas = [schema]
     }
     return schemas.flatMap { catalog.relations(in: $0.oid) }.compactMap { (relation: Relation) -> Syntax.Name? in
-      guard case .table(let table) = relation, table.typedStorage == nil, !table.isPartitioned, !table.oid.isTemporary else {
+      guard case .table(let table) = relation, table.typedStorage == nil, !table.isPartitioned, !table.oid.isTemporary
+      else {
         return nil
       }
       return editor.qualifiedName(relation)
@@ -231,7 +232,7 @@ struct IndexEditor {
       guard let position = table.indexes.firstIndex(where: { $0.oid == oid }) else { return }
       try editor.releaseStorage(table.indexes[position].storage)
       try table.indexes[position].refreshCollators()
-      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name, in: table.oid)
+      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position], of: table)
       try editor.rebuilder.fill(table.indexes[position], of: table)
     }
   }

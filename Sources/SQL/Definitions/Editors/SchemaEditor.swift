@@ -1,6 +1,7 @@
 import FSAPI
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
@@ -20,6 +21,8 @@ struct SchemaEditor {
   private var schemaLock = SchemaLock.exclusive
   /// Set during CREATE UNLOGGED TABLE, which stores that hint only after it has added the foreign keys.
   var createsUnloggedTable = false
+  /// The parameters in WITH of the table that is being created. Its sharding is needed before it gets storage.
+  var tableParameters: [Syntax.StorageParameter] = []
 
   /// The OIDs that one autonomous transaction reserves.
   private static let oidsPerReservation: OID = 16
@@ -74,7 +77,8 @@ struct SchemaEditor {
     case .createWithHints(let creation, let name, let hints):
       return try HintEditor(self).create(creation, named: name, hints)
     case .alterHints(let object, let hints):
-      try HintEditor(locking(.besideWriters(removesStorage: false))).alter(object, hints)
+      let lock: SchemaLock = ShardingEditor.isNeeded(for: hints) ? .exclusive : .besideWriters(removesStorage: false)
+      try HintEditor(locking(lock)).alter(object, hints)
     case .truncate(let names, let restartsIdentity, let cascades):
       try tables.truncate(names, restartsIdentity: restartsIdentity, cascades: cascades)
     case .createIndex(let index, let table, _, let ifNotExists):
@@ -380,13 +384,30 @@ struct SchemaEditor {
     return id
   }
 
+  /// Gives a table empty key-value storage with the sharding that it has now.
+  func createStorage(for table: inout TableDescriptor) throws {
+    let sharding = table.sharding
+    table.typedStorage = nil
+    table.sharding = sharding
+    table.storage = try createStorage(for: table.name, in: table.oid, table.shardingOfStorage)
+  }
+
+  func createStorage(for index: IndexDescriptor, of table: TableDescriptor) throws -> String {
+    try createStorage(for: index.name, in: table.oid, table.shardingOfStorage.ofIndexes)
+  }
+
   /// Creates an empty stored table, and returns its name.
-  func createStorage(for name: String, in container: OID? = nil) throws -> String {
+  func createStorage(for name: String, in container: OID? = nil, _ sharding: Sharding = Sharding()) throws -> String {
     let id = try allocateStorageID(in: container)
     if id.isTemporary { return StorageName.make(token: TemporarySchema.storageToken, id: id, nonce: "0", name: name) }
     let storage = StorageName.make(token: transaction.changes.reserved.token, id: id, nonce: randomToken(), name: name)
-    try node.perform(
-      .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
+    let description = KeyValueTable.description(name: storage, sharding, in: transaction.database.colocationGroup)
+    do { try node.perform(.createTable(description)) } catch let error as SQLError {
+      guard error.cause?.code == .invalidArgument, let group = sharding.colocation else { throw error }
+      throw SQLError(
+        .invalidParameterValue, "the tables of colocation group \"\(group)\" do not have \(sharding.replicas) replicas",
+        hint: "Set replicas to the number that fs_table_sharding shows for them, or use another group.")
+    }
     transaction.storage.preferAnchor(try transaction.catalogTable().key(.claim(id)))
     return storage
   }

@@ -5,6 +5,7 @@ import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
+import FSSchema
 
 /// CREATE TABLE, ALTER TABLE and TRUNCATE.
 ///
@@ -38,7 +39,9 @@ struct TableEditor {
       guard position < columns.count else { break }
       descriptors.append(try columnEditor.descriptor(columns[position], id: UInt16(clamping: descriptors.count + 1)))
     }
-    guard let oid = try start(name, descriptors, ifNotExists: ifNotExists) else { return }
+    guard
+      let oid = try start(name, descriptors, parent: parent, hasRows: partitioning.key == nil, ifNotExists: ifNotExists)
+    else { return }
     try editor.updateTable(oid) { table in
       table.ofType = type?.oid
       for clause in clauses { try clause.addDefaults(to: &table) }
@@ -62,14 +65,21 @@ struct TableEditor {
   }
 
   /// Returns nil if the table exists and `ifNotExists` is set.
-  func start(_ name: Syntax.Name, _ columns: [ColumnDescriptor], ifNotExists: Bool) throws -> OID? {
+  func start(
+    _ name: Syntax.Name, _ columns: [ColumnDescriptor], parent: TableDescriptor? = nil, hasRows: Bool = true,
+    ifNotExists: Bool
+  ) throws -> OID? {
     for column in columns { try ColumnEditor.checkName(column.name) }
     try ColumnEditor(editor).check(columns)
     guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
-    let table = TableDescriptor(
+    let sharding = try ShardingEditor(editor).applying(
+      [editor.tableParameters], to: parent?.sharding ?? Sharding(), in: schema.oid)
+    var table = TableDescriptor(
       oid: try editor.allocateOID(in: schema.oid), schema: schema.oid, name: name.name, owner: editor.identity.user,
       columns: columns,
-      lastColumn: columns.last?.id ?? 0, storage: try editor.createStorage(for: name.name, in: schema.oid))
+      lastColumn: columns.last?.id ?? 0,
+      storage: try editor.createStorage(for: name.name, in: schema.oid, hasRows ? sharding : Sharding()))
+    table.sharding = sharding
     try editor.add(.table(table), as: .table(table))
     if let action = name.commitAction { editor.session.temporary.schema?.setCommitAction(action, of: table.oid) }
     return table.oid
@@ -183,12 +193,13 @@ struct TableEditor {
       case .rowSecurity(let change): try RowPolicyEditor(editor).apply(change, to: oid)
       case .setTriggerMode(let selection, let mode):
         try TriggerEditor(editor).setMode(mode, of: selection, on: oid, isOnly: name.isOnly)
-      case .hint(let hint): try HintEditor(editor).alter(Syntax.Object(kind: .table, name: name), [hint])
+      case .hint(let hint): try HintEditor(editor).store([hint], of: Syntax.Object(kind: .table, name: name))
       case .validateConstraint(let name): for oid in targets { try constraints.validate(name, of: oid) }
       case .alterConstraint(let name, let isDeferrable, let isDeferred):
         try constraints.setTiming(of: name, in: oid, isDeferrable: isDeferrable, isInitiallyDeferred: isDeferred)
       }
     }
+    try ShardingEditor(editor).alter(name, changes.compactMap { if case .hint(let hint) = $0 { hint } else { nil } })
   }
 
   func truncate(_ names: [Syntax.Name], restartsIdentity: Bool, cascades: Bool) throws {
@@ -250,12 +261,12 @@ struct TableEditor {
   /// Gives a table and its indexes new, empty stored tables.
   func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
     try editor.retireStorage(of: old, isReplaced: true)
-    table.storage = try editor.createStorage(for: table.name, in: table.oid)
+    try editor.createStorage(for: &table)
     for position in table.columns.indices { table.columns[position].missingValue = nil }
     try table.primaryKey?.refreshCollators()
     for position in table.indexes.indices {
       try table.indexes[position].refreshCollators()
-      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position].name, in: table.oid)
+      table.indexes[position].storage = try editor.createStorage(for: table.indexes[position], of: table)
     }
   }
 

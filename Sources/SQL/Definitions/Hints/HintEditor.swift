@@ -16,17 +16,18 @@ struct HintEditor {
     -> CommandTag
   {
     var checked: StorageHints?
-    for case .parameters(let list) in changes { try StorageParameters.table.apply(list, to: &checked) }
+    for case .parameters(let list) in changes { try StorageParameters.table.apply(list.withoutSharding, to: &checked) }
     let qualified = Syntax.Name(schema: try editor.creationSchema(for: name).name, name: name.name)
     let isNew = try editor.names.find(qualified) == nil
     var isLogged = true
     for case .setLogged(false) in changes { isLogged = false }
     var creator = editor
     creator.createsUnloggedTable = !isLogged
+    for case .parameters(let list) in changes { creator.tableParameters += list }
     let tag = try creator.run(creation)
     guard isNew else { return tag }
     try editor.refresh()
-    try alter(Syntax.Object(kind: .table, name: qualified), changes)
+    try store(changes, of: Syntax.Object(kind: .table, name: qualified))
     return tag
   }
 
@@ -38,6 +39,12 @@ struct HintEditor {
   }
 
   func alter(_ object: Syntax.Object, _ changes: [Syntax.HintChange]) throws {
+    try store(changes, of: object)
+    try ShardingEditor(editor).alter(object.name, changes)
+  }
+
+  /// Applies all changes except those of a table's sharding.
+  func store(_ changes: [Syntax.HintChange], of object: Syntax.Object) throws {
     for change in changes {
       guard let relation = try editor.lockRelation(object.name) else {
         return try editor.skip(editor.names.missingRelation(object.name), if: object.ifExists)
@@ -46,7 +53,9 @@ struct HintEditor {
         throw SQLError.wrongKind(object.name, object.kind)
       }
       switch (relation, change) {
-      case (.table(let table), _) where table.typedStorage != nil, (.index(_, let table), _) where table.typedStorage != nil:
+      case (.table, .parameters(let list)) where list.withoutSharding.isEmpty: break
+      case (.table(let table), _) where table.typedStorage != nil,
+        (.index(_, let table), _) where table.typedStorage != nil:
         throw SQLError.unsupported("a storage hint for a table of the row API")
       case (.table(var table), _):
         try apply(change, to: &table)
@@ -72,11 +81,11 @@ struct HintEditor {
 
   private func apply(_ change: Syntax.HintChange, to table: inout TableDescriptor) throws {
     switch change {
-    case .parameters(let list) where table.isPartitioned && list.contains(where: { $0.value != nil }):
+    case .parameters(let list) where table.isPartitioned && list.withoutSharding.contains(where: { $0.value != nil }):
       throw SQLError.invalidParameter("a partitioned table has no storage parameters")
     case .cluster where table.isPartitioned:
       throw SQLError(.featureNotSupported, "cannot mark index clustered in partitioned table")
-    case .parameters(let list): try StorageParameters.table.apply(list, to: &table.hints)
+    case .parameters(let list): try StorageParameters.table.apply(list.withoutSharding, to: &table.hints)
     case .setLogged(let isLogged): try setLogged(isLogged, of: &table)
     case .cluster(let name):
       try mark(name, as: .clustered, in: &table) { index, _ in

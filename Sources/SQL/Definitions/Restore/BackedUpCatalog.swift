@@ -124,12 +124,12 @@ final class BackedUpCatalog {
   var tables: [TableDescriptor] { selected.compactMap { $0 as? TableDescriptor } }
 
   /// The stored tables of the selected objects, each with the name of its table or index.
-  var storage: [(stored: String, name: String)] {
-    var all: [(stored: String, name: String)] = []
+  var storage: [(stored: String, name: String, sharding: Sharding)] {
+    var all: [(stored: String, name: String, sharding: Sharding)] = []
     for table in tables {
-      all.append((table.storage, table.name))
+      all.append((table.storage, table.name, table.shardingOfStorage))
       for index in table.indexes where index.isValid || table.isPartitioned {
-        all.append((index.storage ?? "", index.name))
+        all.append((index.storage ?? "", index.name, table.shardingOfStorage.ofIndexes))
       }
     }
     return all

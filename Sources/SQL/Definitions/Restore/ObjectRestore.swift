@@ -111,7 +111,7 @@ struct ObjectRestore {
     let backup = try BackedUpCatalog(
       storedIn: record.response.definitions ?? "", selecting: call.source, session.transaction)
     if record.storageIDs == nil {
-      record.storageIDs = try backup.storage.map { stored, _ in
+      record.storageIDs = try backup.storage.map { stored, _, _ in
         try begun.database == nil ? editor.allocateStorageID() : StorageName.parse(stored)?.id ?? 0
       }
       try editor.write(key, record.json)
@@ -132,7 +132,7 @@ struct ObjectRestore {
     return zip(backup.storage, ids).map { old, id in
       RestoreCall.Storage(
         source: old.stored, name: StorageName.make(token: record.token, id: id, nonce: record.nonce, name: old.name),
-        group: (record.database ?? home).colocationGroup)
+        group: (record.database ?? home).colocationGroup, sharding: old.sharding)
     }
   }
 

@@ -114,20 +114,21 @@ struct DatabaseTemplate {
   /// Returns the table's rows in the new catalog. An index whose build has not finished is left out.
   private func copy(_ original: TableDescriptor, to target: DatabaseDescriptor) throws -> [(CatalogKey, [UInt8])] {
     var rows: [(CatalogKey, [UInt8])] = []
-    func copied(_ stored: String, of name: String) throws -> String {
+    func copied(_ stored: String, of name: String, _ sharding: Sharding) throws -> String {
       guard let id = StorageName.parse(stored)?.id else { throw SQLError.invalidCatalog }
       let new = StorageName.make(token: target.token ?? "", id: id, nonce: editor.randomToken(), name: name)
-      try editor.node.perform(.createTable(KeyValueTable.description(name: new, group: target.colocationGroup)))
+      try editor.node.perform(.createTable(KeyValueTable.description(name: new, sharding, in: target.colocationGroup)))
       try copyRows(from: stored, to: new)
       rows.append((.claim(id), []))
       return new
     }
     var table = original
     table.conversion = nil
-    table.storage = try copied(original.storage, of: original.name)
+    table.storage = try copied(original.storage, of: original.name, original.shardingOfStorage)
     if !table.isPartitioned { table.indexes.removeAll { !$0.isValid } }
     for (position, index) in table.indexes.enumerated() {
-      table.indexes[position].storage = try copied(index.storage ?? "", of: index.name)
+      table.indexes[position].storage = try copied(
+        index.storage ?? "", of: index.name, original.shardingOfStorage.ofIndexes)
     }
     return rows + [(.object(table.oid), CatalogEntry.table(table).json)]
   }

@@ -23,10 +23,12 @@ struct MaterializedViewEditor {
     }
     guard try editor.claim(syntax.name, ifNotExists: ifNotExists) != nil else { return nil }
     let view = try ViewEditor(editor).lockDependencies(of: draft, columns: syntax.columns)
-    guard let oid = try TableEditor(editor).start(syntax.name, view.columns, ifNotExists: false) else { return nil }
+    var creator = editor
+    creator.tableParameters = syntax.parameters
+    guard let oid = try TableEditor(creator).start(syntax.name, view.columns, ifNotExists: false) else { return nil }
     try editor.updateTable(oid) { table in
       table.setQuery(from: view)
-      try StorageParameters.table.apply(syntax.parameters, to: &table.hints)
+      try StorageParameters.table.apply(syntax.parameters.withoutSharding, to: &table.hints)
     }
     return hasData ? try populate(oid) : nil
   }

@@ -86,8 +86,24 @@ struct DefinitionStatements {
       return text
     }
     let key = try members.identifiers("primary_key")
+    var sharding = Sharding()
+    let options = try options(&members, applyingTo: &sharding)
+    try sharding.validate()
     try members.finish()
     return "CREATE TABLE \(qualifiedName) (\(columns.joined(separator: ", ")), PRIMARY KEY \(key))"
+      + (sharding.isDefault ? "" : " WITH (\(options))")
+  }
+
+  /// Checks the members that are options for sharding, and returns them as storage parameters.
+  private func options(_ members: inout Members, applyingTo sharding: inout Sharding) throws -> String {
+    var parameters: [String] = []
+    for option in Sharding.Option.allCases {
+      guard let value = members.take(option.rawValue) else { continue }
+      try sharding.set(option, to: value)
+      let text = if case .string(let text) = value { text } else { String(utf8: value.bytes) }
+      parameters.append("\(option.rawValue) = \(Quoting.literal(text))")
+    }
+    return parameters.joined(separator: ", ")
   }
 
   mutating func alter(_ json: JSONValue) throws -> [String] {

@@ -362,6 +362,10 @@ struct RowReads {
       }
       return key
     }
+    if layout.hasBuckets, scan.start != nil || scan.end != nil {
+      let firsts = try [scan.start, scan.end, scan.prefix].compactMap { try $0.map { try key([values($0)[0]]) } }
+      guard firsts.count > 1, Set(firsts).count == 1 else { throw KeyRange.unorderedBounds(in: table.facade) }
+    }
     var range = layout.wholeRange
     if let start = scan.start { range.narrow(from: try key(values(start))) }
     if let end = scan.end { range.narrow(to: try key(values(end))) }
@@ -369,7 +373,8 @@ struct RowReads {
       let exact = try key(prefix)
       let leading = try key(prefix.dropLast())
       var bounds = (exact, prefixEnd(exact))
-      if [.text, .varchar, .bytea].contains(types[prefix.count - 1]) {
+      // A hashed value must be complete.
+      if [.text, .varchar, .bytea].contains(types[prefix.count - 1]), prefix.count > 1 || !layout.hasBuckets {
         guard layout.index?.columns[prefix.count - 1].collator == nil else {
           throw SQLError.unsupported("a prefix of a column that has a linguistic collation", hint: "Use start and end.")
         }

@@ -176,12 +176,15 @@ struct TableDefinitions {
         ])
       }
     }
-    let stored = call?.session.node.engine.directory.table(named: table.storage)?.description
+    let sharding = table.sharding
     return object([
       "name": .string(table.name), "columns": .array(columns),
       "primary_key": .array(key.map { .string(table.column($0).name) }),
-      "partition": .string("range"), "shards": .number(Array("1".utf8)),
-      "replicas": .number(Array(String(stored?.replicas ?? 3).utf8)),
+      "partition": .string(sharding.isHashed ? "hash" : "range"),
+      "shards": .number(Array(String(sharding.shards).utf8)),
+      "replicas": .number(Array(String(sharding.replicas).utf8)),
+      "auto_split": sharding.autoSplits ? nil : .bool(false),
+      "colocation": sharding.colocation.map(JSONValue.string),
       "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string("sql"),
     ]).bytes
   }

@@ -101,11 +101,12 @@ package final class StorageNames {
     return isCurrent ? "\(last) (not in use)" : last
   }
 
-  /// Returns the name of the database, for a colocation group that is one.
-  package func name(ofGroup group: String) -> String {
-    guard StorageName.isStored(group) else { return group }
-    if group == DatabaseDescriptor.standard.colocationGroup { return DatabaseDescriptor.standard.name }
-    return databases[String(group.dropFirst(StorageName.prefix.count))]?.name ?? "(unknown database)"
+  /// Replaces the token of a database in the name of a colocation group.
+  package func name(ofGroup stored: String) -> String {
+    guard Sharding.isReserved(group: stored) else { return stored }
+    let (group, rest) = KeyValueTable.parts(ofGroup: stored)
+    if group == DatabaseDescriptor.standard.colocationGroup { return DatabaseDescriptor.standard.name + rest }
+    return (databases[String(group.dropFirst(StorageName.prefix.count))]?.name ?? "(unknown database)") + rest
   }
 
   /// Formats the column `key` of a stored table, or its start.

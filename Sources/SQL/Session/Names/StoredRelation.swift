@@ -27,10 +27,15 @@ package struct StoredRelation {
     return Array(order.columns.prefix { $0.id != 0 && $0.collator == nil })
   }
 
+  private var hasBuckets: Bool { index == nil && table.isHashed }
+
   /// Formats the column `key` of a stored row, or its start.
   func text(ofKey key: [UInt8]) -> String {
     if index == nil, TableLayout.isChunk(key: key) { return "(large values)" }
-    var printer = KeyPrinter(key)
+    if hasBuckets, key.count == KeyBucket.byteCount, let bucket = KeyBucket(startOf: key) {
+      return "(hash \(bucket.number) of \(KeyBucket.count))"
+    }
+    var printer = KeyPrinter(hasBuckets ? Array(key.dropFirst(KeyBucket.byteCount)) : key)
     var values: [String] = []
     for column in keyColumns where !printer.isAtEnd {
       guard let value = printer.next(table.column(column.id).type, isDescending: column.isDescending) else {
@@ -55,6 +60,7 @@ package struct StoredRelation {
     var key: [UInt8] = []
     for (part, column) in zip(parts, columns) {
       let value = try value(Array(part), of: table.column(column.id), context)
+      if hasBuckets, key.isEmpty { TableLayout.appendBucket(of: value, to: &key) }
       KeyCodec.append(value, isDescending: column.isDescending, to: &key)
     }
     return key

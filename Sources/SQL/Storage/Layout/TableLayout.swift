@@ -31,7 +31,10 @@ package final class TableLayout: Sendable {
   /// Whether the table was created through the row API, and so has that API's formats.
   private let isNative: Bool
   private let isSecondary: Bool
+  /// Whether this is a hash index.
   private let isHashed: Bool
+  /// Whether the keys start with a `KeyBucket`.
+  package let hasBuckets: Bool
   private let hasUniqueKeys: Bool
   private let nullsAreDistinct: Bool
   /// For all columns of a table, or for those that the entries of a secondary index contain.
@@ -48,7 +51,8 @@ package final class TableLayout: Sendable {
     keyColumns = columns.map { KeyColumn(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
     isNative = table.typedStorage != nil
     collators = index?.hasCollators == true ? columns.map { try? $0.collator?.open() } : nil
-    hasPlainKeys = !isNative && collators == nil
+    hasBuckets = table.isHashed && table.typedStorage == nil && index?.storage == nil
+    hasPlainKeys = !hasBuckets && !isNative && collators == nil
     isSecondary = index?.storage != nil
     isHashed = index?.method == .hash
     hasUniqueKeys = index?.isUnique ?? false
@@ -113,14 +117,27 @@ package final class TableLayout: Sendable {
   package func encodeKeyPrefix(_ values: [Datum], in key: inout [UInt8]) -> Bool {
     startKey(in: &key)
     guard !values.isEmpty else { return true }
-    guard hasPlainKeys else { return isNative ? appendNativeKey(values, to: &key) : appendCollated(values, to: &key) }
+    guard hasPlainKeys else { return isNative ? appendNativeKey(values, to: &key) : appendConverted(values, to: &key) }
     return appendComponents(values, to: &key)
   }
 
-  /// Each value may be a string, or its collation key already.
-  @inline(never) private func appendCollated(_ values: [Datum], to key: inout [UInt8]) -> Bool {
-    guard let keys = try? zip(values, collators ?? []).map({ try $1?.key(of: $0) ?? $0 }) else { return false }
-    return appendComponents(keys, to: &key)
+  /// Appends a key that has a bucket or collators. Each collated value may be a string, or its collation key already.
+  @inline(never) private func appendConverted(_ values: [Datum], to key: inout [UInt8]) -> Bool {
+    var components = values
+    if let collators {
+      guard let keys = try? zip(values, collators).map({ try $1?.key(of: $0) ?? $0 }) else { return false }
+      components = keys
+    }
+    if hasBuckets { Self.appendBucket(of: components[0], to: &key) }
+    return appendComponents(components, to: &key)
+  }
+
+  /// Appends the bucket of the keys that have this first value.
+  package static func appendBucket(of value: Datum, to key: inout [UInt8]) {
+    let start = key.count
+    KeyCodec.append(value, to: &key)
+    let bucket = key.withUnsafeBytes { KeyBucket(of: $0.rest(start)) }
+    key.replaceSubrange(start..., with: bucket.bytes)
   }
 
   @inline(__always) private func appendComponents(_ values: [Datum], to key: inout [UInt8]) -> Bool {
@@ -191,6 +208,7 @@ package final class TableLayout: Sendable {
   package func key(rowID: (time: Int64, node: Int64)) -> [UInt8] {
     var key = makeKeyBuffer(for: [], extraBytes: 20)
     startKey(in: &key)
+    if hasBuckets { Self.appendBucket(of: .int(rowID.time), to: &key) }
     KeyCodec.append(.int(rowID.time), to: &key)
     KeyCodec.append(.int(rowID.node), to: &key)
     finishComponents(in: &key)

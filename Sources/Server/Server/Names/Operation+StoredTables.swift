@@ -21,6 +21,14 @@ extension Operation {
     }
   }
 
+  /// Whether the operation would create typed storage in a colocation group of a database.
+  var joinsReservedGroup: Bool {
+    guard case .createTable(let body) = self, let colocation = try? TableDescription.parse(body).colocation else {
+      return false
+    }
+    return Sharding.isReserved(group: colocation.group)
+  }
+
   @inline(__always) private static func isStored(_ name: String) -> Bool {
     name.utf8.first == UInt8(ascii: "s") && name.utf8.starts(with: KeyValueTable.namePrefix.utf8)
   }

@@ -133,7 +133,12 @@ final class RouteDispatcher {
   @inline(never) private func rejectsChangeOfStorage(
     _ route: Route, _ view: RequestView, _ handle: StreamHandle, _ session: ServerSession
   ) -> Bool {
-    guard case .operation(let operation) = route, operation.changesStoredTable else { return false }
+    guard case .operation(let operation) = route else { return false }
+    if case .createTable = operation, view.scope != .storage, operation.joinsReservedGroup {
+      replies.respond(Problem(Sharding.reservedGroup, of: operation), to: handle, session)
+      return true
+    }
+    guard operation.changesStoredTable else { return false }
     // Other schemas have no stored tables. With fault injection, a test may damage them.
     guard view.scope == nil || view.scope == .storage && !allowsFaults else { return false }
     replies.respond(.storedTableIsReadOnly, to: handle, session)

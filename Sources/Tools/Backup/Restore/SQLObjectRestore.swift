@@ -33,7 +33,7 @@ struct SQLObjectRestore {
         next: "Restore another point.")
     }
     let tables = plan.tables.compactMap { targets[$0.name] }.map {
-      KeyValueTable.description(name: $0.name, group: $0.group)
+      KeyValueTable.description(name: $0.name, $0.sharding ?? Sharding(), in: $0.group)
     }
     try loader.load(plan, as: tables, from: state)
   }
