@@ -1,3 +1,4 @@
+import FSSchema
 import FSTables
 
 /// A session's handle on its node, through which it calls the node without a message.
@@ -18,4 +19,8 @@ package protocol LocalSession: LocalReads, LocalWrites {
   func takeNewDirectory() -> TableDirectory?
   /// The direct call for `SessionCall.sequence`. It declines unless this lane has a reserve that suffices.
   func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues?
+  /// Returns where a client should send a call on a stored table. `key` is the state key of its first row, if that is known.
+  func route(to table: TableID, at key: [UInt8]?) -> ShardRoute
+  /// Returns whether a table is split at a key of its rows, and not only between hashes.
+  func isSplitAtKey(_ table: Table) -> Bool
 }

@@ -47,7 +47,7 @@ package struct Reply: Equatable, Sendable {
   package var outcome: Outcome
   /// Whether this is the stored reply to an earlier request with the same idempotency key.
   package var isReplayed = false
-  /// Set if a request with `Request.isDirect` was forwarded to another lane of its node. It is never encoded.
+  /// Set if a request with `Request.isDirect` belongs to another lane of its node. It is never encoded.
   package var servingLane: LaneID?
   package var etag: Timestamp?
   package var resource: Resource?

@@ -34,6 +34,8 @@ package struct SQLTableRequest: Sendable {
   package var transaction: Transaction?
   /// The request of this node's client, unless the call came from another node.
   package var client: RequestID?
+  /// See `Request.isDirect`. A call in a transaction is never direct.
+  package var isDirect = false
   package var timeout: Nanoseconds
   /// See `Request.responseBytesMax`.
   package var responseBytesMax = Int.max

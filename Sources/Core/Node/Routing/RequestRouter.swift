@@ -222,7 +222,7 @@ final class RequestRouter {
       return setStage(.waitingForLeader, of: handle)
     }
     if request.isDirect, leader.host != lane.settings.me.node.host {
-      return redirect(handle, request.operation, to: leader.host)
+      return redirect(handle, with: .redirection(of: request.operation, to: leader.host))
     }
     forward(handle, request, to: leader)
   }
@@ -484,13 +484,10 @@ final class RequestRouter {
   }
 
   /// Redirects a client that does its own routing and has contacted the wrong node.
-  private func redirect(_ handle: RequestHandle, _ operation: Operation, to leader: NodeID) {
+  func redirect(_ handle: RequestHandle, with redirection: Problem) {
     lane.statistics.redirected += 1
-    var problem = Problem(
-      .wrongNode, "The request was not executed. Send it to \(leader), or omit `fs-route` to have it forwarded.")
-    (problem.leader, problem.table, problem.epoch) = (
-      leader.description, operation.table, system.latestVersion.rawValue
-    )
+    var problem = redirection
+    problem.epoch = system.latestVersion.rawValue
     finish(handle, Reply(problem))
   }
 

@@ -102,6 +102,13 @@ final class NodeSession: LocalSession {
     components.sequences.executeAtOnce(operation, on: key)
   }
 
+  func route(to table: TableID, at key: [UInt8]?) -> ShardRoute { components.client.route(to: table, at: key) }
+
+  func isSplitAtKey(_ table: Table) -> Bool {
+    let hashBytes = table.description.shards > 1 ? max(table.keyOffset, KeyBucket.byteCount) : 0
+    return lane.catalog.shards(of: table.id).contains { $0.span.start.count > hashBytes }
+  }
+
   // MARK: - Diagnostics
 
   func isAdvisoryLock(_ transaction: Transaction) -> Bool {

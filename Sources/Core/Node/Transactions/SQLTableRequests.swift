@@ -109,6 +109,7 @@ final class SQLTableRequests {
     var passed = SQLTableRequest(
       operation, in: request.operation.scope ?? TableScope(), timeout: Nanoseconds(left - min(left / 8, 100_000_000)))
     passed.transaction = transaction
+    passed.isDirect = request.isDirect && transaction == nil
     passed.responseBytesMax = request.responseBytesMax
     // The server may have authorized the call only for a table of the row API that had this name.
     if case .transaction(let call) = request.operation.unscoped { passed.scope.user = call.user }
@@ -119,6 +120,9 @@ final class SQLTableRequests {
 
   func replied(_ id: RequestID, _ reply: Reply) {
     if !completions.isEmpty, let done = completions.removeValue(forKey: id) { return done(reply) }
+    if reply.outcome == .failed, let problem = reply.problem, problem.code == .wrongNode {
+      return router.redirect(RequestHandle(id.rawValue), with: problem)
+    }
     router.finish(RequestHandle(id.rawValue), reply, isFinal: true)
   }
 

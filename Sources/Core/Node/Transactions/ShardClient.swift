@@ -184,6 +184,17 @@ final class ShardClient {
     return lane.catalog.shard(of: table, .at(Array(key.dropFirst(StateKey.rowPrefixBytes))))
   }
 
+  /// See `LocalSession.route`.
+  func route(to table: TableID, at key: [UInt8]?) -> ShardRoute {
+    guard key != nil || !lane.catalog.isSplit(table) else { return .dependsOnKey }
+    let me = lane.settings.me.node
+    guard let leader = router.liveLeader(of: key.map(shard(of:)) ?? lane.catalog.firstShard(of: table)), leader != me
+    else {
+      return .here
+    }
+    return leader.host == me.host ? .lane(leader.lane) : .node(leader.host)
+  }
+
   /// Sends a request for `items`, and further ones for the items that a shard has left over. `take` handles a response
   /// and returns the number of items that it covers, or nil if the response is not the expected one.
   func sendAll<Item>(

@@ -5,6 +5,23 @@ import FSEncoding
 import FSPrimitives
 import FSSchema
 
+extension BatchReader {
+  /// Returns nil if the batch is empty, or its start is malformed.
+  package static func firstOperation(in json: UnsafeRawBufferPointer) -> BatchRequest? {
+    var scanner = JSONScanner(json)
+    var reader = BatchReader()
+    guard (try? reader.open(&scanner)) != nil else { return nil }
+    return try? reader.next(&scanner)
+  }
+}
+
+extension LookupRequest {
+  /// Returns a part of the body from which the request was parsed.
+  package func firstKey(in json: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    elements(json, keys, countMax: 1)?.first
+  }
+}
+
 // Each function returns nil if the request or its key is not valid for the table.
 extension KeyPlace {
   /// Returns the position of a key that is given as a path.
@@ -15,15 +32,13 @@ extension KeyPlace {
 
   /// Returns the position of the batch's first key.
   package static func of(batch json: UnsafeRawBufferPointer, in table: Table) -> KeyPlace? {
-    var scanner = JSONScanner(json)
-    var reader = BatchReader()
-    guard (try? reader.open(&scanner)) != nil, let first = try? reader.next(&scanner) else { return nil }
+    guard let first = BatchReader.firstOperation(in: json) else { return nil }
     return of(json: json.part(first.key.lowerBound, first.key.count), in: table)
   }
 
   /// Returns the position of the lookup's first key.
   package static func of(lookup json: UnsafeRawBufferPointer, in table: Table) -> KeyPlace? {
-    (try? LookupRequest(json)).flatMap { elements(json, $0.keys, countMax: 1)?.first }.flatMap {
+    (try? LookupRequest(json)).flatMap { $0.firstKey(in: json) }.flatMap {
       of(json: $0, in: table)
     }
   }

@@ -29,9 +29,14 @@ package final class TableService {
   }
 
   /// Returns the final reply. Errors are replies too.
-  package func serve(_ request: SQLTableRequest) -> Reply { session.memory.payingForTransients { reply(to: request) } }
+  package func serve(_ request: SQLTableRequest) -> Reply {
+    var leaderLane: LaneID?
+    var result = session.memory.payingForTransients { reply(to: request, leaderLane: &leaderLane) }
+    result.servingLane = leaderLane
+    return result
+  }
 
-  private func reply(to request: SQLTableRequest) -> Reply {
+  private func reply(to request: SQLTableRequest, leaderLane: inout LaneID?) -> Reply {
     session.identity.loginUser = request.scope.user ?? Role.administratorName
     resetSettings()
     session.sequences.forgetLatest()
@@ -51,6 +56,7 @@ package final class TableService {
       let call = try RowCall(request, session, tables)
       session.identity.database = call.database
       try authorizeConnection(call)
+      if request.isDirect { leaderLane = try CallRouter(call).check() }
       do { return try reply(to: call) } catch is NoSQLTable {}
       guard bytes <= PeerLimits.bodyBytesMax else {
         throw Problem(.tooLarge, "A row of this table has at most \(TableLimits.rowBytesMax) bytes.")

@@ -37,6 +37,14 @@ final class GuardedSession: LocalSession {
     CriticalSection.run { node.execute(operation, onCounter: key) }
   }
 
+  func route(to table: TableID, at key: [UInt8]?) -> ShardRoute {
+    CriticalSection.run { node.route(to: table, at: key) }
+  }
+
+  func isSplitAtKey(_ table: Table) -> Bool {
+    CriticalSection.run { node.isSplitAtKey(table) }
+  }
+
   // MARK: - Reads
 
   func takeLocalSnapshot(of tables: [TableID], in slot: SessionRequest.Slot) -> Timestamp? {

@@ -1,0 +1,32 @@
+import FSAPI
+import FSSQLCatalog
+import FSSchema
+
+/// Finds the leaders of a table's shards, and decides who may know them (Docs/Decisions/0176).
+package struct ShardLocator {
+  private let node: NodeClient
+
+  package init(_ node: NodeClient) { self.node = node }
+
+  /// See `LocalSession.route`.
+  package func route(to stored: Table, at key: [UInt8]?) -> ShardRoute {
+    onLane { $0.route(to: stored.id, at: key) } ?? .here
+  }
+
+  /// Any privilege on the table suffices, unless the bounds of its shards would show keys that policies or column privileges hide.
+  package func showsShards(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool
+  {
+    let object = Securable(.table(table), in: database)
+    if !principal.privileges(on: object).isEmpty, principal.policies(of: table, in: database.oid) == nil { return true }
+    guard !principal.privileges(onAnyColumnOf: object).isEmpty, let stored = node.directory.table(named: table.storage)
+    else { return false }
+    return onLane { $0.isSplitAtKey(stored) } == false
+  }
+
+  private func onLane<Result>(_ call: (any LocalSession) -> Result) -> Result? {
+    if let local = node.local { return call(local) }
+    var result: Result?
+    node.lane?.visit { _ in result = node.local.map(call) }
+    return result
+  }
+}
