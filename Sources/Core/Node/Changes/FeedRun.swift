@@ -31,8 +31,10 @@ final class FeedRun {
   func fail(_ problem: Problem) { router.finish(handle, Reply(problem)) }
 
   func finish(isLast: Bool) {
+    let page = FeedPage(events, cursor: cursor, isLast: isLast)
+    guard !lane.hooks.sqlTables.takeOver(handle, page: page) else { return }
     var reply = Reply(outcome: .result)
-    reply.page = FeedPage(events, cursor: cursor, isLast: isLast)
+    reply.page = page
     router.finish(handle, reply)
   }
 

@@ -86,8 +86,16 @@ final class WritePath {
     }
   }
 
-  /// Passes on a request that failed to encode only because a table is not in this shard. Returns false for any other.
+  /// Passes on a request that failed to encode because a table is not in this shard, or is behind a fence. Returns false for any other.
   private func passesOn(_ handle: RequestHandle, after rejection: Rejection, _ replica: Replica) -> Bool {
+    if replica.machine.hasRaisedFences, let table = rejection.table.flatMap(replica.machine.catalog.table(named:)),
+      replica.machine.fence(of: table.id) != .open
+    {
+      // The request may be valid for the table's descriptor, which can have other names and defaults.
+      let problem = Problem(.tableNotFound, "The table's definition has changed, and nothing was executed: retry.")
+      router.finish(handle, Reply(problem))
+      return true
+    }
     guard rejection.code == .tableNotFound, replica !== lane.system else { return false }
     if rejection.operation ?? 0 > 0 {
       lane.hooks.runAcrossShards(handle)

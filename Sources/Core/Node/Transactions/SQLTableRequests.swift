@@ -34,17 +34,48 @@ final class SQLTableRequests {
     case .createTable: return operation.createdTable == nil || hasSQLTables || lane.catalog.clusterVersion >= .third
     case .dropTable(let name) where lane.catalog.clusterVersion >= .third:
       return hasSQLTables && lane.catalog.table(named: name)?.id.isSystem != true
-    case .describeTable(let name), .dropTable(let name), .feed(.subscribe(_, let name?, _)): return isUnknown(name)
+    case .describeTable(let name), .dropTable(let name): return isUnknown(name)
+    case .feed(.subscribe(_, let name?, _)): return isUnknown(name) || mayBeRenamed(name)
     // A feed of all tables may meet the first table of SQL at any time. A dropped table's name is unknown.
     case .feed(.open(let options)):
       // A table of SQL may have had the name at the cursor.
       if options.after != nil, hasSQLTables { return true }
-      return options.table.map { isUnknown($0) || $0.utf8.starts(with: KeyValueTable.namePrefix.utf8) } ?? true
+      return options.table.map {
+        isUnknown($0) || mayBeRenamed($0) || $0.utf8.starts(with: KeyValueTable.namePrefix.utf8)
+      } ?? true
     case .feed(.next(let cursor)):
+      if needsDescriptor(cursor) { return true }
       return cursor.table.flatMap(lane.catalog.table)?.name.utf8.starts(with: KeyValueTable.namePrefix.utf8) ?? true
     case .lookups(let lookups): return lookups.contains(where: concernsSQL)
     default: return operation.namesTables && hasSQLTables && lane.catalog.table(of: operation) == nil
     }
+  }
+
+  private var hasDescriptors: Bool { lane.catalog.clusterVersion >= .third && hasSQLTables }
+
+  /// No shard checks a fence for a feed, and this node may not have the marker yet.
+  private func mayBeRenamed(_ name: String) -> Bool {
+    hasDescriptors && lane.catalog.table(named: name)?.id.isSystem != true
+  }
+
+  /// Whether the table of a feed may have other names than its storage, or may have been rewritten.
+  private func needsDescriptor(_ cursor: FeedCursor) -> Bool {
+    guard let table = cursor.table.flatMap(lane.catalog.table), hasDescriptors else { return false }
+    return lane.catalog.table(named: table.name)?.id != table.id
+      || lane.catalog.fenceMarkers.level(of: table.name) == .all
+  }
+
+  /// Passes on a page of a client's feed if its table has changed while the call was waiting. Returns whether it has.
+  func takeOver(_ handle: RequestHandle, page: FeedPage) -> Bool {
+    guard lane.settings.servesSQLTables, let request = router.requests[handle], case .client = request.origin,
+      !request.rewrites.contains(.removedStorageScope), needsDescriptor(page.cursor)
+    else { return false }
+    var cursor = page.cursor
+    cursor.backlog = page
+    // A renewal at the page's end would release a dropped table, which the session still needs.
+    cursor.renewAt = max(cursor.renewAt, lane.now + lane.settings.changes.checkpointInterval)
+    pass(.feed(.next(cursor)), of: handle, request, in: nil)
+    return true
   }
 
   /// Returns whether a call has failed for a table that SQL may have: a later table of a batch, or one that has just been

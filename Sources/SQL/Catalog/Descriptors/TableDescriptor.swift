@@ -283,7 +283,7 @@ extension TableDescriptor {
 
   package static func oid(ofImplicit table: Table) -> OID { firstImplicitOID &+ 3 &* table.id.rawValue }
 
-  init(native table: Table, _ context: any TypeContext) {
+  package init(native table: Table, _ context: any TypeContext) {
     let description = table.description
     let oid = Self.oid(ofImplicit: table)
     let columns = description.columns.map { column in

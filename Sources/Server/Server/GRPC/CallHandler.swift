@@ -103,8 +103,10 @@ final class CallHandler {
     var typed: TypedRead?
     let route: Route
     if call.method.isAboutRows {
+      // Behind this fence, the storage may not have the names or the defaults with which the call must be encoded.
+      let fence: FenceLevel = call.method == .put || call.method == .batch ? .writes : .all
       var request = RowRequest { [fetched = call.fetched, node, scope = view.scope] in
-        fetched[Name($0)] ?? (scope == nil ? node.table(named: $0) : nil)
+        fetched[Name($0)] ?? (scope == nil ? node.table(named: $0, below: fence) : nil)
       }
       let operation: Operation
       do throws(Problem) { operation = try request.operation(call.method, message, &rowEncoder) } catch {
