@@ -414,6 +414,7 @@ struct SchemaEditor {
 
   /// Releases the stored tables of a table and its indexes. Change feeds can still decode its rows.
   func retireStorage(of table: TableDescriptor, isReplaced: Bool = false) throws {
+    guard !table.hasNamedStorage else { return try retireNamedStorage(of: table, isReplaced: isReplaced) }
     guard let id = StorageName.parse(table.storage)?.id else { return }
     let claim = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .latest)[0]
     for name in [table.storage] + table.indexes.map(\.storage) { try releaseStorage(name) }
@@ -423,6 +424,19 @@ struct SchemaEditor {
       isReplaced: isReplaced,
       claimedAt: claim.version?.rawValue)
     try write(.retired(id), retired.json)
+  }
+
+  /// Such storage has no id, so the table's OID takes its place. Releasing that id makes the sweeper examine the record.
+  private func retireNamedStorage(of table: TableDescriptor, isReplaced: Bool) throws {
+    guard !table.isImplicit else { return }
+    for index in table.indexes { try releaseStorage(index.storage) }
+    let retention = try node.readRetention()
+    guard let stored = node.engine.directory.table(named: table.storage) else { return }
+    var retired = RetiredTable(
+      table: table, schemaName: names.catalog.schema(table.schema)?.name ?? "", isReplaced: isReplaced)
+    retired.lineage = retention.lineage(of: stored.id)?.rawValue
+    try write(.retired(table.oid), retired.json)
+    try write(.claim(table.oid), nil)
   }
 
   /// Records that a table's name now means something else, so that no change feed resumes by that name from an earlier

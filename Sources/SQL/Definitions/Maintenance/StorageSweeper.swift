@@ -226,8 +226,15 @@ package final class StorageSweeper {
     let retired = zip(ids, rows).filter { $1 != nil }.map(\.0)
     retention = try session.node.readRetention()
     let directory = session.node.engine.directory
-    let retained = Set(
+    var retained = Set(
       directory.retained.compactMap { StorageName.parse($0.name) }.filter { $0.token == token }.map(\.id))
+    let lineages = Set(directory.retained.compactMap { retention.lineage(of: $0.id)?.rawValue })
+    for case (let id, let row?) in zip(ids, rows) {
+      let record = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
+      guard let lineage = record.lineage else { continue }
+      let current = directory.table(named: record.table.storage).flatMap { retention.lineage(of: $0.id) }
+      if lineages.contains(lineage) || current?.rawValue == lineage { retained.insert(id) }
+    }
     let unused = retired.filter { id in
       !retained.contains(id) && directory.tables(withPrefix: StorageName.start(token: token, id: id)).isEmpty
     }

@@ -23,19 +23,24 @@ struct FeedAccess {
   func authorize(_ table: Table?, isAudited: Bool = false) throws {
     try access.require(.changes, to: "read changes")
     guard let table else { return try access.require(.readAllData, to: "read the changes of all tables") }
-    guard StorageName.isStored(table.name) else { return try authorize(native: table, isAudited: isAudited) }
-    guard let source = try sources.source(table.name) else {
+    guard let source = try sources.source(table) else {
+      guard StorageName.isStored(table.name) else { return try authorize(implicit: table, isAudited: isAudited) }
       return try access.require(.readAllData, to: "read the changes of a stored table")
     }
     try check(source.requirements, isAudited: isAudited)
+    // An access list under the storage's name may have been a successor's, unless the table is still current.
+    guard source.table.descriptor.hasNamedStorage, source.end == nil, try !readsAllRows(),
+      try !call.node.readRetention().isCurrent(table.id)
+    else { return }
+    try FeedAccess(call, FeedSources(call)).authorize(table)
   }
 
   private func check(_ requirements: [Requirement], isAudited: Bool) throws {
     if try isAudited || access.unmet(requirements) != nil { try access.authorize(requirements) }
   }
 
-  /// The access list of a native table is stored under its name, and so applies only while the table has that name.
-  private func authorize(native table: Table, isAudited: Bool) throws {
+  /// The access list of an implicit table is stored under its name, and so applies only while the table has that name.
+  private func authorize(implicit table: Table, isAudited: Bool) throws {
     let byName = [
       Requirement(object: Securable(SchemaDescriptor.standard, in: .standard), privileges: .usage),
       Requirement(object: Securable(typedStorage: table.name), privileges: .select),

@@ -31,8 +31,9 @@ struct FeedOpener {
     if let name = options.subscription {
       try prepareSubscription(name, forSnapshot: options.startsWithSnapshot)
     } else if let name = options.table {
-      let stored = try nativeTable(name, after: options.after) ?? storedTable(of: name, after: options.after)
+      let stored = try implicitTable(name, after: options.after) ?? storedTable(of: name, after: options.after)
       try access.authorize(stored)
+      try checkIsFirst(stored, after: options.after)
       options.table = stored.name
     } else {
       try access.authorize(nil)
@@ -42,24 +43,37 @@ struct FeedOpener {
 
   // MARK: - Tables by name
 
-  /// Returns the native table in which a feed resumes, if any. It may have been dropped or converted since the cursor.
-  private func nativeTable(_ name: String, after cursor: Timestamp?) throws -> Table? {
+  /// Returns the implicit table in which a feed resumes, if any. It may have been dropped or converted since the cursor.
+  private func implicitTable(_ name: String, after cursor: Timestamp?) throws -> Table? {
     guard call.hasNativeTables, let cursor, !StorageName.isStored(name),
-      let (table, createdAt) = try call.node.readRetention().firstTable(named: name, after: cursor)
+      let (table, createdAt) = try call.node.readRetention().firstTable(named: name, after: cursor),
+      try sources.source(table) == nil
     else { return nil }
     guard createdAt > cursor else { return table }
     // A table of SQL may have had the name before.
     return try call.transaction { try firstRetired(name, after: cursor, $0) } == nil ? table : nil
   }
 
+  /// The node resumes in the first stored table of a name. Throws `cursor-too-old` if that is the storage of a renamed table.
+  private func checkIsFirst(_ stored: Table, after cursor: Timestamp?) throws {
+    guard let cursor, !StorageName.isStored(stored.name),
+      let first = try call.node.readRetention().firstTable(named: stored.name, after: cursor),
+      first.table.id != stored.id
+    else { return }
+    throw Problem.cursorTooOld(because: "a table was renamed to or from \(stored.name)")
+  }
+
   /// Returns the stored table in which a feed of this table starts. Throws `table-not-found` or `cursor-too-old`.
   private func storedTable(of name: String, after cursor: Timestamp?) throws -> Table {
     try cursor.map(checkSameDatabase)
     let horizon = try call.node.readRetention().changeHorizon
-    let storage = try call.transaction { transaction in
+    let (storage, lineage): (String?, UInt64?) = try call.transaction { transaction in
       let retired = try cursor.flatMap { try firstRetired(name, after: $0, transaction) }
       guard let table = retired?.table ?? call.find(name) else {
-        return try call.hasNativeTables ? name : call.table(name).descriptor.storage
+        guard call.hasNativeTables else { return (try call.table(name).descriptor.storage, nil) }
+        // The storage of a renamed table keeps the old name.
+        let isRenamed = !StorageName.isStored(name) && transaction.stored.table(storedIn: name) != nil
+        return (isRenamed ? nil : name, nil)
       }
       try table.checkHasOwnRows()
       // Storage exists before it replaces its predecessor, whose changes may be gone.
@@ -70,17 +84,18 @@ struct FeedOpener {
         guard StorageName.isRestored(table.storage) else { throw Problem.droppedChangesAreGone }
         throw Problem.cursorTooOld(because: "table \(name) was restored from a backup")
       }
-      return table.storage
+      return (table.storage, retired?.lineage)
     }
-    try call.node.perform(.refreshDirectory)
+    let retention = try call.node.readRetention()
     let directory = call.node.engine.directory
-    if let table = directory.table(named: storage) { return table }
-    guard storage != name else {
+    func matches(_ table: Table) -> Bool {
+      table.name == storage && (lineage == nil || retention.lineage(of: table.id)?.rawValue == lineage)
+    }
+    if let table = storage.flatMap(directory.table(named:)), matches(table) { return table }
+    guard lineage != nil || storage ?? name != name else {
       throw Rejection(.tableNotFound, "There is no table \(name). GET /v1/tables lists the tables.", table: name)
     }
-    guard let table = directory.retained.first(where: { $0.name == storage }) else {
-      throw Problem.droppedChangesAreGone
-    }
+    guard let table = directory.retained.last(where: matches) else { throw Problem.droppedChangesAreGone }
     return table
   }
 
@@ -123,16 +138,17 @@ struct FeedOpener {
           retiredAt > cursor
         else { continue }
         // One transaction can retire several stored tables. Only the one that it found has a committed claim.
-        let isEarlier = first.map { retiredAt < $0.retiredAt || retiredAt == $0.retiredAt && retired.claimedAt != nil }
+        let wasFound = retired.claimedAt != nil || retired.lineage != nil
+        let isEarlier = first.map { retiredAt < $0.retiredAt || retiredAt == $0.retiredAt && wasFound }
         if isEarlier ?? true { first = (retired, retiredAt) }
       }
     }
     return first?.table
   }
 
-  /// Returns the timestamp at which a table got its storage, unless that is native or retired.
+  /// Returns the timestamp at which a table got its storage, unless that is retired or has no claim.
   private func claimTime(of table: TableDescriptor, _ transaction: SQLTransaction) throws -> Timestamp? {
-    guard table.typedStorage == nil, let id = StorageName.parse(table.storage)?.id else { return nil }
+    guard !table.hasNamedStorage, let id = StorageName.parse(table.storage)?.id else { return nil }
     return try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .snapshot)[0].version
   }
 
@@ -160,11 +176,11 @@ struct FeedOpener {
   /// `stored` is still in use, and throws `table-not-found` if nothing has taken its place.
   private func successor(of stored: Table, _ retention: Retention) throws -> Table? {
     let table: TableDescriptor?
-    if StorageName.isStored(stored.name) {
-      guard let source = try sources.source(stored.name), source.end != nil else { return nil }
+    if let source = try sources.source(stored) {
+      guard source.end != nil else { return nil }
       table = try successor(of: source)
     } else {
-      guard !retention.isCurrent(stored.id) else { return nil }
+      guard !StorageName.isStored(stored.name), !retention.isCurrent(stored.id) else { return nil }
       table = try sources.reading(.standard) { $0.catalog.table(stored.name, in: SchemaDescriptor.standard.name) }
     }
     try call.node.perform(.refreshDirectory)

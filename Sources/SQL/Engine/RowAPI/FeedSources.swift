@@ -6,7 +6,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// A table of SQL whose rows are, or were, in one stored table.
+/// A table whose rows are, or were, in one stored table.
 struct FeedSource {
   /// How the stored table ceased to hold the table's rows.
   enum End {
@@ -65,6 +65,8 @@ final class FeedSources {
   private var session: SessionState { call.session }
   /// By the name of the stored table. Never iterated.
   private var sources: [String: FeedSource?] = [:]
+  /// For the stored tables whose names can be reused. Never iterated.
+  private var namedSources: [TableID: FeedSource?] = [:]
   /// By token. Never iterated.
   private var databases: [String: Database] = [:]
   private var existing: [DatabaseDescriptor]?
@@ -101,8 +103,52 @@ final class FeedSources {
     return .dropped(database, at: droppedAt)
   }
 
-  /// Returns nil for an index, a table without columns, SQL's own tables, and a table whose definition is gone.
-  func source(_ storage: String) throws -> FeedSource? {
+  /// Returns nil for an index, a table without columns, an implicit table, SQL's own tables, and a table whose definition is gone.
+  func source(_ stored: Table) throws -> FeedSource? {
+    guard !StorageName.isStored(stored.name) else { return try source(stored.name) }
+    if let known = namedSources[stored.id] { return known }
+    let source = try namedSource(stored)
+    namedSources[stored.id] = .some(source)
+    return source
+  }
+
+  private func namedSource(_ stored: Table) throws -> FeedSource? {
+    try session.node.perform(.refreshDirectory)
+    let directory = session.node.engine.directory
+    guard directory.clusterVersion >= .third, CatalogTable(.standard, in: directory) != nil else { return nil }
+    let current = try reading(.standard) { transaction in
+      try transaction.stored.table(storedIn: stored.name).map { table in
+        FeedSource(
+          table: try RowTable(table, session.statement), database: .standard,
+          schemaName: transaction.catalog.schema(table.schema)?.name ?? "",
+          requirements: call.requirements(.select, on: table), end: nil, restoredAt: nil)
+      }
+    }
+    // The descriptor was read first. If the stored table is current afterwards, the descriptor was not a successor's.
+    let retention = try session.node.readRetention()
+    if let current, retention.isCurrent(stored.id) { return current }
+    if let lineage = retention.lineage(of: stored.id), let retired = try retiredSource(stored.name, lineage: lineage) {
+      return retired
+    }
+    // A record is removed only after its stored table, so a table that still exists has never had one.
+    guard try session.node.readRetention().name(of: stored.id) != nil else { throw Problem.droppedChangesAreGone }
+    return nil
+  }
+
+  private func retiredSource(_ storage: String, lineage: Timestamp) throws -> FeedSource? {
+    try reading(.standard) { transaction in
+      var found: OID?
+      try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
+        for row in rows where found == nil {
+          let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
+          if retired.lineage == lineage.rawValue { found = retired.table.oid }
+        }
+      }
+      return try found.flatMap { try retiredSource(storage, id: $0, transaction) }
+    }
+  }
+
+  private func source(_ storage: String) throws -> FeedSource? {
     if let known = sources[storage] { return known }
     guard let id = StorageName.parse(storage)?.id, case let owner = try database(of: storage),
       let database = owner.descriptor
@@ -133,9 +179,12 @@ final class FeedSources {
     let table = retired.resolvedTable
     // The table may have got another owner or schema since.
     let current = transaction.catalog.table(table.oid)
+    // An access list under the storage's name is a successor's by now.
+    var withoutList = table
+    withoutList.typedStorage = nil
     return FeedSource(
       table: try RowTable(table, session.statement), database: transaction.database, schemaName: retired.schemaName,
-      requirements: call.requirements(.select, on: current ?? table),
+      requirements: call.requirements(.select, on: current ?? withoutList),
       end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
       restoredAt: StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil)
   }

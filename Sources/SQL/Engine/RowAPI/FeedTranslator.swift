@@ -7,11 +7,14 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Serves one call of a change feed, and turns the changes of SQL's stored tables into those of its tables. Rows are shown with
+/// Serves one call of a change feed, and turns the changes of stored tables into those of the users' tables. Rows are shown with
 /// their table's current columns.
 ///
 /// A stored table outlives the transaction that drops, truncates or rewrites its table. The node knows only of the later drop
 /// of the stored table, so a feed's end is derived from SQL's catalog here.
+///
+/// Storage with a user's name is different: it is created before its descriptor, and dropped at the commit's timestamp. So the
+/// node's events stand for the creation and the drop of such a table, and its descriptor contributes only the alterations.
 final class FeedTranslator {
   private let call: RowCall
   /// Not used before the page has been read.
@@ -54,7 +57,7 @@ final class FeedTranslator {
   /// Rejects a feed of replaced storage before its response begins. A later error only aborts the stream, and a consumer would
   /// resume from the same checkpoint for ever.
   private func checkNotReplaced(_ stored: Table) throws {
-    guard let source = try sources.source(stored.name), case .replaced? = source.end else { return }
+    guard let source = try sources.source(stored), case .replaced? = source.end else { return }
     throw Problem.replaced(source.table.descriptor)
   }
 
@@ -69,12 +72,12 @@ final class FeedTranslator {
     var events: [FeedEvent] = []
     var rest = page.events[...]
     while jsonBytes < LargeValueReader.batchBytes, let event = rest.popFirst() {
-      events += try translate(event, snapshot: page.cursor.after)
+      events += try translate(event, in: page.cursor)
     }
     try checkSkipped(tables)
     guard rest.isEmpty else { return FeedPage(events, cursor: Self.cursor(postponing: rest, of: page), isLast: false) }
     guard case .checkpoint(let checkpoint)? = events.last, let followed,
-      let drop = try drop(of: followed.name, by: checkpoint)
+      let drop = try drop(of: followed, by: checkpoint)
     else { return FeedPage(events, cursor: page.cursor, isLast: page.isLast) }
     // A consumer that resumes by name at the drop gets all changes of the next table with that name.
     let end = page.cursor.subscription == nil ? drop.mark : checkpoint
@@ -100,56 +103,85 @@ final class FeedTranslator {
   /// Confirms that the stored tables without a source are indexes, and not tables whose definitions have just been removed. The
   /// sweeper removes a definition only after its stored table.
   private func checkSkipped(_ tables: [Table]) throws {
-    let skipped = try tables.filter { try StorageName.parse($0.name)?.id != nil && sources.source($0.name) == nil }
+    let skipped = try tables.filter { try StorageName.parse($0.name)?.id != nil && sources.source($0) == nil }
     guard !skipped.isEmpty else { return }
     let retention = try call.node.readRetention()
     guard skipped.allSatisfy({ retention.name(of: $0.id) != nil }) else { throw Problem.droppedChangesAreGone }
   }
 
   /// Returns the drop of a feed's table if it precedes a checkpoint. Throws `cursor-too-old` if the table was rewritten.
-  private func drop(of storage: String, by checkpoint: TimeMark) throws -> SQLChange? {
-    guard StorageName.parse(storage)?.id != nil else { return nil }
-    guard let source = try sources.source(storage) else {
+  private func drop(of stored: Table, by checkpoint: TimeMark) throws -> SQLChange? {
+    guard StorageName.parse(stored.name)?.id != nil else { return nil }
+    guard let source = try sources.source(stored) else {
       throw Problem.cursorTooOld(because: "the definition of its table is gone")
     }
     guard let end = source.end, end.timestamp <= checkpoint.timestamp else { return nil }
     let table = source.table.descriptor
     guard case .dropped = end else { throw Problem.replaced(table) }
     return SQLChange(
-      table: table.name, scope: source.scope, .schema(.drop, description: TableDefinitions.describe(table, nil)),
+      table: table.name, scope: source.scope,
+      .schema(.drop, description: TableDefinitions.describe(table, nil, call.statement)),
       at: TimeMark(end.timestamp, checkpoint.time))
   }
 
   // MARK: - Events
 
-  /// `snapshot` is the timestamp at which the event is read if it is a row of a snapshot.
-  private func translate(_ event: FeedEvent, snapshot: Timestamp) throws -> [FeedEvent] {
+  /// `cursor` is that of the event's page.
+  private func translate(_ event: FeedEvent, in cursor: FeedCursor) throws -> [FeedEvent] {
+    let snapshot = cursor.after
     switch event {
-    case .created(let table, _), .dropped(let table, _):
-      return StorageName.isStored(table.name) || !call.hasNativeTables ? [] : [event]
+    case .created(let table, let mark):
+      guard !StorageName.isStored(table.name) else { return [] }
+      // Outside a snapshot, the table's later definitions follow as alterations.
+      guard cursor.round?.isSnapshot == true, let source = try sources.source(table) else { return unchanged(event) }
+      return try inScope([schemaChange(.create, of: source, at: mark)])
+    case .dropped(let table, let mark):
+      guard !StorageName.isStored(table.name) else { return [] }
+      guard let source = try sources.source(table) else { return unchanged(event) }
+      if cursor.table != nil { try checkNotReplaced(table) }
+      return try inScope([schemaChange(.drop, of: source, at: mark)])
     case .change(let change, let table, let time), .row(let change, let table, let time):
-      guard StorageName.isStored(table.name) else { return call.hasNativeTables ? [event] : [] }
+      let isNamed = !StorageName.isStored(table.name)
+      if isNamed, try sources.source(table) == nil { return unchanged(event) }
       let isSnapshot = if case .row = event { true } else { false }
       let mark = TimeMark(change.timestamp, time)
-      guard try isInUse(table.name, at: isSnapshot ? snapshot : change.timestamp),
+      guard try isInUse(table, at: isSnapshot ? snapshot : change.timestamp),
         let database = try readableDatabase(of: table.name)
       else { return [] }
+      if let source = try sources.source(table), let typed = source.table.typed, source.scope == TableScope() {
+        return unchanged(isSnapshot ? .row(change, typed.facade, time) : .change(change, typed.facade, time))
+      }
       let changes =
-        try StorageName.parse(table.name)?.id == nil
-        ? schemaChanges(change, in: database, at: mark)
+        try !isNamed && StorageName.parse(table.name)?.id == nil
+        ? schemaChanges(change, in: database, isSnapshot: isSnapshot, at: mark)
         : rowChanges(change, in: table, snapshot: isSnapshot ? snapshot : nil, at: mark)
-      let scope = TableScope(call.database, schema: call.schemaName)
-      return changes.filter { isUnscoped || $0.scope == scope }.map(FeedEvent.sql)
+      return inScope(changes)
     case .checkpoint, .sql: return [event]
     }
   }
 
+  /// Keeps an event of the default schema in the node's form.
+  private func unchanged(_ event: FeedEvent) -> [FeedEvent] { call.hasNativeTables ? [event] : [] }
+
+  private func inScope(_ changes: [SQLChange]) -> [FeedEvent] {
+    let scope = TableScope(call.database, schema: call.schemaName)
+    return changes.filter { isUnscoped || $0.scope == scope }.map(FeedEvent.sql)
+  }
+
+  private func schemaChange(_ action: SQLChange.SchemaAction, of source: FeedSource, at mark: TimeMark) throws
+    -> SQLChange
+  {
+    let table = source.table.descriptor
+    let json = try sources.reading(source.database) { _ in TableDefinitions.describe(table, call) }
+    return SQLChange(table: table.name, scope: source.scope, .schema(action, description: json), at: mark)
+  }
+
   /// Whether a stored table's rows count at a timestamp. They do not if their own transaction has truncated or dropped the
   /// table, or if a snapshot finds storage that has yet to be removed.
-  private func isInUse(_ storage: String, at timestamp: Timestamp) throws -> Bool {
-    let source = try sources.source(storage)
+  private func isInUse(_ stored: Table, at timestamp: Timestamp) throws -> Bool {
+    let source = try sources.source(stored)
     if let start = source?.restoredAt, timestamp < start { return false }
-    let end = try source?.end?.timestamp ?? sources.database(of: storage).droppedAt
+    let end = try source?.end?.timestamp ?? sources.database(of: stored.name).droppedAt
     return end.map { timestamp < $0 } ?? true
   }
 
@@ -166,7 +198,8 @@ final class FeedTranslator {
   private func rowChanges(_ change: RowChange, in stored: Table, snapshot: Timestamp?, at mark: TimeMark) throws
     -> [SQLChange]
   {
-    guard !TableLayout.isChunk(key: change.key), let source = try sources.source(stored.name) else { return [] }
+    guard let source = try sources.source(stored), source.table.typed != nil || !TableLayout.isChunk(key: change.key)
+    else { return [] }
     let table = source.table
     let layout = layouts[stored.id] ?? TableLayout(table.descriptor, index: table.descriptor.primaryKey, in: stored)
     layouts[stored.id] = layout
@@ -184,7 +217,8 @@ final class FeedTranslator {
   }
 
   /// A table that gets new storage is dropped and created again, because its rows follow as insertions.
-  private func schemaChanges(_ change: RowChange, in database: DatabaseDescriptor, at mark: TimeMark) throws
+  private func schemaChanges(_ change: RowChange, in database: DatabaseDescriptor, isSnapshot: Bool, at mark: TimeMark)
+    throws
     -> [SQLChange]
   {
     guard case .object? = CatalogKey(encoded: change.key[...]) else { return [] }
@@ -206,12 +240,19 @@ final class FeedTranslator {
         }
       }
       func event(_ action: SQLChange.SchemaAction, _ version: Int) -> SQLChange? {
-        guard case (let table, let scope, var json)? = described[version] else { return nil }
+        guard case (let table, let scope, var json)? = described[version], action == .alter || !table.hasNamedStorage
+        else { return nil }
         // No insertions follow for the rows that the table already has.
         if action == .create, StorageName.isRestored(table.storage) {
           json.insert(contentsOf: #","restored":true"#.utf8, at: json.count - 1)
         }
         return SQLChange(table: table.name, scope: scope, .schema(action, description: json), at: mark)
+      }
+      if described[0] == nil, !isSnapshot, let new = described[1], new.table.hasNamedStorage {
+        // The transaction that adopts a table can also change it.
+        var implicit: [UInt8] = []
+        new.table.typedStorage?.description.appendJSON(to: &implicit)
+        return new.json == implicit && new.scope == TableScope() ? [] : [event(.alter, 1)].compactMap(\.self)
       }
       guard let old = described[0], let new = described[1], old.table.storage == new.table.storage else {
         return [event(.drop, 0), event(.create, 1)].compactMap(\.self)
@@ -227,7 +268,7 @@ final class FeedTranslator {
       transaction.catalog.tables.map { table in
         SQLChange(
           table: table.name, scope: TableScope(database, schema: transaction.catalog.schema(table.schema)?.name ?? ""),
-          .schema(.drop, description: TableDefinitions.describe(table, nil)), at: mark)
+          .schema(.drop, description: TableDefinitions.describe(table, nil, call.statement)), at: mark)
       }
     }
   }

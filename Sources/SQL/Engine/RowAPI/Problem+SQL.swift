@@ -10,6 +10,7 @@ struct OperationError: Error {
   let table: String
   /// Nil if it is not known which operation has failed.
   let position: Int?
+  var key: String?
 }
 
 extension Error {
@@ -18,13 +19,17 @@ extension Error {
 
 extension Problem {
   /// Creates the problem for any error of a call of the row API.
-  init(_ error: any Error, of operation: Operation) {
+  init(_ error: any Error, of request: Operation) {
+    let operation = if case .idempotent(_, let write) = request { write } else { request }
     switch error {
     case let problem as Problem: self = problem
     case let rejection as Rejection: self.init(rejection, of: operation)
     case let error as OperationError:
       self.init(error.cause, of: operation)
-      if operation.table == nil { (table, self.operation) = (error.table, error.position) }
+      guard operation.table == nil else { return }
+      table = error.table
+      key = error.key
+      self.operation = error.position
     case is StaleCatalog:
       self.init(.conflict, "The table's definition is being changed, and nothing was executed: retry.")
     default:

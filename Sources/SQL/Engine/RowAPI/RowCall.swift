@@ -117,6 +117,9 @@ final class RowCall {
   func entry(_ name: String) -> RowTables.Entry? { tables.find(name, in: schemaName, session.transaction) }
   func find(_ name: String) -> TableDescriptor? { entry(name)?.descriptor }
 
+  /// Returns a table that the call has already used. It needs no transaction.
+  func compiledTable(_ name: String) -> RowTable? { tables.compiled(name, in: schemaName) }
+
   /// Throws `table-not-found`.
   func table(_ name: String) throws -> RowTable {
     guard let entry = entry(name) else {
@@ -132,11 +135,7 @@ final class RowCall {
   /// Throws `conflict` if the request was encoded for other columns.
   func table(_ reference: TableReference) throws -> RowTable {
     let table = try table(reference.name)
-    guard table.facade.layoutHash == reference.layoutHash else {
-      throw Rejection(
-        .conflict, "The columns of table \(reference.name) have changed, and nothing was executed: retry.",
-        table: reference.name)
-    }
+    _ = try table.encoding(of: reference)
     return table
   }
 

@@ -17,7 +17,8 @@ struct RowReads {
     enum Target {
       case row([Datum])
       case rows([[Datum]])
-      case page(ScanQuery)
+      /// The range is set if the request has bounds that are encoded already.
+      case page(ScanQuery, KeyRange? = nil)
     }
 
     let table: RowTable
@@ -85,7 +86,7 @@ struct RowReads {
   private func latestRow(_ read: Operation) throws -> Reply? {
     guard call.request.transaction == nil, read.readsOneRow else { return nil }
     return try call.withCachedCatalog { transaction in
-      guard call.isAllowedWithoutAudit(), let query = try? query(read), !query.table.isNative,
+      guard call.isAllowedWithoutAudit(), let query = try? query(read), !query.table.descriptor.isImplicit,
         case .row(let values) = query.target, let layout = try? query.table.layout(), let key = layout.uniqueKey(values)
       else { return nil }
       do {
@@ -179,10 +180,11 @@ struct RowReads {
 
   private func query(_ read: TypedRead) throws -> Query {
     let table = try call.table(read.table)
+    let encoding = try table.encoding(of: read.table)
     let target: Query.Target
     switch read.target {
-    case .row(let key): target = .row(try table.key(encoded: key))
-    case .rows(let keys): target = .rows(try keys.map(table.key(encoded:)))
+    case .row(let key): target = .row(try table.key(encoded: key, for: encoding))
+    case .rows(let keys): target = .rows(try keys.map { try table.key(encoded: $0, for: encoding) })
     case .page(let typed):
       var scan = ScanQuery(table: read.table.name)
       scan.start = typed.start
@@ -191,7 +193,7 @@ struct RowReads {
       scan.cursor = typed.cursor
       scan.limit = Array(String(typed.limit).utf8)
       scan.order = typed.isDescending ? Array("desc".utf8) : nil
-      target = .page(scan)
+      target = .page(scan, encoding.description.isSQL ? nil : try KeyRange(table.layout().stored, typed))
     }
     let columns = read.columns?.compactMap(table.facade.column(id:)) ?? table.allPositions
     return Query(table: table, columns: columns, format: .typed, target: target)
@@ -209,7 +211,7 @@ struct RowReads {
       try self.append(row, in: query, layout, to: &body)
     }
     switch query.target {
-    case .page(let scan): return try page(scan, of: query, layout, append)
+    case .page(let scan, let range): return try page(scan, in: range, of: query, layout, append)
     case .row(let values):
       guard let key = layout.uniqueKey(values), let state = try states([key], of: query.table)[0], let row = state.row
       else {
@@ -288,7 +290,8 @@ struct RowReads {
   }
 
   private func page(
-    _ scan: ScanQuery, of query: Query, _ primary: TableLayout, _ append: (KeyedRow, inout [UInt8]) throws -> Void
+    _ scan: ScanQuery, in known: KeyRange?, of query: Query, _ primary: TableLayout,
+    _ append: (KeyedRow, inout [UInt8]) throws -> Void
   ) throws -> Reply {
     let table = query.table
     let index = try scan.index.flatMap { try secondaryIndex($0, of: table.descriptor) }
@@ -298,7 +301,7 @@ struct RowReads {
         of: $0, in: table.descriptor, isPretty: false
       ).map(\.type)
     }
-    let range = try self.range(scan, types: types ?? table.keyTypes, table, layout)
+    let range = try known ?? self.range(scan, types: types ?? table.keyTypes, table, layout)
     let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
     var entries: [KeyedRow] = []
     var rest: KeyRange?
@@ -349,7 +352,9 @@ struct RowReads {
   }
 
   private func range(_ scan: ScanQuery, types: [SQLType], _ table: RowTable, _ layout: TableLayout) throws -> KeyRange {
-    if let native = table.descriptor.typedStorage { return try scan.withParameters { try KeyRange(native, $0) } }
+    if let typed = table.typed, layout.index?.storage == nil {
+      return try scan.withParameters { try KeyRange(typed.facade(of: layout.stored), $0) }
+    }
     func values(_ bound: [UInt8]) throws -> [Datum] {
       let path =
         try scan.hasTextBounds

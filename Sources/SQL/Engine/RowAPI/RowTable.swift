@@ -27,8 +27,8 @@ final class RowTable {
   let descriptor: TableDescriptor
   /// The table as clients of the row API know it. It has the same columns in the same order.
   let facade: Table
-  /// Whether the table was created through the row API.
-  let isNative: Bool
+  /// Nil unless the table has typed storage.
+  let typed: TypedRows?
   let allPositions: [Int]
   let keyPositions: [Int]
   let keyTypes: [SQLType]
@@ -43,12 +43,12 @@ final class RowTable {
   private static let memberBytes = 32
 
   init(_ descriptor: TableDescriptor, _ statement: StatementContext) throws {
-    let facade =
-      try descriptor.typedStorage ?? Table(TableDescription.parse(response: TableDefinitions.describe(descriptor, nil)))
+    let typed = try descriptor.typedStorage.map { try TypedRows(descriptor, storage: $0, statement) }
+    let facade = try typed?.facade ?? Table(describing: descriptor, statement)
     self.descriptor = descriptor
     self.statement = statement
     self.facade = facade
-    isNative = descriptor.typedStorage != nil
+    self.typed = typed
     allPositions = Array(descriptor.columns.indices)
     keyPositions = facade.keyColumns
     keyTypes = facade.keyColumns.map { descriptor.columns[$0].type }
@@ -77,6 +77,15 @@ final class RowTable {
     return writer
   }
 
+  /// Returns the layout for which a typed request was encoded. Throws `conflict` if the table does not have it.
+  func encoding(of reference: TableReference) throws -> Table {
+    if reference.layoutHash == facade.layoutHash { return facade }
+    guard let described = typed?.described, reference.layoutHash == described.layoutHash else {
+      throw Rejection.columnsChanged(of: reference.name)
+    }
+    return described
+  }
+
   // MARK: - Keys
 
   private func checkKeyCount(_ count: Int) throws {
@@ -89,11 +98,13 @@ final class RowTable {
   }
 
   func key(path: [UInt8]) throws -> [Datum] {
+    if let typed { return try typed.key(path: path) }
     try checkKeyCount(path.count { $0.is(",") } + 1)
     return try values(path: path, as: keyTypes)
   }
 
   func key(json: ArraySlice<UInt8>) throws -> [Datum] {
+    if let typed { return try typed.key(json: json) }
     guard let path = URLText.pathKey(json: Array(json)) else {
       _ = try JSONValue.parse(Array(json))
       throw facade.invalidKey("A key is a string, a number or a Boolean, or an array of them.")
@@ -101,11 +112,14 @@ final class RowTable {
     return try key(path: path)
   }
 
-  func key(encoded: [UInt8]) throws -> [Datum] {
-    guard !keyPositions.isEmpty, encoded.withBytes(facade.isValidKey) else {
+  func key(encoded: [UInt8]) throws -> [Datum] { try key(encoded: encoded, for: facade) }
+
+  /// `encoding` is a result of `encoding(of:)`.
+  func key(encoded: [UInt8], for encoding: Table) throws -> [Datum] {
+    guard !keyPositions.isEmpty, encoded.withBytes(encoding.isValidKey) else {
       throw facade.invalidKey("The key is not one of table \(descriptor.name).")
     }
-    let values = encoded.withBytes(facade.values(key:))
+    let values = encoded.withBytes(encoding.values(key:))
     return try zip(values, keyTypes).map { value, type in try asKey { try datum(value, as: type) } }
   }
 
@@ -147,6 +161,12 @@ final class RowTable {
 
   // MARK: - Rows in requests
 
+  /// Parses the body of a put or a patch of the row with this key.
+  func assignments(json: ArraySlice<UInt8>, key: [Datum], isPut: Bool) throws -> Assignments {
+    guard let typed else { return try assignments(json: json) }
+    return try fitted(typed.assignments(json: json, key: key, isPut: isPut))
+  }
+
   /// Parses a row in one pass. Only a text that is irregular is also parsed as a whole, so that its syntax error comes first.
   func assignments(json: ArraySlice<UInt8>) throws -> Assignments {
     var assignments = Assignments()
@@ -186,7 +206,7 @@ final class RowTable {
     }
     let type = columns[position].shown
     // A string can express what the row API's type cannot, such as NaN.
-    let allowsText = !isNative && (type == .float64 || type == .decimal || type == .timestamp)
+    let allowsText = type == .float64 || type == .decimal || type == .timestamp
     guard let value = part.value(type) ?? (allowsText ? part.string.map(Value.string) : nil) else {
       throw Rejection(
         .typeMismatch, "The value of column \(nameText) is not a valid \(type.name).", table: descriptor.name)
@@ -195,12 +215,9 @@ final class RowTable {
   }
 
   func assignments(of change: TypedWrite.Change) throws -> Assignments {
-    if change.kind == .put, isNative {
-      let positions = allPositions.filter { !keyPositions.contains($0) }
-      return zip(positions, change.body.withBytes(facade.values(row:))).map { ($0, Datum($1)) }
-    }
+    if let typed { return try fitted(typed.assignments(of: change)) }
     guard let values = change.body.withBytes(facade.values(patch:)) else {
-      throw Rejection(.invalidRow, "The row was not encoded for table \(descriptor.name).", table: descriptor.name)
+      throw Rejection.notEncoded(for: descriptor.name)
     }
     return try values.map { ($0.column, try datum($0.value, for: $0.column)) }
   }
@@ -216,6 +233,10 @@ final class RowTable {
       assignments.removeAll { $0.position == position }
       if isPut { assignments.append((position, stored)) }
     }
+  }
+
+  private func fitted(_ assignments: Assignments) throws -> Assignments {
+    try assignments.map { ($0.position, try fitted($0.value, for: $0.position)) }
   }
 
   /// Makes a value fit the length, the precision or the domains of a column, as an assignment does.
@@ -237,7 +258,7 @@ final class RowTable {
 
   private func datum(_ value: Value, as type: SQLType) throws -> Datum {
     switch value {
-    case .text(let text) where isNative && type == .text: return .bytes(text)
+    case .text(let text) where typed != nil && type == .text: return .bytes(text)
     case .text(let text):
       return try TextFormat.parse(text.validatedText(), as: type, statement)
     case .json(let json):
@@ -257,6 +278,7 @@ final class RowTable {
     let type = columns[position].type
     let shown = columns[position].shown
     guard type != .text else { return .text(datum.bytes) }
+    if let typed { return try typed.value(datum, at: position) }
     guard shown != .json else {
       let json = try JSONWriter.text(datum, of: type, statement)
       return Value(json: json) ?? .json(json.map { $0.is("\n") || $0.is("\r") ? UInt8(ascii: " ") : $0 })
@@ -296,6 +318,10 @@ final class RowTable {
     if row.row.count > SQLLimits.smallValueBytes { statement.noteValue(bytes: row.row.count) }
     statement.charge(work: 4 * columns.count)
     if out.isEmpty { out.reserveCapacity(row.row.count + Self.memberBytes * positions.count) }
+    guard typed == nil else {
+      let printer = ResponsePrinter(table: facade, columns: positions, format: format)
+      return withBytes(row.key, row.row) { printer.append(key: $0, row: $1, to: &out) }
+    }
     guard layout.hasPointers(row.row) else {
       return try append(layout.decode(key: row.key, row: row.row), columns: positions, as: format, to: &out)
     }
@@ -332,6 +358,13 @@ final class RowTable {
     }
     out.append(UInt8(ascii: "}"))
     if format == .lines { out.append(UInt8(ascii: "\n")) }
+  }
+}
+
+extension Table {
+  /// Creates the layout that a client derives from a table's description.
+  convenience init(describing table: TableDescriptor, _ context: any TypeContext) throws {
+    self.init(try TableDescription.parse(response: TableDefinitions.describe(table, nil, context)))
   }
 }
 

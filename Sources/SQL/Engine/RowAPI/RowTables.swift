@@ -10,17 +10,18 @@ final class RowTables {
   /// A table that a name has been resolved to.
   final class Entry {
     let descriptor: TableDescriptor
-    /// Whether the table is one of SQL whose values can be converted without the catalog.
+    /// Whether the table has key-value storage, and its values can be converted without the catalog.
     let isSelfContained: Bool
     private let privileges = UserCache<Privileges>()
-    private var table: RowTable?
+    fileprivate private(set) var table: RowTable?
 
     /// The work of describing one column of a table (`WorkCounter`).
     private static let columnWork = 128
 
     init(_ descriptor: TableDescriptor) {
       self.descriptor = descriptor
-      isSelfContained = descriptor.typedStorage == nil && !descriptor.columns.contains { ($0.type.element ?? $0.type).isOID }
+      isSelfContained =
+        descriptor.typedStorage == nil && !descriptor.columns.contains { ($0.type.element ?? $0.type).isOID }
     }
 
     func table(for statements: StatementStack) throws -> RowTable {
@@ -83,6 +84,10 @@ final class RowTables {
     else { return nil }
     last = (key, entry)
     return entry
+  }
+
+  func compiled(_ name: String, in schemaName: String) -> RowTable? {
+    entries[Key(schema: Name(schemaName), table: Name(name))]?.table
   }
 
   private func add(_ entry: Entry, as key: Key) -> Entry {

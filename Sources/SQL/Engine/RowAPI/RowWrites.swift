@@ -83,6 +83,7 @@ struct RowWrites {
           let steps = try lockTables(transaction) {
             write = key.map { [anchor = $0] in IdempotentWrite(key: $0, anchor: anchor, fingerprint: fingerprint) }
           }
+          if write != nil { write?.equivalent = equivalentWrite(steps) }
           if let key, let first = steps.first,
             let earlier = try InheritedRecords(call.currentTransaction).result(
               for: key, row: first.key, of: first.table.descriptor)
@@ -106,6 +107,22 @@ struct RowWrites {
     var writer = ByteWriter()
     operation.encode(into: &writer)
     return writer.bytes.withBytes { stableHash($0) }
+  }
+
+  /// Returns the write that the node would execute for this request without a fence, if it could.
+  private func equivalentWrite(_ steps: [Step]) -> TypedWrite? {
+    guard call.node.directory.clusterVersion >= .third else { return nil }
+    var changes: [TypedWrite.Change] = []
+    for step in steps {
+      let hasRow = step.kind == .put || step.kind == .patch
+      guard let typed = step.table.typed, let stored = try? step.table.layout().stored,
+        let body = hasRow ? try? typed.storedBody(step.assignments, isPut: step.kind == .put) : []
+      else { return nil }
+      let key = Array(step.key.dropFirst(StateKey.rowPrefixBytes))
+      changes.append(
+        TypedWrite.Change(step.kind, TableReference(stored), key: key, condition: step.condition, body: body))
+    }
+    return operation.table == nil ? TypedWrite(batch: changes) : TypedWrite(changes[0])
   }
 
   private func finish(_ result: CommandResult, _ write: IdempotentWrite?, _ transaction: SQLTransaction) throws
@@ -158,12 +175,12 @@ struct RowWrites {
     switch item.form {
     case .path(let key, let row):
       values = try table.key(path: key)
-      if hasRow { assignments = try table.assignments(json: row) }
+      if hasRow { assignments = try table.assignments(json: row, key: values, isPut: item.kind == .put) }
     case .json(let key, let row):
       values = try table.key(json: key)
-      if hasRow { assignments = try table.assignments(json: row) }
+      if hasRow { assignments = try table.assignments(json: row, key: values, isPut: item.kind == .put) }
     case .typed(let change):
-      values = try table.key(encoded: change.key)
+      values = try table.key(encoded: change.key, for: table.encoding(of: change.table))
       if hasRow { assignments = try table.assignments(of: change) }
     }
     try table.merge(key: values, into: &assignments, isPut: item.kind == .put)
@@ -177,7 +194,9 @@ struct RowWrites {
     do { return try body() } catch let error as Rejection where error.code == .tableNotFound {
       throw operation.table == nil ? error.of(operation: position() ?? 0) : error
     } catch let error where error is Rejection || error is SQLError {
-      throw OperationError(cause: error, table: position().map { items[$0].table } ?? table, position: position())
+      throw OperationError(
+        cause: error, table: position().map { items[$0].table } ?? table, position: position(),
+        key: position().flatMap(keyText))
     }
   }
 
@@ -247,7 +266,8 @@ struct RowWrites {
       switch step.kind {
       case .check: continue
       case .delete: break
-      case .put: new = try table.row(with: step.assignments)
+      case .put:
+        new = try table.row(with: step.table.typed?.addingStoredDefaults(to: step.assignments) ?? step.assignments)
       case .patch:
         new = old
         for (column, value) in step.assignments { new?[column] = value }
@@ -330,9 +350,15 @@ struct RowWrites {
 
   static let unexpectedResult = Problem(.internalError, "The write has an unexpected result.")
 
+  /// Returns the key with which an error names an operation of a JSON batch.
+  private func keyText(at position: Int) -> String? {
+    guard items.indices.contains(position), case .json(let json, _) = items[position].form else { return nil }
+    return call.compiledTable(items[position].table)?.typed?.path(ofKey: json)
+  }
+
   private func reply(_ result: CommandResult) -> Reply {
     if case .replayed(let first) = result {
-      var reply = reply(first)
+      var reply = reply(first.asBatch)
       reply.isReplayed = true
       return reply
     }
@@ -349,6 +375,7 @@ struct RowWrites {
       current = outcome.currentVersion
     }
     var problem = rejection.map { Problem($0, of: operation) } ?? Self.unexpectedResult
+    if let position = problem.operation { problem.key = keyText(at: position) }
     problem.currentETag = current == .zero ? nil : current
     return Reply(problem)
   }

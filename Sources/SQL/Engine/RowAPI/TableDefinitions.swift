@@ -143,24 +143,36 @@ struct TableDefinitions {
     return reply
   }
 
+  static func describe(_ table: TableDescriptor, _ call: RowCall) -> [UInt8] { describe(table, call, call.statement) }
+
   /// Returns the JSON description of a table. Without a call, the texts of defaults are empty and indexes are left out.
-  static func describe(_ table: TableDescriptor, _ call: RowCall?) -> [UInt8] {
+  static func describe(_ table: TableDescriptor, _ call: RowCall?, _ context: any TypeContext) -> [UInt8] {
     func object(_ members: KeyValuePairs<String, JSONValue?>) -> JSONValue {
       .object(members.compactMap { name, value in value.map { JSONValue.Member(name: name, value: $0) } })
     }
-    if let native = table.typedStorage {
+    let typed = table.typedStorage.map { TypedDescription(table, storage: $0, context) }
+    if let typed, typed.isComplete {
       var json: [UInt8] = []
-      native.description.appendJSON(to: &json)
+      typed.renamed.appendJSON(to: &json)
       return json
     }
     var printer: DefinitionPrinter? {
       call.map { DefinitionPrinter($0.session.statement, names: $0.session.cachedNames) }
     }
     let key = table.primaryKey?.columns.map(\.id) ?? []
-    let columns = table.columns.map { column in
+    func storedDefault(at position: Int) -> JSONValue? {
+      guard let value = typed?.renamed.columns[position].defaultValue, value != .null,
+        typed?.hasStoredDefault[position] == true
+      else { return nil }
+      var json: [UInt8] = []
+      value.appendJSON(to: &json)
+      return try? JSONValue.parse(json)
+    }
+    let columns = table.columns.enumerated().map { position, column in
       let type = key.contains(column.id) && !column.type.rowType.canBeKey ? .text : column.type.rowType
       return object([
         "name": .string(column.name), "type": .string(type.name), "nullable": column.isNotNull ? nil : .bool(true),
+        "default": storedDefault(at: position),
         "sql_type": .string(column.type.displayName(modifier: column.modifier)),
         "sql_default": column.defaultValue.map {
           .string((try? printer?.display($0, in: nil, isPretty: true)) ?? "")
@@ -185,7 +197,7 @@ struct TableDefinitions {
       "replicas": .number(Array(String(sharding.replicas).utf8)),
       "auto_split": sharding.autoSplits ? nil : .bool(false),
       "colocation": sharding.colocation.map(JSONValue.string),
-      "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string("sql"),
+      "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string(typed == nil ? "sql" : "typed"),
     ]).bytes
   }
 }
