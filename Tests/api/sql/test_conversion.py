@@ -53,7 +53,7 @@ class Writers:
 
     def wait_for_progress(self):
         before = dict(self.rounds)
-        database.wait(
+        self.table.connections.cluster.wait(
             lambda: any(future.done() for future in self.futures) or all(self.rounds[node] > before[node] + 1 for node in NODES),
             "all writers make progress")
 
