@@ -96,7 +96,10 @@ final class TypedRows {
   /// Throws `conflict` for a whole row that may contain defaults which the table no longer has.
   func assignments(of change: TypedWrite.Change) throws -> RowTable.Assignments {
     guard change.table.layoutHash == facade.layoutHash else {
-      return try assignments(patch: change.body, of: described)
+      let given = try assignments(patch: change.body, of: described)
+      // A put has the form of a patch here, so nothing has checked yet that it is complete.
+      _ = try body(given, isPut: change.kind == .put, of: input)
+      return given
     }
     guard change.kind == .put else { return try assignments(patch: change.body, of: facade) }
     guard !hasOtherDefaults else { throw Rejection.columnsChanged(of: facade.name) }
@@ -110,14 +113,18 @@ final class TypedRows {
 
   /// Returns the body that the node would encode for a put or a patch. Throws if the node would reject the assignments.
   func storedBody(_ assignments: RowTable.Assignments, isPut: Bool) throws -> [UInt8] {
+    try body(assignments, isPut: isPut, of: facade)
+  }
+
+  private func body(_ assignments: RowTable.Assignments, isPut: Bool, of table: Table) throws -> [UInt8] {
     let values = try assignments.filter { !facade.keyColumns.contains($0.position) }.map {
       (column: $0.position, value: try value($0.value, at: $0.position))
     }
     var body: [UInt8] = []
     if isPut {
-      try encoder.appendRow(facade, values: values, key: 0..<0, to: &body)
+      try encoder.appendRow(table, values: values, key: 0..<0, to: &body)
     } else {
-      try encoder.appendPatch(facade, values: values, key: 0..<0, to: &body)
+      try encoder.appendPatch(table, values: values, key: 0..<0, to: &body)
     }
     return body
   }

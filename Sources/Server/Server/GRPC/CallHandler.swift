@@ -302,6 +302,13 @@ final class CallHandler {
   }
 }
 
+extension Node {
+  /// Like `table(named:)`, but returns nil if the table's marked fence has at least this level.
+  fileprivate func table(named name: String, below fence: FenceLevel) -> Table? {
+    catalog.hasFenceMarkers && catalog.fenceMarkers.level(of: name) >= fence ? nil : table(named: name)
+  }
+}
+
 extension Problem {
   static let callExpired = Problem(.deadlineExceeded, "Nothing was changed. Retry with a later deadline.")
 }
