@@ -107,7 +107,8 @@ extension Ring {
   /// Reserves disk space (fallocate), growing the file; the blocks read as zeros.
   package func allocate(_ file: Int32, from offset: UInt64, count: UInt64, token: UInt64) {
     guard let entry = entry(.allocate, file, token, Int(count)) else { return }
-    io_uring_prep_fallocate(entry, file, 0, __off_t(offset), __off_t(count))
+    // The types of these parameters differ between the versions of liburing.
+    io_uring_prep_fallocate(entry, file, 0, numericCast(offset), numericCast(count))
     entry.pointee.user_data = token
   }
 
@@ -141,7 +142,7 @@ extension Ring {
   /// Calls madvise on a kernel worker. `advice` is the kernel's constant.
   package func advise(_ memory: UnsafeMutableRawPointer, _ count: Int, _ advice: Int32, token: UInt64) {
     guard let entry = entry(.advise, -1, token, count) else { return }
-    io_uring_prep_madvise(entry, memory, off_t(count), advice)
+    io_uring_prep_madvise(entry, memory, numericCast(count), advice)
     entry.pointee.user_data = token
   }
 
