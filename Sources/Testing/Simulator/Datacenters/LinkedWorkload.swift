@@ -22,7 +22,7 @@ final class LinkedWorkload {
   private(set) var audited: (site: String, session: UInt64, primary: Timestamp, hasSameTables: Bool)?
   var isWriting = true
 
-  static let tables = [Workload.table, "parts", "quiet"] + (0..<4).map { "t\($0)" }
+  static let tables = [Workload.table, "pieces", "quiet"] + (0..<4).map { "t\($0)" }
   private static let writers = 4
   private static let itemsPerWriter: UInt64 = 5
 
@@ -99,8 +99,8 @@ final class LinkedWorkload {
     let condition = etag.map { #""if_match":"\#($0)""# } ?? #""if_none_match":true"#
     let operations = [
       #"{"op":"put","table":"\#(Workload.table)","key":"w\#(writer)","row":{"v":\#(value)},\#(condition)}"#,
-      #"{"op":"put","table":"parts","key":"\#(Self.item(of: writer, value: value))","row":{"v":\#(value)}}"#,
-      #"{"op":"delete","table":"parts","key":"\#(Self.item(of: writer, value: value + 2))"}"#,
+      #"{"op":"put","table":"pieces","key":"\#(Self.item(of: writer, value: value))","row":{"v":\#(value)}}"#,
+      #"{"op":"delete","table":"pieces","key":"\#(Self.item(of: writer, value: value + 2))"}"#,
     ].prefix(value > 3 ? 3 : 2)
     return .batch(body: Array(#"{"operations":[\#(operations.joined(separator: ","))]}"#.utf8))
   }
@@ -188,7 +188,7 @@ final class LinkedWorkload {
   }
 
   private func checkBatches(_ tables: Site.Tables) {
-    guard let counters = tables[Workload.table], let items = tables["parts"] else { return }
+    guard let counters = tables[Workload.table], let items = tables["pieces"] else { return }
     func values(_ rows: [[UInt8]], withKeyEnd end: String) -> [UInt64] {
       rows.filter { Workload.firstRange(of: Array("\(end)\"".utf8), in: $0[...]) != nil }
         .compactMap { Workload.value(in: $0[...]) }.sorted()
