@@ -193,7 +193,7 @@ import struct FSTables.VersionRange
     #expect(machine.node.versionClaim.conflict(withPeer: world.machines[0].node.versionClaim) == nil)
   }
 
-  @Test func aPeerOrALinkedClusterAtADroppedVersionIsToldToFinalize() {
+  @Test func aConflictWithVersionOneAdvisesFinalizing() {
     var previous = VersionClaim(supported: VersionRange(ClusterVersion.first...ClusterVersion.second))
     let current = VersionClaim(finalized: .second)
     let conflicts = [
