@@ -77,6 +77,8 @@ import Testing
     try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
     try expect(.forget(a), "0c", Golden.a)
     try expect(.raiseSchemaEpoch(a, to: seven), "5c", Golden.a, Golden.seven)
+    try expect(.changeFence(a, .raise(to: .all)), "6e", Golden.a, "02", "0000000000000000")
+    try expect(.changeFence(a, .lower(to: .writes, unlessRaisedSince: seven)), "6e", Golden.a, "01", Golden.seven)
     var yielding = lock
     yielding.queueing = .briefly(milliseconds: 10)
     try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "04", "0a00")
@@ -151,6 +153,7 @@ import Testing
     let taken = SnapshotResponse(snapshot: seven, response: .done, indexedRows: [KeyedRow(key: a, row: [0xAA])])
     try expect(.snapshot(taken), "59", Golden.seven, "01", Golden.a, "01aa", "07")
     try expect(.schemaEpochRaised(spanEnd: [0x6D]), "5c", "016d")
+    try expect(.fenceChanged(spanEnd: [0x6D]), "6e", "016d")
     try expect(.sequence(SequenceValues(after: nil, count: 5)), "5f", "00", "05")
     let counter = SequenceCounter(value: 7, isUsed: true)
     try expect(.sequence(SequenceValues(after: counter, count: 0)), "5f", "01", Golden.seven, "01", "00")
