@@ -64,7 +64,7 @@ struct RowReads {
     }
     return try call.transaction(.repeatableRead, at: snapshot) { transaction in
       try call.authorizeRows()
-      if !operation.scansIndex { try call.requireSQL(among: names) }
+      if !operation.scansIndex, reads.allSatisfy(isEncodedForStorage) { try call.requireSQL(among: names) }
       let queries = try reads.map(query)
       var reply =
         if case .lookups = operation { try combined(queries, of: reads) } else { try read(queries[0], after: 0) }
@@ -137,6 +137,12 @@ struct RowReads {
   }
 
   // MARK: - Parsing
+
+  /// The node knows only the layout of the storage, and gRPC may have used that of the table's description.
+  private func isEncodedForStorage(_ read: Operation) -> Bool {
+    guard case .read(let typed) = read else { return true }
+    return call.find(typed.table.name)?.typedStorage?.layoutHash == typed.table.layoutHash
+  }
 
   private func query(_ read: Operation) throws -> Query {
     func columns(_ table: RowTable, _ text: [UInt8]?) throws -> [Int] {
