@@ -67,6 +67,8 @@ final class FeedSources {
   private var sources: [String: FeedSource?] = [:]
   /// For the stored tables whose names can be reused. Never iterated.
   private var namedSources: [TableID: FeedSource?] = [:]
+  /// By `RetiredTable.lineage`. Never iterated.
+  private var retiredOIDs: [UInt64: OID] = [:]
   /// By token. Never iterated.
   private var databases: [String: Database] = [:]
   private var existing: [DatabaseDescriptor]?
@@ -113,7 +115,7 @@ final class FeedSources {
   }
 
   private func namedSource(_ stored: Table) throws -> FeedSource? {
-    try session.node.perform(.refreshDirectory)
+    if namedSources.isEmpty { try session.node.perform(.refreshDirectory) }
     let directory = session.node.engine.directory
     guard directory.clusterVersion >= .third, CatalogTable(.standard, in: directory) != nil else { return nil }
     let current = try reading(.standard) { transaction in
@@ -137,14 +139,15 @@ final class FeedSources {
 
   private func retiredSource(_ storage: String, lineage: Timestamp) throws -> FeedSource? {
     try reading(.standard) { transaction in
-      var found: OID?
-      try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
-        for row in rows where found == nil {
-          let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
-          if retired.lineage == lineage.rawValue { found = retired.table.oid }
+      if retiredOIDs[lineage.rawValue] == nil {
+        try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
+          for row in rows {
+            let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row.row)))
+            if let known = retired.lineage { retiredOIDs[known] = retired.table.oid }
+          }
         }
       }
-      return try found.flatMap { try retiredSource(storage, id: $0, transaction) }
+      return try retiredOIDs[lineage.rawValue].flatMap { try retiredSource(storage, id: $0, transaction) }
     }
   }
 
