@@ -36,6 +36,8 @@ package struct SQLTableRequest: Sendable {
   package var client: RequestID?
   /// See `Request.isDirect`. A call in a transaction is never direct.
   package var isDirect = false
+  /// Whether the node has tried the call, and a shard has refused it.
+  package var wasRefused = false
   package var timeout: Nanoseconds
   /// See `Request.responseBytesMax`.
   package var responseBytesMax = Int.max

@@ -60,7 +60,7 @@ final class ReadPath {
   /// may then have to serve it.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard !replica.apply.isInBatch else { return false }
-    if mayHaveFences(replica), replica.fenceRejection(of: request) != nil { return false }
+    if mayHaveFences(replica), replica.fenceRejection(of: request, lane.catalog) != nil { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
@@ -77,8 +77,9 @@ final class ReadPath {
     }
   }
 
+  /// Only the markers are replicated to a standby, and only they concern the descriptions in the system shard.
   @inline(__always) private func mayHaveFences(_ replica: Replica) -> Bool {
-    replica === system ? lane.catalog.hasFenceMarkers : replica.machine.hasRaisedFences
+    replica.machine.hasRaisedFences || (replica === system || lane.catalog.wasLinked) && lane.catalog.hasFenceMarkers
   }
 
   /// Counts a new request towards the shard's load, and serves it immediately if it is a read that need not wait.
@@ -175,7 +176,9 @@ final class ReadPath {
     if replica.apply.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
     if needsTimestampCheck(replica, request) { return timestamps.awaitReadTimestamp(handle) }
     if case .shard(let read) = request.operation, lane.budget.defers(read) { return waitForTurn(handle) }
-    if mayHaveFences(replica), let reply = replica.fenceRejection(of: request) { return router.finish(handle, reply) }
+    if mayHaveFences(replica), let reply = replica.fenceRejection(of: request, lane.catalog) {
+      return router.finish(handle, reply)
+    }
     var partial = router.takePartial(of: handle) ?? PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)

@@ -37,15 +37,12 @@ extension Catalog {
 
 extension Replica {
   /// Returns the reply to a read that this replica knows to be behind a fence, although the node that has received it did not.
-  @inline(never) func fenceRejection(of request: PendingRequest) -> Reply? {
+  @inline(never) func fenceRejection(of request: PendingRequest, _ system: Catalog) -> Reply? {
     let operation = request.operation
     guard !request.readsStorage else { return nil }
-    if case .describeTable = operation {
-      guard machine.catalog.fenceCovers(operation) else { return nil }
-    } else {
-      guard operation.namesTables, let table = machine.catalog.table(of: operation), machine.fence(of: table.id) == .all
-      else { return nil }
-    }
+    let table = operation.namesTables ? machine.catalog.table(of: operation) : nil
+    guard table.map({ machine.fence(of: $0.id) }) == .all || system.hasFenceMarkers && system.fenceCovers(operation)
+    else { return nil }
     return Reply(Problem(.tableNotFound, "The table's definition has changed, and nothing was read: retry."))
   }
 }

@@ -46,17 +46,23 @@ final class FenceSweeper {
   private func lower(_ storage: String) throws -> Bool {
     let markers = node.directory.fenceMarkers.markers(of: storage)
     try node.perform(.refreshDirectory)
-    var required = FenceLevel.open
-    if let stored = node.directory.table(named: storage) {
-      guard let (level, since) = try requirement(of: storage) else { return false }
-      required = level
-      guard required < .all else { return true }
-      try node.perform(.lowerFence(stored.id, to: required, unlessRaisedSince: since))
-    }
+    let stored = node.directory.table(named: storage)
+    guard let (required, since) = try stored == nil ? (.open, .zero) : requirement(of: storage) else { return false }
     let excess = markers.filter { $0.level > required }
+    guard try !isPinned(anyOf: excess) else { return false }
+    if let stored, required < .all { try node.perform(.lowerFence(stored.id, to: required, unlessRaisedSince: since)) }
     if required != .open, !excess.isEmpty { try node.markFence(required, on: storage) }
     for marker in excess { try node.perform(.dropTable(marker.name)) }
     return node.directory.fence(of: storage) <= required
+  }
+
+  /// A backup or a standby may be copying a snapshot whose descriptor still requires the markers.
+  private func isPinned(anyOf markers: [FenceMarker]) throws -> Bool {
+    guard !markers.isEmpty else { return false }
+    let retention = try node.readRetention()
+    return markers.compactMap { node.directory.table(named: $0.name) }.contains {
+      !retention.pins(including: $0.id).isEmpty
+    }
   }
 
   /// Returns the level that the descriptor requires, and a timestamp from before it was locked. Returns nil if the storage has no

@@ -21,7 +21,7 @@ final class RowCall {
   /// Set by `authorizeRows` if the privileges on whole tables do not decide the call.
   var restrictions: RowRestrictions?
   /// Whether the node has refused the call although the descriptors had allowed it.
-  var hasMetFence = false
+  private var hasMetFence = false
 
   /// Throws `not-found` if the database does not exist.
   init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
@@ -145,16 +145,26 @@ final class RowCall {
     throw NoSQLTable()
   }
 
+  /// Keeps the call from returning to the node. The fence that it has met may be one that a failed node has left.
+  func noteRefusal() {
+    hasMetFence = true
+    guard node.directory.clusterVersion >= .third else { return }
+    _ = request.operation.allSatisfyTables { name, _ in
+      if !StorageName.isStored(name), node.directory.table(named: name) != nil { node.requestLowering(ofFence: name) }
+      return true
+    }
+  }
+
   /// Also reports a fence that is higher than its table requires.
   private func mayPassToNode(_ name: String) -> Bool {
     guard let table = find(name), table.hasNamedStorage else { return false }
-    guard !table.isImplicit else { return true }
+    let marked = node.directory.fence(of: table.storage)
+    // At an old snapshot, the catalog may be older than the reason for the fence.
+    guard !table.isImplicit else { return marked != .all }
     let required = table.requiredFence(catalog.context)
-    if hasMetFence || node.directory.fence(of: table.storage) > required {
-      node.requestLowering(ofFence: table.storage)
-    }
+    if marked > required { node.requestLowering(ofFence: table.storage) }
     let readsRows = request.operation.namesTables && !request.operation.isWrite
-    return !hasMetFence && (required == .open || required == .writes && readsRows)
+    return !hasMetFence && marked != .all && (required == .open || required == .writes && readsRows)
   }
 }
 

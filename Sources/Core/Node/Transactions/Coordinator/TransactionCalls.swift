@@ -127,9 +127,9 @@ final class TransactionCalls {
       coordinator.recount(transaction)
       router.finish(handle, transaction.end.map { self.reply(to: .execute(operation, lock: lock), after: $0) } ?? reply)
     }
-    func runInSQL() {
+    func runInSQL(wasRefused: Bool = false) {
       let joined = SQLTableRequest.Transaction(id: transaction.id, isolation: transaction.isolation, lock: lock)
-      sqlTables.run(operation, of: handle, request, in: joined) { [self] reply in
+      sqlTables.run(operation, of: handle, request, in: joined, wasRefused: wasRefused) { [self] reply in
         // A session that has trapped may have written a row without its index entries.
         if let problem = reply.problem, problem.code == .internalError {
           coordinator.abort(transaction, because: problem)
@@ -144,7 +144,8 @@ final class TransactionCalls {
     transaction.obeysFences = scope != .storage && lane.catalog.clusterVersion >= .third
     rows.run(call) { [self] reply in
       transaction.obeysFences = false
-      scope == nil && transaction.end == nil && sqlTables.mayConcernSQL(reply) ? runInSQL() : finish(reply)
+      scope == nil && transaction.end == nil && sqlTables.mayConcernSQL(reply)
+        ? runInSQL(wasRefused: true) : finish(reply)
     }
   }
 
