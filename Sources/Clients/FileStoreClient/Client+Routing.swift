@@ -1,5 +1,4 @@
 import FSPrimitives
-import FoundationEssentials
 
 // Chooses the node for each attempt, and updates the routes from its outcome. Shard map fetches and probes run in the
 // background, so no request waits for them.
@@ -50,11 +49,7 @@ extension Client {
 
   private func fetchMap(of table: String, _ now: Instant) {
     fetch("/v1/shards?table=" + table.percentEncoded) { [unowned self] body in
-      let decoder = JSONDecoder()
-      decoder.keyDecodingStrategy = .convertFromSnakeCase
-      guard let map = try? decoder.decode(Routes.Map.self, from: Data(body)), map.shards.first?.startKey == nil else {
-        return
-      }
+      guard let map = try? Routes.Map.decode(body) else { return }
       routes.take(map, of: table, requestedAt: now)
       guard routes.needsDescription(of: table) else { return }
       fetch("/v1/tables/" + table.percentEncoded) { [unowned self] in routes.take(description: $0, of: table) }

@@ -1,22 +1,44 @@
+import FSEncoding
 import FSSchema
 
 /// The division of a table's keys among its shards. Shards are identified by their position in key order.
 package struct KeyRanges: Sendable {
   /// The encoded start key of each shard except the first, in ascending order.
   package var cuts: [[UInt8]] = []
+  /// A split table needs the first for the typed format, and the second for the key-value format.
   private var table: Table?
+  private var encoding: KeyEncoding?
 
   package init() {}
 
-  package var needsDescription: Bool { !cuts.isEmpty && table == nil }
+  package var needsDescription: Bool { !cuts.isEmpty && table == nil && encoding == nil }
+
+  mutating func take(_ map: Routes.Map) {
+    cuts = map.shards.dropFirst().map { Array($0.start) }
+    encoding = map.shards.first?.keyEncoding.map(KeyEncoding.init)
+  }
 
   /// Parses the response to `GET /v1/tables/{table}`. If it cannot be parsed, no key can be mapped to a shard.
-  package mutating func describe(_ json: [UInt8]) { table = (try? TableDescription.parse(json)).map { Table($0) } }
+  package mutating func describe(_ json: [UInt8]) {
+    table = json.withUnsafeBytes { bytes in
+      let members = JSONPart(bytes)
+      guard members["storage"]?.string != "sql", var description = try? TableDescription.parse(response: json) else {
+        return nil
+      }
+      description.isHashed = members["partition"]?.string == "hash"
+      return Table(description)
+    }
+  }
 
   /// Returns the position of the shard that holds a path key, or nil if it cannot be determined. With one shard, the
   /// key is not evaluated.
   package func position(of pathKey: @autoclosure () -> [UInt8]?) -> Int? {
     if cuts.isEmpty { return 0 }
+    if let encoding {
+      guard let key = pathKey().flatMap(encoding.encode) else { return nil }
+      let first = position(ofEncoded: key.bytes)
+      return key.isWhole || first == cuts.count || !cuts[first].starts(with: key.bytes) ? first : nil
+    }
     guard let table, let path = pathKey() else { return nil }
     var key: [UInt8] = []
     do { try path.withUnsafeBytes { try table.appendKey(path: $0, to: &key) } } catch { return nil }

@@ -29,13 +29,19 @@ struct Routes {
       var start = Data()
       var end = Data()
       var leader: String?
-      /// Only a table of SQL has it. Any node serves such a table, so its map is not used.
-      var startKey: String?
+      /// Only the first shard of a split table in the key-value format has it.
+      var keyEncoding: [String]?
       var leaderLane: UInt16?
     }
     struct Node: Decodable { var id, address: String }
     var shards: [Shard]
     var nodes: [Node]
+
+    static func decode(_ json: [UInt8]) throws -> Map {
+      let decoder = JSONDecoder()
+      decoder.keyDecodingStrategy = .convertFromSnakeCase
+      return try decoder.decode(Map.self, from: Data(json))
+    }
   }
 
   private struct Shard {
@@ -48,7 +54,7 @@ struct Routes {
   }
 
   private struct Route {
-    /// The id of the first shard. A different id means that the table was detached, or recreated under the same name.
+    /// The id of the first shard. A different id means that the table was detached, rewritten, or recreated under the same name.
     var id: UInt64?
     var ranges = KeyRanges()
     var shards = [Shard()]
@@ -188,7 +194,7 @@ struct Routes {
       return Shard(start: entry.start, end: entry.end, leader: leader, lane: entry.leaderLane.map { LaneID($0) })
     }
     if route.id != first.id { (route.id, route.ranges) = (first.id, KeyRanges()) }
-    route.ranges.cuts = map.shards.dropFirst().map { Array($0.start) }
+    route.ranges.take(map)
     tables[Name(table)] = route
   }
 

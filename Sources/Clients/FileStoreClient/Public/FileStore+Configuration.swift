@@ -19,6 +19,10 @@ extension FileStore {
     /// Path of the PEM file with the CA of the nodes; needed for `https`.
     public var authority: String?
     public var identity: ClientIdentity
+    /// The database and the schema in which the names of tables are resolved. The defaults are `filestore` and `public`. SQL
+    /// statements use the database too, but their own search path.
+    public var database: String?
+    public var schema: String?
     /// The cluster that is linked to this one. If it is set, reads and writes go to whichever of the two is the primary,
     /// and are retried through a switchover or a promotion. Change feeds stay with `endpoints`.
     public var otherDatacenter: Datacenter?
@@ -90,6 +94,8 @@ extension FileStore {
     var clientConfiguration: ClientConfiguration {
       var made = ClientConfiguration(endpoints: endpoints, authority: authority, identity: identity)
       made.connectMilliseconds = connectTimeout.clampedMilliseconds
+      if let database { made.headers.append(Header("fs-database", database.percentEncoded)) }
+      if let schema { made.headers.append(Header("fs-schema", schema.percentEncoded)) }
       // Match the node's stream limit, because a call that is still queued in the client is known not to have executed.
       made.streamsMax = 128
       return made

@@ -57,7 +57,9 @@ extension FileStore {
       var database: String?
     }
     let body = try RowCoding.encode(
-      Body(statement: statement, parameters: parameters.map(AnyValue.init), database: database), isSQL: true)
+      Body(
+        statement: statement, parameters: parameters.map(AnyValue.init), database: database ?? configuration.database),
+      isSQL: true)
     return try SQLResult(json: await send("sql", ClientRequest(.post, "/v1/sql", body: body)).body)
   }
 }

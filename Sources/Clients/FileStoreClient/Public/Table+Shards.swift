@@ -46,9 +46,8 @@ extension FileStore.Table {
     let map = try await store.send(
       "shards", ClientRequest(.get, "/v1/shards?table=" + name.percentEncoded), timeout: timeout)
     var ranges = KeyRanges()
-    ranges.cuts = try JSONDecoder().decode(Routes.Map.self, from: Data(map.body)).shards.dropFirst().map {
-      Array($0.start)
-    }
+    ranges.take(try Routes.Map.decode(map.body))
+    guard ranges.needsDescription else { return ranges }
     ranges.describe(
       try await store.send("table", ClientRequest(.get, "/v1/tables/" + name.percentEncoded), timeout: timeout).body)
     return ranges

@@ -29,6 +29,21 @@ package struct StoredRelation {
 
   private var hasBuckets: Bool { index == nil && table.isHashed }
 
+  /// Names the leading parts of a key-value key, as far as a client can compute them (Docs/API/Client.md).
+  package var keyEncoding: [String] {
+    var parts = hasBuckets ? ["hash"] : []
+    for column in keyColumns.prefix(while: { !$0.isDescending }) {
+      switch table.column(column.id).type {
+      case .int2, .int4, .int8: parts.append(ColumnType.int64.name)
+      case .text, .varchar: parts.append(ColumnType.text.name)
+      case .bytea: parts.append(ColumnType.bytes.name)
+      case .uuid: parts.append(ColumnType.uuid.name)
+      default: return parts
+      }
+    }
+    return parts
+  }
+
   /// Formats the column `key` of a stored row, or its start.
   func text(ofKey key: [UInt8]) -> String {
     if index == nil, TableLayout.isChunk(key: key) { return "(large values)" }

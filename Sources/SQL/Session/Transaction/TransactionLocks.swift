@@ -27,7 +27,7 @@ package final class TransactionLocks {
   @inline(__always) func lock(
     _ table: TableDescriptor, _ mode: LockMode, at location: CatalogLocation, as catalog: StoredCatalog
   ) throws {
-    if location.directory.hasDetachedTables || table.hasNamedStorage, !catalogRows.isUsed,
+    if location.directory.hasDetachedTables || table.hasNamedStorage || table.isHashed, !catalogRows.isUsed,
       let id = location.directory.detachedTable(named: table.storage)
     {
       try descriptors.lock(table.oid, mode, bySchemaKeyOf: id, in: location.table, as: catalog, storage)

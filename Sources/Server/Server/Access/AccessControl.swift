@@ -161,8 +161,7 @@ package final class AccessControl {
     switch rule {
     case .login, .identity, .tables: return nil
     case .roles(let roles): return require(roles)
-    case .shards(let table):
-      return table.map { principal.hasAnyPrivilege(onTypedStorage: $0) } == true ? nil : require([.monitor, .backup])
+    case .shards(let table): return table == nil ? require(AccessRule.shardObservers) : nil
     case .subscription(let name, let roles):
       let owner = node.catalog.subscription(named: name)?.owner ?? principal.name
       return require(Name(owner) == Name(principal.name) ? [.changes] + roles : roles)

@@ -15,7 +15,7 @@ enum AccessRule: Equatable {
   case tables
   /// Membership in any of these roles.
   case roles([PredefinedRole])
-  /// Membership in pg_monitor or fs_backup, or any privilege on this table of the row API.
+  /// Membership in one of `shardObservers`, unless a table is named. `NameService` then checks the privileges on it.
   case shards(of: String?)
   /// Being the owner of this subscription with fs_changes, or membership in any of these roles.
   case subscription(String, or: [PredefinedRole])
@@ -24,6 +24,8 @@ enum AccessRule: Equatable {
   static let monitoring = roles([.monitor])
   static let administration = roles([.administration])
   static let backup = roles([.backup])
+  /// The roles that see the shards of all tables.
+  static let shardObservers: [PredefinedRole] = [.monitor, .backup]
   /// The roles that see the subscriptions of all users, as they do in the table `fs_subscriptions`.
   static let subscriptionObservers: [PredefinedRole] = [.monitor, .backup]
 }
@@ -73,8 +75,7 @@ extension Operation {
     case .transaction(let call):
       if call.action == .list { return .monitoring }
       return call.statement == nil ? .login : scope == .storage ? .superuser : .tables
-    // In another schema, the name is not that of a table of the row API.
-    case .listShards(let table): return .shards(of: scope == nil ? table : nil)
+    case .listShards(let table): return .shards(of: table)
     case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
     case .listJobs, .link(.status), .upgrade(.status): return .monitoring
     case .diagnostics(let request): return request.kind == .metrics ? .monitoring : .superuser

@@ -193,6 +193,17 @@ final class RequestAuthorizer {
     return seesAll ? .listSubscriptions(name: nil) : .feed(.listSubscriptions(owner: caller.user))
   }
 
+  /// Returns the user of a request for a table's shards, unless the policy alone allows it. `isNamedStorage` says whether the
+  /// name certainly is that of the table's storage, which then has the access list.
+  func uncheckedViewer(of table: String, isNamedStorage: Bool, _ view: RequestView, _ connection: Connection) -> String?
+  {
+    let caller = identities.caller(view, connection)
+    guard !caller.isAdministrator else { return nil }
+    let principal = access.lease.principal(caller.user)
+    if AccessRule.shardObservers.contains(where: principal.has) { return nil }
+    return isNamedStorage && principal.hasAnyPrivilege(onTypedStorage: table) ? nil : caller.user
+  }
+
   /// Returns why a stream that has begun must end: its credentials or its role are no longer valid, or it has lost a role
   /// that `rule` requires. The result is `awaitsPolicy` if that is not known yet.
   func revocation(of rule: AccessRule, _ view: RequestView, _ connection: Connection) -> Problem? {

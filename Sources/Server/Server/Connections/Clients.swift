@@ -79,7 +79,7 @@ package final class Clients {
 
     let names = NameService(
       node: parts.node, clock: clock, translator: parts.sql.names, lanes: lanes, connections: connections,
-      submitter: submitter)
+      authorizer: authorizer, submitter: submitter)
     let scans = ScanHandler(
       clock: clock, limits: limits, connections: connections, scheduler: scheduler, tracing: parts.tracing,
       access: access, identities: identities, authorizer: authorizer, replies: replies, submitter: submitter)

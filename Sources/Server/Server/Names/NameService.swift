@@ -20,17 +20,19 @@ final class NameService {
   private let translator: any NameTranslator
   private let lanes: Lanes
   private let connections: ConnectionTable
+  private let authorizer: RequestAuthorizer
   private let submitter: RequestSubmitter
 
   init(
     node: Node, clock: TurnClock, translator: any NameTranslator, lanes: Lanes, connections: ConnectionTable,
-    submitter: RequestSubmitter
+    authorizer: RequestAuthorizer, submitter: RequestSubmitter
   ) {
     self.node = node
     self.clock = clock
     self.translator = translator
     self.lanes = lanes
     self.connections = connections
+    self.authorizer = authorizer
     self.submitter = submitter
   }
 
@@ -61,13 +63,13 @@ final class NameService {
     _ operation: Operation, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) {
-    guard let argument = argument(of: operation, in: view.scope) else {
+    guard let argument = argument(of: operation, view, connection) else {
       return submitter.submit(operation, head, view.startedAt, handle, connection, session)
     }
     let request = PendingRequest(handle, of: connection, at: view.startedAt)
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
     let deadline = clock.now + timeout
-    let hasStarted = translator.resolve(argument, timeout: timeout) { [unowned self] reply in
+    resolve(argument, timeout: timeout) { [unowned self] reply in
       guard reply.problem == nil else { return lanes.respond(reply, to: request) }
       guard !connection.isEnding, let view = session.request(handle) else { return }
       Array(String(max(1, (deadline - clock.now).wholeMilliseconds)).utf8).withBytes { timeLeft in
@@ -78,17 +80,34 @@ final class NameService {
       if view.hasResponse { connection.calls[handle.rawValue] = nil }
       connections.markDirty(connection)
     }
-    if !hasStarted { lanes.respond(Reply(.overloaded("too many names of tables are being resolved")), to: request) }
   }
 
-  /// Returns nil if the node understands the operation as it is.
-  private func argument(of operation: Operation, in scope: TableScope?) -> TableArgument? {
+  /// Calls `done` once, now or in a later turn, with a problem or with the text for the node as the body.
+  func resolve(_ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Reply) -> Void) {
+    guard !translator.resolve(argument, timeout: timeout, then: done) else { return }
+    done(Reply(.overloaded("too many names of tables are being resolved")))
+  }
+
+  /// Whether a name means the stored table of that name. Behind a fence against all calls, its table may have been renamed.
+  private func isNamedStorage(_ name: String, in scope: TableScope?) -> Bool {
+    node.table(named: name) != nil
+      && (scope == .storage || scope == nil && node.catalog.fenceMarkers.level(of: name) != .all)
+  }
+
+  /// Returns nil if the node understands the operation as it is, and no privilege remains to be checked.
+  func argument(of operation: Operation, _ view: RequestView, _ connection: Connection) -> TableArgument? {
+    let scope = view.scope
+    if case .listShards(let name?) = operation,
+      let user = authorizer.uncheckedViewer(
+        of: name, isNamedStorage: scope == nil && isNamedStorage(name, in: nil), view, connection)
+    {
+      return .restrictedTable(name, scope, user: user)
+    }
     guard node.table(named: StorageName.catalog) != nil else { return nil }
-    let sqlScope = scope == .storage ? nil : scope
     switch operation {
     case .listShards(let name?), .job(.detach(_, let name)):
-      return StorageName.isStored(name) || sqlScope == nil && node.table(named: name) != nil
-        ? nil : .table(name, sqlScope)
+      return StorageName.isStored(name) || isNamedStorage(name, in: scope)
+        ? nil : .table(name, scope == .storage ? nil : scope)
     case .job(.split(let shard, let key)) where scope != .storage:
       return node.catalog.table(of: shard).map { StorageName.isStored($0.name) } == false ? nil : .key(key, shard)
     default: return nil

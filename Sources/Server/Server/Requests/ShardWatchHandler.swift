@@ -21,6 +21,8 @@ private final class ShardWatch {
   var isFull = false
   /// Whether the list may have stored names that the client has not asked for.
   var showsUsersNames = false
+  /// Set while the node alone cannot serve the watch of one table.
+  var resolved: WatchedTable?
 
   init(_ connection: Connection, _ handle: StreamHandle, table: String?, timeout: Nanoseconds) {
     self.connection = connection
@@ -34,6 +36,7 @@ private final class ShardWatch {
 ///
 /// Each line is the complete shard list as this node knows it, so nothing is queued for a slow client: it gets the latest list once it
 /// has read the previous one. No other node is involved, so a watch continues while the catalog has no leader.
+/// `WatchedTable` describes the exception.
 final class ShardWatchHandler {
   private let node: Node
   private let clock: TurnClock
@@ -79,11 +82,29 @@ final class ShardWatchHandler {
     of table: String?, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) {
+    let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
+    guard let view = session.request(handle),
+      let argument = names.argument(of: .listShards(table: table), view, connection),
+      case .restrictedTable = argument
+    else { return begin(of: table, timeout: timeout, handle, connection, session) }
+    names.resolve(argument, timeout: timeout) { [unowned self] reply in
+      guard !connection.isEnding, session.request(handle) != nil else { return }
+      if let problem = reply.problem {
+        replies.respond(problem, to: handle, session)
+      } else {
+        begin(of: table, timeout: timeout, handle, connection, session)
+      }
+      connections.markDirty(connection)
+    }
+  }
+
+  private func begin(
+    of table: String?, timeout: Nanoseconds, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+  ) {
     if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
     guard watches.count < limits.watchesMax else {
       return replies.respond(.overloaded("too many watches are open"), to: handle, session)
     }
-    let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
     replies.count(status: 200)
     replies.http.beginLines(handle, snapshot: nil, of: session)
     let watch = ShardWatch(connection, handle, table: table, timeout: timeout)
@@ -113,8 +134,10 @@ final class ShardWatchHandler {
     else {
       return false
     }
-    let isDue = watch.generation != node.routesGeneration || now - watch.wroteAt >= watch.silenceMax
-    if let problem = availability.endOfService
+    let isDue =
+      watch.generation != node.routesGeneration || now - watch.wroteAt >= watch.silenceMax
+      || watch.resolved != nil
+    if let problem = availability.endOfService ?? watch.resolved?.denial
       ?? (isDue ? authorizer.revocation(of: .shards(of: watch.table), view, connection) : nil)
     {
       guard problem != .awaitsPolicy else { return true }
@@ -122,6 +145,7 @@ final class ShardWatchHandler {
       connections.markDirty(connection)
       return false
     }
+    if isDue { updateTable(of: watch, view) }
     guard isDue, !watch.isFull, submitter.overload(.scan, connection) == nil, let line = nextLine(of: watch, &lines)
     else {
       return true
@@ -132,6 +156,15 @@ final class ShardWatchHandler {
     connections.countWaiting(connection)
     connections.markDirty(connection)
     return true
+  }
+
+  private func updateTable(of watch: ShardWatch, _ view: RequestView) {
+    guard let argument = names.argument(of: .listShards(table: watch.table), view, watch.connection) else {
+      if watch.resolved.take() != nil { watch.generation = 0 }
+      return
+    }
+    if watch.resolved == nil { watch.resolved = WatchedTable(node: node, names: names) }
+    watch.resolved?.update(argument, at: now)
   }
 
   private var hasStoredTables: Bool {
@@ -151,7 +184,15 @@ final class ShardWatchHandler {
   /// Returns the next line, or nil if no change affects this watch and no keepalive is due.
   private func nextLine(of watch: ShardWatch, _ lines: inout Lines) -> [UInt8]? {
     let newline = [UInt8(ascii: "\n")]
-    if watch.showsUsersNames, hasStoredTables {
+    if let resolved = watch.resolved {
+      watch.generation = node.routesGeneration
+      if let line = resolved.takeList().map({ $0 + newline }), case let hash = line.withUnsafeBytes({ stableHash($0) }),
+        exchange(&watch.lineHash, with: hash) != hash
+      {
+        return line
+      }
+      if watch.wroteAt == .zero { return nil }
+    } else if watch.showsUsersNames, hasStoredTables {
       updateTranslation()
       if let (generation, line) = translated {
         watch.generation = generation

@@ -21,6 +21,8 @@ package protocol AccessTasks: AnyObject {
 /// The part of an administrative request that may concern a table of SQL.
 package enum TableArgument: Sendable {
   case table(String, TableScope?)
+  /// A table whose shards this user sees only with a privilege on it.
+  case restrictedTable(String, TableScope?, user: String)
   case key(String, ShardID)
 }
 

@@ -37,7 +37,9 @@ final class CatalogNameTranslator: NameTranslator {
   }
 
   func resolve(_ argument: TableArgument, timeout: Nanoseconds, then done: @escaping (Reply) -> Void) -> Bool {
-    run { session in
+    // Any role can make such a request, and must leave fibers for the operators.
+    if case .restrictedTable = argument, fiberCount >= Self.fibersMax * 3 / 4 { return false }
+    return run { session in
       do throws(Problem) {
         return Reply(outcome: .result, body: Array(try argument.resolve(session, timeout: timeout).utf8))
       } catch { return Reply(error) }
@@ -77,16 +79,42 @@ extension TableArgument {
   private static let unavailable = Problem(
     .notReady, "The catalog of SQL could not be read. Retry, and see `fscluster status`.")
 
+  private static func storage(named name: String, in scope: TableScope?, _ names: StorageNames) throws(Problem)
+    -> String?
+  {
+    let storage = names.storage(named: name, in: scope ?? TableScope())
+    guard names.isCurrent else { throw unavailable }
+    // An implicit table has no descriptor.
+    return storage ?? (scope == nil && names.relation(storedIn: name) == nil ? name : nil)
+  }
+
   /// Returns the text to pass to the node.
   fileprivate func resolve(_ session: SessionState, timeout: Nanoseconds) throws(Problem) -> String {
     let names = StorageNames(refreshingIn: session, timeout: timeout)
     switch self {
     case .table(let name, let scope):
-      let storage = names.storage(named: name, in: scope ?? TableScope())
-      guard names.isCurrent else { throw Self.unavailable }
-      // In the default scope, it may be a table of the row API that this node does not know yet.
-      guard storage == nil, scope != nil else { return storage ?? name }
+      if let storage = try Self.storage(named: name, in: scope, names) { return storage }
       throw Problem(.tableNotFound, "There is no table \(name) in this schema. GET /v1/tables lists the tables.")
+    case .restrictedTable(let name, let scope, let user):
+      let storage = try Self.storage(named: name, in: scope, names)
+      let relation = storage.flatMap(names.relation(storedIn:))
+      session.node.startStatementTimer(timeout: timeout)
+      session.identity.loginUser = user
+      guard (try? session.node.perform(.refreshDirectory)) != nil, let policy = try? session.access.currentPolicy()
+      else {
+        throw Self.unavailable
+      }
+      let principal = Principal(user, in: policy)
+      let isShown = relation.map {
+        $0.table.storage == storage
+          && ShardLocator(session.node).showsShards(of: $0.table, in: $0.database, to: principal)
+      }
+      if let storage, isShown ?? principal.hasAnyPrivilege(onTypedStorage: storage) { return storage }
+      session.access.audit(SQLError(.insufficientPrivilege, "permission denied for the shards of table \(name)"))
+      throw Problem(
+        .forbidden,
+        "This request requires the role pg_monitor or fs_backup, or a privilege on table \(name). If the table is split "
+          + "by key, the privilege must cover all its rows and columns.")
     case .key(let path, let shard):
       session.node.startStatementTimer(timeout: timeout)
       guard let catalog = try? session.node.readRetention() else { throw Self.unavailable }
@@ -96,6 +124,7 @@ extension TableArgument {
       guard let relation else {
         throw Problem(.invalidArgument, "The shards of \(names.name(of: storage)) are only split automatically.")
       }
+      guard relation.table.typedStorage == nil || relation.table.storage != storage else { return path }
       return String(utf8: Base64.url.encode(try relation.key(path: path, session)))
     }
   }

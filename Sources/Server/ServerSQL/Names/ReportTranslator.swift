@@ -46,7 +46,11 @@ struct ReportTranslator {
         return [member]
       }
       let key = bound.isEmpty ? "" : names.text(ofKey: KeyValueTable.key(inEncoded: bound), in: object.table)
-      return [member, text(key, as: member.name + "_key")]
+      let shown = [member, text(key, as: member.name + "_key")]
+      guard !bound.isEmpty, object.member("start") == .string("") else { return shown }
+      // The first shard of a split table tells clients how to compare keys with the bounds.
+      let encoding = names.relation(storedIn: object.table)?.keyEncoding ?? []
+      return shown + [JSONValue.Member(name: "key_encoding", value: .array(encoding.map(JSONValue.string)))]
     // It only joins the reports of different nodes.
     case "object": return [text(StorageName.isStored(value) ? String(withText(value) { stableHash($0) }) : value)]
     case "reason", "waits_for", "note", "problem", "failure": return [text(names.translate(sentence: value))]
