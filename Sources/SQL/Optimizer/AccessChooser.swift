@@ -184,11 +184,12 @@ struct AccessChooser {
 
   /// Whether comparing keys gives exactly the result of a condition, so that the rows need no check.
   ///
-  /// A hash index has collisions, and the row API's formats convert values. A stable value could be another one when the filter
+  /// A hash index has collisions, and the typed format converts values. A stable value could be another one when the filter
   /// runs. The bounds of LIKE cover only the start of its pattern.
   private func isExact(_ restriction: Restriction, in rule: IndexRule) -> Bool {
     let type = restriction.target.type
-    return scan.table.typedStorage == nil && rule.index.method == .btree && restriction.target.column != nil
+    let hasTypedKeys = scan.table.typedStorage != nil && rule.index.storage == nil
+    return !hasTypedKeys && rule.index.method == .btree && restriction.target.column != nil
       && (type.hasShortKeys || [.text, .varchar, .bpchar, .bytea, .numeric].contains(type))
       && restriction.value.isImmutable && (restriction.isList || restriction.source.function?.comparison != nil)
   }

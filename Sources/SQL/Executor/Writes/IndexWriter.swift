@@ -29,6 +29,8 @@ package final class IndexWriter {
   private let terms: [InvertedTerms]?
   /// Nil if the keys are columns and every row has an entry.
   private let expressions: Expressions?
+  /// Nil unless the index has a column whose values the typed format changes.
+  private let normalizer: TypedNormalizer?
   private var resolved: ResolvedLayout
   private let context: ExecutionContext
   private var values: [Datum] = []
@@ -48,6 +50,7 @@ package final class IndexWriter {
       try rule.index.method.isInverted
       ? rule.keys.enumerated().map { try InvertedTerms(rule.index, column: $0, type: $1.type) } : nil
     resolved = ResolvedLayout(rules.table, index: rule.index)
+    normalizer = TypedNormalizer(for: rule.index, of: rules.table)
     self.context = context
     guard rule.isComputed else {
       expressions = nil
@@ -67,7 +70,7 @@ package final class IndexWriter {
   /// Returns the values of the key columns, or nil if the index is partial and does not have the row.
   func keyValues(of row: [Datum]) throws -> [Datum]? {
     defer { values.recycle() }
-    return try computeValues(of: row) ? values : nil
+    return try computeValues(of: normalizer?.apply(to: row) ?? row) ? values : nil
   }
 
   /// Fills `values`. Returns false if the row has no entry.
@@ -106,6 +109,11 @@ package final class IndexWriter {
   }
 
   func appendEntries(of row: [Datum], rowKey: [UInt8], to entries: inout [Entry]) throws {
+    guard let normalizer else { return try appendEntries(ofStored: row, rowKey: rowKey, to: &entries) }
+    try appendEntries(ofStored: normalizer.apply(to: row), rowKey: rowKey, to: &entries)
+  }
+
+  private func appendEntries(ofStored row: [Datum], rowKey: [UInt8], to entries: inout [Entry]) throws {
     defer { values.recycle() }
     guard try computeValues(of: row) else { return }
     let layout = layout

@@ -49,7 +49,7 @@ struct ProgramCompiler {
       ScanProgram.Column(id: $0.id, missing: ScanProgram.Value($0.type.scanEncoding, cell: $0.missingValue))
     }
     let source: ScanProgram.Source =
-      scan.table.typedStorage != nil ? .typedRows : scan.access.index?.storage != nil ? .indexEntries : .rows
+      scan.access.index?.storage != nil ? .indexEntries : scan.table.typedStorage != nil ? .typedRows : .rows
     var program = ScanProgram(source, columns: stored)
     program.constants = constants.map { ScanProgram.Value($0.type.scanEncoding, cell: nil) }
     program.instructions = instructions.map {

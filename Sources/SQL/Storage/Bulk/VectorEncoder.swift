@@ -33,6 +33,7 @@ package struct VectorEncoder {
   private var copies: [ColumnVector] = []
   /// The keys of the rows, if this encodes the entries of a secondary index.
   private let rowKeys: ColumnView?
+  private let escapesRowKeys: Bool
   private let keyPrefix: [UInt8]
   private let isUnique: Bool
   private let nullsAreDistinct: Bool
@@ -61,6 +62,7 @@ package struct VectorEncoder {
     let index = layout.index
     guard layout.hasPlainKeys, index?.method ?? .btree == .btree, index?.expressions.isEmpty ?? true else { return nil }
     self.rowKeys = rowKeys
+    escapesRowKeys = layout.indexesTypedRows
     self.rowBytesMax = min(rowBytesMax, Int(UInt16.max))
     keyPrefix = StateKey.rowPrefix(layout.stored.id)
     isUnique = index?.isUnique ?? true
@@ -72,6 +74,8 @@ package struct VectorEncoder {
       guard let form = Self.form(of: column.type), let values = values(of: columns[position], as: column.type) else {
         return nil
       }
+      // The typed format drops trailing zeros, which an entry must then lack too.
+      if escapesRowKeys, form == .decimal { return nil }
       cells.append(Cell(id: UInt64(column.id), form: form, values: values))
     }
     for column in index?.columns ?? [] {
@@ -137,7 +141,7 @@ package struct VectorEncoder {
 
   /// Escaping at most doubles a string.
   private func keyBytesMax(at row: Int, _ rowKey: UnsafeRawBufferPointer?) -> Int {
-    var bytes = Self.framingBytesMax + (rowKey?.count ?? 0) + keys.count * Self.componentBytesMax
+    var bytes = Self.framingBytesMax + 2 * (rowKey?.count ?? 0) + keys.count * Self.componentBytesMax
     for index in keys.indices where keys[index].values.type.hasBytes {
       bytes += 2 * ByteSpan.length(keys[index].values.word(at: row))
     }
@@ -157,12 +161,12 @@ package struct VectorEncoder {
         fields.writeKeyComponent(column.values, at: row, mask: column.mask)
       }
     }
-    if isUnique {
-      fields.write(UInt8(0))
-      fields.write(UInt8(1))
-    } else if let rowKey {
-      fields.writeBytes(rowKey)
+    if !isUnique, let rowKey {
+      guard escapesRowKeys else { return fields.writeBytes(rowKey) }
+      for byte in rowKey { fields.writeKeyByte(byte) }
     }
+    fields.write(UInt8(0))
+    fields.write(UInt8(1))
   }
 
   // MARK: - Rows
@@ -233,7 +237,7 @@ extension FieldWriter {
     }
   }
 
-  @inline(__always) private mutating func writeKeyByte(_ byte: UInt8) {
+  @inline(__always) fileprivate mutating func writeKeyByte(_ byte: UInt8) {
     write(byte)
     if byte == 0 { write(UInt8(0xFF)) }
   }

@@ -53,7 +53,7 @@ package final class BlockDecoder {
   private let cells: CellLocator
   private let types: [SQLType]
   /// The row API has validated the rows of its tables, and allows more in a text than SQL does.
-  private let isNative: Bool
+  private let isTyped: Bool
   private let hasOnlyTypedColumns: Bool
 
   private var usesKernels = true
@@ -75,7 +75,7 @@ package final class BlockDecoder {
     self.cells = cells
     block = RowBlock(keepsKeys: columns.returnsKey || cells.needsKeys)
     types = columns.positions.map { all[$0].type }
-    isNative = layout.source == .typedRows
+    isTyped = layout.source == .typedRows
     hasOnlyTypedColumns = types.allSatisfy { $0 != .json && VectorType($0) != nil }
   }
 
@@ -189,10 +189,10 @@ package final class BlockDecoder {
     case .decimal: return source.appendDecimals(rows, to: result)
     case .float: return source.appendFloats(rows, lengths: type == .float4 ? 4...4 : 8...8, to: result)
     case .bytes, .padded:
-      guard isNative || type != .json && type != .name,
+      guard isTyped || type != .json && type != .name,
         let copied = source.appendStrings(rows, lengths: type == .uuid ? 16...16 : Self.typedLengths, to: result)
       else { return false }
-      return copied.isPlainText || isNative || type == .bytea || type == .uuid || Self.isText(result.view)
+      return copied.isPlainText || isTyped || type == .bytea || type == .uuid || Self.isText(result.view)
     }
   }
 
@@ -242,7 +242,7 @@ package final class BlockDecoder {
   /// Throws if the cell is invalid.
   package func value(_ cell: UnsafeRawBufferPointer, ofColumn column: Int) throws -> Datum {
     let type = types[column]
-    guard isNative else { return try RowCodec.value(cell, type) }
+    guard isTyped else { return try RowCodec.value(cell, type) }
     switch type {
     case .text, .json: return .bytes([UInt8](copying: cell))
     case .numeric where cell.count == 18 && cell[0] == StoredCell.wideDecimalTag:

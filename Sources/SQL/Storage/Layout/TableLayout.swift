@@ -28,8 +28,10 @@ package final class TableLayout: Sendable {
   private let collators: [Collator?]?
   /// Whether `KeyCodec` encodes the values as they are.
   let hasPlainKeys: Bool
-  /// Whether the table was created through the row API, and so has that API's formats.
-  private let isNative: Bool
+  /// Whether the keys and the rows have the typed format. Those of a secondary index never have.
+  private let isTyped: Bool
+  /// Whether this is a secondary index of a table in the typed format.
+  let indexesTypedRows: Bool
   private let isSecondary: Bool
   /// Whether this is a hash index.
   private let isHashed: Bool
@@ -49,10 +51,11 @@ package final class TableLayout: Sendable {
     let columns = index?.columns ?? []
     keyPositions = columns.compactMap { $0.id == 0 ? nil : table.position(ofColumn: $0.id) }
     keyColumns = columns.map { KeyColumn(isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
-    isNative = table.typedStorage != nil
+    isTyped = table.typedStorage != nil && index?.storage == nil
+    indexesTypedRows = table.typedStorage != nil && !isTyped
     collators = index?.hasCollators == true ? columns.map { try? $0.collator?.open() } : nil
     hasBuckets = table.isHashed && table.typedStorage == nil && index?.storage == nil
-    hasPlainKeys = !hasBuckets && !isNative && collators == nil
+    hasPlainKeys = !hasBuckets && !isTyped && collators == nil
     isSecondary = index?.storage != nil
     isHashed = index?.method == .hash
     hasUniqueKeys = index?.isUnique ?? false
@@ -68,7 +71,7 @@ package final class TableLayout: Sendable {
   }
 
   /// The format of the rows.
-  package var source: ScanProgram.Source { isNative ? .typedRows : isSecondary ? .indexEntries : .rows }
+  package var source: ScanProgram.Source { isTyped ? .typedRows : isSecondary ? .indexEntries : .rows }
 
   package var corruption: SQLError {
     SQLError(
@@ -117,7 +120,7 @@ package final class TableLayout: Sendable {
   package func encodeKeyPrefix(_ values: [Datum], in key: inout [UInt8]) -> Bool {
     startKey(in: &key)
     guard !values.isEmpty else { return true }
-    guard hasPlainKeys else { return isNative ? appendNativeKey(values, to: &key) : appendConverted(values, to: &key) }
+    guard hasPlainKeys else { return isTyped ? appendTypedKey(values, to: &key) : appendConverted(values, to: &key) }
     return appendComponents(values, to: &key)
   }
 
@@ -152,7 +155,7 @@ package final class TableLayout: Sendable {
   /// Like `uniqueKey`. Returns false if there cannot be such a key.
   package func encodeUniqueKey(_ values: [Datum], in key: inout [UInt8]) -> Bool {
     guard encodeKeyPrefix(values, in: &key) else { return false }
-    if !isNative { KeyValueTable.keyTerminator.withUnsafeBytes { key.appendBytes($0) } }
+    if !isTyped { KeyValueTable.keyTerminator.withUnsafeBytes { key.appendBytes($0) } }
     return true
   }
 
@@ -186,14 +189,14 @@ package final class TableLayout: Sendable {
     KeyValueTable.appendKeyPart(isHashed ? KeyCodec.hash(components) : components, to: &key)
   }
 
-  private func appendNativeKey(_ values: [Datum], to key: inout [UInt8]) -> Bool {
-    guard let converted = try? nativeKeyValues(values), let bound = try? stored.encodedBound(converted, openEnd: false)
+  private func appendTypedKey(_ values: [Datum], to key: inout [UInt8]) -> Bool {
+    guard let converted = try? typedKeyValues(values), let bound = try? stored.encodedBound(converted, openEnd: false)
     else { return false }
     key += bound
     return true
   }
 
-  private func nativeKeyValues(_ values: [Datum]) throws -> [Value] {
+  private func typedKeyValues(_ values: [Datum]) throws -> [Value] {
     try zip(values, keyPositions).map { try Value($0, as: stored.description.columns[$1].type) }
   }
 
@@ -226,20 +229,31 @@ package final class TableLayout: Sendable {
   /// Returns the key for the values of the key columns. An entry that need not be unique ends with the row's own key. Throws
   /// 54000 if the key is too long.
   package func key(_ values: [Datum], rowKey: [UInt8] = []) throws -> [UInt8] {
-    if isNative { _ = try nativeKeyValues(values) }
+    if isTyped { _ = try typedKeyValues(values) }
     let isUnique = isUnique(values)
     var key = makeKeyBuffer(for: values, extraBytes: isUnique ? 0 : rowKey.count)
     guard isUnique ? encodeUniqueKey(values, in: &key) : encodeKeyPrefix(values, in: &key) else { throw keyTooLong }
-    if !isUnique { Self.append(rowKey: rowKey, to: &key) }
+    if !isUnique { finish(&key, with: rowKey) }
     guard key.count <= StateKey.bytesMax else { throw keyTooLong }
     return key
   }
 
   package func key(code: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
     var key = keyPrefix(code: code)
-    Self.append(rowKey: rowKey, to: &key)
+    finish(&key, with: rowKey)
     guard key.count <= StateKey.bytesMax else { throw keyTooLong }
     return key
+  }
+
+  /// Ends the key of an entry with that of its row. A row's key in the key-value format is already escaped and terminated.
+  @inline(__always) private func finish(_ key: inout [UInt8], with rowKey: [UInt8]) {
+    guard indexesTypedRows else { return Self.append(rowKey: rowKey, to: &key) }
+    Self.append(typedRowKey: rowKey, to: &key)
+  }
+
+  @inline(never) private static func append(typedRowKey rowKey: [UInt8], to key: inout [UInt8]) {
+    KeyValueTable.appendKeyPart(Array(rowKey.dropFirst(StateKey.rowPrefixBytes)), to: &key)
+    key += KeyValueTable.keyTerminator
   }
 
   /// Appends a row's key without the prefix of its table.
@@ -302,7 +316,7 @@ package final class TableLayout: Sendable {
 
   /// `buffer` must be empty, and is left empty.
   package func encode(_ row: [Datum], buffer: inout [UInt8]) throws -> [UInt8] {
-    guard !isNative else { return try encodeNative(row) }
+    guard !isTyped else { return try encodeTyped(row) }
     defer { Self.empty(&buffer) }
     try encoder.append(row, to: &buffer)
     return KeyValueTable.row(buffer)
@@ -311,7 +325,7 @@ package final class TableLayout: Sendable {
   /// Keeps the buffer only if it is small, because a compiled plan may hold it for a long time.
   private static func empty(_ buffer: inout [UInt8]) { buffer.removeAll(keepingCapacity: buffer.capacity <= 2_048) }
 
-  private func encodeNative(_ row: [Datum]) throws -> [UInt8] {
+  private func encodeTyped(_ row: [Datum]) throws -> [UInt8] {
     let values = try row.indices.filter { !keyPositions.contains($0) }.map {
       try Value(row[$0], as: stored.description.columns[$0].type)
     }
@@ -325,8 +339,8 @@ package final class TableLayout: Sendable {
     key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, with decoder: TupleDecoder, appendingTo vectors: [Vector]
   ) throws {
     guard !decoder.isEmpty else { return }
-    guard !isNative else {
-      let values = decodeNative(key: key, row: row)
+    guard !isTyped else {
+      let values = decodeTyped(key: key, row: row)
       for (vector, position) in zip(vectors, decoder.positions) { vector.append(Datum(values[position])) }
       return
     }
@@ -335,8 +349,8 @@ package final class TableLayout: Sendable {
 
   /// Returns the values of the decoder's columns in one row.
   package func decode(key: [UInt8], row: [UInt8], with decoder: TupleDecoder) throws -> [Datum] {
-    guard !isNative else {
-      let values = withBytes(key, row) { decodeNative(key: $0, row: $1) }
+    guard !isTyped else {
+      let values = withBytes(key, row) { decodeTyped(key: $0, row: $1) }
       return decoder.positions.map { Datum(values[$0]) }
     }
     do { return try row.withUnsafeBytes { try decoder.values(in: columnBytes(in: $0)) } } catch { throw failure(error) }
@@ -354,7 +368,7 @@ package final class TableLayout: Sendable {
     return bytes.rest(reader.offset)
   }
 
-  private func decodeNative(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) -> [Value] {
+  private func decodeTyped(key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) -> [Value] {
     var values = stored.values(row: row)
     let keyValues = stored.values(key: key.rest(StateKey.rowPrefixBytes))
     for (position, value) in zip(keyPositions, keyValues).sorted(by: { $0.0 < $1.0 }) {
@@ -368,8 +382,8 @@ package final class TableLayout: Sendable {
   /// Starts the keys of chunks. No component of a key starts with it.
   static var chunkMark: UInt8 { 0xFF }
 
-  /// Whether rows can have values outside of them. Index entries and the rows of the row API's own tables cannot.
-  var allowsPointers: Bool { !isNative && !isSecondary }
+  /// Whether rows can have values outside of them. Index entries and rows in the typed format cannot.
+  var allowsPointers: Bool { !isTyped && !isSecondary }
 
   /// Returns the keys of all chunks in a stored table. In a hash or an inverted index, entries can have these keys.
   package static func chunkRange(of table: TableID) -> KeyRange {

@@ -1,0 +1,25 @@
+import FSSQLCatalog
+import FSSQLTypes
+import FSSchema
+
+/// Gives new values the form in which they are read from typed storage, which keeps neither the trailing zeros of a decimal nor the
+/// exact text of JSON. An index entry that was computed from the original values could not be found again from the stored row.
+struct TypedNormalizer {
+  private let columns: [(position: Int, type: ColumnType)]
+
+  /// Returns nil if the entries of the index depend on no such value.
+  init?(for index: IndexDescriptor, of table: TableDescriptor) {
+    guard let stored = table.typedStorage?.description.columns else { return nil }
+    columns = BulkWriter.positions(for: index, of: table).map { ($0, stored[$0].type) }.filter {
+      $0.1 == .decimal || $0.1 == .json
+    }
+    if columns.isEmpty { return nil }
+  }
+
+  /// Throws if the format cannot hold a value.
+  func apply(to row: [Datum]) throws -> [Datum] {
+    var stored = row
+    for (position, type) in columns { stored[position] = Datum(try Value(row[position], as: type)) }
+    return stored
+  }
+}
