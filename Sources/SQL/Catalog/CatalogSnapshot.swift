@@ -32,7 +32,7 @@ package indirect enum Relation: Sendable {
     }
   }
 
-  /// The owner of a table of the row API is in the access policy instead.
+  /// The owner of an implicit table is in the access policy instead.
   package var owner: String {
     switch self {
     case .table(let table), .index(_, let table): table.owner
@@ -66,13 +66,13 @@ package protocol CatalogContext: TypeContext {
   var systemTables: SystemTableSet { get }
 }
 
-/// Everything that a transaction can refer to: the stored objects, the system tables, and in the default database the native
-/// tables, which were created through the row API.
+/// Everything that a transaction can refer to: the stored objects, the system tables, and in the default database the implicit
+/// tables, whose typed storage has no descriptor (Docs/Decisions/0173).
 package struct CatalogSnapshot {
   package let stored: StoredCatalog
   /// Nil outside the default database.
   package let directory: TableDirectory?
-  /// The native tables that the transaction has dropped or converted.
+  /// The names of the typed storage that the transaction has dropped or replaced.
   package let hidden: [String]
   package let context: any CatalogContext
 
@@ -88,36 +88,38 @@ package struct CatalogSnapshot {
     stored.schema(named: name) ?? (name == SchemaDescriptor.temporaryAlias ? schema(.temporarySchema) : nil)
   }
 
-  private func isVisible(_ native: Table) -> Bool {
-    !StorageName.isStored(native.name) && !Name(native.name).isReserved
-      && !hidden.contains(native.name) && stored.relation(named: native.name, in: SchemaDescriptor.standard.oid) == nil
+  /// Returns whether a stored table appears as an implicit table.
+  package func isImplicit(_ storage: Table) -> Bool {
+    let name = storage.name
+    return !StorageName.isStored(name) && !Name(name).isReserved && !hidden.contains(name)
+      && stored.relation(named: name, in: SchemaDescriptor.standard.oid) == nil && stored.table(storedIn: name) == nil
   }
 
-  private var nativeTables: [TableDescriptor] {
-    (directory?.typedTables ?? []).filter(isVisible).map { TableDescriptor(native: $0, context) }
+  private var implicitTables: [TableDescriptor] {
+    (directory?.typedTables ?? []).filter(isImplicit).map { TableDescriptor(implicit: $0, context) }
   }
 
   /// Returns the table whose rows are in a stored table, which may have been dropped since.
   package func table(storedIn storage: Table) -> TableDescriptor? {
-    isVisible(storage) ? TableDescriptor(native: storage, context) : stored.table(storedIn: storage.name)
+    isImplicit(storage) ? TableDescriptor(implicit: storage, context) : stored.table(storedIn: storage.name)
   }
 
-  /// Returns the native table to which an OID belongs.
-  private func nativeTable(withPart oid: OID) -> TableDescriptor? {
-    guard let native = directoryEntry(withPart: oid), isVisible(native) else { return nil }
-    return TableDescriptor(native: native, context)
+  /// Returns the implicit table to which an OID belongs.
+  private func implicitTable(withPart oid: OID) -> TableDescriptor? {
+    guard let storage = directoryEntry(withPart: oid), isImplicit(storage) else { return nil }
+    return TableDescriptor(implicit: storage, context)
   }
 
-  /// `oid` is at least `firstImplicitOID`. The table need not be visible.
-  func directoryEntry(withPart oid: OID) -> Table? {
+  /// `oid` is at least `firstImplicitOID`. The table may have been adopted or hidden.
+  package func directoryEntry(withPart oid: OID) -> Table? {
     directory?.table(TableID((oid - TableDescriptor.firstImplicitOID) / 3))
   }
 
   // MARK: - Lists, which take O(n) for each call
 
-  package var userRelations: [Relation] { stored.relations + nativeTables.flatMap(Relation.all) }
+  package var userRelations: [Relation] { stored.relations + implicitTables.flatMap(Relation.all) }
   package var relations: [Relation] { context.systemTables.all.map(Relation.system) + userRelations }
-  package var tables: [TableDescriptor] { stored.index.all.compactMap(\.table) + nativeTables }
+  package var tables: [TableDescriptor] { stored.index.all.compactMap(\.table) + implicitTables }
   package var views: [ViewDescriptor] { stored.index.all.compactMap(\.view) }
   package var sequences: [SequenceDescriptor] { stored.index.all.compactMap(\.sequence) }
 
@@ -125,25 +127,25 @@ package struct CatalogSnapshot {
 
   /// Returns the user relations of a schema.
   package func relations(in schema: OID) -> [Relation] {
-    let native = schema == SchemaDescriptor.standard.oid ? nativeTables : []
-    return stored.index.members(of: .relations(in: schema)).flatMap(\.relations) + native.flatMap(Relation.all)
+    let implicit = schema == SchemaDescriptor.standard.oid ? implicitTables : []
+    return stored.index.members(of: .relations(in: schema)).flatMap(\.relations) + implicit.flatMap(Relation.all)
   }
 
   /// Returns the user relations with this name in any schema.
   package func relations(named name: String) -> [Relation] {
     let candidates =
-      stored.index.members(of: .named(name)).flatMap(\.relations) + nativeCandidates(for: name).flatMap(Relation.all)
+      stored.index.members(of: .named(name)).flatMap(\.relations) + implicitCandidates(for: name).flatMap(Relation.all)
     return candidates.filter { Name($0.identity.name) == Name(name) }
   }
 
   /// Returns the tables of any schema that have a constraint with this name.
   package func tables(withConstraintNamed name: String) -> [TableDescriptor] {
-    let candidates = stored.index.members(of: .named(name)).compactMap(\.table) + nativeCandidates(for: name)
+    let candidates = stored.index.members(of: .named(name)).compactMap(\.table) + implicitCandidates(for: name)
     return candidates.filter { $0.constraintNames.contains(name) }
   }
 
-  /// Returns the native tables that may have this name, or a primary key with it.
-  private func nativeCandidates(for name: String) -> [TableDescriptor] {
+  /// Returns the implicit tables that may have this name, or a primary key with it.
+  private func implicitCandidates(for name: String) -> [TableDescriptor] {
     guard let directory else { return [] }
     let suffix = "_pkey"
     var found = [directory.table(named: name)]
@@ -153,7 +155,7 @@ package struct CatalogSnapshot {
       let mayBeShortened = name.utf8.count > TableLimits.nameBytesMax - 4
       found = mayBeShortened ? directory.tables(withPrefix: stem) : [directory.table(named: stem)] + found
     }
-    return found.compactMap(\.self).filter(isVisible).map { TableDescriptor(native: $0, context) }
+    return found.compactMap(\.self).filter(isImplicit).map { TableDescriptor(implicit: $0, context) }
   }
 
   /// Returns the sequences that belong to a table's columns.
@@ -178,7 +180,7 @@ package struct CatalogSnapshot {
   /// Returns the table that has the check, foreign key, primary key or unique constraint with this OID.
   package func table(withConstraint oid: OID) -> TableDescriptor? {
     let table =
-      oid < TableDescriptor.firstImplicitOID ? stored.index.table(withPart: oid)?.table : nativeTable(withPart: oid)
+      oid < TableDescriptor.firstImplicitOID ? stored.index.table(withPart: oid)?.table : implicitTable(withPart: oid)
     return table?.constraintOIDs.contains(oid) == true ? table : nil
   }
 
@@ -203,7 +205,7 @@ package struct CatalogSnapshot {
     guard oid >= TableDescriptor.firstImplicitOID else {
       return stored.relation(oid) ?? context.systemTables.withOID(oid).map(Relation.system)
     }
-    return nativeTable(withPart: oid).flatMap { Relation.all(of: $0).first { $0.identity.oid == oid } }
+    return implicitTable(withPart: oid).flatMap { Relation.all(of: $0).first { $0.identity.oid == oid } }
   }
 
   package func relation(named name: String, in schema: OID) -> Relation? {
@@ -212,11 +214,11 @@ package struct CatalogSnapshot {
     }
     if let relation = stored.relation(named: name, in: schema) { return relation }
     guard schema == SchemaDescriptor.standard.oid else { return nil }
-    if let native = directory?.table(named: name), isVisible(native) {
-      return .table(TableDescriptor(native: native, context))
+    if let storage = directory?.table(named: name), isImplicit(storage) {
+      return .table(TableDescriptor(implicit: storage, context))
     }
-    guard name.hasSuffix("_pkey"), let native = directory?.table(named: String(name.dropLast(5))), isVisible(native)
+    guard name.hasSuffix("_pkey"), let storage = directory?.table(named: String(name.dropLast(5))), isImplicit(storage)
     else { return nil }
-    return Relation.all(of: TableDescriptor(native: native, context)).last
+    return Relation.all(of: TableDescriptor(implicit: storage, context)).last
   }
 }

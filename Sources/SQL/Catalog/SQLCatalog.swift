@@ -2,7 +2,7 @@
 //
 //     rows of a CatalogTable ─► StoredCatalog ─► CatalogSnapshot ─► NameResolver
 //     one JSON descriptor       one version,     adds system tables  adds a session's
-//     for each object           decoded          and native tables   search path
+//     for each object           decoded          and implicit ones   search path
 //
 // Each database keeps its descriptors in one key-value table. Every transaction that changes a descriptor also rewrites the row
 // `CatalogKey.version`, so a single read shows whether a `StoredCatalog` is current. A `StoredCatalog` is immutable, and the
@@ -25,7 +25,7 @@
 //
 // # Invariants
 //
-// 1. Descriptors refer to each other by OID and to columns by id, so a rename changes only one descriptor. A stored OID of a native
-//    table may be that of another cluster (NativeReferences.swift).
+// 1. Descriptors refer to each other by OID and to columns by id, so a rename changes only one descriptor. A stored OID of an implicit
+//    table may be that of another cluster (ImplicitReferences.swift).
 // 2. A descriptor that has been decoded is consistent. Otherwise decoding throws XX001.
 // 3. The property names of descriptors are a stored format. A new property is optional, and waits for a cluster version.

@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
+import FSSchema
 
 /// The entry point for sessions and the row API. It passes each command to its editor.
 package struct Definitions: DefinitionCommands {
@@ -51,5 +52,10 @@ package struct Definitions: DefinitionCommands {
 
   package func claim(_ name: Syntax.Name, _ session: SessionState) throws {
     _ = try SchemaEditor(session).claim(name)
+  }
+
+  package func adopt(created storage: Table, isRepeated: Bool, _ session: SessionState) throws {
+    let adopter = TableAdopter(SchemaEditor(session))
+    try isRepeated ? adopter.resumeCreation(of: storage) : adopter.adopt(created: storage)
   }
 }

@@ -18,7 +18,7 @@
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
 // - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
 // - Access/: roles and privileges.
-// - Conversion/: turns a table of the row API into a table of SQL.
+// - TypedStorage/: adopts implicit tables, and drops or replaces named storage. At cluster version 2, it converts those tables.
 // - Publications/: publications and their members.
 // - AddOns/: extensions, and the configurations and dictionaries of text search.
 // - Statistics/: ANALYZE.

@@ -15,10 +15,16 @@ struct TableLocker {
   /// A wait is renewed after this time, so that it ends if the session has given up.
   private static let attemptTime = Nanoseconds.seconds(30)
   private static let retryPause = Nanoseconds.milliseconds(20)
+  /// The participants that are left for the writes to the catalog, the access policy and the audit log.
+  private static let spareShards = 8
 
   /// After a failure, the locks that were taken have no effect at the commit only if the transaction rolls back to a
-  /// savepoint.
+  /// savepoint. If the table has too many shards, none is locked.
   func lock(_ table: TableID, then done: @escaping (SessionFailure?) -> Void) {
+    let shards = transaction.participants.count + lane.catalog.shards(of: table).count
+    guard shards + Self.spareShards <= TransactionLimits.participantsMax else {
+      return done(.problem(.transactionTooLarge("write to \(TransactionLimits.participantsMax) shards")))
+    }
     let first = StateKey.rowPrefix(table)
     let anchor = transaction.anchor ?? first
     transaction.anchor = anchor

@@ -12,10 +12,10 @@ package final class Principal {
   /// The roles whose privileges it has. Iterated only if followed by a sort.
   package let inherited: Set<String>
   /// The results of `directPrivileges`, and the most recent one. Never iterated.
-  private var nativeTables: [Name: Privileges] = [:]
+  private var typedTables: [Name: Privileges] = [:]
   private var lastTable: (name: Name, privileges: Privileges)?
 
-  private static let nativeTablesMax = 1_000
+  private static let typedTablesMax = 1_000
 
   package init(_ name: String, in policy: AccessPolicy) {
     self.name = name
@@ -124,13 +124,13 @@ package final class Principal {
     return best
   }
 
-  /// Returns the privileges that it can use on a table of the row API without an audit record.
+  /// Returns the privileges that it can use on typed storage without an audit record.
   package func directPrivileges(onTypedStorage table: String) -> Privileges {
     let name = Name(table)
     if let lastTable, lastTable.name == name { return lastTable.privileges }
-    if nativeTables.count >= Self.nativeTablesMax { nativeTables = [:] }
-    let held = nativeTables[name] ?? findDirectPrivileges(on: table)
-    (nativeTables[name], lastTable) = (held, (name, held))
+    if typedTables.count >= Self.typedTablesMax { typedTables = [:] }
+    let held = typedTables[name] ?? findDirectPrivileges(on: table)
+    (typedTables[name], lastTable) = (held, (name, held))
     return held
   }
 

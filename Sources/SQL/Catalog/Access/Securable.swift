@@ -9,7 +9,7 @@ package struct Securable: Sendable {
   package let key: String
   package let database: OID
   package let name: String
-  /// Nil for a database and for a table of the row API, whose owners are in their access lists.
+  /// Nil for a database and for a table with named storage, whose owners are in their access lists.
   package var owner: String?
   /// The privileges that everyone has until the first GRANT or REVOKE.
   package private(set) var publicPrivileges: Privileges = []
@@ -45,10 +45,12 @@ package struct Securable: Sendable {
     publicPrivileges = .execute
   }
 
-  /// A table of the row API is identified by its name, because its id differs on a standby and after a restore.
-  package init(typedStorage name: String) {
+  /// A table with named storage is identified by the storage's name, which the server knows without the catalog.
+  package init(typedStorage name: String) { self.init(storage: name, name: name) }
+
+  private init(storage: String, name: String) {
     kind = .table
-    key = "acl/native/" + name
+    key = "acl/native/" + storage
     database = DatabaseDescriptor.standard.oid
     self.name = name
   }
@@ -68,7 +70,9 @@ package struct Securable: Sendable {
   /// An index stands for its table.
   package init(_ relation: Relation, in database: DatabaseDescriptor) {
     switch relation {
-    case .table(let table) where table.typedStorage != nil: self.init(typedStorage: table.name)
+    case .table(let table) where table.hasNamedStorage:
+      self.init(storage: table.storage, name: table.name)
+      securityRevision = table.rowSecurity.revision
     case .index(_, let table): self.init(.table(table), in: database)
     case .table(let table):
       self.init(.table, table.oid, table.name, owner: table.owner, in: database)

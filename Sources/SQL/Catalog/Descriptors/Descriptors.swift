@@ -450,13 +450,13 @@ package enum StorageName {
   package static let restoreMarker = Catalog.restoreMarker
 }
 
-/// What a table of SQL keeps of the native table that it has replaced.
+/// What a table keeps of the named storage that a rewrite or a conversion has replaced.
 package struct ConversionDescriptor: Codable, Sendable {
-  /// The name of the stored table with the native table's idempotency records. Nil if there were none.
+  /// The name of the stored table with the old storage's idempotency records. Nil if there were none.
   package var records: String?
   /// When the last of them expires, in microseconds since 1970.
   package var expiry: Int64 = 0
-  /// Identifies the native table, whose name can be reused. See `InitialPlacement.lineage`. Release 1.0 did not record it.
+  /// Identifies the old storage, whose name can be reused. See `InitialPlacement.lineage`. Release 1.0 did not record it.
   package var lineage: UInt64?
 
   package init() {}

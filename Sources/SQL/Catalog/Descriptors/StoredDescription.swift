@@ -1,5 +1,7 @@
+import FSPrimitives
 import FSSQLTypes
 import FSSchema
+import FSTables
 
 /// The description of typed storage within a descriptor. It is encoded as a string with the row API's JSON for it.
 struct StoredDescription {
@@ -15,5 +17,24 @@ extension StoredDescription: Codable {
     var json: [UInt8] = []
     table.description.appendJSON(to: &json)
     try String(utf8: json).encode(to: encoder)
+  }
+}
+
+extension TableDescriptor {
+  /// Returns the stored table with the rows, or with the entries of a secondary index. Returns nil if it has another format than the
+  /// descriptor expects, which happens when the name of typed storage has been reused.
+  package func storedTable(of index: IndexDescriptor? = nil, in directory: TableDirectory) -> Table? {
+    guard let found = directory.table(named: index?.storage ?? storage) else { return nil }
+    guard index?.storage == nil, let typedStorage else { return KeyValueTable.matches(found.description) ? found : nil }
+    return found.layoutHash == typedStorage.layoutHash ? found : nil
+  }
+}
+
+extension TableDirectory {
+  /// Whether typed storage with this name may get a descriptor now. A restore of the cluster brings its own catalog, and the markers of
+  /// restores are dropped without SQL.
+  package func allowsDescriptor(for storage: String) -> Bool {
+    clusterVersion >= .third && !storage.hasPrefix(StorageName.restoreMarker)
+      && table(named: StorageName.restoreMarker) == nil
   }
 }

@@ -9,7 +9,7 @@ extension TableDescriptor {
   /// Whatever is added to a descriptor, and that a reader or a writer must obey, has to be listed here.
   package func requiredFence(_ context: any TypeContext) -> FenceLevel {
     guard let typedStorage, hasNamedStorage, !isImplicit else { return .open }
-    let plain = TableDescriptor(native: typedStorage, context)
+    let plain = TableDescriptor(implicit: typedStorage, context)
     let readsAlike = columns.elementsEqual(plain.columns) { Name($0.name) == Name($1.name) && $0.type == $1.type }
     guard readsAlike, Name(name) == Name(storage), schema == plain.schema, !rowSecurity.isEnabled else { return .all }
     let writesAlike = columns.elementsEqual(plain.columns) { own, stored in

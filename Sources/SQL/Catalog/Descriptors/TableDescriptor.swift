@@ -149,7 +149,7 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.revision }
     set { fields.value.revision = newValue }
   }
-  /// Set for a table that was created through the row API, and has been converted.
+  /// Set for a table whose named storage has been replaced.
   package var conversion: ConversionDescriptor? {
     get { fields.value.conversion }
     set { fields.value.conversion = newValue }
@@ -249,6 +249,16 @@ package struct TableDescriptor: Codable, Sendable {
     }
   }
 
+  /// Whether the storage's format can hold the columns and the primary key. Otherwise the table has to be rewritten.
+  package var fitsStorage: Bool {
+    guard let description = typedStorage?.description else { return true }
+    return primaryKey?.columns.map(\.id) == description.primaryKey
+      && columns.elementsEqual(description.columns) { own, stored in
+        own.id == stored.id && own.type == SQLType(stored.type) && !own.type.isDomain && own.modifier < 0
+          && own.collation == nil && (own.isNotNull || stored.nullable)
+      }
+  }
+
   /// Whether a decoded descriptor has the properties on which the executor relies.
   var isConsistent: Bool {
     let ids = columns.map(\.id)
@@ -278,12 +288,12 @@ package struct TableDescriptor: Codable, Sendable {
 }
 
 extension TableDescriptor {
-  /// Native tables get three OIDs each, from this one on: for the table, its primary key's index, and the constraint.
+  /// Implicit tables get three OIDs each, from this one on: for the table, its primary key's index, and the constraint.
   package static let firstImplicitOID: OID = 0x7000_0000
 
   package static func oid(ofImplicit table: Table) -> OID { firstImplicitOID &+ 3 &* table.id.rawValue }
 
-  package init(native table: Table, _ context: any TypeContext) {
+  package init(implicit table: Table, _ context: any TypeContext) {
     let description = table.description
     let oid = Self.oid(ofImplicit: table)
     let columns = description.columns.map { column in

@@ -113,7 +113,7 @@ extension Relation {
     let (object, schema, name) = identity
     guard kind != .index, kind != .sequence, let oid = RowTypeOID.of(object) else { return nil }
     let fields = columns.map(\.field)
-    // System tables and the tables of the row API are not in the stored catalog, which could therefore not resolve the type.
+    // System tables and implicit tables are not in the stored catalog, which could therefore not resolve the type.
     let isStored = (16_384..<TableDescriptor.firstImplicitOID).contains(object)
     return UserType(
       oid: oid, object: object, schema: schema, schemaName: schemaName, name: name, owner: owner,
@@ -126,7 +126,7 @@ package enum RowTypeOID {
   /// The OIDs that a database's allocator may hand out.
   package static let allocatable: Range<OID> = 0..<0x1000_0000
 
-  /// Each range of relations with the OID of its first row type: stored and system relations, temporary ones, and native tables.
+  /// Each range of relations with the OID of its first row type: stored and system relations, temporary ones, and implicit tables.
   private static let ranges: [(relations: Range<OID>, first: OID)] = [
     (allocatable, 0x2000_0000), (OID.temporarySchema..<OID.temporaryObjects.upperBound, 0x4000_0000),
     (0x7000_0000..<0x7400_0000, 0x4800_0000),

@@ -28,14 +28,15 @@ package struct CatalogConflicts {
       changed.append(oid)
       if let object = own.index[oid] {
         try checkNames(of: object)
-        try checkNativeDependencies(of: object)
+        try checkImplicitDependencies(of: object)
       }
       if own.index[oid]?.schema == nil, let schema = latest.schema(oid) { try checkIsEmpty(schema) }
     }
-    // A native table has no descriptor. Dropping or converting it deletes only its statistics.
-    for case .statistics(let oid) in keys where oid >= TableDescriptor.firstImplicitOID && own.statistics(of: oid) == nil
-    {
+    // An implicit table has no descriptor. Adopting, dropping or converting it deletes only its statistics.
+    for case .statistics(let oid) in keys
+    where oid >= TableDescriptor.firstImplicitOID && own.statistics(of: oid) == nil {
       changed += oid..<oid + 3
+      try checkIsNotAdopted(oid)
     }
     try checkDependents(of: changed)
   }
@@ -54,7 +55,14 @@ package struct CatalogConflicts {
     }
   }
 
-  private func checkNativeDependencies(of object: CatalogObject) throws {
+  private func checkIsNotAdopted(_ oid: OID) throws {
+    guard let name = latest.directoryEntry(withPart: oid)?.name, latest.stored.table(storedIn: name) != nil else {
+      return
+    }
+    throw Self.conflict("Another transaction has changed table \"\(name)\".")
+  }
+
+  private func checkImplicitDependencies(of object: CatalogObject) throws {
     for oid in latest.dependencies(of: object) where oid >= TableDescriptor.firstImplicitOID {
       guard latest.relation(oid) == nil, latest.table(withConstraint: oid) == nil else { continue }
       throw Self.conflict("A table on which \(Self.describe(object)) depends has been dropped or converted.")

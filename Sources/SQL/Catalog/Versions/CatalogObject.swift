@@ -94,7 +94,7 @@ final class CatalogObject: Sendable {
   /// The OIDs of the relations, types and constraints on which the object depends. Some may be repeated.
   var dependencies: [OID] { dependencies(withQuery: view) }
 
-  /// `query` is `view`, possibly with other OIDs for its native tables.
+  /// `query` is `view`, possibly with other OIDs for its implicit tables.
   func dependencies(withQuery query: ViewDescriptor?) -> [OID] {
     guard let query else { return dependenciesOutsideQuery + (table?.ofType.map { [$0] } ?? []) }
     return query.dependencies + query.primaryKeys + dependenciesOutsideQuery
@@ -141,7 +141,7 @@ final class CatalogObject: Sendable {
     var groups = dependencies.map(ObjectGroup.dependents)
     groups += usedTypes.compactMap { $0.dependency }.map(ObjectGroup.users)
     if let query = view ?? routine?.body {
-      for (_, name) in query.nativeReferences { groups.append(.users(ofNativeTable: name)) }
+      for (_, name) in query.implicitReferences { groups.append(.users(ofImplicitTable: name)) }
     }
     if let type { groups += [.types, .types(in: type.schema), .named(type.name)] }
     for check in typeDescriptor?.checks ?? [] { groups.append(.named(check.name)) }
@@ -191,7 +191,7 @@ struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
     case addOns, addOnsInSchema, operators, partitions, hashedPartitions, publications
     case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
-    case routines, routinesInSchema, routinesNamed, nativeTableUsers, securedTables
+    case routines, routinesInSchema, routinesNamed, implicitTableUsers, securedTables
   }
 
   let id: UInt64
@@ -217,9 +217,9 @@ struct ObjectGroup: Hashable {
   static func routines(named name: String) -> ObjectGroup {
     ObjectGroup(.routinesNamed, UInt32(truncatingIfNeeded: named(name).id))
   }
-  /// The views and routines that name a native table. Like `named`, it may have further members.
-  static func users(ofNativeTable name: String) -> ObjectGroup {
-    ObjectGroup(.nativeTableUsers, UInt32(truncatingIfNeeded: named(name).id))
+  /// The views and routines that name an implicit table. Like `named`, it may have further members.
+  static func users(ofImplicitTable name: String) -> ObjectGroup {
+    ObjectGroup(.implicitTableUsers, UInt32(truncatingIfNeeded: named(name).id))
   }
   static func partitions(of oid: OID) -> ObjectGroup { ObjectGroup(.partitions, oid) }
   static func dependents(of oid: OID) -> ObjectGroup { ObjectGroup(.dependents, oid) }

@@ -100,8 +100,10 @@ package struct DefinitionAdoption {
       }
     }
     guard hasOwnNames, case .table(let new) = object.entry else { return hasOwnNames }
-    // A new table is empty at the snapshot, which is wrong if it has taken the place of a table of the row API.
-    guard case .table(let old)? = known.index[object.oid]?.entry else { return new.conversion == nil }
+    // A new table is empty at the snapshot, which is wrong if it has taken the place of an implicit table.
+    guard case .table(let old)? = known.index[object.oid]?.entry else {
+      return new.conversion == nil && !new.hasNamedStorage
+    }
     return new.describesRows(of: old)
   }
 

@@ -143,7 +143,7 @@ package final class StoredCatalog: Sendable {
   package var routines: [RoutineDescriptor] { index.members(of: .routines).compactMap { $0.routine } }
   /// The tables that have ever had a policy or a setting of row-level security.
   package var securedTables: [TableDescriptor] { index.members(of: .securedTables).compactMap { $0.table } }
-  /// The tables that were created through the row API, and have been converted.
+  /// The tables whose named storage has been replaced.
   package var convertedTables: [TableDescriptor] { index.members(of: .convertedTables).compactMap(\.table) }
 
   /// Sorted by OID.
@@ -233,7 +233,7 @@ package final class StoredCatalog: Sendable {
 
   /// Returns the table whose rows are in the stored table with this name.
   package func table(storedIn storage: String) -> TableDescriptor? {
-    index.members(of: .named(storage)).lazy.compactMap(\.table).first { $0.storage == storage }
+    index.members(of: .named(storage)).lazy.compactMap(\.table).first { Name($0.storage) == Name(storage) }
   }
 
   package func table(_ oid: OID) -> TableDescriptor? { index[oid]?.table }

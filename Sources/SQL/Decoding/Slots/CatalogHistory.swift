@@ -107,7 +107,7 @@ extension CatalogHistory.Effects {
     if StorageName.isRestored(table.storage) { restored = table }
     // The rows of a new table are insertions, unless it replaces a table of the row API.
     guard old != nil || table.conversion != nil else { return }
-    let source = old.map(StorageCopies.id) ?? StorageCopies.nativeID
+    let source = old.map(StorageCopies.id) ?? StorageCopies.namedStorageID
     let origin = StorageCopies.origin(of: table, in: copies)
     if origin == source {
       rewritten.insert(table.oid)

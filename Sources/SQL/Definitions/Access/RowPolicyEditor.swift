@@ -142,9 +142,8 @@ struct RowPolicyEditor {
       guard table.oid.isTemporary || !reference.oid.isTemporary else {
         throw SQLError.unsupported("a policy of a permanent table that uses a temporary object")
       }
-      guard editor.names.catalog.table(reference.oid)?.typedStorage == nil else {
-        throw SQLError.unsupported(
-          "a policy that reads a table of the row API", hint: "Read it through a view, or convert it with ALTER TABLE.")
+      if let other = editor.names.catalog.table(reference.oid), other.isImplicit {
+        throw editor.lacksDescriptor(for: "a policy that reads table \"\(other.name)\"")
       }
     }
     return RowPolicy.Condition(

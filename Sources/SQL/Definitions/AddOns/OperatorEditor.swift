@@ -64,9 +64,12 @@ struct OperatorEditor {
   private func add(_ operation: OperatorDescriptor, named name: String, in schema: OID, owner: String) throws {
     var addOn = AddOnDescriptor(oid: 0, schema: schema, name: name, owner: owner)
     addOn.operation = operation
-    guard !schema.isTemporary,
-      !addOn.dependencies.contains(where: { $0.isTemporary || $0 >= TableDescriptor.firstImplicitOID })
-    else { throw SQLError.unsupported("an operator or a cast with a temporary object or a table of the row API") }
+    guard !schema.isTemporary, !addOn.dependencies.contains(where: \.isTemporary) else {
+      throw SQLError.unsupported("an operator or a cast with a temporary object")
+    }
+    guard addOn.dependencies.allSatisfy({ $0 < TableDescriptor.firstImplicitOID }) else {
+      throw editor.lacksDescriptor(for: "an operator or a cast with this row type")
+    }
     try editor.requireUsage(of: operation.types)
     try editor.depend(on: addOn.dependencies)
     try AddOnEditor(editor).claimName(of: addOn, orThrow: addOn.kind == .cast ? .duplicateObject : SQLState("42723"))

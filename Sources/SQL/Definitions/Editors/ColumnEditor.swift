@@ -50,7 +50,8 @@ struct ColumnEditor {
   }
 
   func descriptor(named name: String, _ syntax: Syntax.TypeName, id: UInt16) throws -> ColumnDescriptor {
-    let (type, modifier) = try Binder(editor.statement, names: editor.names).resolve(syntax)
+    let (named, modifier) = try Binder(editor.statement, names: editor.names).resolve(syntax)
+    let type = try TableAdopter(editor).adopting(named)
     return ColumnDescriptor(
       id: id, name: name, type: type, modifier: modifier, collation: try collation(syntax.collation, for: type))
   }
@@ -77,8 +78,11 @@ struct ColumnEditor {
         throw SQLError.indeterminateCollation(for: "column \"\(column.name)\"")
       }
       if let definition = column.type.definition {
-        guard (16_384..<TableDescriptor.firstImplicitOID).contains(definition.object) else {
-          throw SQLError.unsupported("a column with the row type of a system table or a table of the row API")
+        guard !definition.object.isBuiltIn else {
+          throw SQLError.unsupported("a column with the row type of a system table")
+        }
+        guard definition.object < TableDescriptor.firstImplicitOID else {
+          throw editor.lacksDescriptor(for: "a column with the row type \(column.type.displayName)")
         }
       }
       guard scalar.category != .pseudo && scalar != .unknown || !areStored else {
@@ -121,8 +125,10 @@ struct ColumnEditor {
     }
   }
 
-  /// Adds the columns of one statement together, so that their defaults are computed row by row. Rows are rewritten only for a
-  /// default that differs between them, or has a domain with constraints. Returns the constraints of the columns that did not exist.
+  /// Adds the columns of one statement together, so that their defaults are computed row by row. Rows are rewritten only if they have
+  /// the typed format, or a default differs between them or has a domain with constraints.
+  ///
+  /// Returns the constraints of the columns that did not exist.
   func add(_ requests: [Addition], to oid: OID) throws -> [Syntax.Constraint] {
     let old = try editor.lockTable(oid)
     var table = old
@@ -177,7 +183,7 @@ struct ColumnEditor {
     let positions = old.columns.count..<table.columns.count
     let values = try table.columns[positions].map(binder.defaultValue)
     // A default that violates a domain is an error only if there is a row.
-    guard !values.contains(where: { $0.isVolatile || hasConstraints($0.type) }) else {
+    guard table.fitsStorage, !values.contains(where: { $0.isVolatile || hasConstraints($0.type) }) else {
       return try TableEditor(editor).rewrite(old, as: &table, values: (ids, ids.map(binder.reference) + values))
     }
     for (position, value) in zip(positions, values) {
@@ -196,6 +202,22 @@ struct ColumnEditor {
   private func hasConstraints(_ type: SQLType) -> Bool {
     guard type.isDomain, let domain = editor.names.catalog.typeDescriptor(type.oid) else { return false }
     return !domain.checks.isEmpty || domain.columns.contains { $0.isNotNull || hasConstraints($0.type) }
+  }
+
+  /// Removes a column that has no dependents. Only the typed format needs a rewrite for that.
+  func remove(_ id: UInt16, from table: inout TableDescriptor) throws {
+    let old = table
+    let position = old.position(ofColumn: id)
+    table.columns.remove(at: position)
+    guard !table.fitsStorage else { return }
+    let binder = Binder(editor.statement, names: editor.names)
+    let ids = binder.scope(for: old).columns
+    var values = ids.map(binder.reference)
+    values.remove(at: position)
+    // The rows are not checked again, because their values stay the same.
+    table.checks = []
+    try TableEditor(editor).rewrite(old, as: &table, values: (ids, values))
+    table.checks = old.checks
   }
 
   func alter(_ name: String, of oid: OID, _ change: Syntax.ColumnChange) throws {
@@ -220,7 +242,9 @@ struct ColumnEditor {
       else {
         throw SQLError(.invalidTableDefinition, "column \"\(name)\" is in the index of the replica identity")
       }
+      let old = table
       table.columns[position].isNotNull = isNotNull
+      if !table.fitsStorage { try TableEditor(editor).rewrite(old, as: &table) }
       if isNotNull, !column.isNotNull { try editor.rebuilder.validate(table, checks: []) }
     case .addIdentity(let identity):
       // `addSequence` reports a wrong type, which takes precedence.
@@ -301,7 +325,7 @@ struct ColumnEditor {
     let keepsOrder = old.allIndexes.elementsEqual(table.allIndexes) {
       $0.columns.map(\.collator) == $1.columns.map(\.collator)
     }
-    let keepsRows = keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
+    let keepsRows = table.fitsStorage && keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
     if keepsRows {
       try validateChecks(of: table, afterChangingCollationsOf: old)
     } else {

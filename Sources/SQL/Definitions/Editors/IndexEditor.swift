@@ -185,7 +185,7 @@ struct IndexEditor {
       schemas = [schema]
     }
     return schemas.flatMap { catalog.relations(in: $0.oid) }.compactMap { (relation: Relation) -> Syntax.Name? in
-      guard case .table(let table) = relation, table.typedStorage == nil, !table.isPartitioned, !table.oid.isTemporary
+      guard case .table(let table) = relation, !table.isImplicit, !table.isPartitioned, !table.oid.isTemporary
       else {
         return nil
       }

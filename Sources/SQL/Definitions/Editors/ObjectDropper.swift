@@ -75,6 +75,11 @@ struct ObjectDropper {
     while position < oids.count {
       let oid = oids[position]
       try editor.lock([.object(oid)])
+      if let adopted = adoptedTable(replacing: oid) {
+        oids[position] = adopted
+        dropped.insert(adopted)
+        continue
+      }
       oids += catalog.sequences(ownedBy: oid).map(\.oid).filter { dropped.insert($0).inserted }
       oids += catalog.stored.partitions(of: oid).map { $0.oid }.filter { dropped.insert($0).inserted }
       for table in catalog.tables(using: oid)
@@ -120,13 +125,12 @@ struct ObjectDropper {
         try editor.objectAccess.dropped(TypeEditor(editor).securable($0))
       }
       switch catalog.relation(oid) {
-      case .table(let table)? where table.typedStorage != nil:
-        editor.transaction.changes.droppedNative.append(table.name)
       case .table(let table)?:
         for key in table.foreignKeys where !dropped.contains(key.parent) && key.inheritedFrom == nil {
           try editor.updateTable(key.parent) { $0.referencedBy.removeAll { $0 == oid } }
         }
-        try editor.retireStorage(of: table)
+        if !table.isImplicit { try editor.retireStorage(of: table) }
+        if table.hasNamedStorage { try NamedStorageEditor(editor).drop(table) }
       case .sequence(let sequence)?: try editor.write(.claim(sequence.counter), nil)
       default: break
       }
@@ -138,6 +142,14 @@ struct ObjectDropper {
       if oid < TableDescriptor.firstImplicitOID { try editor.write(.object(oid), nil) }
     }
     try editor.refresh()
+  }
+
+  /// Returns the new OID of an implicit table that was adopted while the drop waited for its lock.
+  private func adoptedTable(replacing oid: OID) -> OID? {
+    guard oid >= TableDescriptor.firstImplicitOID, let storage = catalog.directoryEntry(withPart: oid) else {
+      return nil
+    }
+    return catalog.stored.table(storedIn: storage.name)?.oid
   }
 
   /// A foreign key to a partitioned table depends on each partition, so that no referenced row disappears unnoticed.
@@ -244,7 +256,7 @@ struct ObjectDropper {
     }
     try dropDependents(ofColumn: name, of: oid)
     try editor.objectAccess.dropped(column: id, of: editor.access.securable(.table(table)))
-    try editor.updateTable(oid) { $0.columns.removeAll { $0.id == id } }
+    try editor.updateTable(oid) { try ColumnEditor(editor).remove(id, from: &$0) }
     try editor.refresh()
     try remove(catalog.sequences(ownedBy: oid).filter { $0.column?.column == id }.map(\.oid))
   }

@@ -72,7 +72,7 @@ struct ObjectEditor {
       if relation.owner != owner { try checkIsIndependent(relation, "change the owner of") }
       try requireCreation(in: relation.identity.schema, by: owner)
       try access.transfer(editor.access.securable(relation), to: owner)
-      if case .table(let table) = relation, table.typedStorage != nil { return }
+      if case .table(let table) = relation, table.isImplicit { return }
       for var sequence in editor.names.catalog.sequences(ownedBy: relation.identity.oid) {
         try access.transfer(editor.access.securable(.sequence(sequence)), to: owner)
         sequence.owner = owner
@@ -168,7 +168,7 @@ struct ObjectEditor {
       throw SQLError.wrongKind(object.name, object.kind)
     }
     switch (relation, object.part) {
-    case (.table(let table), _) where table.typedStorage != nil, (.index(_, let table), _) where table.typedStorage != nil:
+    case (.table(let table), _) where table.isImplicit, (.index(_, let table), _) where table.isImplicit:
       _ = try TableConverter(editor).convert(table)
       try update(object, change)
     case (.table(var table), .whole):

@@ -25,7 +25,7 @@ struct SchemaEditor {
   var tableParameters: [Syntax.StorageParameter] = []
 
   /// The OIDs that one autonomous transaction reserves.
-  private static let oidsPerReservation: OID = 16
+  private static let oidsPerReservation = 16
 
   var node: NodeClient { session.node }
   var identity: SessionIdentity { session.identity }
@@ -129,8 +129,23 @@ struct SchemaEditor {
     let table = try transaction.catalogTable()
     // A literal can have any OID, but the node has no temporary keys.
     let keys = keys.filter { !$0.isTemporary || session.temporary.schema != nil }
-    try transaction.lockCatalogRows(keys.map(table.key), mode)
+    try transaction.lockCatalogRows((keys.compactMap(nameOfImplicitTable) + keys).map(table.key), mode)
     try refresh()
+  }
+
+  /// The transaction that is creating a table has locked only its name.
+  private func nameOfImplicitTable(_ key: CatalogKey) -> CatalogKey? {
+    guard case .object(let oid) = key, oid >= TableDescriptor.firstImplicitOID, node.directory.clusterVersion >= .third
+    else { return nil }
+    return names.catalog.directoryEntry(withPart: oid).map { .name(schema: .publicSchema, $0.name) }
+  }
+
+  /// Returns the error for a feature that needs the descriptor of an implicit table, which cannot be adopted now.
+  func lacksDescriptor(for feature: String) -> any Error {
+    do { try node.require(.third, for: feature) } catch { return error }
+    return SQLError(
+      .objectNotInPrerequisiteState, "\(feature) is not possible before the table is in the catalog",
+      hint: "Try again when the restore or the upgrade has finished.")
   }
 
   /// Updates `names` with the transaction's own changes, and at read committed with those of others.
@@ -167,6 +182,8 @@ struct SchemaEditor {
   }
 
   /// Locks the relation that a name refers to, or for an index its table. Returns nil if there is none.
+  ///
+  /// An implicit table is adopted first if that is possible, unless it is to be dropped.
   func lockRelation(_ name: Syntax.Name, for right: Right = .ownership) throws -> Relation? {
     var locked: OID?
     while let relation = try names.find(name) {
@@ -176,13 +193,15 @@ struct SchemaEditor {
       }
       try require(right, to: relation)
       guard oid != locked else { return relation }
+      let isDropped = if case .drop = right { true } else { false }
+      if !isDropped, try TableAdopter(self).adoptTables(among: [oid]) { continue }
       try lock([.object(oid)], SessionLock(schemaLock.mode))
       locked = oid
     }
     return nil
   }
 
-  /// Locks a table, and converts it if it is native. Returns nil if there is none and `ifExists` is set.
+  /// Locks a table, and converts it if it cannot be adopted. Returns nil if there is none and `ifExists` is set.
   func lockTable(_ name: Syntax.Name, ifExists: Bool = false, for right: Right = .ownership) throws
     -> TableDescriptor?
   {
@@ -260,6 +279,7 @@ struct SchemaEditor {
     try RoleLocks(access, transaction).lock(newOwnerOf: entry, in: transaction.stored)
     switch entry {
     case .table(let table):
+      precondition(!table.isImplicit && table.fitsStorage, "a table is adopted or rewritten before it is saved")
       try TypeUsers(of: table.oid, self).save(entry, columns: table.columns)
       try DefinitionWriter(transaction).noteWrite(of: table)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)
@@ -359,22 +379,28 @@ struct SchemaEditor {
   func allocateOID(count: Int = 1, in container: OID? = nil) throws -> OID {
     if container?.isTemporary == true { return try session.temporary.allocateOID(count: count) }
     if transaction.changes.reserved.oids.count < count {
-      let key = try transaction.catalogTable().key(.allocator)
-      transaction.changes.reserved = try node.autonomously { storage in
-        let row = try storage.lock([key], SessionLock(.update))[0]
-        var allocator =
-          try row.map { try Allocator(json: Array(KeyValueTable.value(in: $0))) }
-          ?? Allocator(token: transaction.database.token ?? randomToken())
-        guard RowTypeOID.allocatable.contains(allocator.next) else {
-          throw SQLError(.programLimitExceeded, "the database has no OIDs left")
-        }
-        allocator.next += Self.oidsPerReservation
-        try storage.write([(key, KeyValueTable.row(allocator.json))])
-        return (allocator.next - Self.oidsPerReservation..<allocator.next, allocator.token)
+      transaction.changes.reserved = try node.autonomously {
+        try reserveOIDs(count: max(count, Self.oidsPerReservation), in: $0)
       }
     }
     defer { transaction.changes.reserved.oids.removeFirst(count) }
     return transaction.changes.reserved.oids.lowerBound
+  }
+
+  /// Advances the allocator, and also returns the database's token. All other allocations wait until `storage` has ended.
+  func reserveOIDs(count: Int, in storage: StorageTransaction) throws -> (oids: Range<OID>, token: String) {
+    let key = try transaction.catalogTable().key(.allocator)
+    let row = try storage.lock([key], SessionLock(.update))[0]
+    var allocator =
+      try row.map { try Allocator(json: Array(KeyValueTable.value(in: $0))) }
+      ?? Allocator(token: transaction.database.token ?? randomToken())
+    let first = allocator.next
+    guard RowTypeOID.allocatable.dropLast(count - 1).contains(first) else {
+      throw SQLError(.programLimitExceeded, "the database has no OIDs left")
+    }
+    allocator.next += OID(count)
+    try storage.write([(key, KeyValueTable.row(allocator.json))])
+    return (first..<allocator.next, allocator.token)
   }
 
   /// Returns a new id for a stored table or a counter, and claims it (see `StorageSweeper`).

@@ -213,7 +213,7 @@ struct TableEditor {
       guard !table.isPartitioned || !name.isOnly else {
         throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
       }
-      if table.typedStorage == nil {
+      if !table.isImplicit {
         oids.append(table.oid)
       } else {
         _ = try run(Syntax.Modification(table: name, action: .delete, returning: []))
@@ -248,6 +248,12 @@ struct TableEditor {
 
   private func empty(_ oid: OID, _ options: TruncateOptions) throws {
     try editor.updateTable(oid) { table in
+      // A slot recognizes a truncation only by the new storage.
+      if table.hasNamedStorage, table.publications.isEmpty, table.partitionOf == nil {
+        try NamedStorageEditor(editor).deleteRows(of: table)
+        for index in table.indexes { try editor.releaseStorage(index.storage) }
+        return try createIndexStorage(of: &table)
+      }
       try replaceStorage(of: &table, retiring: table)
       editor.transaction.changes.noteTruncation(of: table, options)
     }
@@ -261,9 +267,17 @@ struct TableEditor {
   /// Gives a table and its indexes new, empty stored tables.
   func replaceStorage(of table: inout TableDescriptor, retiring old: TableDescriptor) throws {
     try editor.retireStorage(of: old, isReplaced: true)
-    try editor.createStorage(for: &table)
+    if old.hasNamedStorage {
+      try NamedStorageEditor(editor).replace(old, in: &table) { try editor.createStorage(for: &$0) }
+    } else {
+      try editor.createStorage(for: &table)
+    }
     for position in table.columns.indices { table.columns[position].missingValue = nil }
     try table.primaryKey?.refreshCollators()
+    try createIndexStorage(of: &table)
+  }
+
+  private func createIndexStorage(of table: inout TableDescriptor) throws {
     for position in table.indexes.indices {
       try table.indexes[position].refreshCollators()
       table.indexes[position].storage = try editor.createStorage(for: table.indexes[position], of: table)

@@ -60,8 +60,11 @@ struct TableLocker {
       guard !relations.isEmpty else { return }
     }
     try editor.transaction.checkWritable("LOCK TABLE")
-    for case .table(let table) in relations where table.typedStorage != nil {
-      throw SQLError.unsupported("locking a table that was created through the row API")
+    if try TableAdopter(editor).adoptTables(among: relations.map(\.identity.oid), waits: waits) {
+      return try lock(names, waits: waits)
+    }
+    for case .table(let table) in relations where table.isImplicit {
+      throw editor.lacksDescriptor(for: "locking table \"\(table.name)\"")
     }
     try editor.lock(
       relations.map { .object($0.identity.oid) }, SessionLock(mode.descriptorLock, waits: waits))
@@ -73,10 +76,10 @@ struct TableLocker {
     }
   }
 
-  /// Whether a name means a table of the SQL catalog, whichever tables the row API has just created or dropped.
+  /// Whether a name means a table with a descriptor, whichever implicit tables have just been created or dropped.
   private func isStoredTable(_ name: Syntax.Name) throws -> Bool {
     guard name.schema != nil, case .table(let table)? = try editor.statement.names().find(name) else { return false }
-    return table.typedStorage == nil
+    return !table.isImplicit
   }
 
   /// Returns the relations, followed by those that their views read, also indirectly.

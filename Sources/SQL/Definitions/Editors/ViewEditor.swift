@@ -55,6 +55,9 @@ struct ViewEditor {
   /// Returns the view after its query has been bound again, now that nothing that it uses can change.
   func lockDependencies(of draft: ViewDescriptor, columns: [String]) throws -> ViewDescriptor {
     let dependencies = draft.references.map(\.oid)
+    if try TableAdopter(editor).adoptTables(among: dependencies) {
+      return try lockDependencies(of: define(columns: columns, text: draft.text), columns: columns)
+    }
     try editor.depend(on: dependencies.filter { $0 >= 16_384 })
     let view = try define(columns: columns, text: draft.text)
     guard view.references.map(\.oid) == dependencies else { throw SQLError.droppedConcurrently }

@@ -54,9 +54,9 @@ struct HintEditor {
       }
       switch (relation, change) {
       case (.table, .parameters(let list)) where list.withoutSharding.isEmpty: break
-      case (.table(let table), _) where table.typedStorage != nil,
-        (.index(_, let table), _) where table.typedStorage != nil:
-        throw SQLError.unsupported("a storage hint for a table of the row API")
+      case (.table(let table), _) where table.isImplicit,
+        (.index(_, let table), _) where table.isImplicit:
+        throw editor.lacksDescriptor(for: "a storage hint for table \"\(table.name)\"")
       case (.table(var table), _):
         try apply(change, to: &table)
         try editor.save(.table(table))

@@ -37,7 +37,7 @@ package final class Maintenance {
       || !session.node.engine.staleStatistics.tables.isEmpty
   }
 
-  /// A table of the row API is analyzed only in a cluster that has a catalog anyway.
+  /// An implicit table is analyzed only in a cluster that has a catalog anyway.
   private func analyze(_ table: StaleStatistics.Table) throws {
     guard CatalogTable(table.database, in: session.node.engine.directory) != nil else { return }
     try session.inOwnTransaction(on: table.database) {

@@ -263,7 +263,7 @@ struct PublicationEditor {
     return found.filter { seen.insert($0.oid).inserted }
   }
 
-  /// Requires ownership, and converts a table of the row API.
+  /// Requires ownership, and adopts or converts an implicit table.
   private func lockTable(_ name: Syntax.Name) throws -> TableDescriptor {
     if case .table = try editor.names.relation(name), case .table(let table)? = try tables.lockRelation(name),
       table.isPublishable

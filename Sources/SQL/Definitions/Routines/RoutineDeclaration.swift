@@ -35,8 +35,7 @@ struct RoutineDeclaration {
     if routine.returnsSet { routine.rows = RoutineDescriptor.defaultRows }
     try apply(syntax.attributes, to: &routine)
     for type in routine.types where type.dependency ?? 0 >= TableDescriptor.firstImplicitOID {
-      throw SQLError.unsupported(
-        "the row type of a table of the row API in a signature", hint: "Use RETURNS TABLE, or a composite type.")
+      throw editor.lacksDescriptor(for: "the row type \(type.displayName) in a signature")
     }
     for type in routine.types { try checkIsDetermined(type, by: routine) }
     if routine.kind != .aggregate { try checkPseudoTypes(of: routine) }
@@ -55,7 +54,7 @@ struct RoutineDeclaration {
       {
         return type
       }
-      return try Binder(session.statement, names: names).resolve(name).type
+      return try TableAdopter(editor).adopting(Binder(session.statement, names: names).resolve(name).type)
     case .ofColumn(let table, let name):
       let relation = try names.relation(table)
       try session.access.authorize(names.usage(ofSchemaOf: relation, in: session.transaction.database))

@@ -17,8 +17,14 @@ struct TableDefinitions {
 
   func run() throws -> Reply {
     try session.node.perform(.refreshDirectory)
-    if let name = try newNativeTable() { try committing { try prepareNativeTable(name) } }
-    return try committing { try run(call.request.operation) }
+    if let name = try newTypedTable(), let reply = try TypedTableCreation(call, name: name).run() { return reply }
+    let reply = try committing { try run(call.request.operation) }
+    if case .dropTable(let name) = call.request.operation,
+      session.node.directory.retained.contains(where: { $0.name == name })
+    {
+      session.node.awaitRemoval(ofStorage: name)
+    }
+    return reply
   }
 
   private func committing<Result>(_ body: () throws -> Result) throws -> Result {
@@ -33,26 +39,12 @@ struct TableDefinitions {
     try AuditLog(session).recording(.schemaChange, action, object: table, change)
   }
 
-  /// Returns the name of the table that the call creates, unless that is a table of SQL.
-  private func newNativeTable() throws -> String? {
+  /// Returns the name of the table that the call creates, unless that needs the key-value format.
+  private func newTypedTable() throws -> String? {
     guard case .createTable(let body) = call.request.operation, call.hasNativeTables,
       !DefinitionStatements.asksForSQL(try JSONValue.parse(body).withBoundedMarks)
     else { return nil }
     return try TableDescription.parse(body).name
-  }
-
-  /// The creation itself is not transactional, so this precedes it: the audit record, and the removal of any access list that
-  /// an earlier table of this name has left.
-  private func prepareNativeTable(_ name: String) throws {
-    let schema = try session.cachedNames.creationSchema(for: Syntax.Name(schema: call.schemaName, name: name))
-    try session.access.require(anyOf: .create, on: session.access.securable(schema))
-    try session.access.require("must be superuser to create a table whose name FileStore uses") {
-      $0.isSuperuser || !StorageName.isStored(name) && !name.hasPrefix(StorageName.restoreMarker)
-    }
-    guard call.find(name) == nil else { return }
-    try recording("CREATE TABLE", name) {
-      try ObjectAccess(session.access, session.transaction).dropped(Securable(typedStorage: name))
-    }
   }
 
   private func run(_ operation: Operation) throws -> Reply {
@@ -70,9 +62,8 @@ struct TableDefinitions {
           + "]}".utf8)
     case .describeTable(let name): return Reply(outcome: .result, body: Self.describe(try table(name), call))
     case .dropTable(let name):
-      // The node can drop a table of the row API by itself, unless there are privileges to check and to remove.
-      let isUnrestricted = try session.access.isAdministrator && session.access.currentPolicy().version == nil
-      let table = try isUnrestricted ? table(name) : call.find(name) ?? table(name)
+      let table = try call.find(name) ?? call.table(name).descriptor
+      if try isDroppedByNode(table) { throw NoSQLTable() }
       try session.statement.freeingSpace {
         try recording("DROP TABLE", name) { try execute(["DROP TABLE \(qualified(table.name))"]) }
       }
@@ -83,7 +74,7 @@ struct TableDefinitions {
       var statements = DefinitionStatements(schema: call.schemaName, table: table.name)
       try recording("ALTER TABLE", name) {
         let texts = try statements.alter(JSONValue.parse(body).withBoundedMarks)
-        if table.typedStorage != nil, !texts.isEmpty {
+        if table.isImplicit, !texts.isEmpty {
           table = try session.node.engine.definitions.lockForAltering(table, session)
         }
         try execute(texts, on: table.oid)
@@ -118,28 +109,21 @@ struct TableDefinitions {
     }
   }
 
+  /// The node can drop a table by itself if no descriptor can appear for it, unless there are privileges to check and to remove.
+  private func isDroppedByNode(_ table: TableDescriptor) throws -> Bool {
+    let directory = session.node.directory
+    guard table.isImplicit,
+      !directory.allowsDescriptor(for: table.storage) || CatalogTable(.standard, in: directory) == nil
+    else { return false }
+    return try session.access.isAdministrator && session.access.currentPolicy().version == nil
+  }
+
   private func create(_ body: [UInt8]) throws -> Reply {
-    guard let name = try newNativeTable() else {
-      var statements = DefinitionStatements(schema: call.schemaName, table: "")
-      let text = try statements.create(JSONValue.parse(body).withBoundedMarks)
-      try recording("CREATE TABLE", statements.table) { try execute([text]) }
-      var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), call))
-      reply.resource = .table(statements.table)
-      return reply
-    }
-    // The node would accept the request if the table were converted in the meantime.
-    guard call.find(name)?.typedStorage == nil else {
-      throw Rejection(.tableExists, "Choose another name, or drop the table first with DELETE.", table: name)
-    }
-    // The lock on the name keeps SQL from taking it in the meantime.
-    if CatalogTable(.standard, in: session.node.engine.directory) != nil {
-      try session.node.engine.definitions.claim(Syntax.Name(schema: call.schemaName, name: name), session)
-    }
-    let reply = try call.passToNode(.createTable(body: body))
-    if reply.outcome == .created {
-      try ObjectAccess(session.access, session.transaction).created(
-        Securable(typedStorage: name), schema: SchemaDescriptor.standard.oid, owner: session.identity.user)
-    }
+    var statements = DefinitionStatements(schema: call.schemaName, table: "")
+    let text = try statements.create(JSONValue.parse(body).withBoundedMarks)
+    try recording("CREATE TABLE", statements.table) { try execute([text]) }
+    var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), call))
+    reply.resource = .table(statements.table)
     return reply
   }
 

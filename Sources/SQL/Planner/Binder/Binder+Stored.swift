@@ -172,14 +172,13 @@ extension Binder {
         .init(location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias))
       return (relation, nil)
     }
-    // A native table has another OID on a standby and after a restore, but neither its name nor its columns can change.
+    // An implicit table has another OID on a standby, after a restore and once it is adopted. Its storage does not change.
     func find(_ reference: ViewDescriptor.Reference) -> Relation? {
       guard reference.oid >= TableDescriptor.firstImplicitOID else { return names.catalog.relation(reference.oid) }
-      guard case .table(let table)? = names.catalog.relation(named: name.name, in: SchemaDescriptor.standard.oid),
-        table.typedStorage != nil,
-        table.columns.elementsEqual(reference.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
+      guard let storage = names.catalog.directory?.table(named: name.name),
+        storage.description.columns.elementsEqual(reference.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
       else { return nil }
-      return .table(table)
+      return names.catalog.table(storedIn: storage).map(Relation.table)
     }
     guard let reference = view.references.first(where: { $0.location == name.location }),
       let relation = find(reference)

@@ -52,18 +52,18 @@ package final class DefinitionRecorder {
   }
 
   func note(_ function: Function, named name: String, for arguments: [SQLType]) {
-    guard function.parameters != arguments, !arguments.contains(where: \.isOfNativeTable) else { return }
+    guard function.parameters != arguments, !arguments.contains(where: \.isOfImplicitTable) else { return }
     add(Resolution.Call(name: name, arguments: arguments, parameters: function.parameters))
   }
 
   func note(userOperator oid: OID, named name: String, for operands: [SQLType]) {
-    guard !operands.contains(where: \.isOfNativeTable) else { return }
+    guard !operands.contains(where: \.isOfImplicitTable) else { return }
     add(Resolution.Call(name: name, arguments: operands, userOperator: oid))
   }
 
   func note(fieldsOf type: SQLType) {
     let key = Resolution.TypeKey(type.base)
-    guard let fields = type.fields, !type.isOfNativeTable, !composites.contains(where: { $0.type == key }) else {
+    guard let fields = type.fields, !type.isOfImplicitTable, !composites.contains(where: { $0.type == key }) else {
       return
     }
     composites.append(Resolution.Composite(type: key, fields: fields.map { .init(id: $0.id, name: $0.name) }))
@@ -141,11 +141,11 @@ package final class DefinitionRecorder {
     }
   }
 
-  /// Returns nil if the text is enough. The OIDs of a native table differ between clusters, so only its name identifies it.
+  /// Returns nil if the text is enough. The OIDs of an implicit table differ between clusters, so only its name identifies it.
   private func constant(for reading: Reading, at location: Int) throws -> Resolution.Constant? {
     let type = reading.type
     let hasOIDs = !type.isOID && type.scalarParts.contains { $0.namesObject }
-    guard type.definition != nil || hasOIDs, !type.isOfNativeTable else { return nil }
+    guard type.definition != nil || hasOIDs, !type.isOfImplicitTable else { return nil }
     if hasOIDs {
       let fixed = DefinitionContext(context, names: names)
       _ = try TextFormat.format(reading.value, as: type, fixed)
@@ -201,5 +201,5 @@ extension SQLType {
     !isOID && scalarParts.contains { $0.category == .dateTime || $0.category == .timespan || $0.namesObject }
   }
 
-  fileprivate var isOfNativeTable: Bool { base.definition?.object ?? 0 >= TableDescriptor.firstImplicitOID }
+  fileprivate var isOfImplicitTable: Bool { base.definition?.object ?? 0 >= TableDescriptor.firstImplicitOID }
 }

@@ -13,8 +13,7 @@ package final class ScannedTables: Sendable {
     let table: String
   }
 
-  /// The tables of the row API, and the names of the tables that store the rows and indexes of SQL.
-  private let nativeIDs: [TableID]
+  /// The names of the stored tables with the rows and the indexes.
   private let names: [String]
   /// The indexes whose entries the plan follows to their rows.
   private let lookups: [Lookup]
@@ -23,16 +22,11 @@ package final class ScannedTables: Sendable {
   /// `plans` are all parts of a statement, and `written` the tables that it changes or locks. Returns nil if the statement
   /// reads no stored table, or reads something else too.
   package init?(_ plans: [Plan], written: [TableDescriptor]) {
-    var nativeIDs: Set<TableID> = []
-    var names: Set<String> = []
+    var names: Set<Name> = []
     var lookups: [Lookup] = []
     func add(_ table: TableDescriptor, indexes: [IndexDescriptor]) {
-      if let native = table.typedStorage {
-        nativeIDs.insert(native.id)
-      } else {
-        names.insert(table.storage)
-        names.formUnion(indexes.compactMap(\.storage))
-      }
+      names.insert(Name(table.storage))
+      names.formUnion(indexes.compactMap(\.storage).map { Name($0) })
     }
     var pending = plans
     while let plan = pending.popLast() {
@@ -53,9 +47,8 @@ package final class ScannedTables: Sendable {
       guard !table.isPartitioned else { return nil }
       add(table, indexes: table.indexes)
     }
-    guard !nativeIDs.isEmpty || !names.isEmpty else { return nil }
-    self.nativeIDs = nativeIDs.sorted()
-    self.names = names.sorted()
+    guard !names.isEmpty else { return nil }
+    self.names = names.sorted().map(\.text)
     self.lookups = lookups
   }
 
@@ -73,7 +66,7 @@ package final class ScannedTables: Sendable {
       }
       indexedTables.append((index.id, table.id))
     }
-    let scope = ReadScope(tables: nativeIDs + ids, indexedTables: indexedTables, directoryGeneration: generation)
+    let scope = ReadScope(tables: ids, indexedTables: indexedTables, directoryGeneration: generation)
     CriticalSection.run { resolved.withLock { $0 = scope } }
     return scope
   }

@@ -219,7 +219,7 @@ package struct ObjectAccess {
     try PolicyEditor(access, transaction).update(object, isRestrictive: true) { $0.transfer(to: owner) }
   }
 
-  /// Gives the access list of a table of the row API to the table of SQL that replaces it. Returns their owner.
+  /// Gives the access list of named storage to its table, which no longer has that storage. Returns the owner.
   package func move(from old: Securable, to new: Securable) throws -> String {
     guard try access.currentPolicy()[old.key] != nil else { return Role.administratorName }
     let editor = try PolicyEditor(access, transaction)
@@ -249,7 +249,7 @@ package struct ObjectAccess {
     }
     guard try !keys(in: access.currentPolicy()).isEmpty else { return }
     let editor = try PolicyEditor(access, transaction)
-    // An OID is never reused, but the name of a table of the row API is.
+    // An OID is never reused, but the name of typed storage is.
     for key in keys(in: editor.policy) {
       try editor.write(key, nil, isRestrictive: object.kind == .table && object.owner == nil)
     }

@@ -44,7 +44,7 @@ package final class SessionAccess {
   /// An owner chooses a table's defaults, checks and index expressions. Where another user's statement evaluates them without
   /// naming the table as its target, they must neither gain that user's rights nor fail for lack of them.
   package func acting<Result>(asOwnerOf table: TableDescriptor, _ body: () throws -> Result) throws -> Result {
-    precondition(table.typedStorage == nil, "the descriptor of a table of the row API does not name its owner")
+    precondition(!table.isImplicit, "the descriptor of an implicit table does not name its owner")
     return try acting(as: table.owner, body)
   }
 

@@ -82,9 +82,14 @@ package struct DefinitionWriter {
   /// Does what remains of the changes once they have committed. Throws 40003.
   func completeCommit() throws {
     if changes.policy.isRestrictive { changes.policy.awaitLeases(node) }
-    if !changes.convertedNative.isEmpty { awaitConversions() }
-    for name in changes.droppedNative {
-      do { try node.perform(.dropTable(name)) } catch {
+    if !changes.sealedStorage.isEmpty { awaitSealedStorage() }
+    for storage in changes.droppedStorage {
+      let name = storage.name
+      do {
+        // A lock on some of its shards may have dropped it, and its name may have been taken again.
+        try node.perform(.refreshDirectory)
+        if node.directory.table(storage.id) != nil { try node.perform(.dropTable(name)) }
+      } catch {
         throw SQLError(
           .statementCompletionUnknown, "the transaction has committed, but table \"\(name)\" may not have been dropped",
           detail: SQLError(error).detail)
@@ -92,12 +97,12 @@ package struct DefinitionWriter {
     }
   }
 
-  /// Waits briefly until the committed conversions have freed their names, so that the client's next call finds the new
-  /// tables everywhere. The shards drop the native tables whether or not this session waits.
-  private func awaitConversions() {
+  /// Waits briefly until the names of the sealed storage are free, so that the client's next call does not find it as an
+  /// implicit table. The shards drop it whether or not this session waits.
+  private func awaitSealedStorage() {
     let deadline = node.host.now + .seconds(5)
     while node.host.now < deadline, (try? node.perform(.refreshDirectory)) != nil,
-      changes.convertedNative.contains(where: { node.directory.table(named: $0.name)?.id == $0.id })
+      changes.sealedStorage.contains(where: { node.directory.table(named: $0.name)?.id == $0.id })
     {
       guard (try? node.timer.sleep(.milliseconds(5))) != nil else { return }
     }

@@ -6,9 +6,9 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// The idempotency records of a converted table, which make a retry across the conversion return its first result.
+/// The idempotency records of replaced typed storage, which make a retry across the rewrite return its first result.
 ///
-/// They are rows of a stored table, so the conversion's commit covers them and a standby has them too.
+/// They are rows of a stored table, so the rewrite's commit covers them and a standby has them too.
 ///
 ///     key     `IdempotencyKey.name` | for a single-use key, a hash of the first row's key in SQL
 ///     value   sequence 8 | expiry 8, in microseconds since 1970 | result
@@ -22,14 +22,14 @@ package struct InheritedRecords {
 
   package init(_ transaction: SQLTransaction) { self.transaction = transaction }
 
-  /// Copies the records of a native table that the transaction has locked. If there are any, `createStorage` is called once,
+  /// Copies the records of typed storage that the transaction has locked. If there are any, `createStorage` is called once,
   /// and returns the name of a new stored table.
-  package func copy(from native: Table, to table: TableDescriptor, createStorage: () throws -> String) throws
+  package func copy(from source: Table, to table: TableDescriptor, createStorage: () throws -> String) throws
     -> ConversionDescriptor
   {
     let layout = try transaction.layout(of: table)
     var conversion = ConversionDescriptor()
-    var next = RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(native.id)))
+    var next = RecordPosition?(RecordPosition(shardKey: StateKey.rowPrefix(source.id)))
     while let position = next {
       try transaction.node.checkInterrupt()
       guard case .records(let page) = try storage.execute([.readRecords(position)])[0] else {
@@ -46,7 +46,7 @@ package struct InheritedRecords {
         page.records.compactMap { record in
           guard let row = record.firstRow else { return (key(record.name, row: nil, in: target), record) }
           // The retry of a write whose key SQL cannot store fails anyway.
-          return (try? layout.key(row.withBytes(native.values(key:)).map(Datum.init))).map {
+          return (try? layout.key(row.withBytes(source.values(key:)).map(Datum.init))).map {
             (key(record.name, row: $0, in: target), record)
           }
         })

@@ -19,11 +19,11 @@ package struct StorageCopies {
   private var copiedRows: [OID: Int] = [:]
 
   package static let key = "copies"
-  /// The id that stands for a table of the row API.
-  package static let nativeID = 0
+  /// The id that stands for named storage.
+  package static let namedStorageID = 0
 
   package static func id(of table: TableDescriptor) -> Int {
-    StorageName.parse(table.storage)?.id.map { Int($0) } ?? nativeID
+    StorageName.parse(table.storage)?.id.map { Int($0) } ?? namedStorageID
   }
 
   mutating func add(_ old: TableDescriptor, _ new: TableDescriptor, rows: Int) {

@@ -82,7 +82,7 @@ final class PlanningScope {
     let transaction = session.openTransaction()
     return !isMomentary && key.catalog === transaction.stored
       && directoryGeneration == session.node.directoryGeneration && database == transaction.database
-      && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.definitions.hidesNativeTables
+      && hasPrivateCatalog == transaction.hasPrivateCatalog && !transaction.definitions.hidesStorage
       && session.statement.actingOwner == actingOwner
   }
 }

@@ -27,7 +27,7 @@ package final class CachedQuery: ResultCollector {
     _ statement: PreparedStatement, _ plan: StatementPlan, parameters: [Datum], _ session: SessionState
   ) -> CachedQuery? {
     guard plan.isCacheable, session.settings.current.usesResultCache, case let transaction = session.transaction,
-      !transaction.storage.hasWritten, transaction.definitions.changes?.droppedNative.isEmpty != false,
+      !transaction.storage.hasWritten, transaction.definitions.changes?.droppedStorage.isEmpty != false,
       session.temporary.schema == nil,
       transaction.storage.isolation != .serializable, transaction.definitions.adopted == nil,
       case let size = parameters.reduce(512 + statement.text.count, { $0 + $1.byteCount }), size <= keyBytesMax

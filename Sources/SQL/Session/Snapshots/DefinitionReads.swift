@@ -48,7 +48,7 @@ package struct DefinitionReads {
   /// commit does not pass through SQL.
   package func validateAtCommit(_ table: TableDescriptor) throws {
     let oids = needingValidation(among: [table.oid, table.schema])
-    guard !oids.isEmpty, table.typedStorage == nil else { return }
+    guard !oids.isEmpty, !table.isImplicit else { return }
     _ = try storage.get(keys(of: oids))
     transaction.definitions.reads.validated.formUnion(oids)
   }

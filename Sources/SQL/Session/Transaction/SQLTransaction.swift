@@ -132,7 +132,7 @@ package final class SQLTransaction {
     set { state.number = newValue }
   }
 
-  /// Whether the directory is known to have all native tables of the snapshot. Never set at read committed.
+  /// Whether the directory is known to have all implicit tables of the snapshot. Never set at read committed.
   package var hasDirectoryOfSnapshot: Bool {
     get { state.hasDirectoryOfSnapshot }
     set { state.hasDirectoryOfSnapshot = newValue }
@@ -178,7 +178,7 @@ package final class SQLTransaction {
   package var changes: DefinitionChanges { definitions.openChanges() }
   var changesPolicy: Bool { definitions.changes?.policy.edited != nil }
   /// Whether `catalog` may have changes that other sessions do not see.
-  package var hasPrivateCatalog: Bool { definitions.isChanged || definitions.hidesNativeTables }
+  package var hasPrivateCatalog: Bool { definitions.isChanged || definitions.hidesStorage }
 
   package var catalog: CatalogSnapshot {
     CatalogSnapshot(
@@ -445,15 +445,17 @@ package final class SQLTransaction {
 
   /// Returns the layout of a table's rows, or of one of its secondary indexes.
   package func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
-    if let native = table.typedStorage { return TableLayout(table, index: table.primaryKey, in: native) }
+    if table.isImplicit, let typed = table.typedStorage {
+      return TableLayout(table, index: table.primaryKey, in: typed)
+    }
     let name = index?.storage ?? table.storage
-    var found = node.directory.table(named: name) ?? session.temporary.schema?.storedTable(named: name)
+    var found = table.storedTable(of: index, in: node.directory) ?? session.temporary.schema?.storedTable(named: name)
     if found == nil {
       // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
       if statements.current.readMode == .withoutTransaction { throw StaleCatalog() }
       try checkPreconditions()
       try node.perform(.refreshDirectory)
-      found = node.directory.table(named: name)
+      found = table.storedTable(of: index, in: node.directory)
     }
     // A standby creates and drops tables shortly after it has applied the rows of the catalog.
     guard found != nil || !node.isStandby else {
@@ -463,10 +465,10 @@ package final class SQLTransaction {
     if found == nil, try node.perform(.getLatest([catalogTable().key(.version)])).rows[0] != self.stored.version {
       throw SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
     }
-    guard let stored = found, KeyValueTable.matches(stored.description) else {
+    guard let stored = found else {
       throw SQLError(
         .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
-        detail: "There is no key-value table \(name).")
+        detail: "There is no stored table \(name) in its format.")
     }
     let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)
     try layout.checkCollators()

@@ -60,7 +60,7 @@ package final class TransactionCatalog {
   var isChanged: Bool { state.isChanged }
   /// Whether `stored` is stale, or lacks writes of the transaction.
   var needsReload: Bool { state.needsReload }
-  var hidesNativeTables: Bool { changes?.hidesNativeTables ?? false }
+  var hidesStorage: Bool { changes?.hidesStorage ?? false }
 
   /// Prepares the object for the session's next transaction.
   @inline(__always) func reset() {

@@ -5,7 +5,7 @@ import FSSQLTypes
 ///
 /// A default's OID is packed from its table and its number among the table's defaults, so each can be found from the other:
 ///
-///     1 │ native: 1 bit │ the table's OID, less `firstImplicitOID` if native: 24 bits │ number: 6 bits
+///     1 │ implicit: 1 bit │ the table's OID, less `firstImplicitOID` if implicit: 24 bits │ number: 6 bits
 ///
 /// The defaults that do not fit are numbered through the whole catalog, which takes a pass over its tables.
 final class ColumnDefaults {
@@ -17,7 +17,7 @@ final class ColumnDefaults {
   }
 
   private static let packedFlag: OID = 1 << 31
-  private static let nativeFlag: OID = 1 << 30
+  private static let implicitFlag: OID = 1 << 30
   private static let tableCount: OID = 1 << 24
   private static let defaultsPerTable: OID = 1 << 6
   /// The OIDs of the defaults that do not fit.
@@ -30,10 +30,10 @@ final class ColumnDefaults {
   init(_ catalog: CatalogSnapshot) { self.catalog = catalog }
 
   private static func packed(_ table: OID, number: OID) -> OID? {
-    let isNative = table >= TableDescriptor.firstImplicitOID
-    let offset = isNative ? table - TableDescriptor.firstImplicitOID : table
+    let isImplicit = table >= TableDescriptor.firstImplicitOID
+    let offset = isImplicit ? table - TableDescriptor.firstImplicitOID : table
     guard offset < tableCount, number < defaultsPerTable else { return nil }
-    return packedFlag | (isNative ? nativeFlag : 0) | (offset * defaultsPerTable + number)
+    return packedFlag | (isImplicit ? implicitFlag : 0) | (offset * defaultsPerTable + number)
   }
 
   private func numberDefaults() -> [OID: OID] {
@@ -70,6 +70,6 @@ final class ColumnDefaults {
   static func table(of oid: OID) -> OID? {
     guard oid & Self.packedFlag != 0 else { return nil }
     let offset = oid / Self.defaultsPerTable % Self.tableCount
-    return oid & Self.nativeFlag == 0 ? offset : TableDescriptor.firstImplicitOID + offset
+    return oid & Self.implicitFlag == 0 ? offset : TableDescriptor.firstImplicitOID + offset
   }
 }

@@ -56,6 +56,7 @@ final class SQLSessions: SessionRunner {
   let scheduler: FiberScheduler
   private let helpers: ScanHelpers
   private let trapReporter: TrapReporter
+  private let adoption: AdoptionScheduler
   private let node: Node
   private let inbox: Inbox
   /// Iterated only where the order does not matter.
@@ -87,6 +88,7 @@ final class SQLSessions: SessionRunner {
     scheduler = FiberScheduler(ring: ring, stacks: StackPool(stackBytes: SQLLimits.stackBytes))
     helpers = ScanHelpers(scheduler, injector: shared.trapInjector)
     trapReporter = TrapReporter(ledger: shared.traps, monitor: shared.monitor, log: log)
+    adoption = AdoptionScheduler(log: log)
     self.node = node
     self.inbox = inbox
     self.shared = shared
@@ -250,6 +252,7 @@ final class SQLSessions: SessionRunner {
 
   func startBackgroundWork(at now: Instant) {
     launchSubscriptions()
+    adoption.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     if node.isLeader, node.catalog.table(named: StorageName.catalog) != nil { sweepIfDue(at: now) }
   }
 

@@ -3,13 +3,16 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-// A native table's OID follows from its id, which differs on a standby and after a restore. The OID that a view or a routine has
-// stored may thus belong to another table by now. Neither the name nor the columns of a native table can change, so those
+// An implicit table's OID follows from its id, which differs on a standby and after a restore. The OID that a view or a routine has
+// stored may thus belong to another table by now. Neither the name nor the columns of an implicit table can change, so those
 // identify it instead. The name is in the text of the query.
+//
+// Adoption replaces these OIDs in all objects that it can see. Any others, such as temporary views, find the adopted table by the name
+// of its storage.
 
 extension ViewDescriptor {
-  /// The native tables that the query names, each with its position in `references`.
-  var nativeReferences: [(position: Int, name: String)] {
+  /// The implicit tables that the query names, each with its position in `references`.
+  var implicitReferences: [(position: Int, name: String)] {
     let positions: [Int] = references.indices.filter {
       references[$0].oid >= TableDescriptor.firstImplicitOID && references[$0].columns != nil
     }
@@ -26,19 +29,19 @@ extension ViewDescriptor {
 }
 
 extension CatalogSnapshot {
-  /// Stands for a native table that no longer exists. No table has the id 0.
-  private static let missingNativeOID = TableDescriptor.firstImplicitOID
+  /// Stands for an implicit table that no longer exists. No table has the id 0.
+  private static let missingOID = TableDescriptor.firstImplicitOID
 
-  /// Returns the view with the OIDs that its native tables have in this cluster, even if the transaction has hidden them.
+  /// Returns the view with the OIDs that its implicit tables have in this cluster, even if the transaction has hidden them.
   package func rebound(_ view: ViewDescriptor) -> ViewDescriptor {
     var result = view
-    for (position, name) in view.nativeReferences {
+    for (position, name) in view.implicitReferences {
       let old = view.references[position]
-      var oid = Self.missingNativeOID
+      var oid = Self.missingOID
       if let table = directory?.table(named: name),
         table.description.columns.elementsEqual(old.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })
       {
-        oid = TableDescriptor.oid(ofImplicit: table)
+        oid = stored.table(storedIn: name)?.oid ?? TableDescriptor.oid(ofImplicit: table)
       }
       result.references[position].oid = oid
       // The third of a table's OIDs is that of its primary key.
@@ -62,10 +65,31 @@ extension CatalogSnapshot {
   /// Returns the objects that depend on an OID of this cluster, sorted by their own.
   func dependents(of oid: OID) -> [CatalogObject] {
     let byOID = stored.index.members(of: .dependents(of: oid))
-    guard oid >= TableDescriptor.firstImplicitOID, let table = directoryEntry(withPart: oid) else { return byOID }
-    let candidates = byOID + stored.index.members(of: .users(ofNativeTable: table.name))
+    guard let name = namedStorage(withPart: oid) else { return byOID }
+    let candidates = byOID + stored.index.members(of: .users(ofImplicitTable: name))
     var seen: Set<OID> = []
     let found = candidates.filter { seen.insert($0.oid).inserted && dependencies(of: $0).contains(oid) }
     return found.sorted { $0.oid < $1.oid }
+  }
+
+  private func namedStorage(withPart oid: OID) -> String? {
+    guard oid < TableDescriptor.firstImplicitOID else { return directoryEntry(withPart: oid)?.name }
+    return stored.index[oid]?.table.flatMap { $0.hasNamedStorage ? $0.storage : nil }
+  }
+
+  /// Returns the objects that depend on an implicit table or on its primary key, sorted by OID. Their queries are `rebound`.
+  package func entries(dependingOnImplicit table: OID) -> [CatalogEntry] {
+    var seen: Set<OID> = []
+    let objects = (table..<table + 3).flatMap(dependents).filter { seen.insert($0.oid).inserted }
+    return objects.sorted { $0.oid < $1.oid }.map { object in
+      switch object.entry {
+      case .view(let view): return .view(rebound(view))
+      case .routine(let routine): return .routine(rebound(routine))
+      case .table(var other):
+        if let view = other.definingView { other.setQuery(from: rebound(view)) }
+        return .table(other)
+      default: return object.entry
+      }
+    }
   }
 }

@@ -2,7 +2,7 @@ import FSEncoding
 import FSSQLTypes
 import FSSchema
 
-// Conversions between SQL's values and those of the tables that were created through the row API.
+// Conversions between SQL's values and those of typed storage.
 
 extension SQLType {
   package init(_ type: ColumnType) {
