@@ -162,6 +162,8 @@ final class FenceCallers {
     let lookup = ClientOperation.lookup(body: Array(#"{"table":"\#(name)","keys":\#(FencedTable.keys)}"#.utf8))
     let operation = clients.pick([get, get, lookup, .scan(ScanQuery(table: name))])
     let promise = table.promise
+    // The other cluster learns of a policy later. There it binds the nodes that have its marker, for the rows written after it.
+    let hasMarker = world.machines[node].node?.catalog.fenceMarkers.level(of: table.name) == .all
     let required = fromFollower ? nil : log.lastWrite(to: row, acknowledgedBy: world.clusterID)
     let (reply, usedSession) = clients.workers.call(
       fromFollower ? .follower(operation) : operation, at: node, as: FenceRule.restrictedRole, coroutine)
@@ -177,8 +179,7 @@ final class FenceCallers {
         required: key == row.key ? required : nil, in: world)
       guard let promise, promise == table.promise else { continue }
       let isNew = number >= promise.firstWrite
-      // The other cluster learns of a policy later, but before the writes that follow it.
-      if promise.rule.hides(key: key), promise.clusterID == world.clusterID || isNew {
+      if promise.rule.hides(key: key), promise.clusterID == world.clusterID || hasMarker && isNew {
         log.report(
           "a read obeys an acknowledged policy", "\(world.machines[node].id) has shown row \(key) of \(name)", in: world
         )
