@@ -161,7 +161,7 @@ components:
         replicas: {type: integer, minimum: 1, maximum: 9, default: 3}
         auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
         colocation: *Name
-        sql: {type: boolean, enum: [true], writeOnly: true, description: "Creates a table of SQL. Only name, columns and primary_key may accompany it."}
+        sql: {type: boolean, enum: [true], writeOnly: true, description: "Creates a table of SQL."}
         storage: {type: string, readOnly: true, description: "Only a table of SQL has it, with the value sql."}
         indexes: {type: array, readOnly: true, description: The secondary indexes of a table of SQL., items: {type: object}}
     Column:
@@ -234,6 +234,7 @@ components:
         end: *bound
         start_key: &boundValues {type: string, description: "For a table or an index of SQL, the values of the bound as in a path."}
         end_key: *boundValues
+        key_encoding: {type: array, items: *text, description: The leading parts of a key. Only the first shard of a split table in the key-value format has it.}
         leader: *textOrNull
         leader_lane: *count
         replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, lane: *count, role: {enum: [voter, learner]}}}}

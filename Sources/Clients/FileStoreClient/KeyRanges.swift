@@ -7,7 +7,7 @@ package struct KeyRanges: Sendable {
   package var cuts: [[UInt8]] = []
   /// A split table needs the first for the typed format, and the second for the key-value format.
   private var table: Table?
-  private var encoding: KeyEncoding?
+  private var encoding: KeyValueEncoding?
 
   package init() {}
 
@@ -15,7 +15,7 @@ package struct KeyRanges: Sendable {
 
   mutating func take(_ map: Routes.Map) {
     cuts = map.shards.dropFirst().map { Array($0.start) }
-    encoding = map.shards.first?.keyEncoding.map(KeyEncoding.init)
+    encoding = map.shards.first?.keyEncoding.map(KeyValueEncoding.init)
   }
 
   /// Parses the response to `GET /v1/tables/{table}`. If it cannot be parsed, no key can be mapped to a shard.

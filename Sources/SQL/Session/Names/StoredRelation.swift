@@ -29,7 +29,7 @@ package struct StoredRelation {
 
   private var hasBuckets: Bool { index == nil && table.isHashed }
 
-  /// Names the leading parts of a key-value key, as far as a client can compute them (Docs/API/Client.md).
+  /// Names the leading parts of a key-value key, as far as a client can compute them (Docs/API.md, "Client-side routing").
   package var keyEncoding: [String] {
     var parts = hasBuckets ? ["hash"] : []
     for column in keyColumns.prefix(while: { !$0.isDescending }) {

@@ -1,10 +1,10 @@
 import FSEncoding
 import FSSchema
 
-/// Computes the start of a key in key-value storage, as `key_encoding` in a shard map describes it (Docs/API/Client.md).
+/// Computes the start of a key in key-value storage, as `key_encoding` in a shard map describes it (Docs/API.md, "Client-side routing").
 ///
 /// The node's `KeyCodec` defines the format. It is part of SQL, which the client does not link.
-struct KeyEncoding: Sendable {
+struct KeyValueEncoding: Sendable {
   private let isHashed: Bool
   /// The leading key columns. A newer node may name further types.
   private var types: [ColumnType] = []
