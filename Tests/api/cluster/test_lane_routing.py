@@ -95,7 +95,13 @@ class LaneRouting(unittest.TestCase):
         return responses
 
     def test_an_http_connection_gets_the_lane_that_it_asks_for(self):
-        table = self.database.create("t")
+        self.check_lanes(self.database.create("t"))
+
+    def test_a_session_names_the_lane_of_its_table(self):
+        self.connect().execute("create table t (k int primary key, v int) with (colocation = 'g')")
+        self.check_lanes(self.client.on("t"))
+
+    def check_lanes(self, table):
         leading = self.leading_lane("t")
         for lane in [*range(LANES), LANES, 1 << 31]:
             responses = self.put_directly(lane, range(30))

@@ -463,3 +463,21 @@ class FromPreviousRelease(RestoreCase):
             self.restore(options)
             self.assertEqual(self.connect(database).execute(ORDERS.format(table)).fetchall(), rows)
             self.assert_indexes_match(self.connect(database), table)
+
+
+class Sharding(RestoreCase):
+    def test_restores_and_templates_keep_the_options_of_tables(self):
+        self.new_database("placed", """
+            create table hashed (k int primary key, v int unique) with (partition = hash, shards = 2);
+            create table grouped (k int primary key) with (colocation = 'g');
+            insert into hashed select n, n from generate_series(1, 50) n""").close()
+        self.fscluster(*self.creating())
+        self.restore("--database placed --as restored")
+        self.connect().execute("create database copied template placed")
+        query = "select a.v from hashed a, hashed b where a.k = 7 and b.v = 7 and a.v = b.k"
+        for name in ("restored", "copied"):
+            self.database.wait(lambda: len(self.database.shards(f"{name}.public.hashed")) == 2, "the table is split")
+            self.assertEqual(self.database.shards(f"{name}.public.grouped")[0]["colocation"], f"{name}/g")
+            self.assertEqual(self.connect(name).execute(query).fetchall(), [(7,)])
+        self.restore("", into=self.target)
+        self.assertEqual(self.in_target(query, "placed"), [[7]])
