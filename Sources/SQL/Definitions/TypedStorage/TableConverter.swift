@@ -73,10 +73,9 @@ struct TableConverter {
   private func copyRows(of old: TableDescriptor, to table: TableDescriptor) throws {
     func failure(_ error: SQLError, key: [Datum]) throws -> SQLError {
       let key = try table.describeKey(key, in: table.primaryKey, editor.statement)
-      let printable = key.unicodeScalars.map { $0 == "\0" ? "\\u0000" : String($0) }.joined()
       return SQLError(
         error.state, "cannot convert table \"\(table.name)\" to a table of SQL: \(error.message)",
-        detail: "\(printable) has a row that SQL cannot store.", hint: "Change or delete that row, and try again.")
+        detail: "\(key) has a row that SQL cannot store.", hint: "Change or delete that row, and try again.")
     }
     let rules = try Binder(editor.statement, names: editor.names).rules(for: table)
     do {

@@ -44,7 +44,9 @@ extension TableDescriptor {
   {
     try zip(values, types).map { value, type in
       let text = value.isNull ? Array("null".utf8) : try TextFormat.format(value, as: type, environment)
-      return String(utf8: text.truncated(toBytes: 64)) + (text.count > 64 ? "..." : "")
+      // A text in typed storage can contain U+0000, which would end the message.
+      let printable: [UInt8] = text.truncated(toBytes: 64).flatMap { $0 == 0 ? Array(#"\u0000"#.utf8) : [$0] }
+      return String(utf8: printable) + (text.count > 64 ? "..." : "")
     }.joined(separator: ", ")
   }
 }
