@@ -3,7 +3,7 @@ import Testing
 
 @testable import TestSQL
 
-/// Schema changes of table `n`, which the row API has created. NodeTests and Tests/api cover concurrent clients.
+/// Schema changes of the implicit table `n` at cluster version 2. NodeTests and Tests/api cover concurrent clients.
 @Suite struct ConversionTests {
   private let node = MemoryNode()
   private static let rows = ["a|1|x", "b|NULL|y"]
@@ -18,7 +18,7 @@ import Testing
   }
 
   private func create(_ json: String) throws { node.create(try TableDescription.parse(Array(json.utf8))) }
-  private var isNative: Bool { node.directory.table(named: "n") != nil }
+  private var isImplicit: Bool { node.directory.table(named: "n") != nil }
 
   @Test(arguments: [
     "alter table n add check (v > 0)", "create index on n (v)", "create unique index concurrently on n (v)",
@@ -27,7 +27,7 @@ import Testing
   ])
   func aSchemaChangeConvertsTheTable(statement: String) {
     #expect(node.run(statement).first?.hasPrefix("ERROR") == false)
-    #expect(!isNative && node.run("table n") == Self.rows)
+    #expect(!isImplicit && node.run("table n") == Self.rows)
     #expect(node.run("insert into n (k) values ('c') returning w") == ["x", "INSERT 0 1"])
     #expect(node.run("insert into n (k, w) values ('a', 'z')") == ["ERROR 23505"])
   }
@@ -36,9 +36,9 @@ import Testing
     "begin; create index on n (v); rollback", "alter table n alter column v set not null",
     "begin; savepoint s; alter table n drop column v; rollback to s; commit",
   ])
-  func aChangeThatIsUndoneKeepsTheNativeTable(statement: String) {
+  func aChangeThatIsUndoneKeepsTheImplicitTable(statement: String) {
     node.run(statement)
-    #expect(isNative && node.run("table n") == Self.rows)
+    #expect(isImplicit && node.run("table n") == Self.rows)
   }
 
   @Test func theTransactionSeesItsOwnWritesAndCanReuseTheName() {
@@ -57,8 +57,13 @@ import Testing
     #expect(node.run(["drop table m", "alter table m drop constraint n_pkey"]) == [["ERROR 2BP01"], ["ERROR 2BP01"]])
   }
 
+  @Test(arguments: ["begin; lock n", "alter table n set (fillfactor = 50)", "create table other (whole n)"])
+  func aFeatureThatNeedsADescriptorWaitsForClusterVersion3(statement: String) {
+    #expect(node.run(statement).last == "ERROR 55000" && isImplicit)
+  }
+
   @Test func aReferenceByRegclassPreventsTheConversion() {
     node.run("create table other (o oid default 'n'::regclass)")
-    #expect(node.run("create index on n (v)") == ["ERROR 2BP01"] && isNative)
+    #expect(node.run("create index on n (v)") == ["ERROR 2BP01"] && isImplicit)
   }
 }

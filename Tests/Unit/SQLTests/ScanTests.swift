@@ -63,7 +63,7 @@ import Testing
 }
 
 /// The same for tables of the row API, whose formats are different.
-@Suite struct NativeScanTests {
+@Suite struct TypedScanTests {
   private static let queries = [
     "select * from n", "select k, c_decimal from n where c_decimal > 20 or c_float64 < 0.02",
     "select id from n where c_timestamp >= '2020-01-05' and k like 'key 1%' and c_bool",

@@ -1,10 +1,12 @@
-"""Tests schema changes of tables that the row API has created, which convert them to tables of SQL."""
+"""Tests the schema changes that copy typed storage to the key-value format. At cluster version 2, all of them do."""
 
 import concurrent.futures
 import itertools
 import json
+import os
 import threading
 import unittest
+import unittest.mock
 
 import psycopg
 
@@ -14,12 +16,6 @@ from client import A, B, C, CUTS, NODES, REPEATABLE_READ, Database, Problem, ret
 ADD_COLUMN = {"changes": [{"op": "add_column", "name": "note", "type": "text", "nullable": True}]}
 
 database = cluster = None
-
-
-def setUpModule():
-    global database, cluster
-    database = Database(unittest.addModuleCleanup)
-    cluster = database.cluster
 
 
 def patch(table):
@@ -71,7 +67,15 @@ class Writers:
             future.result()
 
 
-class Conversion(unittest.TestCase):
+class Copying:
+    """The tests for both cluster versions. Each subclass has a cluster of its own."""
+
+    @classmethod
+    def setUpClass(cls):
+        global database, cluster
+        database = Database(cls.addClassCleanup)
+        cluster = database.cluster
+
     def setUp(self):
         self.sql = self.enterContext(postgres.connect(cluster, 2))
 
@@ -90,11 +94,100 @@ class Conversion(unittest.TestCase):
         self.assertNotIn(table.table, database.stored_tables())
 
     def test_a_patch_loses_no_write_and_fails_no_request(self):
-        """This test runs first, so the conversion also creates SQL's catalog."""
+        """This test runs first, so a conversion also creates SQL's catalog."""
         table = database.create("patched", CUTS)
         with Writers(table) as writers:
             self.assertEqual(patch(table.via(3))["columns"][-1]["name"], "note")
         self.assert_converted(table, writers.acknowledged)
+
+    def test_a_retry_is_replayed_and_an_old_etag_does_not_match(self):
+        table = database.create("retried", CUTS)
+        once, slot = table.using({"idempotency-key": "a"}), table.using({"idempotency-key": "s", "fs-sequence": "5"})
+        first, batch = once.put(B, 1), slot.write({A: 1, C: 1})
+        patch(table)
+        self.assertEqual(self.code(table.using({"if-match": first.headers["etag"]}).put, B, 3), "condition-failed")
+        table.write({A: 2, B: 2})
+        again = once.via(2).put(B, 1)
+        self.assertEqual((again.status, again.headers["etag"], again.headers["fs-replayed"]), (201, first.headers["etag"], "true"))
+        self.assertEqual(slot.write({A: 1, C: 1}).json, batch.json)
+        self.assertRaises(Problem, slot.using({"fs-sequence": "4"}).put, A, 0)
+        once.put(7, 7)
+        slot.using({"fs-sequence": "6"}).put(C, 6)
+        self.assert_converted(table, {A: 2, B: 2, C: 6, 7: 7})
+
+    def test_a_row_that_sql_cannot_store_is_named(self):
+        table = database.create("nul")
+        table.row("PUT", 7, {"v": 1, "padding": "a\0b"})
+        with self.assertRaisesRegex(psycopg.errors.CharacterNotInRepertoire, self.NAMED_ROW):
+            self.sql.execute("alter table nul add note text")
+        table.put(7, 2)
+        self.assertIn("nul", database.stored_tables())
+
+    def test_older_transactions_and_cursors_fail(self):
+        table = database.create("older")
+        table.write({1: 1, 2: 2})
+        cursor = table.call("GET", "/v1/tables/older/rows?limit=1").json["cursor"]
+        writer, reader = table.begin(), table.begin(REPEATABLE_READ)
+        writer.put(1, 5)
+        self.sql.execute("begin isolation level repeatable read; select 1")
+        patch(table)
+        self.assertRaises(Problem, writer.commit)
+        self.assertEqual(self.code(reader.get, 1), "serialization-failure")
+        self.assertRaises(psycopg.errors.SerializationFailure, self.sql.execute, "table older")
+        self.sql.execute("rollback")
+        self.assertRaises(Problem, table.scan, f"&cursor={cursor}")
+        self.assert_converted(table, {1: 1, 2: 2})
+
+    def test_writers_continue_after_the_converting_node_has_died(self):
+        table = database.create("abandoned", CUTS)
+        table.write({A: 1, B: 1})
+        self.sql.execute("begin; alter table abandoned drop column v")
+        cluster.kill(2)
+        self.sql.close()
+        retrying(table.put, A, 2)
+        cluster.start(2)
+        cluster.wait_ready()
+        self.assertEqual(dict(retrying(table.scan)), {A: 2, B: 1})
+
+
+class Rewrite(Copying, unittest.TestCase):
+    NAMED_ROW = r"\(7, 1, a"
+
+    def test_alter_table_loses_no_write_and_fails_no_request(self):
+        for name, options in (("hashed", {"partition": "hash", "shards": 3}), ("colocated", {"colocation": "group"})):
+            table = database.create(name, **options)
+            with Writers(table) as writers:
+                self.sql.execute(f"begin; alter table {name} drop column v; rollback")
+                self.assertIn(name, database.stored_tables())
+                writers.wait_for_progress()
+                self.sql.execute(f"create index on {name} (v); alter table {name} alter v drop not null")
+            self.assert_converted(table, writers.acknowledged)
+            self.assertLessEqual(options.items(), table.call("GET", f"/v1/tables/{name}").json.items())
+
+    def test_a_waiting_drop_removes_the_rewritten_table(self):
+        table = database.create("dropped")
+        self.sql.execute("begin; alter table dropped add note text")
+        with concurrent.futures.ThreadPoolExecutor(1) as threads:
+            drop = threads.submit(table.call, "DELETE", "/v1/tables/dropped?confirm=dropped")
+            database.wait(database.lock_waits, "the drop waits")
+            self.sql.execute("commit")
+            self.assertEqual(drop.result().status, 204)
+        self.assertEqual(self.code(table.get, 1), "table-not-found")
+
+
+@unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "only the previous release creates a cluster at version 2")
+class Conversion(Copying, unittest.TestCase):
+    NAMED_ROW = r"Key \(k\)=\(7\)"
+
+    @classmethod
+    def setUpClass(cls):
+        programs = {name.upper(): f"{os.environ['FS_PREVIOUS_RELEASE']}/{name}" for name in ("filestored", "fscluster")}
+        with unittest.mock.patch.multiple("cluster", **programs):
+            super().setUpClass()
+        for node in NODES:
+            cluster.kill(node)
+        cluster.start()
+        cluster.wait_ready()
 
     def test_a_put_on_a_converted_table_needs_no_transaction(self):
         table = database.create("commented")
@@ -121,44 +214,6 @@ class Conversion(unittest.TestCase):
             self.assert_converted(table, writers.acknowledged)
         self.assertIn('table "hashed" is now partitioned by range', notices)
         self.assertIn('table "colocated" of the row API was converted to a table of SQL', notices)
-
-    def test_a_retry_is_replayed_and_an_old_etag_does_not_match(self):
-        table = database.create("retried", CUTS)
-        once, slot = table.using({"idempotency-key": "a"}), table.using({"idempotency-key": "s", "fs-sequence": "5"})
-        first, batch = once.put(B, 1), slot.write({A: 1, C: 1})
-        patch(table)
-        self.assertEqual(self.code(table.using({"if-match": first.headers["etag"]}).put, B, 3), "condition-failed")
-        table.write({A: 2, B: 2})
-        again = once.via(2).put(B, 1)
-        self.assertEqual((again.status, again.headers["etag"], again.headers["fs-replayed"]), (201, first.headers["etag"], "true"))
-        self.assertEqual(slot.write({A: 1, C: 1}).json, batch.json)
-        self.assertRaises(Problem, slot.using({"fs-sequence": "4"}).put, A, 0)
-        once.put(7, 7)
-        slot.using({"fs-sequence": "6"}).put(C, 6)
-        self.assert_converted(table, {A: 2, B: 2, C: 6, 7: 7})
-
-    def test_a_row_that_sql_cannot_store_is_named(self):
-        table = database.create("nul")
-        table.row("PUT", 7, {"v": 1, "padding": "a\0b"})
-        with self.assertRaisesRegex(psycopg.errors.CharacterNotInRepertoire, r"Key \(k\)=\(7\)"):
-            self.sql.execute("create index on nul (v)")
-        table.put(7, 2)
-        self.assertIn("nul", database.stored_tables())
-
-    def test_older_transactions_and_cursors_fail(self):
-        table = database.create("older")
-        table.write({1: 1, 2: 2})
-        cursor = table.call("GET", "/v1/tables/older/rows?limit=1").json["cursor"]
-        writer, reader = table.begin(), table.begin(REPEATABLE_READ)
-        writer.put(1, 5)
-        self.sql.execute("begin isolation level repeatable read; select 1")
-        patch(table)
-        self.assertRaises(Problem, writer.commit)
-        self.assertEqual(self.code(reader.get, 1), "serialization-failure")
-        self.assertRaises(psycopg.errors.SerializationFailure, self.sql.execute, "table older")
-        self.sql.execute("rollback")
-        self.assertRaises(Problem, table.scan, f"&cursor={cursor}")
-        self.assert_converted(table, {1: 1, 2: 2})
 
     def test_a_waiting_drop_removes_the_converted_table(self):
         table = database.create("dropped")
@@ -187,14 +242,3 @@ class Conversion(unittest.TestCase):
         self.assertCountEqual([line.get("op") or line["schema"] for line in lines[2:]], ["create", "c"])
         self.assertEqual(len({line["timestamp"] for line in lines[1:]}), 1)
         self.assertEqual(events("table=followed&"), lines[:2])
-
-    def test_writers_continue_after_the_converting_node_has_died(self):
-        table = database.create("abandoned", CUTS)
-        table.write({A: 1, B: 1})
-        self.sql.execute("begin; alter table abandoned drop column v")
-        cluster.kill(2)
-        self.sql.close()
-        retrying(table.put, A, 2)
-        cluster.start(2)
-        cluster.wait_ready()
-        self.assertEqual(dict(retrying(table.scan)), {A: 2, B: 1})

@@ -115,7 +115,7 @@ final class MemoryNode {
     return request.node == nil ? Reply(outcome: .result, body: DiagnosticAnswer.encode([answer])) : answer.reply
   }
 
-  fileprivate func setTables(_ tables: [Table]) {
+  func setTables(_ tables: [Table]) {
     directory = TableDirectory(
       generation: directory.generation + 1, tables: tables.sorted { Name($0.name) < Name($1.name) }, isStandby: false,
       clusterVersion: directory.clusterVersion)

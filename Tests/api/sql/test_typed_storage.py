@@ -1,0 +1,128 @@
+"""Tests how tables with typed storage are created, adopted and dropped. test_conversion.py has their rewrites."""
+
+import concurrent.futures
+import unittest
+
+import psycopg
+
+import postgres
+from client import A, B, C, CUTS, NODES, Database, Problem
+
+COLUMNS = [{"name": "k", "type": "int64"}, {"name": "v", "type": "int64"}]
+FIRST_IMPLICIT_OID = 0x7000_0000
+STORAGE = {"fs-schema": "fs_storage"}
+
+database = None
+
+
+def setUpModule():
+    global database
+    database = Database(unittest.addModuleCleanup)
+
+
+def create(client, name, **options):
+    client.call("POST", "/v1/tables", {"name": name, "columns": COLUMNS, "primary_key": ["k"], **options})
+    return client.on(name)
+
+
+def drop(table):
+    return table.call("DELETE", f"/v1/tables/{table.table}?confirm={table.table}")
+
+
+class TypedStorage(unittest.TestCase):
+    def setUp(self):
+        self.sql = self.enterContext(postgres.connect(database.cluster, 2))
+
+    def rows(self, query):
+        return self.sql.execute(query).fetchall()
+
+    def described(self, pattern):
+        """Counts the matching tables that have a descriptor."""
+        return self.rows(f"select count(*) from pg_class where relname ~ '{pattern}' and relkind = 'r' and oid < {FIRST_IMPLICIT_OID}")[0][0]
+
+    def code(self, call, *arguments):
+        with self.assertRaises(Problem) as caught:
+            call(*arguments)
+        return caught.exception.code
+
+    def test_a_table_without_a_descriptor_gets_one_in_the_background(self):
+        """This test runs first, so the adoption also creates the catalog."""
+        for number in range(70):
+            create(database.client.using(STORAGE), f"bare{number}", colocation="bare")
+        table = database.client.on("bare0")
+        etag = table.put(1, 1).headers["etag"]
+        database.wait(lambda: self.described("^bare") == 70, "all tables are adopted")
+        table.using({"if-match": etag}).put(1, 2)
+
+    def test_changes_adopt_a_table_on_demand(self):
+        for number, change in enumerate(("create unique index on {} (v)", "begin; lock {0}; alter table {0} add unique (v); commit")):
+            create(database.client.using(STORAGE), f"early{number}").put(1, 1)
+            self.sql.execute(change.format(f"early{number}"))
+            self.assertEqual(self.code(database.client.on(f"early{number}").put, 2, 1), "conflict")
+            self.assertIn(f"early{number}", database.stored_tables())
+
+    def test_concurrent_creations_of_a_name_have_one_winner(self):
+        def attempt(number):
+            try:
+                create(database.client.via(NODES[number % 3]), f"raced{number // 3}")
+                return "created"
+            except Problem as problem:
+                return problem.code
+
+        with concurrent.futures.ThreadPoolExecutor(6) as threads:
+            self.assertCountEqual(threads.map(attempt, range(12)), ["created", "table-exists", "table-exists"] * 4)
+        self.assertEqual(self.described("^raced"), 4)
+
+    def test_the_name_is_free_as_soon_as_a_drop_has_returned(self):
+        for turn in range(6):
+            table = create(database.client.via(NODES[turn % 3]), "again")
+            self.assertEqual((self.described("^again$"), self.rows("table again")), (1, []))
+            self.assertIn("again", database.stored_tables())
+            table.put(1, turn)
+            if turn % 2:
+                self.sql.execute("drop table again")
+            else:
+                drop(table)
+        self.assertEqual(self.code(drop, table), "table-not-found")
+
+    def test_drops_are_transactional(self):
+        table = database.create("swapped", CUTS)
+        table.write({A: 1, C: 1})
+        self.sql.execute("begin; drop table swapped; rollback; begin; savepoint s; drop table swapped; rollback to s; commit")
+        table.put(B, 1)
+        self.sql.execute("create view sums as select sum(v) from swapped")
+        self.assertEqual((self.code(drop, table), self.rows("table sums")), ("conflict", [(3,)]))
+        self.sql.execute("""
+            begin; update swapped set v = 2; drop table swapped cascade;
+            create table swapped (k bigint primary key, v bigint); insert into swapped values (7, 7); commit""")
+        self.assertEqual([dict(table.via(node).scan()) for node in NODES], [{7: 7}] * 3)
+        self.assertNotIn("swapped", database.stored_tables())
+
+    def test_privileges_stay_with_a_renamed_table(self):
+        self.sql.execute("create role ann login; create role bob login; grant create on schema public to ann, bob")
+        ann, bob = (database.client.using({"authorization": f"Bearer {database.cluster.make_token(name)}"}) for name in ("ann", "bob"))
+        create(ann, "mine").put(1, 1)
+        ann.call("PATCH", "/v1/tables/mine", {"changes": [{"op": "rename", "to": "hers"}]})
+        create(bob, "mine", partition="hash", shards=2).put(1, 2)
+        self.assertEqual(bob.call("GET", "/v1/tables/mine").json["partition"], "hash")
+        self.assertEqual((ann.on("hers").get(1), bob.on("mine").get(1)), (1, 2))
+        for table in (ann.on("mine"), bob.on("hers")):
+            self.assertEqual([self.code(table.get, 1), self.code(table.put, 1, 0), self.code(drop, table)], ["forbidden"] * 3)
+        self.assertEqual(self.rows("select tableowner from pg_tables where tablename in ('hers', 'mine') order by tablename"), [("ann",), ("bob",)])
+        drop(ann.on("hers"))
+        self.assertEqual(bob.on("mine").get(1), 2)
+
+    def test_indexes_and_truncation_work_across_shards(self):
+        table = create(database.client, "spread", partition="hash", shards=3)
+        self.sql.execute("insert into spread select g, g % 100 from generate_series(0, 1499) g; create index on spread (v)")
+        self.sql.execute("create unique index concurrently on spread (v, k)")
+        self.sql.execute("set enable_seqscan = off")
+        table.put(5000, 7)
+        self.assertEqual(self.rows("select count(*), max(k) from spread where v between 7 and 8"), [(31, 5000)])
+        self.sql.execute("begin isolation level repeatable read; select 1")
+        table.put(5001, 7)
+        self.assertRaises(psycopg.errors.SerializationFailure, self.sql.execute, "truncate spread; commit")
+        self.sql.execute("rollback; truncate spread")
+        table.put(7, 7)
+        self.assertEqual((self.rows("select k from spread where v = 7"), dict(table.scan())), ([(7,)], {7: 7}))
+        self.assertIn("spread", database.stored_tables())
