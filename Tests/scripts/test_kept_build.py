@@ -1,5 +1,6 @@
 """The build that is kept between clones (Cluster/lib/kept_build), with a script in place of SwiftPM."""
 
+import fcntl
 import os
 import pathlib
 import shutil
@@ -13,6 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 SWIFT = r"""#!/bin/bash
 if [ "$1" = package ]; then echo '{"targets": [{"name": "A", "path": "Sources/A"}]}'; exit; fi
 if grep -q wrong Sources/A/*; then echo "$PWD/Sources/A/a.swift:1:1: error: wrong"; exit 1; fi
+if grep -q orphan Sources/A/*; then kill -KILL $PPID; while [ -d "$PWD" ]; do sleep 0.1; done; exit; fi
 mkdir -p .build/release
 touch Package.resolved
 inputs=$(stat -c '%n %y' Sources/A/*)
@@ -71,6 +73,11 @@ class KeptBuild(unittest.TestCase):
         self.assertTrue(self.compiles(clone, "--cold"))
         self.assertTrue(self.compiles(clone, system="second"))
         self.assertFalse(self.compiles(clone, system="second"))
+
+    def test_a_compiler_that_outlives_a_killed_build_keeps_the_lock(self):
+        self.finish(self.start(self.clone(a="orphan")), code=-9)
+        with open(self.place / "cache/builds/release/lock") as lock, self.assertRaises(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
     def test_an_unoptimized_build_is_separate(self):
         clone = self.clone(a="1")

@@ -81,7 +81,9 @@ class Compiler:
     def build(self, arguments, on_sample):
         """Returns the CPU seconds of each module that was compiled. Calls `on_sample` with the modules in progress."""
         times = ModuleTimes(self.directory.package)
-        with subprocess.Popen(["swift", "build", "-c", "release", *arguments], stdout=self.log, **self.options) as process:
+        command = ["swift", "build", "-c", "release", *arguments]
+        # SwiftPM inherits the lock, so that no other clone replaces the sources under it if this process is killed.
+        with subprocess.Popen(command, stdout=self.log, pass_fds=[self.directory.lock.fileno()], **self.options) as process:
             try:
                 while process.returncode is None:
                     try:

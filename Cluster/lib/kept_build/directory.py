@@ -47,6 +47,8 @@ class KeptDirectory:
         return self
 
     def __exit__(self, *_):
+        # Closing is not enough if a daemon, such as git's credential cache, has inherited the lock.
+        fcntl.flock(self.lock, fcntl.LOCK_UN)
         self.lock.close()
 
     def discard_unless_built_on(self, system, always=False):
