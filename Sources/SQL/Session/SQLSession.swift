@@ -56,6 +56,7 @@
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.
 // - Names/: translates between the names of stored tables and the names that users know.
 // - Notifications/: LISTEN and NOTIFY.
+// - Routing/: finds the leaders of a table for clients that route their own calls.
 // - Parameters/: the units of parameters, a session's defaults, and PostgreSQL's tuning parameters.
 // - Partitions/: the marks of rows that have moved to another partition.
 // - TableLocks/: the locks on descriptors and other rows of the catalog.
