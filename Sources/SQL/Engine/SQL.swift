@@ -44,7 +44,7 @@
 // It serves the calls of the HTTP API that need the engine but have no SQL text.
 //
 // - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point, and
-//   `DirectTableService` the one for gets and puts that need no transaction.
+//   `DirectTableService` the one for calls that need no transaction (Direct/). Tuples/ converts between JSON and stored rows.
 // - Access/: `AccessService` serves the calls of the HTTP API about roles and tokens.
 //
 // # Threads

@@ -24,4 +24,4 @@
 //
 // 1. A session uses the node, its client's handler and the rest of its lane only on the lane's thread.
 // 2. It changes their state only in a `CriticalSection`, so a contained trap leaves them consistent.
-// 3. `PendingSQLWork` counts exactly the ready fibers and the direct puts in progress. The lane calls for neither without them.
+// 3. `PendingSQLWork` counts exactly the ready fibers and the direct writes in progress. The lane calls for neither without them.

@@ -35,7 +35,7 @@ struct RowReads {
   private var source: LargeValueReader.Source { call.request.transaction?.lock == nil ? .snapshot : .lockedRow }
 
   /// A page ends at this size. Admission control reserves no more for one row, since a larger one is charged to SQL's memory.
-  private static let pageBytes = TableLimits.pageBytesMax / 4
+  static let pageBytes = TableLimits.pageBytesMax / 4
   /// The rows that a scan under row-level security reads at a time.
   private static let testedRows = 256
 
@@ -192,13 +192,7 @@ struct RowReads {
     case .row(let key): target = .row(try table.key(encoded: key, for: encoding))
     case .rows(let keys): target = .rows(try keys.map { try table.key(encoded: $0, for: encoding) })
     case .page(let typed):
-      var scan = ScanQuery(table: read.table.name)
-      scan.start = typed.start
-      scan.end = typed.end
-      scan.prefix = typed.prefix
-      scan.cursor = typed.cursor
-      scan.limit = Array(String(typed.limit).utf8)
-      scan.order = typed.isDescending ? Array("desc".utf8) : nil
+      let scan = ScanQuery(typed, table: read.table.name)
       target = .page(scan, encoding.description.isSQL ? nil : try KeyRange(table.layout().stored, typed))
     }
     let columns = read.columns?.compactMap(table.facade.column(id:)) ?? table.allPositions
@@ -307,7 +301,7 @@ struct RowReads {
         of: $0, in: table.descriptor, isPretty: false
       ).map(\.type)
     }
-    let range = try known ?? self.range(scan, types: types ?? table.keyTypes, table, layout)
+    let range = try known ?? Self.range(scan, types: types ?? table.keyTypes, table, layout)
     let limit = try scan.withParameters { try ReadWriter.limit($0.limit, table.facade) }
     var entries: [KeyedRow] = []
     var rest: KeyRange?
@@ -357,7 +351,7 @@ struct RowReads {
     return index.storage == nil ? nil : index
   }
 
-  private func range(_ scan: ScanQuery, types: [SQLType], _ table: RowTable, _ layout: TableLayout) throws -> KeyRange {
+  static func range(_ scan: ScanQuery, types: [SQLType], _ table: RowTable, _ layout: TableLayout) throws -> KeyRange {
     if let typed = table.typed, layout.index?.storage == nil {
       return try scan.withParameters { try KeyRange(typed.facade(of: layout.stored), $0) }
     }
@@ -405,8 +399,21 @@ struct RowReads {
   }
 }
 
+extension ScanQuery {
+  /// The bounds must be path keys.
+  init(_ typed: TypedRead.Scan, table: String) {
+    self.init(table: table)
+    start = typed.start
+    end = typed.end
+    prefix = typed.prefix
+    cursor = typed.cursor
+    limit = Array(String(typed.limit).utf8)
+    order = typed.isDescending ? Array("desc".utf8) : nil
+  }
+}
+
 extension Operation {
-  fileprivate var readsOneRow: Bool {
+  var readsOneRow: Bool {
     switch self {
     case .get: true
     case .read(let read): if case .row = read.target { true } else { false }

@@ -33,7 +33,9 @@ final class RowTable {
   let keyPositions: [Int]
   let keyTypes: [SQLType]
   /// Nil until `DirectTableService` has found that the table qualifies.
-  var blindPut: BlindPut?
+  var directTarget: DirectTarget?
+  /// Only for key-value storage.
+  private(set) lazy var printer = TuplePrinter(descriptor)
   private let columns: [Column]
   private var knownLayout: TableLayout?
   private var knownWriter: RowTableWriter?
@@ -214,6 +216,14 @@ final class RowTable {
     return (position, try datum(value, for: position))
   }
 
+  /// Converts the JSON of one value, which has not been validated.
+  func datum(json: UnsafeRawBufferPointer, at position: Int) throws -> Datum {
+    statement.charge(work: 8 + json.count / 2)
+    return try withText(descriptor.columns[position].name) {
+      try assignment(of: JSONPart(json), to: $0, guess: position)
+    }.value
+  }
+
   func assignments(of change: TypedWrite.Change) throws -> Assignments {
     if let typed { return try fitted(typed.assignments(of: change)) }
     guard let values = change.body.withBytes(facade.values(patch:)) else {
@@ -293,6 +303,14 @@ final class RowTable {
     return .text(try TextFormat.format(datum, as: type, statement))
   }
 
+  /// Like the other `value`, for a cell in key-value storage.
+  func value(cell: UnsafeRawBufferPointer, at position: Int) throws -> Value {
+    statement.charge(work: 8 + cell.count / 2)
+    let datum: Datum
+    do { datum = try RowCodec.value(cell, columns[position].type) } catch { throw try layout().failure(error) }
+    return try value(datum, at: position)
+  }
+
   /// Returns the values of the columns at `positions` that are outside a stored row.
   func largeValues(of row: [UInt8], in layout: TableLayout, columns positions: [Int]) throws -> LargeValues {
     guard layout.hasPointers(row) else { return [] }
@@ -322,9 +340,8 @@ final class RowTable {
       let printer = ResponsePrinter(table: facade, columns: positions, format: format)
       return withBytes(row.key, row.row) { printer.append(key: $0, row: $1, to: &out) }
     }
-    guard layout.hasPointers(row.row) else {
-      return try append(layout.decode(key: row.key, row: row.row), columns: positions, as: format, to: &out)
-    }
+    if try row.row.withBytes({ try printer.append($0, of: self, columns: positions, as: format, to: &out) }) { return }
+    guard layout.hasPointers(row.row) else { throw layout.corruption }
     let large = try largeValues(of: row.row, in: layout, columns: positions)
     let reader = LargeValueReader()
     defer { reader.release() }

@@ -259,7 +259,7 @@ struct RowWrites {
         if hidden.isSuccess { continue } else { return }
       }
       let etag = needsVersions ? states[position - steps.startIndex].etag : nil
-      let outcome = Self.outcome(of: step, exists: old != nil, etag: etag)
+      let outcome = Self.outcome(of: step.kind, step.condition, exists: old != nil, etag: etag)
       outcomes.append(outcome)
       guard outcome.isSuccess else { return }
       var new: [Datum]?
@@ -296,15 +296,15 @@ struct RowWrites {
   }
 
   /// A version of zero stands for the commit's.
-  private static func outcome(of step: Step, exists: Bool, etag: Timestamp?) -> RowOutcome {
-    switch step.condition {
+  static func outcome(of kind: OperationKind, _ condition: Condition, exists: Bool, etag: Timestamp?) -> RowOutcome {
+    switch condition {
     case .ifMatch(let wanted) where etag != wanted: return .conditionFailed(current: etag)
     case .ifNoneMatch where exists: return .conditionFailed(current: etag ?? .zero)
-    case .ifNoneMatch where step.kind == .check: return .checked(nil)
+    case .ifNoneMatch where kind == .check: return .checked(nil)
     default: break
     }
-    guard exists else { return step.kind == .put ? .created(.zero) : .rowNotFound }
-    return switch step.kind {
+    guard exists else { return kind == .put ? .created(.zero) : .rowNotFound }
+    return switch kind {
     case .put: .replaced(.zero)
     case .patch: .patched(.zero)
     case .delete: .deleted(.zero)
@@ -341,7 +341,7 @@ struct RowWrites {
       by: KeyedRow(key: step.key, row: stored), of: step.table.descriptor, in: step.table.layout(), for: event,
       from: .lockedRow)
     guard let violation else { return nil }
-    let outcome = Self.outcome(of: step, exists: false, etag: nil)
+    let outcome = Self.outcome(of: step.kind, step.condition, exists: false, etag: nil)
     if step.kind == .put, outcome.isSuccess { throw violation }
     return outcome
   }

@@ -306,7 +306,7 @@ package final class Clients {
 
   /// Handles the node's reply to a request.
   package func reply(_ id: RequestID, _ reply: Reply) {
-    if sqlWork.directPutCount == 0 || !sql.takeDirectReply(reply, to: id) { http.reply(id, reply) }
+    if sqlWork.directWriteCount == 0 || !sql.takeDirectReply(reply, to: id) { http.reply(id, reply) }
   }
 
   // MARK: - Closing

@@ -40,7 +40,7 @@ package protocol SQLHandlers: AnyObject {
   func deliverDirectReplies(to deliver: @escaping (RequestID, Reply) -> Void)
   /// Offers a request that has a scope, or is the administrator's. Returns false if the caller must pass it to the node.
   func takeDirectCall(_ request: Request, isAdministrator: Bool) -> Bool
-  /// Takes the node's reply if it is for the batch of a direct put. Returns false if the caller must deliver it.
+  /// Takes the node's reply if it is for the batch of a direct write. Returns false if the caller must deliver it.
   func takeDirectReply(_ reply: Reply, to id: RequestID) -> Bool
   /// Runs a call that the node has passed to SQL. The reply goes to the inbox.
   func run(_ request: SQLTableRequest, id: RequestID)

@@ -10,8 +10,8 @@ package final class PendingSQLWork {
   package var readyCount = 0
   /// No waiting fiber has an earlier deadline. It may be one that has been removed.
   package var nextDeadline = Instant.never
-  /// The number of direct puts whose batches the node is executing.
-  package var directPutCount = 0
+  /// The number of direct writes whose batches the node is executing.
+  package var directWriteCount = 0
 
   package init() {}
 
