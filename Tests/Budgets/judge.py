@@ -6,6 +6,8 @@
 For each path, DIRECTORY holds PATH.out (callgrind's) and PATH.json (the program's: units and allocations). A budget is
 instructions and allocations per unit: {"get": {"instructions": 50000, "allocations": 60}}. With --all, the list of paths is
 complete, so a budget for any other path is an error. --set writes budgets 5 % above what was measured, and with --all drops the others.
+
+A path kv-NAME is also compared with typed-NAME, if both were measured. --set does not change that limit.
 """
 
 import argparse
@@ -17,6 +19,8 @@ import sys
 MARGIN = 1.05
 # A measurement below this fraction of its budget suggests lowering the budget.
 LOOSE = 0.90
+# A call on key-value storage may take this many times the instructions of the same call on typed storage.
+FORMAT_RATIO_MAX = 2.0
 
 
 class Unreadable(Exception):
@@ -58,11 +62,23 @@ def judge(measurements, budgets, everything):
         good = good and "FAIL" not in remark
         lines.append(
             f"{path:16}{instructions:13.0f}{budget['instructions']:9}{allocations:13.2f}{budget['allocations']:9}  {unit}{remark}")
+    for path, ratio in format_ratios(measurements):
+        remark = "" if ratio <= FORMAT_RATIO_MAX else f": FAIL: the limit is {FORMAT_RATIO_MAX}"
+        good = good and not remark
+        lines.append(f"{path:16}{ratio:13.2f} times the instructions on typed storage{remark}")
     if everything:
         for path in sorted(set(budgets) - set(measurements)):
             lines.append(f"{path:16}FAIL: it has a budget and is not there")
             good = False
     return lines, good
+
+
+def format_ratios(measurements):
+    """Yields each path on key-value storage, and the ratio of its instructions to those of its counterpart."""
+    for path, (instructions, _, _) in measurements.items():
+        typed = measurements.get("typed-" + path.removeprefix("kv-"))
+        if path.startswith("kv-") and typed:
+            yield path, instructions / typed[0]
 
 
 def remark_on(instructions, allocations, budget):

@@ -38,6 +38,14 @@ class Counting(unittest.TestCase):
                 judge.instructions_of(text.splitlines(keepends=True))
 
 
+class Formats(unittest.TestCase):
+    def test_key_value_storage_may_cost_twice_as_much_whatever_its_budget(self):
+        budgets = dict.fromkeys(("typed-scan", "kv-scan"), {"instructions": 1000, "allocations": 0})
+        for instructions, is_good in ((200, True), (201, False)):
+            measurements = {"typed-scan": (100, 0, "request"), "kv-scan": (instructions, 0, "request")}
+            self.assertEqual(judge.judge(measurements, budgets, True)[1], is_good)
+
+
 class Judging(unittest.TestCase):
     def setUp(self):
         self.place = tempfile.TemporaryDirectory()

@@ -138,7 +138,7 @@ struct PathEntry {
           units: Accounts.count)
       },
       PathEntry(name: "sql-copy", unit: "row", warmUp: 2, operations: 4, fixture: .sql) { CopyPath() },
-    ]
+    ] + FormatPath.entries
   }
 }
 

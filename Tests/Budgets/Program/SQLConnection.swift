@@ -19,6 +19,7 @@ final class SQLConnection {
   private let session: Session
   /// It uses the same session of the node, so it must not be called within a transaction block.
   private let tables: TableService
+  private let direct: DirectTableService
 
   /// Neither the result cache nor automatic ANALYZE is on, so that every run of a statement does the same work.
   init() {
@@ -30,6 +31,7 @@ final class SQLConnection {
       autoAnalyze: false)
     self.host = host
     tables = TableService(engine: engine, host: host)
+    direct = DirectTableService(engine: engine, host: host)
     session = mustSucceed("a session opens") {
       var opened: Session?
       try host.run {
@@ -84,6 +86,20 @@ final class SQLConnection {
     return reply
   }
 
+  var trio: Trio { host.trio }
+
+  /// Offers a read to the direct path, which may wait for the list of tables on first use.
+  func prepareDirectCalls(with read: Operation) {
+    run("a call is offered") { _ = direct.serve(read, in: TableScope(), responseBytesMax: .max) }
+  }
+
+  /// Offers a call to the direct path, at the start of a turn that the caller must complete.
+  func offer(_ operation: Operation) -> DirectTableService.Outcome {
+    var outcome = DirectTableService.Outcome.declined
+    host.runSlice { outcome = direct.serve(operation, in: TableScope(), responseBytesMax: .max) }
+    return outcome
+  }
+
   private func run(_ expectation: String, _ body: () throws -> Void) { mustSucceed(expectation) { try host.run(body) } }
 
   /// Lets the nodes finish the work that follows a reply.
@@ -130,6 +146,15 @@ private final class TrioHost: SessionHost {
         if job != nil { advanceUntilReady() }
       }
       if let failure = failure.take() { throw failure }
+    }
+  }
+
+  /// Runs `body`, which must not wait, on the fiber.
+  func runSlice(_ body: () -> Void) {
+    withoutActuallyEscaping(body) { body in
+      job = body
+      machine.node.runLocalSessions(at: trio.nextTime(), into: &machine.effects) { fiber?.resume() }
+      expect(job == nil, "the session does not wait")
     }
   }
 
