@@ -133,9 +133,16 @@ class Shipped(unittest.TestCase):
             budgets = json.load(source)
         with open(os.path.join(ROOT, "Tests", "Budgets", "Program", "HotPath.swift"), encoding="utf-8") as source:
             program = source.read()
+        with open(os.path.join(ROOT, "Tests", "Budgets", "Program", "FormatPath.swift"), encoding="utf-8") as source:
+            pairs = source.read()
         self.assertGreater(len(budgets), 0)
         for path, budget in budgets.items():
-            self.assertIn(f'PathEntry(name: "{path}"', program)
+            storage, _, call = path.partition("-")
+            if storage in ("kv", "typed"):
+                self.assertIn(f'("{call}", .', pairs)
+                self.assertLessEqual({f"kv-{call}", f"typed-{call}"}, set(budgets))
+            else:
+                self.assertIn(f'PathEntry(name: "{path}"', program)
             self.assertEqual(set(budget), {"instructions", "allocations"})
 
 
