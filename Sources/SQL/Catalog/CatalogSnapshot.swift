@@ -93,6 +93,14 @@ package struct CatalogSnapshot {
     let name = storage.name
     return !StorageName.isStored(name) && !Name(name).isReserved && !hidden.contains(name)
       && stored.relation(named: name, in: SchemaDescriptor.standard.oid) == nil && stored.table(storedIn: name) == nil
+      && !awaitsDescriptor(name)
+  }
+
+  /// A restore writes the descriptors last, and a standby drops storage shortly after its descriptor. Serving fenced storage meanwhile
+  /// would ignore what that descriptor says.
+  private func awaitsDescriptor(_ storage: String) -> Bool {
+    guard let directory, case let fence = directory.fence(of: storage), fence != .open else { return false }
+    return directory.table(named: StorageName.restoreMarker) != nil || directory.isStandby && fence == .all
   }
 
   private var implicitTables: [TableDescriptor] {

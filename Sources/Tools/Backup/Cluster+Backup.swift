@@ -36,6 +36,21 @@ extension Cluster {
     return tables.filter { !$0.name.isReserved }
   }
 
+  func storedNames() throws(CommandError) -> [Name] { try catalogTables().filter { $0.state == "ready" }.map(\.name) }
+
+  /// Returns whether the cluster has no stored table, apart from what its dropped tables have left: an empty catalog, and markers.
+  package func isEmpty() throws(CommandError) -> Bool {
+    guard try storedNames().allSatisfy(\.outlivesTables) else { return false }
+    return try metadataRows(of: KeyValueTable.catalogName).objects == [.publicSchema]
+  }
+
+  /// Drops the remaining stored tables if the cluster `isEmpty`.
+  package func dropRemainsOfTables() throws(CommandError) {
+    let names = try storedNames().filter(\.outlivesTables)
+    guard try isEmpty() else { return }
+    for name in names { try dropStoredTable(name.text) }
+  }
+
   /// Returns `{"tables":[…]}` with the stored tables. If there are too many for one response, it reads them page by page.
   package func storedTableListing() throws(CommandError) -> [UInt8] {
     var request = ClientRequest(.get, "/v1/tables")
@@ -86,6 +101,10 @@ extension Cluster {
     let rows = replicas.filter { $0.role == "leader" && $0.table != nil }.compactMap(\.rows).reduce(0, +)
     return rows > 0 ? Int(rows) : nil
   }
+}
+
+extension Name {
+  fileprivate var outlivesTables: Bool { text == KeyValueTable.catalogName || isFenceMarker }
 }
 
 extension TableDescription {

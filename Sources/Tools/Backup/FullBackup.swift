@@ -88,6 +88,11 @@ final class FullBackup {
   /// Copies the next rows of the current table into one file, and returns their number.
   private func copyFile() throws -> Int {
     let table = copy.manifest.schema[copy.table]
+    // A marker has no rows, and may have been dropped since the snapshot.
+    guard !Name(table.table).isFenceMarker else {
+      copy.table += 1
+      return 0
+    }
     var keys = KeyExtractor(try TableDescription(backedUp: table.description ?? ""))
     var (content, records, cursor) = ([UInt8](), 0, copy.cursor)
     repeat {

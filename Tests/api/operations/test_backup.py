@@ -394,18 +394,18 @@ class Backups(BackupCase):
 
 
 @marks.full
-class WithConversion(BackupCase):
-    def test_the_timestamp_of_a_conversion_has_only_the_new_table(self):
+class WithRewrite(BackupCase):
+    def test_the_timestamp_of_a_rewrite_has_only_the_new_table(self):
         table = self.database.create("t", CUTS)
         table.write({A: 1, B: 2})
         self.create()
-        self.client.call("PATCH", "/v1/tables/t", {"changes": [{"op": "add_index", "name": "by_v", "columns": ["v"]}]})
-        converted = table.row("GET", A).headers["etag"].strip('"')
+        self.fscluster("sql", "--directory", self.source, "-c", "alter table t alter v type int")
+        rewritten = table.row("GET", A).headers["etag"].strip('"')
         table.put(A, 3)
         self.create("--incremental")
-        self.fscluster(*self.restoring("--to", converted))
+        self.fscluster(*self.restoring("--to", rewritten))
         self.assertEqual(self.values(self.target, "t"), {A: 1, B: 2})
-        # The node would serve a native table with this name, and SQL the converted one.
+        # The node would serve typed storage with this name, and SQL the rewritten one.
         self.fscluster("sql", "--directory", self.target, "-c", "update t set v = 4")
         self.assertEqual(self.values(self.target, "t"), {A: 4, B: 4})
 
@@ -493,7 +493,7 @@ class WithAccessControl(BackupCase):
         def sql(cluster, statement):
             return json.loads(self.fscluster("sql", "--json", "--directory", cluster, "-c", statement).stdout).get("rows")
 
-        self.database.create("native").put(1, 1)
+        self.database.create("typed").put(1, 1)
         for statement in ("alter system set audit_log = on", "create table t (id int primary key)", "create role ada login"):
             sql(self.source, statement)
         self.create()
@@ -502,7 +502,7 @@ class WithAccessControl(BackupCase):
         self.fscluster(*self.restoring())
         privileges = "select has_table_privilege('ada', 't', 'select'), has_table_privilege('ada', 't', 'insert')"
         self.assertEqual(sql(self.target, privileges), [[True, False]])
-        self.assertEqual(self.values(self.target, "native"), {1: 1})
+        self.assertEqual(self.values(self.target, "typed"), {1: 1})
         self.fscluster("audit", "verify", "--directory", self.target)
         self.assertIn("grant select on t to ada", self.fscluster("audit", "list", "--json", "--directory", self.target).stdout)
 

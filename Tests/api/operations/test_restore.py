@@ -370,7 +370,7 @@ class RestoredConstants(RestoreCase):
 
 
 @marks.full
-class ViewsOfNativeTables(RestoreCase):
+class ViewsOfTypedStorage(RestoreCase):
     def test_they_read_the_same_tables_although_the_ids_change(self):
         session = self.connect()
         for name in "dcba":
@@ -380,7 +380,7 @@ class ViewsOfNativeTables(RestoreCase):
         self.create()
         self.fscluster(*self.restoring())
         oids = "select oid::int from pg_class where relname in ('a', 'b', 'c', 'd') order by relname"
-        self.assertNotEqual(self.in_target(oids), [list(row) for row in session.execute(oids)])
+        self.assertEqual(self.in_target(oids), [list(row) for row in session.execute(oids)])
         for name in "abcd":
             self.assertEqual(self.in_target(f"select id, pg_get_viewdef('of_{name}') from of_{name}"), [[name, f" SELECT {name}.id\n   FROM {name};"]])
             self.assertEqual(self.in_target(f"""
@@ -392,9 +392,9 @@ class ViewsOfNativeTables(RestoreCase):
             self.in_target("select view_name, table_name from information_schema.view_table_usage where view_schema = 'public' order by 1"),
             [[f"of_{name}", name] for name in "bcd"])
         self.assertEqual(self.in_target("select to_regclass('of_a'), to_regproc('in_a')"), [[None, None]])
-        for converted in "bcd":
-            self.in_target(f"drop function in_{converted}")
-            self.in_target(f"alter table {converted} add note text")
+        for rewritten in "bcd":
+            self.in_target(f"drop function in_{rewritten}")
+            self.in_target(f"alter table {rewritten} add note text")
             self.assertEqual(self.in_target("select (table of_b) || (table of_c) || (table of_d)"), [["bcd"]])
 
 

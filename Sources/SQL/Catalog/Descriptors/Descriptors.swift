@@ -446,6 +446,16 @@ package enum StorageName {
       && name.utf8.split(separator: UInt8(ascii: ".")).dropFirst(3).first?.starts(with: restoredNonce.utf8) == true
   }
 
+  /// The end of the nonce of a stored table in the typed format. Its columns do not show that, because they can be any.
+  package static let typedNonce = "-typed"
+
+  /// Whether a stored table has the typed format.
+  package static func isTyped(_ name: String) -> Bool {
+    guard isStored(name) else { return true }
+    let nonce = name.utf8.split(separator: UInt8(ascii: ".")).dropFirst(3).first
+    return nonce?.suffix(typedNonce.utf8.count).elementsEqual(typedNonce.utf8) == true
+  }
+
   /// While this table exists, a restore may have created tables without having loaded their claims.
   package static let restoreMarker = Catalog.restoreMarker
 }

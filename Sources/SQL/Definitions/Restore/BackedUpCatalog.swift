@@ -9,7 +9,7 @@ import FSTables
 /// One database's definitions at the restored point, and the objects among them that the operator has asked for.
 ///
 /// The client loads them into a stored table under their original keys: the catalog's objects, counters and allocator, the
-/// access lists, and as `database` the entry of the database itself.
+/// access lists, as `database` the entry of the database itself, and as `implicit/NAME` the description of each implicit table.
 final class BackedUpCatalog {
   private(set) var database = DatabaseDescriptor.standard
   private(set) var allocator = Allocator(token: "")
@@ -25,7 +25,11 @@ final class BackedUpCatalog {
   private(set) var selectedSchema: SchemaDescriptor?
   /// A single table comes first.
   private(set) var selected: [any RestorableObject] = []
+  private var implicitTables: [Table] = []
   private let memory: MemoryReservation
+
+  /// The backup does not have the ids of its tables. Those from here on give OIDs that no stored definition mentions.
+  private static let firstImplicitID: UInt32 = 0x0400_0000
 
   /// Throws 42704 if the backup lacks the object, 53200 if the definitions do not fit in memory, and XX001.
   init(storedIn name: String, selecting source: RestoreCall.Object, _ transaction: SQLTransaction) throws {
@@ -40,6 +44,8 @@ final class BackedUpCatalog {
       }
       try memory.resize(to: 2 * bytes)
     }
+    adoptImplicitTables(transaction.catalog.context)
+    moveListsOfNamedStorage()
     try select(source)
     completePartitionTrees()
   }
@@ -50,12 +56,53 @@ final class BackedUpCatalog {
     case "allocator": allocator = try Allocator(json: value)
     case "counter": if let id = parts.last.flatMap({ OID($0) }) { counters[id] = value }
     case "acl": if let list = try AccessPolicy.Entry(json: value).list { lists.append((key, list)) }
+    case "implicit":
+      var description = try TableDescription.parse(value)
+      description.id = TableID(Self.firstImplicitID + UInt32(implicitTables.count))
+      implicitTables.append(Table(description))
     default:
       let entry = try CatalogEntry(json: value)
       if key == "database", case .database(let own) = entry { database = own }
       if case .schema(let schema) = entry { schemas.append(schema) }
       if case .statistics(let known) = entry { statistics[known.table] = known }
       if let object = entry.restorable { objects[object.oid] = object }
+    }
+  }
+
+  /// Gives the implicit tables descriptors with ordinary OIDs, and points their dependents at them.
+  private func adoptImplicitTables(_ context: any CatalogContext) {
+    guard let first = implicitTables.first.map({ TableDescriptor.oid(ofImplicit: $0) }) else { return }
+    let oids = first..<first + 3 * OID(implicitTables.count)
+    let directory = TableDirectory(generation: 0, tables: implicitTables, isStandby: false)
+    let implicit = CatalogSnapshot(stored: .empty, directory: directory, hidden: [], context: context)
+    var all: [any RestorableObject] = implicit.tables
+    all += objects.values.map { Self.rebound($0, in: implicit) }
+    for var object in all {
+      object.mapOIDs { oids.contains($0) ? allocator.next + ($0 - first) : $0 }
+      objects[object.oid] = object
+    }
+    allocator.next += OID(oids.count)
+  }
+
+  private static func rebound(_ object: any RestorableObject, in implicit: CatalogSnapshot) -> any RestorableObject {
+    switch object.entry {
+    case .view(let view): return implicit.rebound(view)
+    case .routine(let routine): return implicit.rebound(routine)
+    case .table(var table):
+      if let view = table.definingView { table.setQuery(from: implicit.rebound(view)) }
+      return table
+    default: return object
+    }
+  }
+
+  /// Puts the access list of each table with named storage under the table's OID, like any other. That list has the owner.
+  private func moveListsOfNamedStorage() {
+    let positions = Dictionary(zip(lists.map { Name($0.key) }, 0...)) { first, _ in first }
+    for case var table as TableDescriptor in objects.values where table.hasNamedStorage {
+      guard let position = positions[Name(Securable(typedStorage: table.storage).key)] else { continue }
+      lists[position].key = table.listKey(in: database)
+      table.owner = lists[position].value.owner
+      objects[table.oid] = table
     }
   }
 

@@ -9,7 +9,7 @@ import FSTables
 /// The cluster's side of restoring one table, schema or database (Docs/Decisions/0119). `RestoreCall` lists the steps.
 ///
 /// Stored rows and index entries contain no OIDs, so the client copies them unchanged into stored tables that no descriptor
-/// names. One transaction then writes the descriptors. Each step is a transaction that locks the restore's record.
+/// names (see also `NamedStorage`). One transaction then writes the descriptors. Each step is a transaction that locks the restore's record.
 ///
 /// Invariant: until the restore is published, its record accounts for all of its storage.
 struct ObjectRestore {
@@ -20,6 +20,8 @@ struct ObjectRestore {
     var token: String
     var nonce: String
     var storageIDs: [OID]?
+    /// The stored tables that have a user's name instead. Nil if there are none.
+    var named: [NamedStorage]?
     /// Set if a database is restored. Its storage needs no claims before it is listed.
     var database: DatabaseDescriptor?
     var response = RestoreCall.Response()
@@ -76,6 +78,21 @@ struct ObjectRestore {
     try withRecord(freesSpace: true, waits: false) { record in if let record { try end(record) } }
   }
 
+  /// Throws 55006 if one of these implicit tables is the `NamedStorage` of a restore, which brings its own descriptor.
+  static func checkIsNotFilling(_ tables: [TableDescriptor], _ node: NodeClient) throws {
+    guard let catalog = CatalogTable(.standard, in: node.directory) else { return }
+    let names = Set(tables.map { Name($0.storage) })
+    try node.autonomously { storage in
+      try storage.scan(catalog.restores, .never) { page in
+        let records = try page.compactMap(catalog.decode).map { try Record(json: $1) }.filter { !$0.isPublished }
+        for named in records.flatMap({ $0.named ?? [] }) where names.contains(Name(named.name)) {
+          throw SQLError(
+            .objectInUse, "table \"\(named.name)\" is being restored", hint: "Finish or abandon the restore.")
+        }
+      }
+    }
+  }
+
   private func withRecord<Result>(freesSpace: Bool, waits: Bool = true, _ body: (Record?) throws -> Result) throws
     -> Result
   {
@@ -110,16 +127,16 @@ struct ObjectRestore {
     var record = begun
     let backup = try BackedUpCatalog(
       storedIn: record.response.definitions ?? "", selecting: call.source, session.transaction)
-    if record.storageIDs == nil {
-      record.storageIDs = try backup.storage.map { stored, _, _ in
-        try begun.database == nil ? editor.allocateStorageID() : StorageName.parse(stored)?.id ?? 0
-      }
-      try editor.write(key, record.json)
-    }
+    record.storageIDs = try begun.storageIDs ?? allocateStorageIDs(for: backup, isNewDatabase: begun.database != nil)
+    try lockNamedStorage(of: record)
     // This trial finds the errors of `publish` before the rows are loaded. No stored object has the OIDs that it uses.
     let unused = TableDescriptor.firstImplicitOID
-    _ = try definitions(of: backup, call, record, RestoredRoles(session.access, session.transaction)) {
+    let trial = try definitions(of: backup, call, record, RestoredRoles(session.access, session.transaction)) {
       unused &+ $0.lowerBound
+    }
+    if begun.storageIDs == nil {
+      if record.database == nil, home == .standard { record.named = namedStorage(for: trial, of: backup) }
+      try editor.write(key, record.json)
     }
     try record.database.map(session.node.createCatalog)
     var response = record.response
@@ -127,22 +144,48 @@ struct ObjectRestore {
     return response
   }
 
+  /// A new database keeps its ids, and gets further ones for what was named storage.
+  private func allocateStorageIDs(for backup: BackedUpCatalog, isNewDatabase: Bool) throws -> [OID] {
+    try backup.storage.enumerated().map { position, old in
+      guard isNewDatabase else { return try editor.allocateStorageID() }
+      return StorageName.parse(old.stored)?.id ?? backup.allocator.next + OID(position)
+    }
+  }
+
+  private func namedStorage(for trial: RestoredDefinitions, of backup: BackedUpCatalog) -> [NamedStorage]? {
+    let sources = Dictionary(backup.tables.map { (trial.created[$0.oid], $0.storage) }) { first, _ in first }
+    let named = trial.entries.compactMap { entry -> NamedStorage? in
+      guard case .table(let table) = entry, let source = sources[table.oid] else { return nil }
+      return NamedStorage(for: table, source: source, editor)
+    }
+    return named.isEmpty ? nil : named
+  }
+
+  /// Throws 42P07 if somebody else has created one of these tables since their names were chosen.
+  private func lockNamedStorage(of record: Record) throws {
+    for storage in record.named ?? [] where try !storage.lock(editor) { throw SQLError.taken("table", storage.name) }
+  }
+
   private func storage(of backup: BackedUpCatalog, _ record: Record) throws -> [RestoreCall.Storage] {
     guard let ids = record.storageIDs, ids.count == backup.storage.count else { throw SQLError.abandonedRestore }
+    let named = Dictionary((record.named ?? []).map { (Name($0.source), $0.name) }) { first, _ in first }
     return zip(backup.storage, ids).map { old, id in
-      RestoreCall.Storage(
-        source: old.stored, name: StorageName.make(token: record.token, id: id, nonce: record.nonce, name: old.name),
+      let nonce = record.nonce + (StorageName.isTyped(old.stored) ? StorageName.typedNonce : "")
+      let hidden = StorageName.make(token: record.token, id: id, nonce: nonce, name: old.name)
+      return RestoreCall.Storage(
+        source: old.stored, name: named[Name(old.stored)] ?? hidden,
         group: (record.database ?? home).colocationGroup, sharding: old.sharding)
     }
   }
 
-  /// Leaves the storage that is not in use to the sweeper.
+  /// Leaves the hidden storage that is not in use to the sweeper.
   private func end(_ record: Record) throws {
     try editor.write(key, nil)
     try editor.releaseStorage(record.response.definitions)
     guard !record.isPublished else { return }
     if let database = record.database { return try editor.write(.droppedDatabase(record.token), database.json) }
     for id in record.storageIDs ?? [] { try editor.write(.claim(id), nil) }
+    for storage in record.named ?? [] { try storage.discard(editor) }
   }
 
   // MARK: - Publishing
@@ -151,7 +194,9 @@ struct ObjectRestore {
     of backup: BackedUpCatalog, _ call: RestoreCall, _ record: Record, _ roles: RestoredRoles,
     allocate: @escaping (Range<OID>) throws -> OID
   ) throws -> RestoredDefinitions {
-    var catalog = editor.names.catalog
+    let live = editor.names.catalog
+    var catalog = CatalogSnapshot(
+      stored: live.stored, directory: live.directory, hidden: (record.named ?? []).map { $0.name }, context: session)
     if let name = record.database?.name {
       guard catalog.stored.database(named: name) == nil else { throw SQLError.taken("database", name) }
       catalog = CatalogSnapshot(stored: .empty, directory: nil, hidden: [], context: session)
@@ -160,7 +205,7 @@ struct ObjectRestore {
       throw SQLError.unsupported(
         "restoring into a database with another LC_CTYPE", hint: "Restore the whole database under another name.")
     }
-    let names = Dictionary(try storage(of: backup, record).map { ($0.source, $0.name) }) { first, _ in first }
+    let names = Dictionary(try storage(of: backup, record).map { (Name($0.source), $0.name) }) { first, _ in first }
     return try RestoredDefinitions(
       backup, into: .init(name: call.target, catalog: catalog, roles: roles, storage: names, allocate: allocate))
   }
@@ -178,30 +223,41 @@ struct ObjectRestore {
     if let database = record.database {
       try editor.lock([.databaseName(database.name)])
       restored = try definitions(of: backup, call, record, roles) { $0.lowerBound }
-      let allocator = Allocator(token: record.token, next: backup.allocator.next)
+      let allocator = Allocator(token: record.token, next: backup.allocator.next + OID(backup.storage.count))
       let own: [(CatalogKey, [UInt8])] = [(.allocator, allocator.json), (.version, Array(record.nonce.utf8))]
       try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session.transaction)
       try editor.save(.database(database))
     } else {
+      try lockNamedStorage(of: record)
       restored = try lockedDefinitions(of: backup, call, record, roles)
-      for (key, value) in rows(of: restored, record) { try editor.write(key, value) }
-      for (parent, child) in restored.references {
-        try editor.updateTable(parent) { table in
-          if !table.referencedBy.contains(child) { table.referencedBy.append(child) }
-          table.revision &+= 1
-        }
-      }
+      try write(restored, of: backup, record)
     }
     for owner in Set(restored.entries.compactMap { $0.owner }).sorted() {
       try RoleLocks(session.access, session.transaction).lock(owner: owner)
     }
-    try roles.restoreLists(of: backup, created: restored.created, in: record.database ?? home)
+    try roles.restoreLists(of: backup, for: restored, in: record.database ?? home)
     let warnings = roles.warnings + restored.warnings
     let omitted = warnings.count - Self.warningsMax
     record.response.tables = backup.tables.count
     record.response.warnings = warnings.prefix(Self.warningsMax) + (omitted > 0 ? ["\(omitted) more warnings"] : [])
     try editor.write(key, record.json)
     return record.response
+  }
+
+  /// Writes the objects to the catalog of an existing database.
+  private func write(_ restored: RestoredDefinitions, of backup: BackedUpCatalog, _ record: Record) throws {
+    for (key, value) in rows(of: restored, record) { try editor.write(key, value) }
+    for case .table(let table) in restored.entries { try DefinitionWriter(session.transaction).noteWrite(of: table) }
+    for (stored, id) in zip(try storage(of: backup, record), record.storageIDs ?? [])
+    where !StorageName.isStored(stored.name) {
+      try editor.write(.claim(id), nil)
+    }
+    for (parent, child) in restored.references {
+      try editor.updateTable(parent) { table in
+        if !table.referencedBy.contains(child) { table.referencedBy.append(child) }
+        table.revision &+= 1
+      }
+    }
   }
 
   /// The definitions say which locks they need, and are computed again until all of those are held.

@@ -20,7 +20,7 @@ final class RestoredDefinitions {
     var catalog: CatalogSnapshot
     var roles: RestoredRoles
     /// The new names of the stored tables. Never iterated.
-    var storage: [String: String]
+    var storage: [Name: String]
     /// Returns the first of the OIDs that replace a range.
     var allocate: (Range<OID>) throws -> OID
   }
@@ -179,7 +179,7 @@ final class RestoredDefinitions {
       }
       let cause =
         missing >= TableDescriptor.firstImplicitOID
-        ? "a table of the row API"
+        ? "a table that had no descriptor yet"
         : (backup.objects[missing].map(backup.describe) ?? "an index or a schema") + ", which is missing or has changed"
       guard !(object is TableDescriptor) else {
         throw SQLError(
@@ -337,8 +337,7 @@ final class RestoredDefinitions {
 
   /// Gives a table its storage, the names of its indexes, and its foreign keys to live tables.
   private func attached(_ renumbered: TableDescriptor, from source: TableDescriptor) -> TableDescriptor {
-    var table = renumbered
-    table.storage = newStorage(table.storage)
+    var table = renumbered.stored(in: newStorage(renumbered.storage))
     for old in renumbered.allIndexes {
       table.updateIndex(old.oid) { index in
         index.name = claimFreeName(nameOfPart(old.name), of: "index", in: renumbered.schema)
@@ -366,14 +365,16 @@ final class RestoredDefinitions {
   }
 
   private func newStorage(_ old: String) -> String {
-    guard let new = destination.storage[old] else { preconditionFailure("every selected stored table has a new name") }
+    guard let new = destination.storage[Name(old)] else {
+      preconditionFailure("every selected stored table has a new name")
+    }
     return new
   }
 
   /// Returns nil unless a live table has the parent's name, and a unique index on columns with the same names and types.
   private func attached(_ source: ForeignKeyDescriptor, toCounterpartOf old: TableDescriptor) -> ForeignKeyDescriptor? {
     guard let schema = live.schema(named: backup.schema(old.schema).name),
-      case .table(let parent)? = live.relation(named: old.name, in: schema.oid), parent.typedStorage == nil
+      case .table(let parent)? = live.relation(named: old.name, in: schema.oid), !parent.isImplicit
     else { return nil }
     var key = source
     for (position, id) in source.parentColumns.enumerated() {

@@ -38,7 +38,10 @@ final class RestoredRoles {
   /// gets the lists of its built-in objects, and its own.
   ///
   /// The keys are `acl/DB/OID/KIND`, `acl/default/DB/SCHEMA/KIND/OWNER` and `acl/DB/DB`, whatever the kind of object.
-  func restoreLists(of backup: BackedUpCatalog, created: [OID: OID], in database: DatabaseDescriptor) throws {
+  func restoreLists(of backup: BackedUpCatalog, for restored: RestoredDefinitions, in database: DatabaseDescriptor)
+    throws
+  {
+    let namedKeys = try resetLists(ofNamedStorageIn: restored.entries)
     let isNewDatabase = backup.selectedSchema == nil
     for (key, source) in backup.lists where source.database == backup.database.oid {
       var list = source
@@ -50,7 +53,7 @@ final class RestoredRoles {
       var parts = key.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
       let position = list.defaultsSchema == nil ? 2 : 3
       guard parts.count > position, OID(parts[position - 1]) == source.database, let old = OID(parts[position]),
-        let new = created[old] ?? (isNewDatabase && old.isBuiltIn ? old : nil)
+        let new = restored.created[old] ?? (isNewDatabase && old.isBuiltIn ? old : nil)
       else { continue }
       if list.defaultsSchema != nil {
         guard exists(list.owner) else { continue }
@@ -58,8 +61,20 @@ final class RestoredRoles {
       }
       parts[position - 1] = String(database.oid)
       parts[position] = String(new)
-      try write(list, at: parts.joined(separator: "/"))
+      try write(list, at: namedKeys[new] ?? parts.joined(separator: "/"))
     }
+  }
+
+  /// The list of named storage is under that name, where an earlier table may have left one. Returns the keys by OID.
+  private func resetLists(ofNamedStorageIn entries: [CatalogEntry]) throws -> [OID: String] {
+    var keys: [OID: String] = [:]
+    for case .table(let table) in entries where table.hasNamedStorage {
+      let object = Securable(typedStorage: table.storage)
+      keys[table.oid] = object.key
+      guard table.owner != Role.administratorName || editor.policy[object.key] != nil else { continue }
+      try write(AccessList(initialFor: object, owner: table.owner), at: object.key)
+    }
+    return keys
   }
 
   private func write(_ source: AccessList, at key: String) throws {

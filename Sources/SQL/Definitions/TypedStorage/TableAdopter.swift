@@ -47,6 +47,7 @@ struct TableAdopter {
     _ = try editor.access.read()
     let remaining = tables.compactMap(catalog.table(_:))
     guard !remaining.isEmpty else { return true }
+    try ObjectRestore.checkIsNotFilling(remaining, editor.node)
     var oid = try editor.allocateOID(count: Self.oidsPerTable * remaining.count)
     for table in remaining {
       try adopt(table, as: oid, waits: waits)

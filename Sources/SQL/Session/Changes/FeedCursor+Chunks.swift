@@ -12,9 +12,10 @@ extension FeedCursor {
     self = page.cursor
     guard var round = page.cursor.round else { return }
     func isChunk(_ key: [UInt8], of id: TableID) -> Bool {
-      TableLayout.isChunk(key: key)
-        && page.events.last { $0.tableWithRow?.id == id }?.tableWithRow.flatMap { StorageName.parse($0.name)?.id }
-          != nil
+      guard TableLayout.isChunk(key: key),
+        let table = page.events.last(where: { $0.tableWithRow?.id == id })?.tableWithRow
+      else { return false }
+      return StorageName.parse(table.name)?.id != nil && !StorageName.isTyped(table.name)
     }
     if round.isSnapshot { round.parts.removeAll { isChunk($0.span.start, of: $0.span.tables[0]) } }
     for index in round.parts.indices {

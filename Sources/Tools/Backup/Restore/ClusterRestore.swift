@@ -2,9 +2,10 @@ import FSAdmin
 import FSEncoding
 import FSSchema
 
-/// Restores stored tables under their own definitions: all of them, or one table of the row API.
+/// Restores stored tables under their own definitions: all of them, or before cluster version 3 one implicit table.
 ///
-/// SQL's access policy and catalogs are written after all rows, so no table of SQL is visible before it is complete.
+/// The access policy and the catalogs are written after all rows. Until then, the only visible tables are those in named storage
+/// without a fence, because the fences' markers are created first and dropped last.
 struct ClusterRestore {
   private let cluster: Cluster
   private let archive: BackupArchive
@@ -24,36 +25,45 @@ struct ClusterRestore {
     }
   }
 
-  /// Throws unless the restore would replace nothing but roles.
-  func checkTarget(marker: String) throws(CommandError) {
+  /// Returns whether to leave out the backup's catalog, because the cluster has objects of its own, and adoption can take its place.
+  func keepsCatalog() throws -> Bool {
+    let names = plan.tables.map(\.name).filter { !$0.isFenceMarker }
+    guard names.filter(\.isStoredBySQL) == [Name(KeyValueTable.catalogName)],
+      try cluster.metadataRows(of: KeyValueTable.catalogName).objects != [.publicSchema] || obstacleToCatalog() != nil
+    else { return false }
+    let markers = plan.tables.filter(\.name.isFenceMarker).map(\.description)
+    return try SQLMetadata(archive, plan)[KeyValueTable.catalogName].essentialObjects(markers: markers).isEmpty
+  }
+
+  /// Throws unless the restore would replace nothing but roles, and descriptors that adoption writes again.
+  func checkTarget(marker: String) throws {
     let names = Set(tables.map { Name($0.name) })
     guard !names.contains(Name(marker)) else {
-      throw .usage(
+      throw CommandError.usage(
         "the backup was taken during an incomplete restore", next: "Restore a later point, or single tables.")
     }
-    let existing = try cluster.catalogTables().filter { $0.state == "ready" }.map(\.name)
+    let existing = try cluster.storedNames()
     let hasSQL = existing.contains { $0.isStoredBySQL }
     let objects = try hasSQL ? cluster.metadataRows(of: KeyValueTable.catalogName).objects : []
     let visible =
       existing.filter { !$0.isStoredBySQL } + objects.filter { $0.schema == NamedObject.publicSchema.oid }.map(\.name)
     if let taken = visible.first(where: names.contains) { throw Self.exists(taken) }
     guard catalog != nil else { return }
-    if let obstacle = try obstacleToSQL(objects, stored: existing.filter(\.isStoredBySQL)) {
+    if let obstacle = try obstacleToCatalog() {
       throw CommandError(
         outcome: .conditionFailed, message: "cannot restore a whole backup, because the cluster \(obstacle)",
         next:
           "Restore into a new cluster, which may have users. Or restore one object with --database, --schema or --table."
       )
     }
+    try checkNothingIsHidden(by: Set(existing.filter { !$0.isStoredBySQL }))
   }
 
-  /// A table of the row API would hide a restored table of SQL with its name.
-  func checkNativeTablesHideNothing() throws {
-    guard catalog != nil else { return }
-    let native = Set(try cluster.catalogTables().filter { $0.state == "ready" && !$0.name.isStoredBySQL }.map(\.name))
-    guard !native.isEmpty else { return }
+  /// The cluster's named storage would hide a restored object with its name.
+  private func checkNothingIsHidden(by named: Set<Name>) throws {
+    guard !named.isEmpty else { return }
     for object in try SQLMetadata(archive, plan)[KeyValueTable.catalogName].objects
-    where object.schema == NamedObject.publicSchema.oid && native.contains(object.name) {
+    where object.schema == NamedObject.publicSchema.oid && named.contains(object.name) {
       throw Self.exists(object.name)
     }
   }
@@ -65,19 +75,25 @@ struct ClusterRestore {
   }
 
   /// Returns what the cluster has that the backup's catalog or access policy would replace or leave without a meaning.
-  private func obstacleToSQL(_ objects: [NamedObject], stored: [Name]) throws(CommandError) -> String? {
-    let own = objects.filter { $0 != .publicSchema }
+  private func obstacleToCatalog() throws(CommandError) -> String? {
+    let stored = try cluster.storedNames().filter { $0.isStoredBySQL && !$0.isFenceMarker }
+    let own = try essentialObjects()
     if let first = own.first {
-      let more = own.count > 1 ? " and \(Pretty.count(own.count - 1, "other object")) of SQL" : ""
+      let more = own.count > 1 ? " and \(Pretty.count(own.count - 1, "other object"))" : ""
       return "already has \(first.kind) \(Pretty.printable(first.name.text))" + more
     }
     if stored.contains(Name(SQLMetadata.auditName)) { return "already has an audit log" }
     guard stored.allSatisfy({ [KeyValueTable.catalogName, SQLMetadata.policyName].contains($0.text) }) else {
-      return "still has the storage of dropped or unfinished tables of SQL"
+      return "still has the storage of dropped or unfinished tables"
     }
     let lists = try cluster.metadataRows(of: SQLMetadata.policyName).rows(under: "acl/").values.keys
-    return lists.allSatisfy { $0.text.hasPrefix("acl/native/") }
+    return lists.allSatisfy { $0.text.hasPrefix(SQLMetadata.namedListPrefix) }
       ? nil : "already has privileges on a database or a schema, or default privileges"
+  }
+
+  private func essentialObjects() throws(CommandError) -> [NamedObject] {
+    let markers = try cluster.catalogTables().filter { $0.state == "ready" && $0.name.isFenceMarker }.map(\.description)
+    return try cluster.metadataRows(of: KeyValueTable.catalogName).essentialObjects(markers: markers)
   }
 
   /// `user` runs the restore, and keeps its role. Returns the number of the users' tables, and the warnings.
@@ -85,15 +101,16 @@ struct ClusterRestore {
     tables: Int, warnings: [String]
   ) {
     if catalog != nil, state.tables == nil {
-      try checkCatalogIsUnused(expecting: MetadataRows())
-      // The nodes may hold leases on the empty catalog, which do not apply to a new table.
+      try checkIsRestored(essentialObjects(), from: MetadataRows())
+      // The nodes may hold leases on the old catalog, which do not apply to a new table.
       try cluster.dropStoredTable(KeyValueTable.catalogName)
     }
     try loader.load(plan, as: tables, from: state)
     let metadata = try SQLMetadata(archive, plan)
     let count = BackupContents(plan, metadata).tableCount
     guard catalog != nil else { return (count, []) }
-    try checkCatalogIsUnused(expecting: metadata[KeyValueTable.catalogName])
+    try checkIsRestored(
+      cluster.metadataRows(of: KeyValueTable.catalogName).objects, from: metadata[KeyValueTable.catalogName])
     let warnings = try restorePolicy(metadata[SQLMetadata.policyName], loader, keeping: user)
     // The default catalog lists the other databases, and an object needs its claims and counters.
     let others = tables.map(\.name).filter {
@@ -108,8 +125,8 @@ struct ClusterRestore {
     return (count, warnings)
   }
 
-  private func checkCatalogIsUnused(expecting restored: MetadataRows) throws(CommandError) {
-    for object in try cluster.metadataRows(of: KeyValueTable.catalogName).objects
+  private func checkIsRestored(_ objects: [NamedObject], from restored: MetadataRows) throws(CommandError) {
+    for object in objects
     where object != .publicSchema && object != NamedObject.parse(key: object.key, value: restored.values[object.key]) {
       throw .failed(
         "\(object.kind) \(Pretty.printable(object.name.text)) was created during the restore", next: "Drop it.")
@@ -138,15 +155,16 @@ struct ClusterRestore {
   /// Drops what the restore has created. The roles remain, and they need a catalog.
   func discard(_ loader: TableLoader, _ state: RestoreMarker.State) throws {
     if let catalog {
-      let isEmpty = try cluster.metadataRows(of: catalog.name).objects == [.publicSchema]
-      if !isEmpty { try checkCatalogIsUnused(expecting: SQLMetadata(archive, plan)[catalog.name]) }
+      let objects = try essentialObjects()
+      if !objects.isEmpty { try checkIsRestored(objects, from: SQLMetadata(archive, plan)[catalog.name]) }
       try cluster.dropStoredTable(catalog.name)
       try loader.create([catalog])
     }
     let names = Set(tables.map { Name($0.name) }).subtracting([
       Name(SQLMetadata.policyName), Name(KeyValueTable.catalogName),
     ])
-    for table in try cluster.catalogTables() where table.state == "ready" && names.contains(table.name) {
+    let created = try cluster.catalogTables().filter { $0.state == "ready" && names.contains($0.name) }
+    for table in created.filter({ !$0.name.isFenceMarker }) + created.filter(\.name.isFenceMarker) {
       if table.id <= state.lastTable ?? .max { try cluster.dropStoredTable(table.name.text) }
     }
   }

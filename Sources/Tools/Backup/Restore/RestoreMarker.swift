@@ -21,6 +21,8 @@ final class RestoreMarker {
     var lastTable: UInt64?
     /// The number of the plan's files that are written.
     var files = 0
+    /// Set if a whole restore leaves out the backup's catalog. See `ClusterRestore.keepsCatalog`.
+    var keepsCatalog: Bool?
   }
 
   private struct Row: Codable { var state: State }
@@ -31,10 +33,14 @@ final class RestoreMarker {
 
   private var rowPath: String { URLText.tablePath(name) + "/rows/0" }
 
+  private static let prefix = "restore_incomplete"
+
+  static func isName(_ table: Name) -> Bool { table.text.hasPrefix(prefix) }
+
   /// Restores of different objects have different markers, and can run at the same time.
   init(_ cluster: Cluster, object: String?) {
     self.cluster = cluster
-    name = "restore_incomplete" + (object.map { "_" + Hex.encode(sha256(Array($0.utf8)).prefix(4)) } ?? "")
+    name = Self.prefix + (object.map { "_" + Hex.encode(sha256(Array($0.utf8)).prefix(4)) } ?? "")
   }
 
   /// Returns the progress of an earlier run, if there is one.

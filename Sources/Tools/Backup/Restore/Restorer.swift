@@ -48,7 +48,7 @@ package final class Restorer {
     self.archive = archive
     self.request = request
     marker = RestoreMarker(
-      cluster, object: request.object.map { $0.destination.nativeTable?.text ?? $0.destination.label })
+      cluster, object: request.object.map { $0.destination.defaultTable?.text ?? $0.destination.label })
     loader = TableLoader(cluster, archive, marker, writers: request.writers)
   }
 
@@ -56,22 +56,26 @@ package final class Restorer {
     let started = Monotonic.now()
     let user = try superuser()
     let earlier = try marker.load()
-    let (plan, definitions) = try locate(resuming: earlier)
+    let (plan, metadata) = try locate(resuming: earlier)
     try cluster.checkRestore(from: ClusterVersion(plan.clusterVersion))
+    let adopts = try cluster.supportedClusterVersion() >= .third
+    let definitions = request.object.flatMap { metadata?.definitions(for: $0.source, adopts: adopts) }
     let id = definitions.map { _ in UInt32.random(in: 0 ... .max) }
-    let state = earlier ?? RestoreMarker.State(target: subject, timestamp: plan.timestamp, full: plan.full, id: id)
-    let outcome: Outcome
+    var state = earlier ?? RestoreMarker.State(target: subject, timestamp: plan.timestamp, full: plan.full, id: id)
+    var outcome: Outcome
     if let definitions, let restore = objectRestore(state) {
       outcome = try run(restore, definitions, plan, from: state, isNew: earlier == nil)
+      if !adopts {
+        outcome.warnings += Self.warnings(omitting: metadata?.implicitTables ?? [], from: restore.call.source)
+      }
     } else {
-      let restore = try clusterRestore(plan)
       if earlier == nil {
-        try restore.checkTarget(marker: marker.name)
-        try restore.checkNativeTablesHideNothing()
+        if try clusterRestore(plan, state).keepsCatalog() { state.keepsCatalog = true }
+        try clusterRestore(plan, state).checkTarget(marker: marker.name)
         try marker.create()
       }
       try marker.save(state)
-      outcome = try finishing { try restore.run(loader, from: state, user: user) }
+      outcome = try finishing { try clusterRestore(plan, state).run(loader, from: state, user: user) }
     }
     return Summary(
       timestamp: String(plan.timestamp), tables: outcome.tables, rows: loader.written,
@@ -91,7 +95,7 @@ package final class Restorer {
     if let restore = objectRestore(state) {
       try restore.perform(.end)
     } else {
-      try clusterRestore(locate(resuming: state).0).discard(loader, state)
+      try clusterRestore(locate(resuming: state).0, state).discard(loader, state)
     }
     try marker.remove()
   }
@@ -110,8 +114,8 @@ package final class Restorer {
   }
 
   /// A resumed restore keeps its timestamp, even if newer backups have been written since.
-  private func locate(resuming earlier: RestoreMarker.State?) throws -> (RestorePlan, MetadataRows?) {
-    func locate(at target: RestoreTarget) throws -> (RestorePlan, MetadataRows?) {
+  private func locate(resuming earlier: RestoreMarker.State?) throws -> (RestorePlan, SQLMetadata?) {
+    func locate(at target: RestoreTarget) throws -> (RestorePlan, SQLMetadata?) {
       try request.object.map { try archive.locate($0.source, at: target) } ?? (archive.plan(target, table: nil), nil)
     }
     guard let earlier else { return try locate(at: request.target) }
@@ -125,20 +129,21 @@ package final class Restorer {
     return found
   }
 
-  private func clusterRestore(_ plan: RestorePlan) throws -> ClusterRestore {
-    guard let destination = request.object?.destination else {
+  private func clusterRestore(_ whole: RestorePlan, _ state: RestoreMarker.State) throws -> ClusterRestore {
+    guard let (source, destination) = request.object else {
+      let plan = state.keepsCatalog == true ? whole.restricted { !$0.isStoredBySQL } : whole
       return try ClusterRestore(cluster, archive, plan, newName: nil)
     }
-    guard let name = destination.nativeTable else {
+    guard let name = destination.defaultTable else {
       throw CommandError.usage(
-        "a table of the row API can only be in the schema public of the default database",
-        next: "Omit --into-database and --into-schema.")
+        "before cluster version 3, this table can only be in the schema public of the default database",
+        next: "Omit --into-database and --into-schema, or run `fscluster upgrade finalize`.")
     }
     if let error = name.tableNameError { throw CommandError.usage("invalid name for the restored table", next: error) }
     guard !name.isReserved, !name.isStoredBySQL else {
       throw CommandError.usage("table names that start with fs_ or sql. are reserved")
     }
-    return try ClusterRestore(cluster, archive, plan, newName: name)
+    return try ClusterRestore(cluster, archive, whole.restricted { $0 == source.defaultTable }, newName: name)
   }
 
   /// Returns nil unless the restore is that of an object of SQL.
@@ -161,19 +166,21 @@ package final class Restorer {
       if (try? marker.remove()) != nil { end() }
       throw error
     }
-    var outcome: Outcome = try finishing {
+    let outcome: Outcome = try finishing {
       if let storage = prepared.storage { try restore.load(storage, of: plan, loader, from: state) }
       let published = try restore.perform(.publish)
       return (published.tables ?? 0, published.warnings ?? [])
     }
     end()
-    let source = restore.call.source
-    let native = plan.tables.count { !$0.name.isStoredBySQL }
-    if source.table == nil, source.overlapsNativeTables, native > 0 {
-      outcome.warnings.append(
-        "this restore does not include the \(Pretty.count(native, "table")) of the row API. Restore each with --table")
-    }
     return outcome
+  }
+
+  private static func warnings(omitting implicit: [RestorePlan.Table], from source: RestoreCall.Object) -> [String] {
+    guard source.table == nil, source.overlapsDefaultSchema, !implicit.isEmpty else { return [] }
+    let tables = Pretty.count(implicit.count, "table")
+    return [
+      "before cluster version 3, this restore leaves out the \(tables) that the row API created. Restore each with --table"
+    ]
   }
 
   /// The server knows no other name for storage that is not published, but the last part of that name is the table's or the index's.

@@ -3,6 +3,7 @@ import FSEncoding
 import FSSchema
 
 import struct FSAPI.RestoreCall
+import struct FSTables.FenceMarker
 
 /// The members that all objects in a catalog of SQL have, whatever their kind. Only the server reads the rest.
 struct NamedObject: Equatable {
@@ -14,12 +15,16 @@ struct NamedObject: Equatable {
   /// Set for a database other than the default one.
   var token: String?
   var belongsToExtension = false
+  /// Set for a table whose stored table has a user's name.
+  var namedStorage: Name?
 
   static let defaultDatabase = NamedObject(kind: "database", oid: 5, name: Name("filestore"))
   static let publicSchema = NamedObject(kind: "schema", oid: 2_200, name: Name("public"))
 
   var key: Name { Name("object/\(oid)") }
   var catalogName: String { KeyValueTable.namePrefix + (token.map { $0 + "." } ?? "") + "catalog" }
+
+  func hasSameName(as other: NamedObject?) -> Bool { other?.schema == schema && other?.name == name }
 
   /// Returns nil for any other row of a catalog, and for the row that stands for a dropped schema `public`.
   static func parse(key: Name, value: [UInt8]?) -> NamedObject? {
@@ -33,7 +38,8 @@ struct NamedObject: Equatable {
       }
       return NamedObject(
         kind: noun(forStoredKind: kind, members), oid: oid, schema: members["schema"]?.unsigned, name: Name(name),
-        token: members["token"]?.string, belongsToExtension: members["extensionOID"]?.unsigned != nil)
+        token: members["token"]?.string, belongsToExtension: members["extensionOID"]?.unsigned != nil,
+        namedStorage: members["storage"]?.string.map(Name.init).flatMap { $0.isStoredBySQL ? nil : $0 })
     }
   }
 
@@ -61,6 +67,16 @@ struct MetadataRows {
       .compactMap { NamedObject.parse(key: $0, value: values[$0]) }.sorted { $0.name < $1.name }
   }
 
+  /// The objects that would be lost with this catalog. The others are `public`, and the tables whose descriptors adoption would
+  /// derive again from their storage. `markers` has the descriptions of the fences' markers.
+  func essentialObjects(markers: [String]) throws(CommandError) -> [NamedObject] {
+    let descriptions = try markers.map(TableDescription.init(backedUp:))
+    let fenced = Set(descriptions.compactMap(FenceMarker.init).map { Name($0.storage) })
+    return objects.filter {
+      $0 != .publicSchema && (fenced.contains($0.name) || !DerivedDescriptor.matches(values[$0.key] ?? [], of: $0))
+    }
+  }
+
   func rows(under prefixes: String...) -> MetadataRows {
     MetadataRows(values: values.filter { row in prefixes.contains { row.key.text.utf8.starts(with: $0.utf8) } })
   }
@@ -80,12 +96,18 @@ struct SQLMetadata {
   private var tables: [String: MetadataRows] = [:]
   /// For each name, the last timestamp since the full backup at which an object with it was dropped, renamed or moved.
   private(set) var lastRemovals: [Name: UInt64] = [:]
+  /// The typed storage that has no descriptor, as in the backups of cluster versions 1 and 2.
+  private(set) var implicitTables: [RestorePlan.Table] = []
 
   static let policyName = KeyValueTable.namePrefix + "access"
   static let auditName = KeyValueTable.namePrefix + "audit"
+  /// The start of the keys of the access lists of named storage.
+  static let namedListPrefix = "acl/native/"
 
   /// The audit log is left out, because it can be large.
-  static func includes(_ table: Name) -> Bool { KeyValueTable.isMetadata(table.text) && table.text != auditName }
+  static func includes(_ table: Name) -> Bool {
+    KeyValueTable.isMetadata(table.text) && table.text != auditName && !table.isFenceMarker
+  }
 
   /// Reads these tables' files of the full backup, and all later changes.
   init(_ archive: BackupArchive, _ whole: RestorePlan) throws {
@@ -99,14 +121,21 @@ struct SQLMetadata {
         }
       }
     }
+    let described = Set(self[KeyValueTable.catalogName].objects.compactMap(\.namedStorage))
+    implicitTables = whole.tables.filter {
+      !$0.name.isStoredBySQL && !described.contains($0.name) && !RestoreMarker.isName($0.name)
+    }
   }
 
   private mutating func apply(_ record: BackupRecord, to table: String) throws(CommandError) {
     let (key, value) = try MetadataRows.decode(key: JSONPart(record.key), row: JSONPart(record.row))
-    if let change = record.change, let old = NamedObject.parse(key: key, value: self[table].values[key]),
-      old != NamedObject.parse(key: key, value: value)
-    {
-      lastRemovals[old.name] = max(lastRemovals[old.name] ?? 0, change.at.timestamp)
+    if let change = record.change {
+      let new = NamedObject.parse(key: key, value: value)
+      let old = NamedObject.parse(key: key, value: self[table].values[key])
+      // One transaction can adopt a table and rename it.
+      if let name = old?.name ?? new?.namedStorage, old.map({ !$0.hasSameName(as: new) }) ?? (name != new?.name) {
+        lastRemovals[name] = max(lastRemovals[name] ?? 0, change.at.timestamp)
+      }
     }
     tables[table, default: MetadataRows()].values[key] = value
   }
@@ -117,8 +146,11 @@ struct SQLMetadata {
     [.defaultDatabase] + self[KeyValueTable.catalogName].objects.filter { $0.kind == "database" }
   }
 
-  /// Returns the rows that the server needs in order to restore an object, or nil if there is no such object.
-  func definitions(for wanted: RestoreCall.Object) -> MetadataRows? {
+  func isImplicit(_ object: RestoreCall.Object) -> Bool { implicitTables.contains { $0.name == object.defaultTable } }
+
+  /// Returns the rows that the server needs in order to restore an object, or nil if there is no such object. Before cluster version
+  /// 3, the server `adopts` no implicit table.
+  func definitions(for wanted: RestoreCall.Object, adopts: Bool) -> MetadataRows? {
     guard let database = databases.first(where: { $0.name == Name(wanted.database) }) else { return nil }
     let catalog = self[database.catalogName]
     var selected = catalog.objects
@@ -128,7 +160,7 @@ struct SQLMetadata {
     }
     if let name = wanted.table {
       selected.removeAll { $0.kind != "table" || $0.name != Name(name) }
-      guard !selected.isEmpty else { return nil }
+      guard !selected.isEmpty || adopts && isImplicit(wanted) else { return nil }
     }
     let statistics = Set(selected.map { Name($0.key.text + "/statistics") })
     var rows = catalog.rows(under: "object/", "counter/", "allocator").values.filter {
@@ -137,6 +169,9 @@ struct SQLMetadata {
     let lists = self[Self.policyName].rows(under: "acl/\(database.oid)/", "acl/default/\(database.oid)/")
     rows.merge(lists.values) { first, _ in first }
     rows[Name("database")] = self[KeyValueTable.catalogName].values[database.key]
+    guard adopts, database == .defaultDatabase else { return MetadataRows(values: rows) }
+    rows.merge(self[Self.policyName].rows(under: Self.namedListPrefix).values) { first, _ in first }
+    for table in implicitTables { rows[Name("implicit/" + table.name.text)] = Array(table.description.utf8) }
     return MetadataRows(values: rows)
   }
 }

@@ -32,10 +32,28 @@ struct SQLObjectRestore {
         "the backup has the definition of \(call.source.label) at that point, but not all of its rows",
         next: "Restore another point.")
     }
-    let tables = plan.tables.compactMap { targets[$0.name] }.map {
-      KeyValueTable.description(name: $0.name, $0.sharding ?? Sharding(), in: $0.group)
+    let tables = try zip(plan.tables, plan.tables.compactMap { targets[$0.name] }).map { old, new in
+      try Self.description(of: new, like: TableDescription(backedUp: old.description))
+    }
+    let named = tables.filter { !Name($0.name).isStoredBySQL }
+    if state.tables == nil, !named.isEmpty {
+      try loader.create(named)
+      // The server checks that nobody else was faster in creating one of them.
+      try perform(.prepare)
     }
     try loader.load(plan, as: tables, from: state)
+  }
+
+  private static func description(of storage: RestoreCall.Storage, like source: TableDescription) -> TableDescription {
+    var description = source
+    description.name = storage.name
+    if Name(storage.name).isStoredBySQL {
+      description.place(as: storage.sharding ?? Sharding(), in: storage.group)
+    } else {
+      description.colocation = storage.sharding?.colocation.map { Colocation(group: $0) }
+      description.database = nil
+    }
+    return description
   }
 
   @discardableResult func perform(_ step: RestoreCall.Step) throws(CommandError) -> RestoreCall.Response {

@@ -134,11 +134,13 @@ final class TableLoader {
 
   // MARK: Tables
 
-  /// A table that exists was created by an earlier attempt, or is the access policy.
+  /// A table that exists was created by an earlier attempt, or is the access policy. A node that knows a table must know its
+  /// fence, so the markers come first.
   func create(_ tables: [TableDescription]) throws(CommandError) {
     var progress = ProgressMeter(title: "creating", unit: "tables")
     defer { progress.clear() }
-    for (index, table) in tables.enumerated() {
+    let ordered = tables.filter { Name($0.name).isFenceMarker } + tables.filter { !Name($0.name).isFenceMarker }
+    for (index, table) in ordered.enumerated() {
       var json: [UInt8] = []
       table.appendJSON(to: &json)
       try cluster.call(.post, "/v1/restore/tables", body: json, tolerated: ["table-exists"])
