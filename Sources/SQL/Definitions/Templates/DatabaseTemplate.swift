@@ -41,8 +41,11 @@ struct DatabaseTemplate {
         .invalidParameterValue, "the locale differs from that of the template database", hint: "Use TEMPLATE template0."
       )
     }
-    guard source != .standard || editor.node.directory.typedTables.isEmpty else {
-      throw SQLError.unsupported("copying a database that has tables of the row API")
+    if source == .standard, let table = editor.node.directory.typedTables.first(where: editor.names.catalog.isImplicit)
+    {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "table \"\(table.name)\" is not in the catalog yet, and cannot be copied",
+        hint: "Finalize the upgrade, or wait until the restore has ended.")
     }
     try DatabaseOccupancy(editor.node, editor.access, editor.notices).requireNoSessions(of: source, terminates: false)
     let record = CatalogKey.restore(target.oid)
@@ -115,16 +118,23 @@ struct DatabaseTemplate {
   private func copy(_ original: TableDescriptor, to target: DatabaseDescriptor) throws -> [(CatalogKey, [UInt8])] {
     var rows: [(CatalogKey, [UInt8])] = []
     func copied(_ stored: String, of name: String, _ sharding: Sharding) throws -> String {
-      guard let id = StorageName.parse(stored)?.id else { throw SQLError.invalidCatalog }
-      let new = StorageName.make(token: target.token ?? "", id: id, nonce: editor.randomToken(), name: name)
-      try editor.node.perform(.createTable(KeyValueTable.description(name: new, sharding, in: target.colocationGroup)))
+      // Named storage has no id, and no other storage has its table's OID as one.
+      let id = StorageName.parse(stored)?.id ?? original.oid
+      let typed = stored == original.storage ? original.typedStorage : nil
+      let nonce = editor.randomToken() + (typed == nil ? "" : StorageName.typedNonce)
+      let new = StorageName.make(token: target.token ?? "", id: id, nonce: nonce, name: name)
+      var description = typed?.description ?? KeyValueTable.description(name: new, group: target.colocationGroup)
+      description.name = new
+      description.place(as: sharding, in: target.colocationGroup)
+      try editor.node.perform(.createTable(description))
       try copyRows(from: stored, to: new)
       rows.append((.claim(id), []))
       return new
     }
-    var table = original
+    // Unlike other storage, named storage is not kept for a snapshot, and its name can be used again.
+    if original.hasNamedStorage { _ = try editor.transaction.layout(of: original) }
+    var table = try original.stored(in: copied(original.storage, of: original.name, original.shardingOfStorage))
     table.conversion = nil
-    table.storage = try copied(original.storage, of: original.name, original.shardingOfStorage)
     if !table.isPartitioned { table.indexes.removeAll { !$0.isValid } }
     for (position, index) in table.indexes.enumerated() {
       table.indexes[position].storage = try copied(
@@ -154,8 +164,14 @@ struct DatabaseTemplate {
   /// As in PostgreSQL, the privileges on the template itself are not copied.
   private func copyAccessLists(to target: DatabaseDescriptor) throws {
     let policyEditor = try PolicyEditor(editor.access, editor.transaction)
-    for (key, original) in policyEditor.policy.lists where original.database == source.oid && original.kind != .database
-    {
+    // Never iterated.
+    var keysByOID: [Name: String] = [:]
+    for table in source == .standard ? editor.names.catalog.tables : [] where table.hasNamedStorage {
+      keysByOID[Name(Securable(typedStorage: table.storage).key)] = table.listKey(in: source)
+    }
+    for (stored, original) in policyEditor.policy.lists
+    where original.database == source.oid && original.kind != .database {
+      let key = keysByOID[Name(stored)] ?? stored
       guard let start = ["acl/", "acl/default/"].first(where: { key.utf8.starts(with: "\($0)\(source.oid)/".utf8) })
       else { continue }
       var list = original
