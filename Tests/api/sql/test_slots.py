@@ -221,16 +221,25 @@ class LongerCases(Case):
 
     def test_tables_of_the_row_api(self):
         self.admin.execute("create publication p for all tables")
-        create(self.admin, "native", temporary=True)
+        create(self.admin, "typed", temporary=True)
         table = self.database.create("orders", CUTS)
         table.write({A: 1, B: 2})
         self.admin.execute("create index on orders (v)")
         table.put(A, 3)
-        self.assertEqual(transactions(messages(self.admin, "native")), [[f"I orders {A},1,", f"I orders {B},2,"], [f"U orders {A},3,"]])
+        self.assertEqual(transactions(messages(self.admin, "typed")), [[f"I orders {A},1,", f"I orders {B},2,"], [f"U orders {A},3,"]])
         self.database.create("mixed").put(A, 1)
-        self.admin.execute("update mixed set v = 2; create index on mixed (v)")
-        self.assertEqual(transactions(messages(self.admin, "native")), [[f"I mixed {A},1,"], ["T mixed", f"I mixed {A},2,"]])
-        self.admin.execute("select pg_drop_replication_slot('native')")
+        self.admin.execute("update mixed set v = 2; alter table mixed alter v type int")
+        self.assertEqual(transactions(messages(self.admin, "typed")), [[f"I mixed {A},1,"], ["T mixed", f"I mixed {A},2,"]])
+        for name in ("emptied", "dropped"):
+            self.database.create(name).put(A, 1)
+        messages(self.admin, "typed")
+        steps = (
+            ("alter table orders rename to sales; delete from sales where v = 2", f"D sales {B},,"),
+            ("alter table sales alter v type int",), ("truncate emptied", "T emptied"), ("update dropped set v = 2; drop table dropped",))
+        for query, *_ in steps:
+            self.admin.execute(query)
+        self.assertEqual(transactions(messages(self.admin, "typed")), [lines for _, *lines in steps if lines])
+        self.admin.execute("select pg_drop_replication_slot('typed')")
         self.assertEqual(messages(self.a), [])
 
     def test_the_slots_of_a_killed_node_are_released(self):

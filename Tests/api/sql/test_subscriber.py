@@ -591,3 +591,18 @@ class Faults(Case):
         done.set()
         writer.result()
         self.assert_equal("log", "total")
+
+
+@marks.full
+class IntoTypedStorage(Case):
+    def test_a_table_that_the_row_api_has_created_follows_its_source(self):
+        columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "text"}]
+        self.cluster.call("POST", "/v1/tables", {"name": "t", "columns": columns, "primary_key": ["k"], "partition": "hash"})
+        self.target = self.enterContext(postgres.connect(self.cluster, prepare_threshold=None))
+        self.source.execute(SIMPLE + "; insert into t values (1, 'a'), (2, 'b')")
+        self.subscribe()
+        self.target.execute("create unique index on t (v)")
+        for change in ("update t set k = 3 where k = 1; delete from t where k = 2", "truncate t; insert into t values (4, 'a')"):
+            self.source.execute(change)
+            self.assert_equal("t")
+        self.assertEqual(self.rows("select k from t where v = 'a'"), [(4,)])

@@ -17,6 +17,8 @@ final class CatalogHistory {
     var truncated: [DecodedTruncation] = []
     /// The tables whose new rows are only copies of their old ones. Never iterated.
     var rewritten: Set<OID> = []
+    /// The named storage that has lost its descriptor, and must not be taken for an implicit table. Never iterated.
+    var released: Set<Name> = []
     /// The earlier definitions of the tables that have changed. Never iterated.
     var previous: [OID: TableDescriptor] = [:]
     /// A table that has appeared with the rows of a backup.
@@ -91,6 +93,9 @@ final class CatalogHistory {
     generation += 1
     layouts = [:]
     for case (.object(let oid), _) in updates {
+      if let table = old.table(oid), table.hasNamedStorage, stored.table(storedIn: table.storage) == nil {
+        effects.released.insert(Name(table.storage))
+      }
       guard case .table(let table)? = stored.relation(oid), table.materialized == nil else { continue }
       effects.add(table, previous: old.table(oid), copies)
     }
@@ -105,7 +110,7 @@ extension CatalogHistory.Effects {
     previous[table.oid] = old
     guard old?.storage != table.storage else { return }
     if StorageName.isRestored(table.storage) { restored = table }
-    // The rows of a new table are insertions, unless it replaces a table of the row API.
+    // The rows of a new table are insertions, unless it replaces an implicit table.
     guard old != nil || table.conversion != nil else { return }
     let source = old.map(StorageCopies.id) ?? StorageCopies.namedStorageID
     let origin = StorageCopies.origin(of: table, in: copies)

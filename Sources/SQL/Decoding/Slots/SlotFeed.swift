@@ -71,17 +71,17 @@ struct SlotFeed {
     return cursor.round == nil ? cursor.after : nil
   }
 
-  private enum Kind { case native, rowsOrIndex, catalog, service }
+  private enum Kind { case typed, rowsOrIndex, catalog, service }
 
   private func kind(of table: Table) -> Kind {
-    guard StorageName.isStored(table.name) else { return .native }
+    guard !StorageName.isTyped(table.name) else { return .typed }
     guard KeyValueTable.isMetadata(table.name) else { return .rowsOrIndex }
     return table.name == catalogName ? .catalog : .service
   }
 
   private static func counts(_ key: [UInt8], in kind: Kind) -> Bool {
     switch kind {
-    case .native: return true
+    case .typed: return true
     case .rowsOrIndex: return !TableLayout.isChunk(key: key)
     case .service: return false
     case .catalog:

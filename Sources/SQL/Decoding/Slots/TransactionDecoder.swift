@@ -119,7 +119,9 @@ final class TransactionDecoder {
   private func layout(of change: RowChange) -> TableLayout? { round.table(change.table).flatMap(catalog.layout) }
 
   private func event(_ kind: DecodedChange.Kind, _ change: RowChange) -> Step {
-    guard let layout = layout(of: change), !effects.rewritten.contains(layout.table.oid) else { return .skipped }
+    guard let layout = layout(of: change), !effects.rewritten.contains(layout.table.oid),
+      !layout.table.isImplicit || !effects.released.contains(Name(layout.table.storage))
+    else { return .skipped }
     return .event(
       .change(
         DecodedChange(

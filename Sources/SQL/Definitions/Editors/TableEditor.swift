@@ -249,7 +249,10 @@ struct TableEditor {
   private func empty(_ oid: OID, _ options: TruncateOptions) throws {
     try editor.updateTable(oid) { table in
       // A slot recognizes a truncation only by the new storage.
-      if table.hasNamedStorage, table.publications.isEmpty, table.partitionOf == nil {
+      let stored = editor.names.catalog.stored
+      if table.hasNamedStorage, table.partitionOf == nil,
+        !stored.publications.contains(where: { $0.route(of: table, in: stored) != nil })
+      {
         try NamedStorageEditor(editor).deleteRows(of: table)
         for index in table.indexes { try editor.releaseStorage(index.storage) }
         return try createIndexStorage(of: &table)

@@ -77,7 +77,7 @@ final class TargetSession {
     while true {
       let known = transaction.stored
       let table = try state.cachedNames.replicationTarget(name)
-      if table.typedStorage == nil { try transaction.lockDescriptors([table.oid]) }
+      if !table.isImplicit { try transaction.lockDescriptors([table.oid]) }
       if transaction.stored === known { return table }
     }
   }
