@@ -142,13 +142,13 @@ class Standby(Case):
             self.assertGreater(promoted.execute("insert into t (name) values ('c') returning id").fetchone()[0], 2)
             self.assertRaises(psycopg.errors.UniqueViolation, promoted.execute, "insert into t (name) values ('a')")
 
-    def test_a_converted_table_is_replaced_on_the_standby(self):
+    def test_a_rewritten_table_is_replaced_on_the_standby(self):
         self.passes(self.west, *self.link_options(self.east))
         once = {"idempotency-key": "a"}
         self.table.using(once).put(A, 4)
         self.wait_for(self.copy, {A: 4, B: 2, C: 3})
         with postgres.connect(self.east.cluster) as primary:
-            primary.execute("create index on orders (v); update orders set v = 5")
+            primary.execute("alter table orders alter v type int; update orders set v = 5")
         self.wait_for(self.copy, {A: 5, B: 5, C: 5})
         self.east.cluster.kill_all()
         self.passes(self.west, "promote", "--yes")

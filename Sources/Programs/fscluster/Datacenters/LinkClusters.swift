@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSAdmin
+import FSBackup
 import FSTransport
 import FileStoreClient
 import Glibc
@@ -69,6 +70,7 @@ struct LinkClusters: ParsableCommand {
     identity["bandwidth"] = bandwidth
     let follower = try status.peer != nil && token != nil ? asOwner(of: site) : site
     if status.state == "deposed" { try prepareFailback(site, status) }
+    if status.peer == nil { try site.cluster.dropRemainsOfTables() }
     if token != nil {
       var own = try site.cluster.decode([String: String].self, Self.identityPath)
       own["bandwidth"] = bandwidth
@@ -90,7 +92,7 @@ struct LinkClusters: ParsableCommand {
         next:
           "Use `fscluster dc switchover`. If its standby was promoted, check that the clusters can reach each other.")
     }
-    guard try site.cluster.tableNames().isEmpty else {
+    guard try site.cluster.isEmpty() else {
       throw .usage("this cluster has tables", next: "Only an empty cluster can become a standby. Create a new one.")
     }
   }

@@ -4,6 +4,8 @@ import FSBackup
 import FSSchema
 import FileStoreClient
 
+import struct FSTables.FenceMarker
+
 /// `fscluster dc verify`: compares the rows of both clusters at one timestamp, while they keep running.
 struct VerifyStandby: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -71,6 +73,7 @@ struct VerifyStandby: ParsableCommand {
           "\(Pretty.printable(primary.cluster.usersName(of: name))): only the primary has this table")
         continue
       }
+      if FenceMarker.isName(name) { continue }
       var (original, copy) = (
         RowReader(primary.cluster, name, at: timestamp), RowReader(standby.cluster, name, at: snapshot)
       )
@@ -90,7 +93,8 @@ struct VerifyStandby: ParsableCommand {
         report.rows += 1
         if report.rows % 1000 == 0 { progress.update(count: report.rows, share: nil) }
       }
-      report.tables += 1
+      // The catalogs and the access policy are compared too, but users do not count them among their tables.
+      if KeyValueTable.isMetadata(name) { report.rows = rowsBefore } else { report.tables += 1 }
     }
     return report
   }
@@ -106,6 +110,7 @@ extension Cluster {
 
   /// Returns the name that a stored table has in SQL, or else the given name.
   fileprivate func usersName(of stored: String) -> String {
+    guard !FenceMarker.isName(stored) else { return "(the marker of a schema change)" }
     var request = ClientRequest(.get, "/v1/shards?table=" + URLText.encoded(stored))
     // With any schema of SQL, the response has SQL's name instead of repeating the request's.
     request.headers = [Header("fs-schema", "pg_catalog")]
@@ -113,8 +118,8 @@ extension Cluster {
     return list?.shards.first?.table ?? stored
   }
 
-  /// Returns the names of the users' tables.
-  func tableNames() throws(CommandError) -> [String] {
+  /// Returns the names of all stored tables but the system tables.
+  fileprivate func tableNames() throws(CommandError) -> [String] {
     struct Table: Decodable { var name: String }
     return try storedTables(Table.self).map(\.name).filter { !$0.hasPrefix("fs_") }
   }
