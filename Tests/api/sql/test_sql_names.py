@@ -61,6 +61,28 @@ class Case(TransactionCase):
         return [(shard["table"], shard.get("start")) for shard in json.loads(self.fscluster("shards", table, "--json"))["shards"]]
 
 
+@marks.full
+class RenamedTypedStorage(Case):
+    def test_it_shows_and_accepts_its_new_name(self):
+        self.database.create("former_rows").write({1: 1, 9: 9})
+        self.client.call("POST", "/v1/subscriptions", {"name": "reader", "table": "former_rows"})
+        holder = self.connect()
+        holder.execute("alter table former_rows rename to stock")
+        self.fscluster("split", "stock", "--at", "5")
+        self.assertEqual(self.starts("stock"), [("stock", None), ("stock", "5")])
+        for command in (["shards"], ["tables", "list"], ["subscriptions", "list"]):
+            self.assertIn("stock", self.fscluster(*command))
+        self.assertEqual(self.fscluster("shards").count(" pg_catalog.catalog"), 1)
+        self.fscluster("status", "--json", codes=(0, 3))
+        self.fails("table-not-found", self.client.call, "GET", "/v1/shards?table=former_rows")
+        with holder.transaction():
+            holder.execute("update stock set v = 2")
+            waiter = self.threads.submit(self.connect(3).execute, "update stock set v = 3")
+            self.database.wait(lambda: [wait["table"] for wait in self.database.lock_waits()][:1] == ["stock"], "the update waits")
+            self.assertEqual(holder.execute("select distinct relation::regclass::text from pg_locks where locktype = 'tuple'").fetchall(), [("stock",)])
+        waiter.result()
+
+
 class Names(Case):
     def test_shards_are_detached_split_and_listed_by_names_and_values(self):
         groups = {shard["table"]: shard["colocation"] for shard in self.client.call("GET", "/v1/shards").json["shards"]}

@@ -2,6 +2,7 @@ import FSAdmin
 import FSImport
 import FSSchema
 import FSTables
+import FileStoreClient
 
 /// One row of `fscluster shards`: a shard's placement and the statistics that its leader reports.
 struct ShardLine: Encodable {
@@ -21,13 +22,15 @@ struct ShardLine: Encodable {
     let query = table.map { "?table=" + URLText.encoded($0) } ?? ""
     let shards = try cluster.decode(ShardList.self, "/v1/shards" + query).shards
     let shapes = Dictionary(grouping: try cluster.storedTables(TableShape.self)) { Name($0.name) }
+    let hasTypedBounds = shards.contains { !$0.start.isEmpty && $0.startKey == nil }
+    let storedNames = hasTypedBounds ? storedNames(cluster) : [:]
     let replicas = try cluster.decode(NodeList.self, "/v1/nodes").nodes.flatMap(\.replicas)
     let leaders = Dictionary(grouping: replicas.filter { $0.role == "leader" }, by: \.shard)
     return shards.map { shard in
       let report = leaders[shard.id]?.max { $0.term < $1.term }
       // A hash is shown in hex.
       let types =
-        shapes[Name(shard.table)]?.first { $0.partition != "hash" }.map {
+        shapes[Name(storedNames[shard.id] ?? shard.table)]?.first { $0.partition != "hash" }.map {
           $0.primaryKey.compactMap($0.column).map(\.type)
         }
         ?? []
@@ -37,6 +40,14 @@ struct ShardLine: Encodable {
         leader: shard.leader, replicas: shard.replicas, bytes: report?.bytes,
         requestsPerSecond: report?.requestsPerSecond, colocation: shard.colocation, note: report?.note)
     }
+  }
+
+  /// Returns the stored table of each shard, which keeps its name when its table is renamed.
+  private static func storedNames(_ cluster: Cluster) -> [UInt64: String] {
+    var request = ClientRequest(.get, "/v1/shards")
+    request.headers = [.storageSchema]
+    let list = try? Cluster.decode(ShardList.self, cluster.send(request).body, of: request.path)
+    return Dictionary((list?.shards ?? []).map { ($0.id, $0.table) }) { first, _ in first }
   }
 
   /// Returns whether `node` has a replica, or true if the shard's replicas are unknown.

@@ -13,7 +13,7 @@ package struct LockTarget {
   package let kind: Kind
   /// The name of the key's table.
   package let storage: String
-  /// Nil if it has to be looked up by `storage`.
+  /// It applies only if no descriptor names `storage`.
   package private(set) var relation: OID?
   /// The arguments of an advisory lock in decimal, separated by a comma.
   package private(set) var advisoryKey: String?

@@ -76,7 +76,7 @@ package final class StorageNames {
 
   /// Returns nil for SQL's own tables, and for storage that no committed table or index uses.
   package func relation(storedIn storage: String) -> StoredRelation? {
-    guard StorageName.parse(storage)?.id != nil else { return nil }
+    guard !KeyValueTable.isMetadata(storage) else { return nil }
     let database = database(of: storage)
     let catalog = catalog(of: database)
     guard let table = catalog.table(owning: storage) else { return nil }
@@ -85,11 +85,13 @@ package final class StorageNames {
       index: table.indexes.first { $0.storage == storage })
   }
 
-  /// Returns the name to show for any table. That of a table of the row API is unchanged.
+  /// Returns the name to show for any table.
   package func name(of storage: String) -> String {
-    guard StorageName.isStored(storage) else { return storage }
+    guard StorageName.isStored(storage) else { return newName(ofNamed: storage) ?? storage }
     if let relation = relation(storedIn: storage) { return relation.name }
     let database = database(of: storage)
+    // A marker is in the catalog's shard, and is part of a definition.
+    if FenceMarker.isName(storage) { return name(of: database.catalogName) }
     let parts = storage.utf8.split(separator: UInt8(ascii: "."), maxSplits: 4)
     let last = parts.last.map { String(utf8: $0) } ?? ""
     if [database.catalogName, AccessPolicy.tableName, AuditLog.tableName, SubscriptionStore.tableName].contains(storage)
@@ -99,6 +101,14 @@ package final class StorageNames {
     // Release 1.0 let a superuser give other names with the prefix to tables of the row API.
     guard parts.count == 5 || last == "catalog" else { return storage }
     return isCurrent ? "\(last) (not in use)" : last
+  }
+
+  /// Returns nil unless the table in named storage has been renamed or moved.
+  private func newName(ofNamed storage: String) -> String? {
+    guard let relation = relation(storedIn: storage),
+      Name(relation.table.name) != Name(storage) || relation.schemaName != SchemaDescriptor.standard.name
+    else { return nil }
+    return relation.name
   }
 
   /// Replaces the token of a database in the name of a colocation group.
@@ -117,7 +127,7 @@ package final class StorageNames {
 
   /// Like `text(ofKey:in:)`, for a key of any table as the node prints it.
   package func text(ofPathKey path: String, in storage: String) -> String {
-    guard StorageName.isStored(storage) else { return path }
+    guard !StorageName.isTyped(storage) else { return path }
     let key = Array(path.utf8).withBytes(Percent.decode)?.withBytes(Base64.lenientURL.decode)
     return key.map { text(ofKey: $0, in: storage) } ?? StoredRelation.omission
   }
@@ -127,7 +137,7 @@ package final class StorageNames {
     var rest = Array(sentence.utf8)[...]
     var result: [UInt8] = []
     while let byte = rest.first {
-      if result.last == UInt8(ascii: " "), let storage = storage(atStartOf: rest) {
+      if result.last == UInt8(ascii: " "), let storage = storage(atStartOf: rest, after: result) {
         result += name(of: storage).utf8
         rest.removeFirst(storage.utf8.count)
       } else {
@@ -138,8 +148,12 @@ package final class StorageNames {
     return String(utf8: result)
   }
 
-  private func storage(atStartOf text: ArraySlice<UInt8>) -> String? {
-    guard text.starts(with: StorageName.prefix.utf8) else { return nil }
+  private func storage(atStartOf text: ArraySlice<UInt8>, after previous: [UInt8]) -> String? {
+    // Named storage could have any word as its name.
+    let noun = "table ".utf8
+    guard text.starts(with: StorageName.prefix.utf8) || previous.suffix(noun.count).elementsEqual(noun) else {
+      return nil
+    }
     var word = text.prefix { $0 != UInt8(ascii: " ") }
     while word.last.map(".,:;".utf8.contains) == true { word.removeLast() }
     let name = String(utf8: word)
@@ -152,7 +166,7 @@ package final class StorageNames {
   /// Replaces the stored tables and the stored key in an error of the node.
   package func translate(_ problem: Problem) -> Problem {
     var shown = problem
-    if let storage = problem.table, StorageName.isStored(storage) {
+    if let storage = problem.table, StorageName.isStored(storage) || newName(ofNamed: storage) != nil {
       shown.table = name(of: storage)
       if let path = problem.key {
         let key = text(ofPathKey: path, in: storage)

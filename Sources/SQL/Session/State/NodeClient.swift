@@ -140,7 +140,9 @@ package final class NodeClient: StorageSession {
       return temporary.schema?.store.failure ?? timer.interruption
         ?? SQLError(.queryCanceled, "canceling statement due to user request")
     case .problem(var problem):
-      if problem.mentionsStorage { problem = StorageNames(cachedIn: engine).translate(problem) }
+      if problem.mentionsStorage || problem.table.map(directory.fence(of:)) == .all {
+        problem = StorageNames(cachedIn: engine).translate(problem)
+      }
       return (problem.code == .deadlineExceeded ? timer.interruption : nil) ?? SQLError(problem)
     }
   }

@@ -92,10 +92,10 @@ private struct StoredSizes {
       let catalog = try session.node.autonomously {
         try CatalogReader(table, in: $0, session.node).loadCommitted(database)
       }
-      names += catalog.relations.flatMap { $0.ownStorage }
+      names += catalog.relations.flatMap { $0.ownStorage }.filter(StorageName.isStored)
     }
-    let native: [Table] = database == .standard ? directory.typedTables : []
-    return .int(try bytes(in: names.compactMap { directory.table(named: $0) } + native))
+    let named: [Table] = database == .standard ? directory.typedTables : []
+    return .int(try bytes(in: names.compactMap { directory.table(named: $0) } + named))
   }
 
   /// Throws 40001 if no replica of some shard replies.

@@ -66,7 +66,7 @@ struct LockListing {
     let mode = lock.integer("mode").flatMap { LockMode(rawValue: UInt8(clamping: $0)) }
     let waited = lock.integer("wait_us")
     let database = names.database(of: target.storage)
-    let oid = target.relation ?? names.relation(storedIn: target.storage)?.table.oid
+    let oid = names.relation(storedIn: target.storage)?.table.oid ?? target.relation
     var identity: SystemTable.Row = ["database": .integer(database.oid), "relation": oid.map { .integer($0) } ?? .null]
     switch (target.kind, mode) {
     case (.relation, let mode?):

@@ -48,7 +48,11 @@ final class CatalogNameTranslator: NameTranslator {
     }
   }
 
-  func mentionsStorage(_ report: [UInt8]) -> Bool { ReportTranslator.mentionsStorage(report) }
+  /// Named storage can belong to a renamed table only behind a fence against all calls.
+  func mentionsStorage(_ report: [UInt8]) -> Bool {
+    report.withBytes { $0.contains(text: "sql.", rareByteAt: 1) }
+      || TableDirectory(generation: 0, of: node.catalog).allFenceMarkers.contains { $0.level == .all }
+  }
 
   func translate(_ report: [UInt8], then done: @escaping ([UInt8]) -> Void) {
     let hasStarted = run { [hasQuorum = node.knowsSystemLeader] session in

@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLSession
 import FSSQLStorage
 import FSSchema
+import FSTables
 
 /// Rewrites the JSON of the node's listings and reports, in which SQL's tables have their stored names and keys.
 ///
@@ -11,17 +12,14 @@ import FSSchema
 struct ReportTranslator {
   let names: StorageNames
 
-  /// Whether `translate` may change a report.
-  static func mentionsStorage(_ json: [UInt8]) -> Bool { json.withBytes { $0.contains(text: "sql.", rareByteAt: 1) } }
-
   func translate(_ json: [UInt8]) -> [UInt8] {
-    guard Self.mentionsStorage(json), let report = json.withBytes({ try? JSONValue(parsing: $0) }) else { return json }
+    guard let report = json.withBytes({ try? JSONValue(parsing: $0) }) else { return json }
     return translate(report).bytes
   }
 
   private func translate(_ value: JSONValue) -> JSONValue {
     switch value {
-    case .array(let elements): .array(elements.map(translate))
+    case .array(let elements): .array(elements.filter { !$0.isShardOfMarker }.map(translate))
     case .object(let members): .object(members.flatMap { translate($0, of: value) })
     default: value
     }
@@ -38,11 +36,13 @@ struct ReportTranslator {
       ]
     }
     switch member.name {
+    // A session has named this table already.
+    case "table" where object.has("object") && !object.has("lock"): return [member]
     case "table": return [text(names.name(of: value))]
     case "colocation": return [text(names.name(ofGroup: value))]
     case "key": return [text(names.text(ofPathKey: value, in: object.table))]
     case "start", "end":
-      guard StorageName.isStored(object.table), let bound = Array(value.utf8).withBytes(Base64.standard.decode) else {
+      guard !StorageName.isTyped(object.table), let bound = Array(value.utf8).withBytes(Base64.standard.decode) else {
         return [member]
       }
       let key = bound.isEmpty ? "" : names.text(ofKey: KeyValueTable.key(inEncoded: bound), in: object.table)
@@ -79,6 +79,9 @@ extension JSONValue {
     guard case .object(let members) = self else { return .null }
     return members.first { $0.name == name }?.value ?? .null
   }
+
+  fileprivate func has(_ name: String) -> Bool { if case .string = member(name) { true } else { false } }
+  fileprivate var isShardOfMarker: Bool { FenceMarker.isName(table) && has("start") }
 
   fileprivate var table: String { if case .string(let name) = member("table") { name } else { "" } }
 }
