@@ -80,8 +80,8 @@ class FileStore:
         pages = [self.samples(node) for node in range(3)]
         if any(metrics.total(page, "filestore_ready") != 1 for page in pages):
             return None
-        # The first table's shard is 100. Until it is created, only the system shard exists.
-        shard = 100 if metrics.total(pages[0], "filestore_raft_role", 'shard="100"') else 1
+        # The table's shard follows the system shard and that of the catalog.
+        shard = max(int(sample.split('shard="')[1].split('"')[0]) for page in pages for sample in page if sample.startswith("filestore_raft_role{"))
         roles = [metrics.total(page, "filestore_raft_role", f'shard="{shard}",role="leader"') for page in pages]
         leaders = [i for i, role in enumerate(roles) if role == 1]
         return (leaders[0],) if len(leaders) == 1 else None

@@ -62,7 +62,7 @@ class Joining(unittest.TestCase):
         far = pathlib.Path(cluster.directory, "far")
         self.assertEqual([str(key.relative_to(far)) for key in far.rglob("*.key")], ["n4/node.key"])
         cluster.ports.append(port)
-        cluster.wait(lambda: len(cluster.replicas(4).get("n4", {})) == 2, "n4 has the table")
+        cluster.wait(lambda: len(cluster.replicas(4).get("n4", {})) == 3, "n4 has the catalog and the table")
         self.assertEqual(cluster.call("GET", "/v1/tables/t/rows/before", node=4).status, 200)
 
         self.assertIn("was already used by n4", self.join(2, token, "second"))
@@ -210,9 +210,9 @@ class Leaving(unittest.TestCase):
 
     def test_a_removal_without_a_target_node_reports_it_and_resumes_later(self):
         self.cluster.kill(4)
-        self.assertIn("can take shards [100]", self.command(0, "remove", "n1", "--plan"))
+        self.assertIn("can take shards [100, 102]", self.command(0, "remove", "n1", "--plan"))
         time.sleep(1)
-        self.assertIn("[100]: n4 is down", self.cluster.call("POST", "/v1/members", {"remove": "n1"}).json["detail"])
+        self.assertIn("[100, 102]: n4 is down", self.cluster.call("POST", "/v1/members", {"remove": "n1"}).json["detail"])
         # The node responds, but dies before its replica reaches its disk.
         self.cluster.start(4)
         self.cluster.wait_ready(4)
@@ -220,8 +220,8 @@ class Leaving(unittest.TestCase):
         self.cluster.wait(lambda: self.cluster.call("POST", "/v1/members", {"remove": "n1"}).status == 202, "the request is accepted")
         self.cluster.wait(lambda: self.cluster.member(1, via=2) is None, "it is decided")
         self.cluster.kill(4)
-        self.assertIn("[100]: n4 is down", self.command(1, "remove", "n1", "--timeout", "2s"))
-        self.assertIn("[100]: n4 is down", self.command(0, "members"))
+        self.assertIn("[100, 102]: n4 is down", self.command(1, "remove", "n1", "--timeout", "2s"))
+        self.assertIn("[100, 102]: n4 is down", self.command(0, "members"))
         waiting = subprocess.Popen([FSCLUSTER, "remove", "n1", "--directory", self.cluster.path], stdout=subprocess.DEVNULL,
                                    stderr=subprocess.DEVNULL)
         self.addCleanup(waiting.kill)

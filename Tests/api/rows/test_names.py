@@ -95,8 +95,9 @@ class Names(unittest.TestCase):
             self.create(name)
             self.expect(201, "PUT", path(name) + "/rows/k", ROW)
         # A split finishes only when a majority has written a checkpoint of the shard's lane, which is what dump reads.
-        for shard in self.expect(200, "GET", "/v1/shards").json["shards"][-len(TABLES):]:
-            self.fscluster("split", str(shard["id"]), "--at", "m")
+        for shard in self.expect(200, "GET", "/v1/shards").json["shards"]:
+            if shard["table"] in TABLES:
+                self.fscluster("split", str(shard["id"]), "--at", "m")
         for node in (1, 2, 3):
             self.cluster.stop(node)
         self.addCleanup(self.cluster.wait_ready)
