@@ -523,6 +523,19 @@ class Services(Case):
         events = services.ChangesStub(nodes[3].channel).Watch(fs.WatchRequest(table="in_sql", snapshot=True, no_follow=True))
         self.assertEqual([event.change.key for event in events if event.HasField("change")], [key("a"), key("b")])
 
+    def test_values_round_trip_in_key_value_storage(self):
+        types = {"float64": "float8", "int64": "int8", "bytes": "bytea"}
+        columns = ", ".join(f'"{kind}" {types.get(kind, kind)}' for kind in VALUES)
+        self.assertEqual(cluster.call("POST", "/v1/sql", {"statement": f"create table kv (k text primary key, {columns})"}).status, 200)
+        self.addCleanup(cluster.call, "POST", "/v1/sql", {"statement": "drop table kv"})
+        # The leader serves the calls directly, and the others in transactions.
+        for client in nodes.values():
+            for number in range(4):
+                values = {**{kind: contents[number % len(contents)] for kind, contents in VALUES.items()}, "text": "é"}
+                client.rows.Put(write("a", table="kv", **{**values, "text": "old"}))
+                client.rows.Update(write("a", table="kv", text="é"))
+                self.assertEqual(client.rows.Get(get("a", table="kv", columns=list(VALUES))).row, row(**values))
+
     def test_only_health_needs_no_authentication(self):
         for token in (None, cluster.make_token("late", seconds=-3600)):
             client = Client(1, token)
