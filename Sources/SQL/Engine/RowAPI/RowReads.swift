@@ -400,8 +400,7 @@ struct RowReads {
 }
 
 extension ScanQuery {
-  /// The bounds must be path keys.
-  init(_ typed: TypedRead.Scan, table: String) {
+  fileprivate init(_ typed: TypedRead.Scan, table: String) {
     self.init(table: table)
     start = typed.start
     end = typed.end

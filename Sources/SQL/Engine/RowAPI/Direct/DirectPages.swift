@@ -15,11 +15,11 @@ final class DirectPages {
 
   init(_ node: NodeClient) { self.node = node }
 
-  /// Returns the page that `RowReads` would. Throws to decline.
+  /// Returns the JSON page that `RowReads` would. Throws to decline.
   ///
   /// The table must be in its catalog's shard, so that a later read at the page's snapshot finds the same definition.
   func read(
-    _ scan: ScanQuery, of table: RowTable, columns: [Int], as format: ResponsePrinter.Format, bytesMax: Int,
+    _ scan: ScanQuery, of table: RowTable, columns: [Int], bytesMax: Int,
     _ transaction: SQLTransaction
   ) throws -> Reply {
     let layout = try table.layout()
@@ -32,7 +32,7 @@ final class DirectPages {
       if let local = node.local { local.releaseSnapshot(in: .main) } else { node.host.rollBack(.main) }
     }
     guard try transaction.isCatalogKnownToBeLatest() else { throw Declined() }
-    let printer = ResponsePrinter(table: table.facade, columns: columns, format: format)
+    let printer = ResponsePrinter(table: table.facade, columns: columns, format: .json)
     var reply = Reply(outcome: .result)
     printer.openList(&reply.body)
     var count = 0
@@ -44,7 +44,7 @@ final class DirectPages {
         guard reply.body.count < min(bytesMax, RowReads.pageBytes) else { return false }
         printer.separate(&reply.body)
       }
-      guard try table.printer.append(row, of: table, columns: columns, as: format, to: &reply.body) else {
+      guard try table.printer.append(row, of: table, columns: columns, as: .json, to: &reply.body) else {
         throw Declined()
       }
       count += 1
@@ -54,7 +54,6 @@ final class DirectPages {
     let cursor = rest.map { ScanCursor($0).encoded(layout.stored) }
     printer.closeList(cursor: cursor, &reply.body)
     guard reply.body.count <= TableLimits.pageBytesMax else { throw Declined() }
-    if format != .json { reply.cursor = cursor }
     reply.snapshot = snapshot
     return reply
   }

@@ -44,8 +44,8 @@ package final class DirectTableService {
     case .get(let path, _), .delete(let path, _): path.table
     case .put(let path, let body, _), .patch(let path, let body, _):
       body.count <= DirectLimits.rowBytesMax ? path.table : nil
-    case .scan(let scan): scan.index == nil ? scan.table : nil
-    case .read(let read): if case .rows = read.target { nil } else { read.table.name }
+    case .scan(let scan): scan.index == nil && !scan.lines ? scan.table : nil
+    case .read(let read): operation.readsOneRow ? read.table.name : nil
     case .write(let write): write.byteCount <= DirectLimits.batchBytesMax ? write.first.table.name : nil
     case .batch(let body): body.count <= DirectLimits.batchBytesMax ? try? body.withBytes(BatchScanner.firstTable) : nil
     default: nil
@@ -102,22 +102,19 @@ package final class DirectTableService {
     func columns(_ names: [UInt8]?) throws -> [Int] {
       try names.map { try $0.withBytes(table.facade.projection) } ?? table.allPositions
     }
-    func page(_ scan: ScanQuery, _ columns: [Int], as format: ResponsePrinter.Format) throws -> Outcome {
-      .replied(try pages.read(scan, of: table, columns: columns, as: format, bytesMax: bytesMax, session.transaction))
-    }
     switch operation {
     case .get(let path, let names):
       return try read(
         table.key(path: path.key), of: table, columns(names), as: .json, bytesMax: bytesMax, for: operation)
-    case .scan(let scan): return try page(scan, columns(scan.columns), as: scan.lines ? .lines : .json)
-    case .read(let typed) where typed.table.layoutHash == table.facade.layoutHash:
-      let columns = typed.columns?.compactMap(table.facade.column(id:)) ?? table.allPositions
-      switch typed.target {
-      case .row(let key):
-        return try read(table.key(encoded: key), of: table, columns, as: .typed, bytesMax: bytesMax, for: operation)
-      case .page(let scan): return try page(ScanQuery(scan, table: typed.table.name), columns, as: .typed)
-      case .rows: return .declined
+    case .scan(let scan):
+      return .replied(
+        try pages.read(scan, of: table, columns: columns(scan.columns), bytesMax: bytesMax, session.transaction))
+    case .read(let typed):
+      guard case .row(let key) = typed.target, typed.table.layoutHash == table.facade.layoutHash else {
+        return .declined
       }
+      let columns = typed.columns?.compactMap(table.facade.column(id:)) ?? table.allPositions
+      return try read(table.key(encoded: key), of: table, columns, as: .typed, bytesMax: bytesMax, for: operation)
     default: return .declined
     }
   }
