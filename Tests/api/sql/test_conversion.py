@@ -213,7 +213,7 @@ class Conversion(Copying, unittest.TestCase):
                 self.sql.execute(f"create index on {name} (v); create table {name}_child (k bigint references {name})")
             self.assert_converted(table, writers.acknowledged)
         self.assertIn('table "hashed" is now partitioned by range', notices)
-        self.assertIn('table "colocated" of the row API was converted to a table of SQL', notices)
+        self.assertIn('table "colocated" was converted to the key-value format', notices)
 
     def test_a_waiting_drop_removes_the_converted_table(self):
         table = database.create("dropped")

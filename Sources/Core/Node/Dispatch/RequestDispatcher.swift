@@ -63,7 +63,7 @@ final class RequestDispatcher {
     case .scoped(_, .transaction(let call)): return transactions.calls.handle(handle, request, call)
     case .scoped(.storage, let operation): return router.route(handle, as: operation, .removedStorageScope)
     case .scoped, .alterTable:
-      return router.finish(handle, Reply(Problem(.notSupported, "This operation needs a table of SQL.")))
+      return router.finish(handle, Reply(Problem(.notSupported, "This operation needs an SQL session.")))
     case .shard(let request):
       guard case .sequence(let key, let operation) = request.action else {
         return transactions.participant.execute(replica, handle, request)

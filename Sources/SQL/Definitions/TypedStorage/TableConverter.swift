@@ -39,7 +39,7 @@ struct TableConverter {
     try DefinitionWriter(transaction).copying(old, to: table) { try copyRows(of: old, to: table) }
     try editor.save(.table(table))
     try editor.refresh()
-    editor.notices.add("table \"\(table.name)\" of the row API was converted to a table of SQL")
+    editor.notices.add("table \"\(table.name)\" was converted to the key-value format")
     try warnOfLosses(typed.description, in: table)
     return table
   }
@@ -58,13 +58,13 @@ struct TableConverter {
     for other in oids.flatMap(editor.names.catalog.tables(using:))
     where other.storedExpressions.contains(where: { $0.objects.contains(where: oids.contains) }) {
       throw SQLError(
-        .dependentObjectsStillExist, "cannot convert table \"\(old.name)\" to a table of SQL",
+        .dependentObjectsStillExist, "cannot convert table \"\(old.name)\" to the key-value format",
         detail: "An expression of table \"\(other.name)\" refers to it as a regclass.",
         hint: "Drop that default, check or index, and add it again afterwards.")
     }
     for routine in oids.flatMap(editor.names.catalog.routines(using:)) {
       throw SQLError(
-        .dependentObjectsStillExist, "cannot convert table \"\(old.name)\" to a table of SQL",
+        .dependentObjectsStillExist, "cannot convert table \"\(old.name)\" to the key-value format",
         detail: "The \(routine.kind.rawValue) \(routine.signature) depends on it.",
         hint: "Drop it, and create it again afterwards.")
     }
@@ -74,7 +74,7 @@ struct TableConverter {
     func failure(_ error: SQLError, key: [Datum]) throws -> SQLError {
       let key = try table.describeKey(key, in: table.primaryKey, editor.statement)
       return SQLError(
-        error.state, "cannot convert table \"\(table.name)\" to a table of SQL: \(error.message)",
+        error.state, "cannot convert table \"\(table.name)\" to the key-value format: \(error.message)",
         detail: "\(key) has a row that SQL cannot store.", hint: "Change or delete that row, and try again.")
     }
     let rules = try Binder(editor.statement, names: editor.names).rules(for: table)

@@ -76,7 +76,7 @@ struct DefinitionStatements {
   mutating func create(_ json: JSONValue) throws -> String {
     var members = try Members(json)
     guard try members.flag("sql") != false else {
-      throw invalid("sql can only be true. Omit it for a table of the row API.")
+      throw invalid("sql can only be true. Omit it for the default format.")
     }
     table = try members.name()
     let columns = try members.list("columns").map { element in

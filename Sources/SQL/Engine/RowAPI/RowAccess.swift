@@ -19,7 +19,7 @@ extension RowCall {
       if !needed.contains(where: { $0 == (Name(table), all) }) { needed.append((Name(table), all)) }
       return true
     }
-    guard isWellFormed else { throw Problem(.invalidArgument, "This call cannot be used with a table of SQL.") }
+    guard isWellFormed else { throw Problem(.invalidArgument, "This call cannot be used with this table.") }
     var required = try needed.flatMap { name, privileges in
       try requirements(privileges, on: find(name.text) ?? table(name.text).descriptor)
     }

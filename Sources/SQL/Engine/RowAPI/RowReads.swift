@@ -160,7 +160,7 @@ struct RowReads {
         target: .page(scan))
     case .lookup(let body): return try query(lookup: body)
     case .read(let typed): return try query(typed)
-    default: throw Problem(.invalidArgument, "This call cannot be used with a table of SQL.")
+    default: throw Problem(.invalidArgument, "This call cannot be used with this table.")
     }
   }
 

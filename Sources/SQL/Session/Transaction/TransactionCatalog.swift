@@ -190,7 +190,7 @@ package final class TransactionCatalog {
     for new in latest.convertedTables where known.row(of: new.oid) == nil {
       throw SQLError(
         .serializationFailure, "could not serialize access due to concurrent update",
-        detail: "Table \"\(new.name)\" was converted to a table of SQL after the transaction's snapshot.")
+        detail: "Table \"\(new.name)\" was rewritten after the transaction's snapshot.")
     }
   }
 
