@@ -161,9 +161,9 @@ components:
         replicas: {type: integer, minimum: 1, maximum: 9, default: 3}
         auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
         colocation: *Name
-        sql: {type: boolean, enum: [true], writeOnly: true, description: "Creates a table of SQL."}
-        storage: {type: string, readOnly: true, description: "Only a table of SQL has it, with the value sql."}
-        indexes: {type: array, readOnly: true, description: The secondary indexes of a table of SQL., items: {type: object}}
+        sql: {type: boolean, enum: [true], writeOnly: true, description: "Chooses the key-value format, which allows large rows and all types of SQL."}
+        storage: {type: string, readOnly: true, description: "The format: sql for key-value, and otherwise typed or absent."}
+        indexes: {type: array, readOnly: true, description: The secondary indexes., items: {type: object}}
     Column:
       type: object
       additionalProperties: false
@@ -173,8 +173,8 @@ components:
         type: {type: string, enum: [bool, int64, float64, decimal, text, bytes, timestamp, uuid, json]}
         nullable: {type: boolean}
         default: {description: A value of the column's type. Allowed only for nullable columns.}
-        sql_type: {type: string, description: The type in a table of SQL.}
-        sql_default: {type: string, description: "The default in a table of SQL, as an expression."}
+        sql_type: {type: string, description: The type in SQL.}
+        sql_default: {type: string, description: "The default in SQL, as an expression."}
     Operation:
       type: object
       description: Only put and patch have a `row`. At most one condition is allowed.
@@ -232,7 +232,7 @@ components:
         table: *text
         start: &bound {type: string, description: Base64 of an encoded key or key prefix. Empty if unbounded.}
         end: *bound
-        start_key: &boundValues {type: string, description: "For a table or an index of SQL, the values of the bound as in a path."}
+        start_key: &boundValues {type: string, description: "In the key-value format, the values of the bound as in a path."}
         end_key: *boundValues
         key_encoding: {type: array, items: *text, description: The leading parts of a key. Only the first shard of a split table in the key-value format has it.}
         leader: *textOrNull
@@ -377,7 +377,7 @@ paths:
       responses: {<<: *errors, "200": {description: The table description., content: {application/json: {schema: *Table}}}, "404": *problem}
     patch:
       operationId: changeTable
-      summary: Change a table in one transaction, converting it to a table of SQL if necessary
+      summary: Change a table in one transaction
       requestBody:
         required: true
         content:
@@ -439,7 +439,7 @@ paths:
         - {name: limit, in: query, description: "The maximum number of rows. For a page, the default is 1000 and the maximum 10000.", schema: {type: integer, minimum: 1}}
         - {name: order, in: query, schema: {type: string, enum: [asc, desc]}}
         - {name: cursor, in: query, description: The cursor from the previous page., schema: *text}
-        - {name: index, in: query, description: "An ordered index of a table of SQL, whose columns replace the key.", schema: *Name}
+        - {name: index, in: query, description: "An ordered index, whose columns replace the key.", schema: *Name}
         - &columns {$ref: "#/components/parameters/columns"}
         - &read {$ref: "#/components/parameters/read"}
         - &inTransaction {$ref: "#/components/parameters/inTransaction"}
