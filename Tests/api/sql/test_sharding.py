@@ -104,7 +104,7 @@ class Options(Case):
         self.addCleanup(feed.close)
         feed.through(0)
         events, _ = feed.through(self.sales.on("early").put(77, 1).headers["etag"].strip('"'))
-        self.assertEqual([event["row"] for event in events], [{"k": 77, "v": 1}])
+        self.assertEqual([event["after"] for event in events], [{"k": 77, "v": 1}])
 
     def test_a_dump_loads_into_postgresql(self):
         self.database.create("dumped_typed", partition="hash", shards=2).write({1: 2})

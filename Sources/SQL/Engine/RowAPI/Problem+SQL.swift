@@ -44,6 +44,7 @@ extension Problem {
           ("22", .typeMismatch), ("23502", .invalidRow), ("23514", .invalidRow), ("23", .conflict),
           ("2BP01", .conflict),
         ])
+      if case .createTable = operation, error.state == .invalidParameterValue { code = .invalidArgument }
       // The statement was canceled before its commit.
       if code == .deadlineExceeded { self = .deadlinePassed(executed: false) }
       table = operation.table
