@@ -148,7 +148,7 @@ class Balancing(unittest.TestCase):
         cluster.settings = {4: {"FILESTORED_FAULTS": "on"}}
         cluster.start()
         cluster.wait_ready()
-        for name in "abcd":
+        for name in "abc":
             cluster.call("POST", "/v1/tables", {"name": name, "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]})
         start_another(cluster)
         done = fscluster("join", "--directory", cluster.path)
@@ -158,7 +158,7 @@ class Balancing(unittest.TestCase):
         self.assertEqual([job["state"] for job in moves], ["done"] * 3)
 
         # Start a move that cannot finish. A node that joins now becomes a voter but waits in vain for balance.
-        shards = [cluster.call("GET", f"/v1/shards?table={name}").json["shards"][0] for name in "abcd"]
+        shards = [cluster.call("GET", f"/v1/shards?table={name}").json["shards"][0] for name in (*"abc", "pg_catalog.catalog")]
         [stuck] = [shard["id"] for shard in shards if "n4" not in [replica["node"] for replica in shard["replicas"]]]
         self.assertEqual(cluster.call("PUT", "/v1/faults", {"disk_delay": "60000ms"}, node=4).status, 204)
         job = cluster.call("POST", f"/v1/shards/{stuck}/move", {"from": "n1", "to": "n4"}).json["id"]

@@ -294,7 +294,8 @@ class Shards(unittest.TestCase):
         shards = self.fscluster("shards", "t", "--json")["shards"]
         self.assertEqual([(shard["id"], shard.get("start")) for shard in shards], list(zip(job["shards"], (None, "-5"))))
         self.assertRegex(self.fscluster("shards"), r" t +-5 +\S+ +n1,n2,n3")
-        self.assertEqual([shard["id"] for shard in self.fscluster("remove", "n3", "--plan", "--json")["shards"]], job["shards"])
+        (catalog,) = self.fscluster("shards", "pg_catalog.catalog", "--json")["shards"]
+        self.assertEqual([shard["id"] for shard in self.fscluster("remove", "n3", "--plan", "--json")["shards"]], [catalog["id"], *job["shards"]])
         self.assertEqual(self.cluster.member(3), "voter")
         self.assertIn("invalid-argument", self.fscluster("move", first, "--from", "n1", "--to", "n2", code=1))
         self.fscluster("drain", "n9", code=2)

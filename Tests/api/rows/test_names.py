@@ -68,7 +68,7 @@ class Names(unittest.TestCase):
             projected = self.expect(200, "GET", f"{path(COMPOSED)}/rows/k?columns={quote(column, safe='')},The%20Key").json
             self.assertEqual(list(projected), [column, KEY])
         listing = self.fscluster("shards")
-        self.assertEqual((len(listing.splitlines()), "\x1b" in listing), (1 + len(TABLES), False), listing)
+        self.assertEqual((len(listing.splitlines()), "\x1b" in listing), (2 + len(TABLES), False), listing)
 
         # A batch must not write the rows of one table into another whose name looks the same.
         numbers = {COMPOSED: 1, DECOMPOSED: 2}
