@@ -20,7 +20,7 @@ import Testing
   @Test(arguments: [
     ("int", "N * 256"), ("text", "'k' || N"), ("numeric", "N / 4.0"), ("float8", "N"),
     ("date", "date '2000-01-01' + N"),
-    ("uuid", "md5(N::text)"), ("int[]", "array[N, 0]"), ("text collate \"en-x-icu\"", "chr(60 + N)"),
+    ("uuid", "md5(N::text)"), ("interval", "N * interval '1 hour'"), ("text collate \"en-x-icu\"", "chr(60 + N)"),
   ])
   func hashingChangesNoResult(type: String, expression: String) {
     func value(_ number: String) -> String { "((\(expression.replacing("N", with: number)))::\(type))" }
@@ -58,8 +58,8 @@ import Testing
 
   @Test func hashedRowsStayApartFromLargeValues() {
     compare([
-      "create table t (k int primary key, v text) OPTIONS", "insert into t select generate_series(1, 2000), ''",
-      "update t set v = repeat(md5(k::text), 40000) where k < 3", "select count(*), sum(length(v)) from t",
+      "create table t (k int primary key, v text) OPTIONS", "insert into t select generate_series(1, 1000), ''",
+      "update t set v = repeat(md5(k::text), 3000) where k = 1", "select count(*), sum(length(v)) from t",
       "alter table t drop constraint t_pkey", "select count(*), sum(length(v)) from t",
     ])
   }

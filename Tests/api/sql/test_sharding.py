@@ -53,6 +53,12 @@ class Options(Case):
         self.assertEqual(self.sql.execute("select count(*), min(k) from spread where k > 100").fetchone(), (200, 101))
         self.assertEqual(sorted(self.client.on("spread").scan("&limit=70")), [(n, n) for n in range(1, 301)])
 
+    def test_direct_writes_hash_their_keys(self):
+        self.sql.execute(f"create table direct {COLUMNS} with (partition = hash)")
+        for key in range(12):
+            self.client.on("direct").via(1 + key % 3).write({key: key})
+            self.assertEqual(self.sql.execute("select v from direct where k = %s", [key]).fetchall(), [(key,)])
+
     def test_scans_and_splits_of_a_hashed_table_take_values(self):
         self.sql.execute("create table pairs (k text, v int, primary key (k, v)) with (partition = hash)")
         self.sql.execute("insert into pairs select k, v from unnest(array['a', 'ab', 'b']) k, generate_series(1, 3) v")
