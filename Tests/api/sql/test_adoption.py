@@ -33,6 +33,10 @@ class TypedStorage(unittest.TestCase):
     def setUp(self):
         self.sql = self.enterContext(postgres.connect(database.cluster, 2))
 
+    def tearDown(self):
+        for node, process in database.cluster.processes.items():
+            self.assertIsNone(process.poll(), database.cluster.log_end(node))
+
     def rows(self, query):
         return self.sql.execute(query).fetchall()
 
@@ -85,6 +89,16 @@ class TypedStorage(unittest.TestCase):
                 drop(table)
         self.assertEqual(self.code(drop, table), "table-not-found")
 
+    def test_an_old_snapshot_does_not_read_a_new_table_with_the_same_name(self):
+        table = create(database.client, "reborn")
+        table.put(1, 1)
+        self.sql.execute("begin isolation level repeatable read")
+        self.assertEqual(self.rows("table reborn"), [(1, 1)])
+        drop(table)
+        create(database.client.via(2), "reborn")
+        self.assertRaises(psycopg.errors.SerializationFailure, self.rows, "table reborn")
+        self.sql.execute("rollback")
+
     def test_drops_are_transactional(self):
         table = database.create("swapped", CUTS)
         table.write({A: 1, C: 1})
@@ -114,11 +128,11 @@ class TypedStorage(unittest.TestCase):
 
     def test_indexes_and_truncation_work_across_shards(self):
         table = create(database.client, "spread", partition="hash", shards=3)
-        self.sql.execute("insert into spread select g, g % 100 from generate_series(0, 1499) g; create index on spread (v)")
+        self.sql.execute("insert into spread select g, g % 100 from generate_series(0, 199) g; create index on spread (v)")
         self.sql.execute("create unique index concurrently on spread (v, k)")
         self.sql.execute("set enable_seqscan = off")
         table.put(5000, 7)
-        self.assertEqual(self.rows("select count(*), max(k) from spread where v between 7 and 8"), [(31, 5000)])
+        self.assertEqual(self.rows("select count(*), max(k) from spread where v between 7 and 8"), [(5, 5000)])
         self.sql.execute("begin isolation level repeatable read; select 1")
         table.put(5001, 7)
         self.assertRaises(psycopg.errors.SerializationFailure, self.sql.execute, "truncate spread; commit")

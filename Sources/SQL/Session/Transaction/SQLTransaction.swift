@@ -449,26 +449,11 @@ package final class SQLTransaction {
       return TableLayout(table, index: table.primaryKey, in: typed)
     }
     let name = index?.storage ?? table.storage
-    var found = table.storedTable(of: index, in: node.directory) ?? session.temporary.schema?.storedTable(named: name)
-    if found == nil {
-      // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
-      if statements.current.readMode == .withoutTransaction { throw StaleCatalog() }
-      try checkPreconditions()
-      try node.perform(.refreshDirectory)
-      found = table.storedTable(of: index, in: node.directory)
-    }
-    // A standby creates and drops tables shortly after it has applied the rows of the catalog.
-    guard found != nil || !node.isStandby else {
-      throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
-    }
-    // A cluster that was a standby has dropped tables without waiting for older snapshots.
-    if found == nil, try node.perform(.getLatest([catalogTable().key(.version)])).rows[0] != self.stored.version {
-      throw SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
-    }
-    guard let stored = found else {
-      throw SQLError(
-        .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
-        detail: "There is no stored table \(name) in its format.")
+    let found = table.storedTable(of: index, in: node.directory) ?? session.temporary.schema?.storedTable(named: name)
+    if found == nil, statements.current.readMode == .withoutTransaction { throw StaleCatalog() }
+    let stored = try found ?? StorageFinder(self).findMissing(of: table, index: index)
+    if storage.isolation != .readCommitted, table.hasNamedStorage, index?.storage == nil {
+      try StorageFinder(self).checkStillHasNamedStorage(table)
     }
     let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)
     try layout.checkCollators()

@@ -1,0 +1,54 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Handles the cases in which a transaction's catalog and the node's directory disagree about a stored table.
+struct StorageFinder {
+  private let transaction: SQLTransaction
+  private var node: NodeClient { transaction.node }
+
+  init(_ transaction: SQLTransaction) { self.transaction = transaction }
+
+  /// Returns storage that the directory has lacked so far. Throws `StaleCatalog`, 40001 or XX001.
+  func findMissing(of table: TableDescriptor, index: IndexDescriptor?) throws -> Table {
+    // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
+    try transaction.checkPreconditions()
+    try node.perform(.refreshDirectory)
+    if let found = table.storedTable(of: index, in: node.directory) { return found }
+    // A standby creates and drops tables shortly after it has applied the rows of the catalog.
+    guard !node.isStandby else {
+      throw SQLError(.serializationFailure, "table \"\(table.name)\" is being replicated to this standby")
+    }
+    // Named storage is dropped without waiting for older snapshots, and so was all storage while the cluster was a standby.
+    guard try latestRow(.version) == transaction.stored.version else { throw Self.changed(table) }
+    throw SQLError(
+      .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
+      detail: "There is no stored table \(index?.storage ?? table.storage) in its format.")
+  }
+
+  /// Throws 40001 if a table has lost its named storage since the snapshot. A new table with that name would seem to be empty.
+  func checkStillHasNamedStorage(_ table: TableDescriptor) throws {
+    let key = CatalogKey.object(table.oid)
+    guard transaction.definitions.changes?.writes.keys.contains(key) != true,
+      try !transaction.isCatalogKnownToBeLatest()
+    else { return }
+    if let row = try latestRow(key), case .table(let latest) = try transaction.stored.decode(row, of: table.oid),
+      latest.hasNamedStorage
+    {
+      return
+    }
+    try transaction.checkPreconditions()
+    throw Self.changed(table)
+  }
+
+  private func latestRow(_ key: CatalogKey) throws -> [UInt8]? {
+    try node.perform(.getLatest([transaction.catalogTable().key(key)])).rows[0]
+  }
+
+  private static func changed(_ table: TableDescriptor) -> SQLError {
+    SQLError(.serializationFailure, "table \"\(table.name)\" was changed concurrently")
+  }
+}
