@@ -9,6 +9,7 @@ import Testing
   private static let rows = ["a|1|x", "b|NULL|y"]
 
   init() throws {
+    node.raiseClusterVersion(to: .second)
     let columns = [
       #"{"name":"k","type":"text"}"#, #"{"name":"v","type":"int64","nullable":true}"#,
       #"{"name":"w","type":"text","nullable":true,"default":"x"}"#,

@@ -15,6 +15,7 @@ import Testing
     "insert into n (k, v, d, j) select g, g % 7, g, json_build_array(g) from generate_series(0, 299) g"
 
   init() throws {
+    node.raiseClusterVersion(to: .second)
     try create("n")
     node.run(Self.fill)
   }
@@ -43,7 +44,6 @@ import Testing
   /// Runs a change and then some statements, both here and on an equal table in the key-value format.
   private func compareWithKeyValueFormat(after change: String) {
     let model = MemoryNode()
-    model.raiseClusterVersion(to: .third)
     model.run("create table n (k bigint primary key, v bigint not null, w text default 'x', d numeric, j json)")
     model.run(Self.fill)
     node.raiseClusterVersion(to: .third)

@@ -48,6 +48,22 @@ class Recovery(unittest.TestCase):
         self.check_lost_nodes_are_rejected()
         self.check_cluster_grows_again()
 
+    def test_a_table_whose_shard_is_lost_can_be_dropped(self):
+        cluster = self.cluster
+        table = {"name": "single", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"], "replicas": 1}
+        self.assertEqual(cluster.call("POST", "/v1/tables", table).status, 201)
+        self.assertEqual(cluster.call("PUT", "/v1/tables/single/rows/a", {}).status, 201)
+        holder = int(cluster.call("GET", "/v1/shards?table=single").json["shards"][0]["leader"][1:])
+        other, survivor = (node for node in (1, 2, 3) if node != holder)
+        cluster.kill(other)
+        # The survivor is now part of each quorum, and so gets the whole catalog.
+        cluster.wait(lambda: cluster.call("POST", "/v1/sql", {"statement": "comment on table t is 'c'"}, node=survivor).status == 200, "a commit")
+        cluster.kill(holder)
+        self.recover(0, "--lost", f"n{holder},n{other}", "--yes")
+        dropped = cluster.call("DELETE", "/v1/tables/single?confirm=single", node=survivor, headers={"fs-timeout-ms": "60000"})
+        self.assertEqual(dropped.status, 204, dropped.body)
+        self.assertEqual(cluster.call("POST", "/v1/tables", table, node=survivor).status, 201)
+
     def check_report(self, report, ledger):
         """Checks that no write up to the reported etag is missing, and that later writes come only from the
         uncertain entries.

@@ -176,7 +176,7 @@ class Rewrite(Copying, unittest.TestCase):
 
 
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "only the previous release creates a cluster at version 2")
-class Conversion(Copying, unittest.TestCase):
+class ConversionFromPreviousRelease(Copying, unittest.TestCase):
     NAMED_ROW = r"Key \(k\)=\(7\)"
 
     @classmethod

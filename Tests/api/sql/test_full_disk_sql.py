@@ -42,15 +42,20 @@ class FullDisk(unittest.TestCase):
                           "create table doomed (k serial)", "create table over_http (k int)", "grant select on doomed, over_http to reader",
                           "create table first (padding bytea)", "create table second (padding bytea)"):
             self.sql.execute(statement)
+        for name in ("typed", "typed_over_http"):
+            table = {"name": name, "columns": [{"name": "k", "type": "int64"}], "primary_key": ["k"]}
+            self.assertEqual(self.cluster.call("POST", "/v1/tables", table).status, 201)
+        self.sql.execute("insert into typed values (1); create index on typed (k); grant select on typed to reader")
         self.fill("first")
         self.sql = self.enterContext(postgres.connect(self.cluster))
         for statement in ("create table more (k int)", "comment on table small is 'x'",
                           "drop table doomed; insert into second values ('x')"):
             self.assertFalse(self.accepts(statement), statement)
         for statement in ("drop index by_v", "truncate small restart identity", "drop table doomed", "drop schema extra cascade",
-                          "drop database scratch"):
+                          "drop database scratch", "truncate typed", "drop table typed"):
             self.sql.execute(statement)
-        self.assertEqual(self.cluster.call("DELETE", "/v1/tables/over_http?confirm=over_http").status, 204)
+        for name in ("over_http", "typed_over_http"):
+            self.assertEqual(self.cluster.call("DELETE", f"/v1/tables/{name}?confirm={name}").status, 204)
         self.sql.execute("truncate first")
         self.cluster.wait(lambda: self.accepts("insert into second values ('x')"), "writes resume after TRUNCATE", seconds=180)
         self.fill("second")
@@ -68,5 +73,9 @@ class FullDisk(unittest.TestCase):
         self.cluster.call("POST", "/v1/tables", {"name": "halves", "columns": [{"name": "k", "type": "int64"}], "primary_key": ["k"]})
         self.assertEqual(run_job("split", {"at": "100"})["state"], "done")
         self.sql.execute("create table first (padding bytea)")
+        for name in ("typed", "typed_over_http"):
+            table = {"name": name, "columns": [{"name": "k", "type": "int64"}], "primary_key": ["k"]}
+            self.assertEqual(self.cluster.call("POST", "/v1/tables", table).status, 201)
+        self.sql.execute("insert into typed values (1); create index on typed (k); grant select on typed to reader")
         self.fill("first")
         self.assertRegex(run_job("merge", None)["reason"], r"cancelled: n1, which has a replica of shard \d+, is low on disk space")
