@@ -45,7 +45,7 @@ struct FeedOpener {
 
   /// Returns the implicit table in which a feed resumes, if any. It may have been dropped or converted since the cursor.
   private func implicitTable(_ name: String, after cursor: Timestamp?) throws -> Table? {
-    guard call.hasNativeTables, let cursor, !StorageName.isStored(name),
+    guard call.isInDefaultSchema, let cursor, !StorageName.isStored(name),
       let (table, createdAt) = try call.node.readRetention().firstTable(named: name, after: cursor),
       try sources.source(table) == nil
     else { return nil }
@@ -70,7 +70,7 @@ struct FeedOpener {
     let (storage, lineage): (String?, UInt64?) = try call.transaction { transaction in
       let retired = try cursor.flatMap { try firstRetired(name, after: $0, transaction) }
       guard let table = retired?.table ?? call.find(name) else {
-        guard call.hasNativeTables else { return (try call.table(name).descriptor.storage, nil) }
+        guard call.isInDefaultSchema else { return (try call.table(name).descriptor.storage, nil) }
         // The storage of a renamed table keeps the old name.
         let isRenamed = !StorageName.isStored(name) && transaction.stored.table(storedIn: name) != nil
         return (isRenamed ? nil : name, nil)

@@ -161,7 +161,7 @@ final class FeedTranslator {
   }
 
   /// Keeps an event of the default schema in the node's form.
-  private func unchanged(_ event: FeedEvent) -> [FeedEvent] { call.hasNativeTables ? [event] : [] }
+  private func unchanged(_ event: FeedEvent) -> [FeedEvent] { call.isInDefaultSchema ? [event] : [] }
 
   private func inScope(_ changes: [SQLChange]) -> [FeedEvent] {
     let scope = TableScope(call.database, schema: call.schemaName)

@@ -49,8 +49,8 @@ final class RowCall {
   }
 
   var schemaName: String { request.scope.schema ?? SchemaDescriptor.standard.name }
-  /// Whether the scope has the tables that were created through the row API.
-  var hasNativeTables: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
+  /// Whether the scope is the one in which a name can be that of typed storage.
+  var isInDefaultSchema: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
   var node: NodeClient { session.node }
   var statement: StatementContext { session.statement }
   /// It exists within `transaction` and `withCachedCatalog`.

@@ -41,7 +41,7 @@ struct TableDefinitions {
 
   /// Returns the name of the table that the call creates, unless that needs the key-value format.
   private func newTypedTable() throws -> String? {
-    guard case .createTable(let body) = call.request.operation, call.hasNativeTables,
+    guard case .createTable(let body) = call.request.operation, call.isInDefaultSchema,
       !DefinitionStatements.asksForSQL(try JSONValue.parse(body).withBoundedMarks)
     else { return nil }
     return try TableDescription.parse(body).name
