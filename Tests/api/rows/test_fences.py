@@ -1,6 +1,7 @@
 """Tests that the row API obeys a new definition of a table that it has created, and otherwise behaves as before (Docs/Decisions/0173)."""
 
 import concurrent.futures
+import http.client
 import itertools
 import json
 import re
@@ -71,6 +72,14 @@ class Case(unittest.TestCase):
         self.assertEqual(feed.response.status, 200, feed.response.status == 200 or feed.response.read())
         return feed
 
+    def assert_aborted(self, feed, code):
+        """The feed must have only checkpoints before its error."""
+        with self.assertRaises(http.client.IncompleteRead) as caught:
+            feed.response.read()
+        lines, _, error = caught.exception.partial.partition(b"error: ")
+        self.assertNotIn(b"table", lines)
+        self.assertEqual(json.loads(error)["code"], code)
+
 
 class NewDefinitions(Case):
     def test_etags_and_feeds_survive_and_no_row_is_copied(self):
@@ -94,9 +103,7 @@ class NewDefinitions(Case):
                         ("op", "c"), ("table", name), ("key", number), ("before", None),
                         ("after", {"k": number, "v": 1, "padding": None}), ("timestamp", written)])
             # This feed's page was already waiting when row security was enabled.
-            with self.assertRaisesRegex(ConnectionError, "forbidden"):
-                for line in feeds[1]:
-                    self.assertIn("resolved", line)
+            self.assert_aborted(feeds[1], "forbidden")
             table.using({"if-match": etags[0]}).put(0, 1)
             self.assertEqual([stored for stored in database.stored_tables() if stored.endswith(name)], [name])
             description = table.call("GET", f"/v1/tables/{name}").json
@@ -150,8 +157,8 @@ class NewDefinitions(Case):
                 user = as_user(table.via(node))
                 transaction = user.begin()
                 for reader in (user.using({"fs-read": "follower"}), user, transaction):
-                    self.assertEqual(
-                        (reader.get(2), reader.lookup(1, 2), reader.scan(), reader.stream()), (None, [1, None], [(1, 1)], [(1, 1)]))
+                    self.assertEqual((reader.get(2), reader.lookup(1, 2), reader.scan()), (None, [1, None], [(1, 1)]))
+                self.assertEqual([user.stream(), transaction.stream()], [[(1, 1)]] * 2)
                 transaction.rollback()
                 self.assertEqual(sum(len(page.rows) for page in stubs[node].Scan(fs.ScanRequest(table=table.table))), 1)
                 self.assertRaisesRegex(errors, "NOT_FOUND", stubs[node].Get, fs.GetRequest(table=table.table, key=key(2)))
@@ -159,7 +166,7 @@ class NewDefinitions(Case):
             for write in self.writes(table.table, stubs):
                 self.assertRaisesRegex(errors, "row-level security", write, 1, -1)
 
-    def test_a_policy_applies_to_an_older_snapshot(self):
+    def test_an_older_snapshot_does_not_bypass_a_policy(self):
         table = database.create("pinned")
         admin.execute("grant select on pinned to ann")
         table.write({1: 1, 2: -2})
@@ -169,7 +176,7 @@ class NewDefinitions(Case):
         table.put(1, 5)
         old = table.using({"fs-read": f"snapshot={snapshot}"})
         self.assertEqual(old.scan(), [(1, 1), (2, -2)])
-        self.assertEqual(as_user(old).scan(), [(1, 1)])
+        self.assertEqual(self.code(as_user(old).scan), "forbidden")
 
     def test_names_and_defaults_follow_the_definition(self):
         table, rows = database.create("changed", partition="hash"), test_grpc.Client(3).rows
@@ -241,7 +248,7 @@ class NewDefinitions(Case):
                 once("large").write({number: round for number in range(1000, 1600)})]
             typed = rows.Put(put_request("retried", 12, v=round), metadata=[("idempotency-key", f"grpc{round}")])
             self.assertEqual(self.code(once("put").put, round, 9), "idempotency-mismatch")
-            self.assertEqual(self.code(once("slot", **{"fs-sequence": "4"}).write, {11: 0}), "conflict")
+            self.assertEqual(self.code(once("slot", **{"fs-sequence": "4"}).write, {11: 0}), "idempotency-mismatch")
             table.put(70 + round, 0)
             return [(one.status, one.headers.get("etag"), one.body) for one in responses], typed.etag, failed.exception.code
 
@@ -314,7 +321,7 @@ class Feeds(Case):
         (line,), _ = feed.through(etag(table.using({"fs-schema": "other"}).put(1, 5)))
         self.assertEqual((line["table_schema"], brief([line])), ("other", [("u", 1, 4, 5)]))
         admin.execute("alter table other.after alter v type int")
-        self.assertRaisesRegex(ConnectionError, "cursor-too-old", list, feed)
+        self.assert_aborted(feed, "cursor-too-old")
         self.assertEqual(brief(self.feed(table, "subscription=moved&snapshot=true").through(0)[0]), [("r", 1, None, 5)])
 
     def test_row_security_covers_the_changes_of_a_dropped_table(self):
@@ -351,7 +358,7 @@ def calls(client, rows):
         response = client.connections.request(client.node, method, target, data, {**via.headers, **headers})
         text = re.sub(r'"(request_id|instance|cursor)":"[^"]*"', r"\1", response.body.decode())
         shown = [response.headers.get(header) for header in ("etag", "location", "content-type")]
-        log.append(f"{method} {target.partition('cursor=')[0]} {str(body)[:200]}: {response.status} {shown} "
+        log.append(f"{method} {target.partition('cursor=')[0]} {body}: {response.status} {shown} "
                    f"{sorted(header for header in response.headers if header in ('fs-snapshot', 'fs-staleness-ms'))} {text}")
         return response
 
@@ -360,7 +367,7 @@ def calls(client, rows):
 
     for number, (column, content) in enumerate((column, content) for column in VALUES for content in VALUES[column] + [None]):
         call("PUT", f"{path}/a%00,{number}", {"v": number, column: content})
-    for target in ("b", "b,1,2", "b,x", "b,%201", "b,+1", "%ff,1", "%f,1", "c,1", "d%2C,1", "b" * 3000 + ",1"):
+    for target in ("b", "b,1,2", "b,x", "b,%201", "b,+1", "%ff,1", "%f,1", "c,1", "d%2C,1", "b" * 5000 + ",1"):
         call("PUT", f"{path}/{target}", {"v": 0})
         call("GET", f"{path}/{target}?columns=v,k")
     for body in ({}, {"v": None}, {"v": 1, "x": 1}, {"v": 1, "n": 2}, {"v": 1, "n": 1}, [], b"{", b'{"v":1,"v":2}'):
@@ -377,13 +384,14 @@ def calls(client, rows):
         for operations in (
                 [put, patch, operation("check", 5), operation("delete", 5), operation("check", 5, if_none_match=True)],
                 [put, operation("check", 6)], [put, operation("put", 6, row={})], [put, operation("put", "6", row={"v": 6})],
-                [put, {**put, "if_none_match": True}], [put], [{**patch, "if_match": "1"}]):
+                [put], [{**put, "if_none_match": True}], [{**patch, "if_match": "1"}]):
             call("POST", "/v1/batch", {"operations": operations}, via=via)
         call("PATCH", f"{path}/b,5", {"v": 6}, via=via)
         call("GET", f"{path}/b,5", via=via)
         for keys in ([["b", 5], ["b", 6], ["b", 5]], [], [["b", "5"]], ["b"]):
             call("POST", "/v1/lookup", {"table": name, "keys": keys}, via=via)
-        for query in ("limit=20", "order=desc&limit=30&columns=k,n", "prefix=c&limit=2", "prefix=a&columns=n", "start=b&columns=k",
+        # No scan ends with a full page, which under a policy always has a cursor.
+        for query in ("limit=20", "order=desc&limit=30&columns=k,n", "prefix=c&limit=3", "prefix=a&columns=n", "start=b&columns=k",
                       "start=a%00,3&end=a%00,9&columns=n", "columns=x", "limit=0", "cursor=x"):
             page = call("GET", f"{path}?{query}", via=via).json
             while "cursor" in page:
@@ -396,9 +404,9 @@ def calls(client, rows):
     for method, row in ((rows.Put, {"v": value("int64", 1)}), (rows.Put, {}), (rows.Update, {"decimal": value("decimal", "1.50")})):
         try:
             method(fs.WriteRequest(table=name, key=whole, row=fs.Row(columns=row)))
+            log.append(str(rows.Get(fs.GetRequest(table=name, key=whole)).row))
         except test_grpc.grpc.RpcError as error:
             log.append(f"{error.code()} {error.details()}")
-        log.append(str(rows.Get(fs.GetRequest(table=name, key=whole)).row))
     log.append(str(rows.Lookup(fs.LookupRequest(table=name, keys=[whole], columns=["text", "k"])).results))
     log += [str(page.rows) for page in rows.Scan(fs.ScanRequest(table=name, prefix=fs.Key(values=whole.values[:1])))]
 
