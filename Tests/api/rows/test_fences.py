@@ -208,6 +208,15 @@ class NewDefinitions(Case):
             self.assertEqual(table.scan(), sorted(writers.acknowledged.items()))
             self.assertEqual(table.scan(f"&index={name}_v"), sorted(writers.acknowledged.items(), key=lambda row: row[::-1]))
 
+    def test_an_index_holds_text_with_nul(self):
+        table = database.create("zeros")
+        table.batch(*(table.operation("put", k, row={"v": k, "padding": f"a\0{99 - k}"}) for k in range(1, 80)))
+        admin.execute("create unique index zeros_padding on zeros (padding)")
+        table.row("PUT", 0, {"v": 0, "padding": "a\0b"})
+        self.assertEqual(self.code(table.row, "PATCH", 1, {"padding": "a\0b"}), "conflict")
+        self.assertEqual(table.scan("&index=zeros_padding&prefix=a%00"), [(k, k) for k in reversed(range(80))])
+        self.assertEqual(len(admin.execute("select md5(padding) from zeros where padding between 'a' and 'b' order by padding").fetchall()), 80)
+
     def test_an_open_transaction_cannot_bypass_a_new_index(self):
         for name, rows in (("open_one", {A: 1}), ("open_three", {A: 1, B: 2, C: 3})):
             table = database.create(name, CUTS)
@@ -384,7 +393,7 @@ def calls(client, rows):
         for operations in (
                 [put, patch, operation("check", 5), operation("delete", 5), operation("check", 5, if_none_match=True)],
                 [put, operation("check", 6)], [put, operation("put", 6, row={})], [put, operation("put", "6", row={"v": 6})],
-                [put], [{**put, "if_none_match": True}], [{**patch, "if_match": "1"}]):
+                [put], [{**put, "key": ["c", 1], "if_none_match": True}], [{**patch, "if_match": "1"}]):
             call("POST", "/v1/batch", {"operations": operations}, via=via)
         call("PATCH", f"{path}/b,5", {"v": 6}, via=via)
         call("GET", f"{path}/b,5", via=via)

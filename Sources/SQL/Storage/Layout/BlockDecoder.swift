@@ -74,7 +74,7 @@ package final class BlockDecoder {
     self.columns = columns
     self.cells = cells
     block = RowBlock(keepsKeys: columns.returnsKey || cells.needsKeys)
-    types = columns.positions.map { all[$0].type }
+    types = columns.positions.map { layout.indexesTypedRows ? layout.table.cellType(at: $0) : all[$0].type }
     isTyped = layout.source == .typedRows
     hasOnlyTypedColumns = types.allSatisfy { $0 != .json && VectorType($0) != nil }
   }

@@ -21,7 +21,9 @@ package struct TupleDecoder: Sendable {
   package init(_ table: TableDescriptor, positions: [Int]) {
     let all = table.columns
     self.positions = positions
-    columns = positions.map { Column(id: UInt64(all[$0].id), type: all[$0].type, missingValue: all[$0].missingValue) }
+    columns = positions.map {
+      Column(id: UInt64(all[$0].id), type: table.cellType(at: $0), missingValue: all[$0].missingValue)
+    }
   }
 
   package var isEmpty: Bool { columns.isEmpty }

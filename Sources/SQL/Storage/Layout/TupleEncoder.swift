@@ -20,7 +20,7 @@ struct TupleEncoder: Sendable {
   /// The positions are in ascending order.
   init(_ table: TableDescriptor, positions: [Int]) {
     let all = table.columns
-    columns = positions.map { Column(position: $0, id: UInt64(all[$0].id), type: all[$0].type) }
+    columns = positions.map { Column(position: $0, id: UInt64(all[$0].id), type: table.cellType(at: $0)) }
     lastColumn = UInt64(table.lastColumn)
   }
 
@@ -71,5 +71,14 @@ struct TupleEncoder: Sendable {
       $0.writeVarint(UInt64(cell.count))
       $0.writeBytes(cell)
     }
+  }
+}
+
+extension TableDescriptor {
+  /// Returns the type as which `RowCodec` encodes a column. Typed storage allows more in a text than SQL does, such as NUL, so the
+  /// entries of its indexes have texts as plain bytes.
+  func cellType(at position: Int) -> SQLType {
+    let type = columns[position].type
+    return typedStorage != nil && (type == .text || type == .json) ? .bytea : type
   }
 }
