@@ -88,9 +88,7 @@ import Testing
   }
 
   @Test func theRepositoryThresholdsCanBeRead() throws {
-    let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-      .deletingLastPathComponent().deletingLastPathComponent()
-    let thresholds = try Thresholds(path: root.appendingPathComponent("Docs/Thresholds.json").path)
+    let thresholds = try Thresholds(path: "Docs/Thresholds.json")
     #expect(thresholds.missed(by: [], prefix: "log/").contains("log/append-64: not measured"))
     #expect(
       thresholds.missed(by: [], prefix: "engine/")
