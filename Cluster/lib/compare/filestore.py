@@ -4,6 +4,9 @@ import json
 import os
 import ssl
 import subprocess
+import time
+import urllib.error
+import urllib.request
 
 from . import metrics
 from .failures import Failed, Missing
@@ -103,6 +106,19 @@ class FileStore:
         if done.returncode != 0:
             raise Failed(f"curl: {done.stderr}")
         return int(done.stdout)
+
+    def create_tables(self, names):
+        """Creates tables one after another, through each node in turn, and returns the elapsed seconds."""
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self.context))
+        headers = {"authorization": f"Bearer {self.token}", "content-type": "application/json"}
+        start = time.monotonic()
+        for number, name in enumerate(names):
+            body = json.dumps(TABLE | {"name": name}).encode()
+            try:
+                opener.open(urllib.request.Request(f"{self.address(number % 3)}/v1/tables", body, headers), timeout=30).close()
+            except urllib.error.URLError as error:
+                raise Failed(f"cannot create table {name}: {error}") from error
+        return time.monotonic() - start
 
     def row(self, key, value):
         """Returns the response body for a read of the row."""
