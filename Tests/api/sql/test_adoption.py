@@ -99,6 +99,24 @@ class TypedStorage(unittest.TestCase):
         self.assertRaises(psycopg.errors.SerializationFailure, self.rows, "table reborn")
         self.sql.execute("rollback")
 
+    def test_privileges_on_a_new_table_do_not_open_the_indexes_of_its_predecessor(self):
+        table = create(database.client, "secret")
+        table.put(1, 7)
+        self.sql.execute("""
+            create role heir; create index on secret (v);
+            create function peek(n int) returns bigint stable language plpgsql
+            as 'begin if n < 3000 then return 0; end if; return (select v from secret where v = 7); end'""")
+        repeatable, cursor = (self.enterContext(postgres.connect(database.cluster, 2)) for _ in range(2))
+        for session in (repeatable, cursor):
+            session.execute("set role heir; set enable_seqscan = off")
+        repeatable.execute("begin isolation level repeatable read; select count(*) from pg_class")
+        cursor.execute("begin; declare late cursor for select peek(g) from generate_series(1, 3000) g; fetch late")
+        drop(table)
+        create(database.client, "secret")
+        self.sql.execute("grant select on secret to heir")
+        self.assertRaises(psycopg.errors.SerializationFailure, repeatable.execute, "select v from secret where v = 7")
+        self.assertRaises(psycopg.errors.SerializationFailure, cursor.execute, "fetch all late")
+
     def test_drops_are_transactional(self):
         table = database.create("swapped", CUTS)
         table.write({A: 1, C: 1})

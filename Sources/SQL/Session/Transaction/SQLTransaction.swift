@@ -452,7 +452,10 @@ package final class SQLTransaction {
     let found = table.storedTable(of: index, in: node.directory) ?? session.temporary.schema?.storedTable(named: name)
     if found == nil, statements.current.readMode == .withoutTransaction { throw StaleCatalog() }
     let stored = try found ?? StorageFinder(self).findMissing(of: table, index: index)
-    if storage.isolation != .readCommitted, table.hasNamedStorage, index?.storage == nil {
+    // A routine that is not volatile reads at its caller's snapshot.
+    if table.hasNamedStorage, index?.storage == nil,
+      storage.isolation != .readCommitted || session.nested.innermost?.isReadOnly == true
+    {
       try StorageFinder(self).checkStillHasNamedStorage(table)
     }
     let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)

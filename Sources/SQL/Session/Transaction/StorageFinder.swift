@@ -29,7 +29,8 @@ struct StorageFinder {
       detail: "There is no stored table \(index?.storage ?? table.storage) in its format.")
   }
 
-  /// Throws 40001 if a table has lost its named storage since the snapshot. A new table with that name would seem to be empty.
+  /// Throws 40001 if a table has lost its named storage since the snapshot. A new table with that name would seem to be empty, and its
+  /// access list would apply to the old table's indexes.
   func checkStillHasNamedStorage(_ table: TableDescriptor) throws {
     let key = CatalogKey.object(table.oid)
     guard transaction.definitions.changes?.writes.keys.contains(key) != true,
