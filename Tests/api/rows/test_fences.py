@@ -236,6 +236,22 @@ class NewDefinitions(Case):
         self.assertEqual([put.result().status for put in puts], [201] * 3)
         wait_for_the_nodes_path(table)
 
+    def test_a_call_that_a_shard_turns_back_runs_as_its_user(self):
+        table, rows = as_user(database.create("late")), test_grpc.Client(3, token).rows
+        admin.execute("grant all on late to ann")
+        transaction = table.begin().via(2)
+        # A lock has no marker, so the servers authorize these calls for the node's own path.
+        with concurrent.futures.ThreadPoolExecutor(4) as threads, admin.transaction():
+            admin.execute("lock table late")
+            writes = [threads.submit(client.put, number, 1) for number, client in enumerate((table, table.via(2), transaction))]
+            writes.append(threads.submit(rows.Put, put_request("late", 9, v=1), timeout=60))
+            database.wait(lambda: len(database.lock_waits()) >= 4 or any(write.done() for write in writes), "the puts wait")
+            admin.execute("alter table late enable row level security")
+        for write in writes:
+            self.assertRegex(str(write.exception()), "row-level security" + ("|serialization-failure" if write is writes[2] else ""))
+        transaction.rollback()
+        self.assertEqual(database.client.on("late").scan(), [])
+
     def test_the_nodes_path_returns_after_a_rollback(self):
         table = database.create("undone", CUTS)
         admin.execute("begin; create unique index on undone (v); rollback")

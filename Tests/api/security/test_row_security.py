@@ -141,7 +141,7 @@ class RowSecurity(unittest.TestCase):
         self.assertRaises((Problem, ConnectionError), reader.call, "GET", path.removesuffix("&table=fed"))
 
     @marks.full
-    def test_a_policy_covers_the_changes_from_before_a_conversion(self):
+    def test_a_policy_covers_earlier_changes(self):
         self.admin.execute("create role historian login in role fs_changes, pg_read_all_data")
         reader = self.client("converted", self.cluster.make_token("historian"))
         rows = self.database.create("converted")

@@ -242,3 +242,21 @@ class ConversionFromPreviousRelease(Copying, unittest.TestCase):
         self.assertCountEqual([line.get("op") or line["schema"] for line in lines[2:]], ["create", "c"])
         self.assertEqual(len({line["timestamp"] for line in lines[1:]}), 1)
         self.assertEqual(events("table=followed&"), lines[:2])
+
+    def test_grants_and_policies_cover_the_changes_before_a_conversion(self):
+        table = database.create("grown")
+        self.sql.execute("create role eve login in role fs_changes; grant select on grown to eve")
+        eve = table.using({"authorization": f"Bearer {cluster.make_token('eve')}"})
+
+        def feed(query=""):
+            lines = map(json.loads, eve.call("GET", f"/v1/changes?follow=false&subscription=growth{query}").body.splitlines())
+            return [line.get("op") or line["schema"] for line in lines if "table" in line]
+
+        eve.call("POST", "/v1/subscriptions", {"name": "growth", "table": "grown"})
+        table.put(1, 1)
+        patch(table)
+        self.assertEqual(feed(), ["c", "drop"])
+        self.sql.execute("grant pg_read_all_data to eve; alter table grown enable row level security")
+        self.assertEqual(self.code(feed), "forbidden")
+        self.sql.execute("alter table grown disable row level security")
+        self.assertEqual(feed("&snapshot=true"), ["r"])

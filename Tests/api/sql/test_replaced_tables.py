@@ -81,33 +81,33 @@ class FeedCase(unittest.TestCase):
 
 
 class Privileges(FeedCase):
-    def create_native(self, name, client):
+    def create_typed(self, name, client):
         client.call("POST", "/v1/tables", {"name": name, "columns": COLUMNS, "primary_key": ["k"]})
         return client.on(name)
 
     def test_reusing_a_name_gives_no_access_to_the_dropped_table(self):
-        pay = self.create_native("pay", admin)
+        pay = self.create_typed("pay", admin)
         cursor = self.subscribe("payroll", "pay")
         pay.put(1, 100)
         admin.call("DELETE", "/v1/tables/pay?confirm=pay")
-        self.create_native("pay", eve).put(2, 2)
+        self.create_typed("pay", eve).put(2, 2)
         queries = (f"table=pay&after={cursor}", "subscription=payroll")
         for query in queries:
             self.fails("forbidden", feed, query, eve)
         self.assertEqual(brief(feed("table=pay&snapshot=true", eve)), ["r2"])
-        # Her table's conversion does not make it the successor of the dropped one.
+        # A rewrite of her table does not make it the successor of the dropped one.
         eve.call("POST", "/v1/sql", {"statement": "alter table pay add note text"})
         for query in queries:
             self.fails("forbidden", feed, query, eve)
             self.assertEqual(brief(feed(query)), ["c1", "drop"])
 
-    def test_a_grant_covers_the_changes_before_a_conversion(self):
-        table = self.create_native("grown", admin)
+    def test_a_grant_lets_a_subscription_restart_after_a_rewrite(self):
+        table = self.create_typed("grown", admin)
         run("grant select on grown to eve")
         self.subscribe("growth", "grown", eve)
         table.put(1, 1)
         run("alter table grown add note text")
-        self.assertEqual(brief(feed("subscription=growth", eve)), ["c1", "drop"])
+        self.fails("cursor-too-old", feed, "subscription=growth", eve)
         self.assertEqual(brief(feed("subscription=growth&snapshot=true", eve)), ["r1"])
 
     def test_a_former_owner_cannot_read_truncated_storage(self):
