@@ -151,7 +151,8 @@ package final class BackupWriter {
     var (interrupted, attempt) = (interrupted, 1)
     while true {
       do { return try (interrupted.take() ?? begin(source)).run() } catch let dropped as FullBackup.TableDropped {
-        let table = Name(dropped.table).isStoredBySQL ? "a table of SQL" : "table " + Pretty.printable(dropped.table)
+        let table =
+          Name(dropped.table).isStoredBySQL ? "a table or an index" : "table " + Pretty.printable(dropped.table)
         let reason = "\(table) was dropped during the backup"
         guard attempt < Self.attemptsMax else {
           _ = try cleanUp(resuming: nil)
