@@ -21,7 +21,7 @@ package enum CatalogKey: Hashable, Sendable {
   case restore(UInt32)
   /// Only ever locked, as an advisory lock. See also `AdvisoryLock.queueKey`.
   case advisory(String)
-  /// Only ever locked, by a transaction that creates an object with this name.
+  /// Locked by a transaction that creates an object with this name. Only `FreedNames` writes it.
   case name(schema: OID, String)
   /// Exists while the stored table or the counter with this id is in use. A value is the time at which that ends, in
   /// microseconds since 1970.

@@ -117,6 +117,20 @@ class TypedStorage(unittest.TestCase):
         self.assertRaises(psycopg.errors.SerializationFailure, repeatable.execute, "select v from secret where v = 7")
         self.assertRaises(psycopg.errors.SerializationFailure, cursor.execute, "fetch all late")
 
+    def test_privileges_on_a_dropped_table_do_not_open_its_successor(self):
+        table = create(database.client, "reused")
+        table.put(1, 1)
+        self.sql.execute("create role former login; grant select on reused to former")
+        former = database.client.using({"authorization": f"Bearer {database.cluster.make_token('former')}"}).on("reused")
+        self.assertEqual([former.via(node).get(1) for node in NODES], [1] * 3)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            dropping = pool.submit(self.sql.execute, "drop table reused")
+            while "reused" in database.stored_tables() and not dropping.done():
+                pass
+            create(database.client, "reused").put(1, 2)
+            self.assertEqual([self.code(former.via(node).get, 1) for node in NODES], ["forbidden"] * 3)
+            dropping.result()
+
     def test_drops_are_transactional(self):
         table = database.create("swapped", CUTS)
         table.write({A: 1, C: 1})

@@ -77,6 +77,7 @@ final class TypedTableCreation {
     guard call.catalog.stored.table(storedIn: name) == nil, !isDescribed || !StorageName.isStored(name) else {
       return .storageNameIsTaken
     }
+    if hasCatalog { try FreedNames(call.currentTransaction).awaitReuse(of: name) }
     if try prepare() { return .prepared }
     try recordOwner()
     let created = try createStorage()

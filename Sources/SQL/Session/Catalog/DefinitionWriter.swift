@@ -59,6 +59,7 @@ package struct DefinitionWriter {
         of: changes.writes.keys, in: transaction.catalogTable(), as: transaction.stored, transaction.storage, node)
       try establishFences()
     }
+    if changes.policy.isRestrictive { try FreedNames(transaction).record(changes.sealedStorage) }
     if transaction.changesPolicy { try changes.policy.write(transaction.session.access, transaction) }
     if definitions.isChanged {
       try CatalogCommit(transaction.catalogTable(), in: transaction).writeVersion(
@@ -81,7 +82,10 @@ package struct DefinitionWriter {
 
   /// Does what remains of the changes once they have committed. Throws 40003.
   func completeCommit() throws {
-    if changes.policy.isRestrictive { changes.policy.awaitLeases(node) }
+    if changes.policy.isRestrictive {
+      changes.policy.awaitLeases(node)
+      if node.host.interruption != .terminated { try? FreedNames(transaction).release(changes.sealedStorage) }
+    }
     if !changes.sealedStorage.isEmpty { awaitSealedStorage() }
     for storage in changes.droppedStorage {
       let name = storage.name

@@ -42,7 +42,8 @@ struct StorageFinder {
       return
     }
     try transaction.checkPreconditions()
-    throw Self.changed(table)
+    guard transaction.storage.fixedSnapshot != nil else { throw Self.changed(table) }
+    throw SQLError(.snapshotTooOld, "table \"\(table.name)\" has been dropped or rewritten since the snapshot")
   }
 
   private func latestRow(_ key: CatalogKey) throws -> [UInt8]? {
