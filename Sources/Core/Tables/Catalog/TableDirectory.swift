@@ -73,11 +73,12 @@ package final class TableDirectory: Sendable {
   package var hasDetachedTables: Bool { !detached.isEmpty }
 
   /// Returns a table if it has shards of its own, and so has a `SchemaEpoch`. It has either left its colocation group's shard, to which
-  /// it never returns, or has no group.
+  /// it never returns, or was created without a group.
   package func detachedTable(named name: String) -> TableID? {
-    guard let table = table(named: name), detached.contains(table.id) || table.description.colocation == nil else {
-      return nil
-    }
-    return table.id
+    guard let table = table(named: name) else { return nil }
+    guard table.description.colocation == nil else { return detached.contains(table.id) ? table.id : nil }
+    // A standby's copy can lack its database's group. Release 1.1 changes such a table without locking its schema key.
+    let hasLostGroup = table.description.database == nil && name.utf8.starts(with: KeyValueTable.namePrefix.utf8)
+    return hasLostGroup ? nil : table.id
   }
 }
