@@ -54,7 +54,8 @@ class RestoredObjects(RestoreCase):
         for name in ("orders", "former"):
             cls.database.create(name, partition="hash", replicas=3 if name == "orders" else 5).write(ROWS)
         with postgres.connect(cls.database.cluster) as session:
-            session.execute(RULES + "; alter table former rename to plain; comment on table plain is 'kept'; grant select on plain to clerk")
+            session.execute(RULES + """; alter table former rename to plain; alter index former_pkey rename to plain_pkey;
+                comment on table plain is 'kept'; grant select on plain to clerk""")
 
     def test_a_table_keeps_its_rules_and_a_plain_one_also_the_path_of_the_node(self):
         self.create()

@@ -105,7 +105,7 @@ class Names(unittest.TestCase):
 
         def dump(node, *arguments):
             done = subprocess.run([FSCLUSTER, "dump", "--data", f"{self.cluster.path}/n{node}/data", *arguments], capture_output=True)
-            return [json.loads(line) for line in done.stdout.splitlines()]
+            return [json.loads(line) for line in done.stdout.splitlines() if b'"sql.catalog"' not in line]
 
         # Each table is dumped from a node whose checkpoint has it.
         dumps = {node: dump(node) for node in (1, 2, 3)}
