@@ -122,8 +122,9 @@ import Testing
       let (counters, keys) = (client.counters, [30, 1, 20, 2])
       try await counters.put(0, CounterRow(count: 0))
       // Split the shard without updating the client's map.
+      let shard = try await firstShard(client.store)
       _ = try await client.store.send(
-        "split", ClientRequest(.post, "/v1/shards/100/split", body: Array(#"{"at":"10"}"#.utf8)))
+        "split", ClientRequest(.post, "/v1/shards/\(shard)/split", body: Array(#"{"at":"10"}"#.utf8)))
       try await eventually {
         try await client.store.send("shards", ClientRequest(.get, "/v1/jobs")).body.starts(with: #"{"jobs":[],"#.utf8)
       }
@@ -155,11 +156,15 @@ import Testing
     return client.calls.last { $0.operation == "delete" }.flatMap { $0.isDirect && $0.sends == 1 ? $0.node : nil }
   }
 
-  private func transferLeadership(to node: Int, _ store: FileStore) async throws {
+  private func firstShard(_ store: FileStore) async throws -> Int {
     struct Shard: Decodable { var id: Int }
     struct Map: Decodable { var shards: [Shard] }
     let map = try await store.send("shards", ClientRequest(.get, "/v1/shards?table=counters"))
-    let shard = try JSONDecoder().decode(Map.self, from: Data(map.body)).shards[0].id
+    return try JSONDecoder().decode(Map.self, from: Data(map.body)).shards[0].id
+  }
+
+  private func transferLeadership(to node: Int, _ store: FileStore) async throws {
+    let shard = try await firstShard(store)
     let body = Array(#"{"to":"n\#(node)"}"#.utf8)
     _ = try await store.send(
       "leader", ClientRequest(.post, "/v1/shards/\(shard)/leader", body: body, isSafeToRetry: true))
