@@ -86,7 +86,7 @@ class RestoredObjects(RestoreCase):
             with contextlib.closing(Feed(table, "table=orders")) as feed:
                 feed.through(0)
                 keys = range(1000, 1600)
-                events, _ = feed.through(table.write({key: key for key in keys}).json["results"][0]["etag"])
+                events, _ = feed.through(retrying(table.write, {key: key for key in keys}).json["results"][0]["etag"])
                 self.assertEqual(sorted(event["key"] for event in events), list(keys))
             session = self.connect(database)
             session.execute(f"set search_path = {schema}; alter table orders add note text; truncate plain")
