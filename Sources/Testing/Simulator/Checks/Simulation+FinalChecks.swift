@@ -53,10 +53,16 @@ extension Simulation {
     probes = Array(repeating: false, count: machines.count)
     let healedAt = now
     var unblockedAt = now
+    var mostShards = 0
     while violation == nil, now < (takesWrites ? unblockedAt + catchUpTime : end), !isSettled {
       // A message that was lost on an open link is not sent again. Its SQL session waits for the timeout of 30 seconds, and its
       // intents delay a split until then.
       if now < healedAt + .seconds(35), sql?.hasRequest(sentBy: healedAt) == true { unblockedAt = now }
+      // With a limit of one byte, splitting ends only when each row has its own shard. The rows bound these extensions.
+      if traits.splitBytes == 1, let shards = leader(of: Node.systemShard)?.node?.shards.count, shards > mostShards {
+        mostShards = shards
+        unblockedAt = now
+      }
       if hasChurn, now + .seconds(10) > end { cancelPendingChange() }
       for index in members.map(\.index) where !probes[index] {
         requestNumber += 1

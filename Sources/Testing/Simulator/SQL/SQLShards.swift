@@ -43,7 +43,7 @@ final class SQLShards {
     guard clients.isActive else { return }
     clients.after(.milliseconds(below(focus.readsSnapshots || focus == .exclusion ? 600 : 3_000)), splitTables)
     guard let machine = world.leader(of: Node.systemShard), let catalog = machine.node?.catalog else { return }
-    let stored = tables(in: catalog).filter { SQLWorkload.isStorage($0.name) }
+    let stored = tables(in: catalog).filter { SQLWorkload.isStorage($0.name) && KeyValueTable.matches($0.description) }
     guard !stored.isEmpty, !clients.isPreparing else { return }
     let table = clients.pick(stored)
     var key: [UInt8] = [0x81, UInt8(1 + below(1 << below(5)))]
