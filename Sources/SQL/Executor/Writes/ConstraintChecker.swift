@@ -8,6 +8,7 @@ package final class ConstraintChecker {
   private let notNullPositions: [Int]
   /// Set for a partition.
   let partition: PartitionChecker?
+  let normalizer: TypedNormalizer?
   private let context: ExecutionContext
   /// One list of one expression for each check, and the rows for which they were compiled. Set by the first use.
   private var compiled: (checks: [ExpressionList], rows: VectorSet)?
@@ -17,6 +18,7 @@ package final class ConstraintChecker {
     self.rules = rules
     notNullPositions = columns.indices.filter { columns[$0].isNotNull }
     context = evaluator.context
+    normalizer = TypedNormalizer(forChecksOf: rules.table)
     partition = rules.partition == nil ? nil : PartitionChecker(rules, evaluator.context)
   }
 
@@ -42,8 +44,9 @@ package final class ConstraintChecker {
     if let partition { try changes.compactMap { $0.new }.forEach(partition.check) }
   }
 
-  private func evaluateChecks(_ rows: [[Datum]], isExisting: Bool) throws {
-    guard !rows.isEmpty else { return }
+  private func evaluateChecks(_ given: [[Datum]], isExisting: Bool) throws {
+    guard !given.isEmpty else { return }
+    let rows = try normalizer.map { try given.map($0.apply) } ?? given
     let (checks, batch) = try compiled ?? compile()
     defer { batch.vectors.reset() }
     for row in rows { batch.append(row: row) }

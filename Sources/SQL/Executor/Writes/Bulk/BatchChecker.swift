@@ -16,7 +16,8 @@ struct RowFailure {
 final class BatchChecker {
   private let columns: [Vector]
   private let notNull: [Vector]
-  /// Nil if a check is volatile, and so must be evaluated only once for each row, and for a partition.
+  /// Nil if a check is volatile, and so must be evaluated only once for each row, for a partition, and for values that change
+  /// when they are stored.
   private let checks: [ExpressionList]?
   private let checker: ConstraintChecker
   private let isExisting: Bool
@@ -27,12 +28,12 @@ final class BatchChecker {
     let columns = rules.columns.map(rows.vector)
     self.columns = columns
     notNull = zip(rules.table.columns, columns).compactMap { $0.isNotNull ? $1 : nil }
-    if rules.checks.contains(where: \.isVolatile) || rules.partition != nil {
+    checker = ConstraintChecker(rules, Evaluator(context))
+    if rules.checks.contains(where: \.isVolatile) || rules.partition != nil || checker.normalizer != nil {
       checks = nil
     } else {
       checks = try rules.checks.map { try ExpressionList([$0], copiesColumns: true, compiler) }
     }
-    checker = ConstraintChecker(rules, Evaluator(context))
     self.isExisting = isExisting
   }
 
