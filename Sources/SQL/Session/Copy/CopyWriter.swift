@@ -96,6 +96,12 @@ struct CopyWriter {
         throw SQLError(.programLimitExceeded, "a row of COPY data is longer than \(SQLLimits.messageBytesMax) bytes")
       }
     }
+    // Only typed storage can hold such text. A client would drop the rest of the line, and join it with the next.
+    guard line.withBytes({ $0.offset(of: 0, from: 0) == $0.count }) else {
+      throw SQLError(
+        .characterNotInRepertoire, "cannot copy a row whose text contains the character U+0000",
+        hint: "Change the row, or export the table with fscluster export.")
+    }
     line.append(lineFeed)
   }
 
