@@ -58,6 +58,8 @@ struct DefinitionStatements {
 
   private let schema: String
   private(set) var table: String
+  /// Whether the type `json` stays `json`, as in typed storage, instead of becoming `jsonb`.
+  var keepsJSONText = false
 
   init(schema: String, table: String) {
     self.schema = schema
@@ -193,7 +195,7 @@ struct DefinitionStatements {
       guard let type = ColumnType(name: name) else {
         throw invalid("\(name) is not a type of the row API. Give the types of SQL in sql_type.")
       }
-      return type == .json ? "jsonb" : SQLType(type).displayName
+      return type == .json && !keepsJSONText ? "jsonb" : SQLType(type).displayName
     }
   }
 
@@ -201,7 +203,9 @@ struct DefinitionStatements {
     if let text = try members.text("sql_default") { return try expression(text) }
     return try members.take("default").map { value in
       guard value != .null else { return "NULL" }
-      guard case .string(let text) = value, type != "jsonb" else { return Quoting.literal(String(utf8: value.bytes)) }
+      guard case .string(let text) = value, type != "jsonb", type != "json" || !keepsJSONText else {
+        return Quoting.literal(String(utf8: value.bytes))
+      }
       guard !text.utf8.contains(0) else { throw invalid("A default cannot contain NUL.") }
       return type == "bytea" ? "pg_catalog.decode(\(Quoting.literal(text)), 'base64')" : Quoting.literal(text)
     }

@@ -120,6 +120,7 @@ struct TableDefinitions {
 
   private func create(_ body: [UInt8]) throws -> Reply {
     var statements = DefinitionStatements(schema: call.schemaName, table: "")
+    statements.keepsJSONText = try newTypedTable() != nil
     let text = try statements.create(JSONValue.parse(body).withBoundedMarks)
     try recording("CREATE TABLE", statements.table) { try execute([text]) }
     var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), call))
