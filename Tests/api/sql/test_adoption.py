@@ -131,6 +131,23 @@ class TypedStorage(unittest.TestCase):
             self.assertEqual([self.code(former.via(node).get, 1) for node in NODES], ["forbidden"] * 3)
             dropping.result()
 
+    def test_checks_and_copies_concern_the_stored_values(self):
+        columns = [COLUMNS[0], {"name": "n", "type": "decimal"}, {"name": "t", "type": "text", "nullable": True}]
+        table = create(database.client, "prices", columns=columns)
+        self.sql.execute("alter table prices add check (scale(n) = 2); insert into prices values (1, 1.250)")
+        for rows in ("values (2, 1.50)", "select g, case g when 2900 then 1.50 else 1.25 end from generate_series(2, 3000) g"):
+            self.assertRaises(psycopg.errors.CheckViolation, self.sql.execute, f"insert into prices {rows}")
+        table.call("PATCH", "/v1/tables/prices/rows/1", {"t": "a\0b"})
+        with self.assertRaises(psycopg.errors.CharacterNotInRepertoire), self.sql.cursor().copy("copy prices to stdout") as copy:
+            list(copy)
+
+    def test_a_table_with_the_old_name_of_another_gets_the_same_types(self):
+        columns = [COLUMNS[0], {"name": "v", "type": "json", "nullable": True, "default": "none"}]
+        for name in ("first_notes", "second_notes"):
+            create(database.client, "notes", columns=columns)
+            self.sql.execute(f"insert into notes values (1); alter table notes rename to {name}")
+            self.assertEqual(self.rows(f"select pg_typeof(v)::text, v from {name}"), [("json", "none")])
+
     def test_drops_are_transactional(self):
         table = database.create("swapped", CUTS)
         table.write({A: 1, C: 1})

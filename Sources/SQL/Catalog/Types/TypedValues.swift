@@ -42,7 +42,10 @@ extension Value {
       throw SQLError(
         type == .timestamp ? .datetimeFieldOverflow : type == .json ? .invalidParameterValue : .numericValueOutOfRange,
         "value is out of range for a column of type \(type.name)",
-        detail: "The table was created through the row API, whose types are narrower.")
+        detail: type == .json
+          ? "The table's typed storage cannot hold a JSON null, or JSON that the row API rejects."
+          : "The table's typed storage holds only the values of the row API's types.",
+        hint: "Adding a column rewrites the table in the key-value format, which holds all values of SQL.")
     }
     self = value
   }
