@@ -62,7 +62,8 @@ class Joining(unittest.TestCase):
         far = pathlib.Path(cluster.directory, "far")
         self.assertEqual([str(key.relative_to(far)) for key in far.rglob("*.key")], ["n4/node.key"])
         cluster.ports.append(port)
-        cluster.wait(lambda: len(cluster.replicas(4).get("n4", {})) == 3, "n4 has the catalog and the table")
+        shard = cluster.call("GET", "/v1/shards?table=t").json["shards"][0]["id"]
+        cluster.wait(lambda: {1, shard} <= cluster.replicas(4).get("n4", {}).keys(), "n4 has the table")
         self.assertEqual(cluster.call("GET", "/v1/tables/t/rows/before", node=4).status, 200)
 
         self.assertIn("was already used by n4", self.join(2, token, "second"))

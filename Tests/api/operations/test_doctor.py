@@ -236,7 +236,7 @@ class Tools(Case):
     def test_top_shows_the_load_and_refreshes_on_a_terminal(self):
         def is_complete():
             view = json.loads(self.fscluster("top", "--once", "--json").stdout)
-            busiest = [(one["table"], one["leader"]) for one in view["shards"][:1]]
+            busiest = [(one.get("table"), one["leader"]) for one in view["shards"][:1]]
             writes = view["nodes"][0].get("activity", {}).get("writes", {})
             return busiest == [("orders", "n2")] and [one["table"] for one in view["tables"][:1]] == ["orders"] and writes.get("median_us")
 
