@@ -8,7 +8,7 @@ extension Problem {
 
   init(_ conflict: Conflict, _ catalog: Catalog) {
     let (table, key) = catalog.describe(conflict.key)
-    let row = "row \(key ?? "") of table \(table ?? "")"
+    let row = (SchemaEpoch.isSchemaKey(conflict.key) ? "" : "row \(key ?? "") of ") + "table \(table ?? "")"
     let other =
       conflict.other.map { "transaction \($0)" } ?? conflict.committedAt.map {
         "the transaction that committed at \($0)"
