@@ -11,7 +11,7 @@ LAYERS = [
     ["Core", "Tracing", "Wire"],
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
-    ["Transactions"],
+    ["Transactions", "TableFences"],
     ["Sessions", "TableLocks", "Changes"],
     ["Datacenters", "Failover", "Upgrades"],
     ["Storage", "Repair", "Cluster", "Startup"],

@@ -16,9 +16,8 @@
 //     Status, Diagnostics                  reports about this node and its peers
 //     Cluster, Repair, Storage, Startup    background work, recovery
 //     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
-//     TableFences                          which calls of the row API the node leaves to sessions
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
-//     Transactions                         coordinators, row locks, the resolution of intents, sequences
+//     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
 //     Core, Tracing, Wire                  the lane, its replicas, page reads, free space, spans, codecs

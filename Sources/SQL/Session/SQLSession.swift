@@ -59,6 +59,7 @@
 // - Routing/: finds the leaders of a table for clients that route their own calls.
 // - Parameters/: the units of parameters, a session's defaults, and PostgreSQL's tuning parameters.
 // - Partitions/: the marks of rows that have moved to another partition.
+// - TableFences/: stops the node's own path to a table while a lock or a definition requires that.
 // - TableLocks/: the locks on descriptors and other rows of the catalog.
 // - Temporary/: a session's temporary objects.
 // - Triggers/: fires triggers, and has the built-in trigger functions.

@@ -60,7 +60,7 @@ final class ReadPath {
   /// may then have to serve it.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard !replica.apply.isInBatch else { return false }
-    if mayHaveFences(replica), replica.fenceRejection(of: request, lane.catalog) != nil { return false }
+    if mayHaveFences(replica), request.fenceRejection(by: replica.machine, lane.catalog) != nil { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
@@ -176,7 +176,7 @@ final class ReadPath {
     if replica.apply.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
     if needsTimestampCheck(replica, request) { return timestamps.awaitReadTimestamp(handle) }
     if case .shard(let read) = request.operation, lane.budget.defers(read) { return waitForTurn(handle) }
-    if mayHaveFences(replica), let reply = replica.fenceRejection(of: request, lane.catalog) {
+    if mayHaveFences(replica), let reply = request.fenceRejection(by: replica.machine, lane.catalog) {
       return router.finish(handle, reply)
     }
     var partial = router.takePartial(of: handle) ?? PartialRead()

@@ -56,18 +56,3 @@ struct FenceChanger {
     }
   }
 }
-
-extension Transaction {
-  /// Executes `SessionCall.passFence`. It has no effect after a write to the table, because no lock on the descriptor has covered that.
-  func passFence(of table: TableID) {
-    guard !passedFences.contains(table), !tablesWithIntents.contains(table) else { return }
-    var hasWritten = false
-    if buffer.writeBytes > 0 {
-      buffer.forEach { sized in
-        if StateKey.table(of: sized.write.key) == table { hasWritten = true }
-      } locked: { _ in
-      }
-    }
-    if !hasWritten { passedFences.append(table) }
-  }
-}

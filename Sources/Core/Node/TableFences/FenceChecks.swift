@@ -35,18 +35,6 @@ extension Catalog {
   }
 }
 
-extension Replica {
-  /// Returns the reply to a read that this replica knows to be behind a fence, although the node that has received it did not.
-  @inline(never) func fenceRejection(of request: PendingRequest, _ system: Catalog) -> Reply? {
-    let operation = request.operation
-    guard !request.readsStorage else { return nil }
-    let table = operation.namesTables ? machine.catalog.table(of: operation) : nil
-    guard table.map({ machine.fence(of: $0.id) }) == .all || system.hasFenceMarkers && system.fenceCovers(operation)
-    else { return nil }
-    return Reply(Problem(.tableNotFound, "The table's definition has changed, and nothing was read: retry."))
-  }
-}
-
 extension PendingRequest {
   /// Whether the request means stored tables rather than users' tables, as those of backups, sessions and the node itself do. Such a
   /// read ignores fences.
@@ -57,5 +45,14 @@ extension PendingRequest {
   /// The form in which a request that `readsStorage` is forwarded, so that the leader knows it too.
   @inline(never) func storageOperation(at version: ClusterVersion) -> Operation {
     version >= .third && operation.isTableRead ? .scoped(.storage, operation) : operation
+  }
+
+  /// Returns the reply to a read that the executing replica knows to be behind a fence, although the node that has received it did not.
+  @inline(never) func fenceRejection(by machine: ShardMachine, _ system: Catalog) -> Reply? {
+    guard !readsStorage else { return nil }
+    let table = operation.namesTables ? machine.catalog.table(of: operation) : nil
+    guard table.map({ machine.fence(of: $0.id) }) == .all || system.hasFenceMarkers && system.fenceCovers(operation)
+    else { return nil }
+    return Reply(Problem(.tableNotFound, "The table's definition has changed, and nothing was read: retry."))
   }
 }

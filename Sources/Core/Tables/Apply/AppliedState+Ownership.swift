@@ -77,4 +77,9 @@ extension AppliedState {
     let endsHere = !span.end.isEmpty && (wanted.end.isEmpty || span.end.lexicographicallyPrecedes(wanted.end))
     return ChangeSpan([wanted.tables[0]], start: wanted.start, end: endsHere ? span.end : wanted.end)
   }
+
+  @inline(__always) var hasRaisedFences: Bool { fences.raisedCount > 0 }
+
+  /// Whether the table accepts only the writes that pass its fence.
+  @inline(__always) func fencesWrites(to table: TableID) -> Bool { hasRaisedFences && fences[table].level != .open }
 }

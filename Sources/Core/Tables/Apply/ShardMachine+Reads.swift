@@ -99,4 +99,19 @@ extension ShardMachine {
   package func covering(_ wanted: ChangeSpan, isClosedHere: (TableID) -> Bool) -> ChangeSpan? {
     state.covering(wanted, isClosedHere: isClosedHere)
   }
+
+  /// A cheap test of whether `fence(of:)` is other than `open` for any table.
+  package var hasRaisedFences: Bool { state.hasRaisedFences }
+
+  package func fence(of table: TableID) -> FenceLevel { state.fences[table].level }
+
+  /// Whether a fence covers a read or a lock that the node makes for a call of the row API.
+  @inline(never) package func fenceCovers(_ action: ShardRequest.Action) -> Bool {
+    switch action {
+    case .get(let keys, _): keys.contains { fence(of: StateKey.table(of: $0)) == .all }
+    case .scan(let range, _, _): fence(of: StateKey.table(of: range.lower)) == .all
+    case .lock(let lock): lock.rows.contains { fence(of: StateKey.table(of: $0.key)) != .open }
+    default: false
+    }
+  }
 }

@@ -81,4 +81,19 @@ package final class TableDirectory: Sendable {
     let hasLostGroup = table.description.database == nil && name.utf8.starts(with: KeyValueTable.namePrefix.utf8)
     return hasLostGroup ? nil : table.id
   }
+
+  /// Returns the marked level of a stored table's fence. Its shards can have a higher one.
+  package func fence(of storage: String) -> FenceLevel { fenceMarkers.level(of: storage) }
+
+  /// The cost follows the result.
+  package var allFenceMarkers: [FenceMarker] {
+    tables(withPrefix: FenceMarker.namePrefix).compactMap { FenceMarker($0.description) }
+  }
+
+  /// Whether typed storage with this name may get a descriptor now. A restore of the cluster brings its own catalog, and the markers of
+  /// restores are dropped without SQL.
+  package func allowsDescriptor(for storage: String) -> Bool {
+    clusterVersion >= .third && !storage.hasPrefix(Catalog.restoreMarker)
+      && table(named: Catalog.restoreMarker) == nil
+  }
 }

@@ -63,13 +63,3 @@ package struct FenceMarkers: Sendable {
     byStorage[Name(marker.storage)] = entries.isEmpty ? nil : entries
   }
 }
-
-extension TableDirectory {
-  /// Returns the marked level of a stored table's fence. Its shards can have a higher one.
-  package func fence(of storage: String) -> FenceLevel { fenceMarkers.level(of: storage) }
-
-  /// The cost follows the result.
-  package var allFenceMarkers: [FenceMarker] {
-    tables(withPrefix: FenceMarker.namePrefix).compactMap { FenceMarker($0.description) }
-  }
-}

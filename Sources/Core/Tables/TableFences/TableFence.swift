@@ -45,20 +45,6 @@ struct TableFences {
   }
 }
 
-extension AppliedState {
-  @inline(__always) var hasRaisedFences: Bool { fences.raisedCount > 0 }
-
-  /// Whether the table accepts only the writes that pass its fence.
-  @inline(__always) func fencesWrites(to table: TableID) -> Bool { hasRaisedFences && fences[table].level != .open }
-}
-
-extension ShardMachine {
-  /// A cheap test of whether `fence(of:)` is other than `open` for any table.
-  package var hasRaisedFences: Bool { state.hasRaisedFences }
-
-  package func fence(of table: TableID) -> FenceLevel { state.fences[table].level }
-}
-
 // MARK: - Encoding
 
 extension TableFence {

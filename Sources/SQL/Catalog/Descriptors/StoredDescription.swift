@@ -29,12 +29,3 @@ extension TableDescriptor {
     return found.layoutHash == typedStorage.layoutHash ? found : nil
   }
 }
-
-extension TableDirectory {
-  /// Whether typed storage with this name may get a descriptor now. A restore of the cluster brings its own catalog, and the markers of
-  /// restores are dropped without SQL.
-  package func allowsDescriptor(for storage: String) -> Bool {
-    clusterVersion >= .third && !storage.hasPrefix(StorageName.restoreMarker)
-      && table(named: StorageName.restoreMarker) == nil
-  }
-}

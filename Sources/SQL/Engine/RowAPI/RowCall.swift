@@ -166,6 +166,9 @@ final class RowCall {
     let readsRows = request.operation.namesTables && !request.operation.isWrite
     return !hasMetFence && marked != .all && (required == .open || required == .writes && readsRows)
   }
+
+  /// Waits until dropped storage has released its name, or the call's time is over. The node delays any request for it until then.
+  func awaitRemoval(ofStorage name: String) { _ = try? passToNode(.describeTable(name)) }
 }
 
 extension Error {

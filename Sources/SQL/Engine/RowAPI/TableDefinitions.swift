@@ -22,7 +22,7 @@ struct TableDefinitions {
     if case .dropTable(let name) = call.request.operation,
       session.node.directory.retained.contains(where: { $0.name == name })
     {
-      session.node.awaitRemoval(ofStorage: name)
+      call.awaitRemoval(ofStorage: name)
     }
     return reply
   }

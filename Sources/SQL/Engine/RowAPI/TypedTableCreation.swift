@@ -119,7 +119,7 @@ final class TypedTableCreation {
   private func createStorage() throws -> Reply {
     var created = try call.passToNode(call.request.operation)
     if created.problem?.code == .conflict {
-      call.node.awaitRemoval(ofStorage: name)
+      call.awaitRemoval(ofStorage: name)
       created = try call.passToNode(call.request.operation)
     }
     if let problem = created.problem { throw problem }
@@ -140,9 +140,4 @@ final class TypedTableCreation {
     }
     return .created(reply)
   }
-}
-
-extension NodeClient {
-  /// Waits until dropped storage has released its name, or the call's time is over. The node delays any request for it until then.
-  func awaitRemoval(ofStorage name: String) { _ = try? passToNode(.describeTable(name)) }
 }

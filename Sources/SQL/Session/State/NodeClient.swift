@@ -251,4 +251,16 @@ package final class NodeClient: StorageSession {
   package func charge(work: Int) { timer.charge(work: work) }
   package func noteValue(bytes: Int) { timer.noteValue(bytes: bytes) }
   package func leaveLane() { timer.leaveLane() }
+
+  /// Creates a new marker. It takes effect at once, and is not part of any transaction.
+  package func markFence(_ level: FenceLevel, on storage: String) throws {
+    let nonce = String(host.random(), radix: 36) + String(host.random(), radix: 36)
+    let marker = FenceMarker(level, on: storage, nonce: nonce)
+    try perform(.createTable(marker.description(inGroup: DatabaseDescriptor.standard.colocationGroup)))
+  }
+
+  /// Has the sweeper lower a fence as far as the table's descriptor allows, once no schema change holds that.
+  package func requestLowering(ofFence storage: String) {
+    if engine.sweeps.add(fence: storage) { host.requestSweep() }
+  }
 }

@@ -106,7 +106,7 @@ final class CallHandler {
       // Behind this fence, the storage may not have the names or the defaults with which the call must be encoded.
       let fence: FenceLevel = call.method == .put || call.method == .batch ? .writes : .all
       var request = RowRequest { [fetched = call.fetched, node, scope = view.scope] in
-        fetched[Name($0)] ?? (scope == nil ? node.table(named: $0, below: fence) : nil)
+        fetched[Name($0)] ?? (scope == nil ? node.catalog.table(named: $0, below: fence) : nil)
       }
       let operation: Operation
       do throws(Problem) { operation = try request.operation(call.method, message, &rowEncoder) } catch {
@@ -302,10 +302,10 @@ final class CallHandler {
   }
 }
 
-extension Node {
+extension Catalog {
   /// Like `table(named:)`, but returns nil if the table's marked fence has at least this level.
   fileprivate func table(named name: String, below fence: FenceLevel) -> Table? {
-    catalog.hasFenceMarkers && catalog.fenceMarkers.level(of: name) >= fence ? nil : table(named: name)
+    hasFenceMarkers && fenceMarkers.level(of: name) >= fence ? nil : table(named: name)
   }
 }
 

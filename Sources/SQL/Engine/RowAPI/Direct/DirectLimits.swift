@@ -9,12 +9,10 @@ enum DirectLimits {
   static var rowBytesMax: Int { 16 << 10 }
   /// The largest batch, as a request and as stored rows.
   static var batchBytesMax: Int { 1 << 20 }
-}
 
-extension NodeClient {
   /// Counts the conversion of some values. It lets the lane do other work if that is due, so the node's state may change.
-  func endDirectStep(values: Int, bytes: Int) {
-    host.charge(work: 8 + values / 2 + bytes / 16)
-    host.beginShortStep()
+  static func endStep(on node: NodeClient, values: Int, bytes: Int) {
+    node.host.charge(work: 8 + values / 2 + bytes / 16)
+    node.host.beginShortStep()
   }
 }

@@ -48,7 +48,7 @@ final class DirectPages {
         throw Declined()
       }
       count += 1
-      if count % Self.stepRows == 0 { node.endDirectStep(values: stepValues, bytes: 0) }
+      if count % Self.stepRows == 0 { DirectLimits.endStep(on: node, values: stepValues, bytes: 0) }
       return true
     }
     let cursor = rest.map { ScanCursor($0).encoded(layout.stored) }
@@ -73,7 +73,7 @@ final class DirectPages {
       block.begin(limits)
       let outcome = node.local?.scan(rest, at: snapshot, in: .main, into: block) ?? .declined
       if case .declined = outcome { throw Declined() }
-      node.endDirectStep(values: 16 * block.lookups, bytes: block.byteCount)
+      DirectLimits.endStep(on: node, values: 16 * block.lookups, bytes: block.byteCount)
       for index in 0..<block.count {
         let row = block.row(at: index)
         guard bytesLeft > 0, try take(row) else {

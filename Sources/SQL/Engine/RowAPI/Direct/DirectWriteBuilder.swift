@@ -137,7 +137,7 @@ struct DirectWriteBuilder {
     guard storedBytes <= DirectLimits.batchBytesMax, changes.count <= TableLimits.batchOperationsMax else {
       throw Declined()
     }
-    node.endDirectStep(values: table.rows.allPositions.count, bytes: requestBytes + rowBytes)
+    DirectLimits.endStep(on: node, values: table.rows.allPositions.count, bytes: requestBytes + rowBytes)
   }
 
   // MARK: - Changes
