@@ -138,6 +138,8 @@ struct Traits {
     if hasPlacement, focus != .planned {
       hasMinimalLoadThresholds = seed % 89 % 2 == 1
       splitBytes = [60_000, 60_000, 4_000, 1][Int(seed % 101 % 4)]
+      // Each row then gets a shard with pages of its own, and a node cannot recover from a full disk by itself.
+      if splitBytes == 1 { pagesMax = 16_384 }
     }
     guard let scenario = options.scenario else { return }
     (initialVoters, hasChurn, hasTargetedCrashes, tablesMax) = (3, false, false, 0)
