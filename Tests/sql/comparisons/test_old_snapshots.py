@@ -309,10 +309,10 @@ class Serializability(Sessions):
 class RowAPI(Sessions):
     """Subclasses also provide `database`."""
 
-    def table(self, native=False):
+    def table(self, typed=False):
         """Returns the client of a new table in the schema public. It has the row 1."""
         name = f"rows{next(self.numbers)}"
-        if native:
+        if typed:
             client = self.database.create(name)
         else:
             self.b.execute(f"create table {name} (k bigint primary key, v bigint)")
@@ -327,7 +327,7 @@ class RowAPI(Sessions):
         self.assertEqual(caught.exception.code, code)
 
     def test_a_transaction_of_the_row_api_notices_replaced_storage(self):
-        written = self.table(native=True)
+        written = self.table(typed=True)
         for read in lambda rows: rows.get(1), lambda rows: rows.get(7), lambda rows: rows.scan():
             transaction = self.table().begin()
             read(transaction)
@@ -341,16 +341,17 @@ class RowAPI(Sessions):
         transaction.on(written.table).put(2, 2)
         transaction.commit()
 
-    def test_a_conversion_is_a_conflict(self):
+    def test_a_write_after_a_change_of_typed_storage_is_a_conflict(self):
         written = self.table()
-        for read in "table {}", "select from {} where k = 7":
-            native = self.table(native=True)
-            transaction = native.begin()
-            transaction.get(7)
-            self.a.execute("begin isolation level serializable; " + read.format(native.table))
-            self.b.execute(f"create index on {native.table} (v); insert into {native.table} values (7, 7)")
-            self.assertRaises(errors.SerializationFailure, self.a.execute, f"insert into {written.table} values (3, 3); commit")
-            self.assert_conflict(transaction, written, "table-not-found")
+        for change, code in ("create index on {} (v)", "serialization-failure"), ("alter table {} add w int", "table-not-found"):
+            for read in "table {}", "select from {} where k = 7":
+                typed = self.table(typed=True)
+                transaction = typed.begin()
+                transaction.get(7)
+                self.a.execute("begin isolation level serializable; " + read.format(typed.table))
+                self.b.execute(f"{change.format(typed.table)}; insert into {typed.table} values (7, 7)")
+                self.assertRaises(errors.SerializationFailure, self.a.execute, f"insert into {written.table} values (3, 3); commit")
+                self.assert_conflict(transaction, written, code)
 
     def test_a_transaction_of_the_row_api_maintains_a_new_index(self):
         transaction = self.table().begin("repeatable-read")
