@@ -102,7 +102,8 @@ final class StorageWorkload {
       let mode = clients.pick(["", "concurrently"])
       return "insert into tally_source values (\(value)); refresh materialized view \(mode) tally_view"
     case .partitioned:
-      lastPartition += 1
+      // Linked clusters have a workload each, and share only the time.
+      lastPartition = max(lastPartition + 1, Int(clients.world.now.nanoseconds / 100_000))
       let name = "tally_part_\(lastPartition)"
       let bound = "for values in (\(lastPartition))"
       let creation = clients.pick([
