@@ -157,7 +157,9 @@ private let table =
     while client.client.openRequests > 0 { try client.client.turn() }
     #expect(statuses == [201: 1000, 200: 2000])
     #expect(try client.metric("filestore_commands_applied_total") ?? 0 >= 1001)
-    #expect(try client.metric(#"filestore_rows{shard="100"}"#) ?? 0 >= 1000)
+    // The catalog's shard comes first, unless the new cluster had yet to record its version when the table was created.
+    let rows = try [100, 102].map { try client.metric(#"filestore_rows{shard="\#($0)"}"#) }
+    #expect(rows.contains(1000))
     #expect(try client.metric(#"filestore_http_request_seconds_count{kind="write"}"#) ?? 0 >= 1000)
   }
 
