@@ -37,7 +37,7 @@ package struct SQLTableRequest: Sendable {
   /// See `Request.isDirect`. A call in a transaction is never direct.
   package var isDirect = false
   /// Whether the node has tried the call, and a shard has refused it.
-  package var wasRefused = false
+  package var wasRejected = false
   package var timeout: Nanoseconds
   /// See `Request.responseBytesMax`.
   package var responseBytesMax = Int.max

@@ -118,28 +118,28 @@ final class SQLTableRequests {
     var operation = request.operation.unscoped
     // A timestamp that this node has chosen may be older than the table's conversion.
     if request.rewrites.contains(.addedSnapshot), case .snapshot(_, let read) = operation { operation = read }
-    pass(operation, of: handle, request, in: nil, wasRefused: true)
+    pass(operation, of: handle, request, in: nil, wasRejected: true)
   }
 
   /// `done` is called even if the request has ended, because only then has the driver stopped using the transaction.
   func run(
     _ operation: Operation, of handle: RequestHandle, _ request: PendingRequest,
-    in transaction: SQLTableRequest.Transaction, wasRefused: Bool, then done: @escaping (Reply) -> Void
+    in transaction: SQLTableRequest.Transaction, wasRejected: Bool, then done: @escaping (Reply) -> Void
   ) {
     completions[RequestID(handle.rawValue)] = done
-    pass(operation, of: handle, request, in: transaction, wasRefused: wasRefused)
+    pass(operation, of: handle, request, in: transaction, wasRejected: wasRejected)
   }
 
   private func pass(
     _ operation: Operation, of handle: RequestHandle, _ request: PendingRequest,
-    in transaction: SQLTableRequest.Transaction?, wasRefused: Bool = false
+    in transaction: SQLTableRequest.Transaction?, wasRejected: Bool = false
   ) {
     router.setStage(.coordinating(mayTakeEffect: operation.isWrite), of: handle)
     // The driver's timeout is slightly shorter, so that its definite reply replaces an unknown outcome.
     let left = (request.deadline - lane.now).rawValue
     var passed = SQLTableRequest(
       operation, in: request.operation.scope ?? TableScope(), timeout: Nanoseconds(left - min(left / 8, 100_000_000)))
-    passed.wasRefused = wasRefused
+    passed.wasRejected = wasRejected
     passed.transaction = transaction
     passed.isDirect = request.isDirect && transaction == nil
     passed.responseBytesMax = request.responseBytesMax

@@ -9,8 +9,8 @@ import FSTables
 
 /// Lowers the fences that are higher than their descriptors require, so that the node serves those tables again (Docs/Decisions/0173).
 ///
-/// It lists a table's markers and takes a timestamp, and only then reads the descriptor under a lock. Whoever has raised or marked the
-/// fence before that has therefore ended, or can no longer commit. Whoever does so later is not disturbed: the shards compare the
+/// It lists a table's markers and takes a timestamp, and only then reads the descriptor under a lock. A transaction that has raised or marked the
+/// fence before that has therefore ended, or can no longer commit. A later transaction is not disturbed: the shards compare the
 /// timestamp, and a schema change creates a marker of its own.
 final class FenceSweeper {
   private let editor: SchemaEditor

@@ -9,8 +9,8 @@ import FSTables
 
 /// Writes the descriptors of implicit tables, within the session's transaction (Docs/Decisions/0173).
 ///
-/// It neither copies rows nor stops writers, because the descriptor says only what the storage implies. A statement that goes on to
-/// change the table has to lock the new descriptor.
+/// It neither copies rows nor stops writers, because the descriptor says only what the storage implies. A statement that then
+/// changes the table has to lock the new descriptor.
 ///
 /// Invariant: a stored table gets at most one descriptor, and none after its drop has committed. Its creation, its adoption and its drop
 /// all lock its name.

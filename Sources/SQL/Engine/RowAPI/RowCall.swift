@@ -146,7 +146,7 @@ final class RowCall {
   }
 
   /// Keeps the call from returning to the node. The fence that it has met may be one that a failed node has left.
-  func noteRefusal() {
+  func noteRejection() {
     hasMetFence = true
     guard node.directory.clusterVersion >= .third else { return }
     _ = request.operation.allSatisfyTables { name, _ in

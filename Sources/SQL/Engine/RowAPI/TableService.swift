@@ -56,7 +56,7 @@ package final class TableService {
       let call = try RowCall(request, session, tables)
       session.identity.database = call.database
       try authorizeConnection(call)
-      if request.wasRefused { call.noteRefusal() }
+      if request.wasRejected { call.noteRejection() }
       if request.isDirect { leaderLane = try CallRouter(call).check() }
       do { return try reply(to: call) } catch is NoSQLTable {}
       guard bytes <= PeerLimits.bodyBytesMax else {
@@ -74,7 +74,7 @@ package final class TableService {
     while true {
       let passed = try call.passToNode(call.request.operation)
       guard passed.problem?.code == .tableNotFound else { return passed }
-      call.noteRefusal()
+      call.noteRejection()
       try session.node.perform(.refreshDirectory)
       do { return try reply(to: call) } catch is NoSQLTable {}
       // An implicit table has no descriptor whose lock would wait for the transaction that adopts it.

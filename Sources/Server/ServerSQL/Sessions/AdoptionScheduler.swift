@@ -21,7 +21,7 @@ final class AdoptionScheduler {
   /// Doubles after each run that leaves a table implicit. It is zero after any other.
   private var retryPause = Nanoseconds.zero
 
-  /// A table also appears when another relation gives up its name, or when a drop is interrupted.
+  /// A table also appears when another relation releases its name, or when a drop is interrupted.
   private static let interval = Nanoseconds.seconds(300)
   private static let retryPauseMax = Nanoseconds.seconds(8)
 

@@ -127,9 +127,9 @@ final class TransactionCalls {
       coordinator.recount(transaction)
       router.finish(handle, transaction.end.map { self.reply(to: .execute(operation, lock: lock), after: $0) } ?? reply)
     }
-    func runInSQL(wasRefused: Bool = false) {
+    func runInSQL(wasRejected: Bool = false) {
       let joined = SQLTableRequest.Transaction(id: transaction.id, isolation: transaction.isolation, lock: lock)
-      sqlTables.run(operation, of: handle, request, in: joined, wasRefused: wasRefused) { [self] reply in
+      sqlTables.run(operation, of: handle, request, in: joined, wasRejected: wasRejected) { [self] reply in
         // A session that has trapped may have written a row without its index entries.
         if let problem = reply.problem, problem.code == .internalError {
           coordinator.abort(transaction, because: problem)
@@ -145,7 +145,7 @@ final class TransactionCalls {
     rows.run(call) { [self] reply in
       transaction.obeysFences = false
       scope == nil && transaction.end == nil && sqlTables.mayConcernSQL(reply)
-        ? runInSQL(wasRefused: true) : finish(reply)
+        ? runInSQL(wasRejected: true) : finish(reply)
     }
   }
 
