@@ -265,6 +265,8 @@
     case replacedIndexIgnored = "replaced-index-ignored"
     /// A serializable transaction commits although a table that it has read has got other partitions.
     case newPartitionIgnored = "new-partition-ignored"
+    /// A serializable transaction does not record the keys that a seek has passed on its way to the next index entry.
+    case seekNotRecorded = "seek-not-recorded"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?
