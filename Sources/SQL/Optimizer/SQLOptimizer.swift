@@ -7,5 +7,5 @@
 //
 // The scan of a partition is planned only when the executor reaches it (`LeafScanPlanner`).
 //
-// - Joins/, Subqueries/ and Pushdown/: the steps above.
+// - Rules/, Physical/, Access/, Ordering/, Estimates/, Joins/, Subqueries/ and Pushdown/: the steps above.
 // - SystemTables/: finds the rows of system tables by their keys.

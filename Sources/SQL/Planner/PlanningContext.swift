@@ -21,6 +21,7 @@ package protocol PlanningContext: FunctionContext {
   /// The default of an identity column. Its argument is the sequence.
   var nextIdentity: Function { get }
   var disabledMethods: PlanMethods { get }
+  var disabledRules: RuleSet { get }
   /// Takes a cursor's name and a table's OID, and returns the stored key of the cursor's current row.
   var currentRowKey: Function { get }
   var routineInvoker: any RoutineInvoker { get }

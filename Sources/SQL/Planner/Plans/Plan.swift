@@ -49,6 +49,9 @@ package struct Plan {
   /// Set by the optimizer: the expected number of rows, and a number that identifies the node within its statement.
   package var estimatedRows: Double?
   package var id = 0
+  package var cost: PlanCost?
+  /// The rules to which the optimizer owes this node.
+  package var rules: RuleSet = []
 
   package init(_ operation: Operation, _ inputs: Plan...) {
     self.operation = operation
@@ -63,6 +66,13 @@ package struct Plan {
   }
   package func projecting(_ projections: [Projection]) -> Plan {
     projections.isEmpty ? self : Plan(.project(projections), self)
+  }
+
+  /// Returns this node with a further entry in `rules`.
+  package func marked(_ rule: OptimizerRule) -> Plan {
+    var plan = self
+    plan.rules.formUnion(RuleSet(rule))
+    return plan
   }
 
   /// The columns that this node introduces.
@@ -239,146 +249,6 @@ package struct SetColumns {
   package var right: [ColumnID]
 }
 
-package struct Scan {
-  package var table: TableDescriptor
-  package var alias: String
-  /// One column for each of the table's. Only those at `positions` are read.
-  package var columns: [ColumnID]
-  package var positions: [Int]
-  /// The stored key and the stored row, which are read if `returnsStoredRow`.
-  package var keyColumn: ColumnID
-  package var rowColumn: ColumnID
-  package var returnsStoredRow = true
-  /// The indexes that can be read, starting with the primary key.
-  package var indexes: [IndexRule] = []
-  package var statistics: TableStatistics?
-  package var access = Access()
-  /// Whether the entries of the index have all the columns that are read.
-  package var isIndexOnly = false
-  /// Set if the one row that is read is certain to be changed, so that it can be locked instead of read.
-  package var rowLock: RowLock.Strength?
-  /// Set by the optimizer if the shards can do more than return stored rows.
-  package var pushdown: Pushdown?
-  /// Set for a partitioned table. The optimizer adds the pruning.
-  package var partitions: PartitionTree?
-  package var pruning: PartitionPruning?
-
-  package var outputColumns: [ColumnID] {
-    let read = positions.map { columns[$0] } + (returnsStoredRow ? [keyColumn, rowColumn] : [])
-    return partitions.map { read + [$0.tableOID] } ?? read
-  }
-}
-
-/// The part of an index that a scan reads. It can include rows that do not match, so the filter above the scan still has all
-/// conditions.
-package struct Access {
-  package struct Bound {
-    package var value: Expression
-    package var isInclusive: Bool
-
-    package init(value: Expression, isInclusive: Bool) {
-      self.value = value
-      self.isInclusive = isInclusive
-    }
-  }
-
-  /// Nil for the primary key.
-  package var index: IndexDescriptor?
-  /// The values of the leading columns. A list is an array of alternatives. Several lists have the same length, and their elements
-  /// at one position belong together.
-  package var prefix: [(value: Expression, isList: Bool)] = []
-  /// The bounds on the next column.
-  package var lower: Bound?
-  package var upper: Bound?
-  /// For an inverted index: its columns with their types, each with an operator and its right operand.
-  package var search: [(column: Int, type: SQLType, symbol: String, operand: Expression)]?
-  /// For WHERE CURRENT OF: the stored key of the only row.
-  package var storedKey: Expression?
-  package var isBackward = false
-  /// Whether the plan relies on the order of the rows.
-  package var providesOrder = false
-  /// Whether the prefix covers all columns of a unique index.
-  package var isPoint = false
-  package var isOnePrimaryKey: Bool { isPoint && index == nil && !prefix.contains { $0.isList } }
-  /// The conditions from which the above were derived.
-  package var conditions: [Expression] = []
-  /// Those of `conditions` that hold for every row that is read.
-  package var impliedConditions: [Expression] = []
-
-  package init(index: IndexDescriptor? = nil) { self.index = index }
-
-  package var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && search == nil && storedKey == nil }
-
-  /// Returns the conditions that have to be checked for the rows that are read.
-  package func removingImplied(from conditions: [Expression]) -> [Expression] {
-    conditions.filter { !impliedConditions.contains(where: $0.hasSameLiterals) }
-  }
-}
-
-package struct Join {
-  /// Never `right`: the binder exchanges the inputs.
-  package var kind: JoinKind
-  package var conditions: [Expression]
-  /// The pairs that must be equal, by which rows are hashed.
-  package var keys: [(left: Expression, right: Expression)] = []
-  /// Whether the right input uses columns of the left one, and so runs for each row.
-  package var isLateral = false
-  /// If there are any, the right input runs for each batch of the left one.
-  package var lookups: [KeyLookup] = []
-
-  package init(
-    kind: JoinKind, conditions: [Expression], keys: [(left: Expression, right: Expression)] = [],
-    isLateral: Bool = false, lookups: [KeyLookup] = []
-  ) {
-    self.kind = kind
-    self.conditions = conditions
-    self.keys = keys
-    self.isLateral = isLateral
-    self.lookups = lookups
-  }
-}
-
-/// Passes the values that a batch of rows has for one key to a plan, whose scan finds them in an index.
-package struct KeyLookup {
-  /// The position of the key.
-  package let key: Int
-  /// The outer column that holds the values, as an array.
-  package let column: ColumnID
-
-  package init(key: Int, column: ColumnID) {
-    self.key = key
-    self.column = column
-  }
-}
-
-/// The rows that equal some outer values, in a plan that runs for many outer rows (Docs/Decisions/0101).
-///
-/// The node's first input, the *direct plan*, has all conditions and returns the rows for the current outer values. The second, the
-/// *source*, uses no outer values and returns the same columns.
-package struct HashedRows {
-  /// The pairs that must be equal. One side uses only columns of the source, and the other only outer columns.
-  package var keys: [(inner: Expression, outer: Expression)]
-  /// The further conditions that the source lacks.
-  package var conditions: [Expression]
-  /// If there are any, the source returns the rows for one batch of outer rows. Otherwise it returns all rows.
-  package var lookups: [KeyLookup] = []
-  /// Whether the keys use only the outer columns of the enclosing subquery, whose caller therefore knows them in advance.
-  package var areKeysKnownToCaller: Bool
-  /// The number of runs from which hashing all rows costs less than repeating the direct plan.
-  package var runsMin: Int
-
-  package init(
-    keys: [(inner: Expression, outer: Expression)], conditions: [Expression], lookups: [KeyLookup] = [],
-    areKeysKnownToCaller: Bool, runsMin: Int
-  ) {
-    self.keys = keys
-    self.conditions = conditions
-    self.lookups = lookups
-    self.areKeysKnownToCaller = areKeysKnownToCaller
-    self.runsMin = runsMin
-  }
-}
-
 /// A call of an aggregate or a window function.
 package struct AggregateCall {
   package var column: ColumnID
@@ -438,100 +308,5 @@ package final class CommonTable {
     self.columns = columns
     outerColumns = plan.freeColumns.sorted()
     height = plan.height
-  }
-}
-
-/// An INSERT, an UPDATE, a DELETE or a MERGE. It returns its input rows with the table's new values, or the old ones for DELETE.
-package struct Modification {
-  package struct OnConflict {
-    /// The unique indexes whose conflicts are handled.
-    package var arbiters: [OID]
-    /// The columns of the row that could not be inserted.
-    package var excluded: [ColumnID]
-    /// The new values of the existing row. Nil for DO NOTHING.
-    package var values: [Expression]?
-    package var condition: Expression?
-    /// Set by the optimizer: the positions of the existing row's columns that the statement does more with than keep.
-    package var usedPositions: [Int]?
-  }
-
-  package var rules: TableRules
-  /// The scan that finds the rows. Nil for INSERT, and for a view.
-  package var source: Scan?
-  /// The new value of each column. That of a generated column reads the new values of the others. Nil for DELETE.
-  package var values: [Expression]?
-  /// The conditions that a row must still satisfy if it has changed since the snapshot.
-  package var recheck: [Expression] = []
-  package var onConflict: OnConflict?
-  /// Whether the input can name a row more than once.
-  package var mayRepeatRows = false
-  /// Whether the whole input must be read first, because it could otherwise see the statement's own writes.
-  package var buffersInput = false
-  package var triggers: TriggerRules?
-  /// Set if the table stands for a view, whose INSTEAD OF triggers make the changes.
-  package var viewEvent: TriggerEvent?
-  /// Set for MERGE, which has no `values`.
-  package var merge: [MergeAction]?
-  /// Set for a partitioned table. Then `triggers` has only those for the statement, and the leaves compute the generated columns.
-  package var partitions: PartitionTree?
-  /// The conditions of views that each new row must satisfy.
-  package var viewChecks: [(view: String, condition: Expression)] = []
-  package var policyChecks: [PolicyCheck] = []
-
-  package var table: TableDescriptor { rules.table }
-  /// One column for each of the table's.
-  package var columns: [ColumnID] { rules.columns }
-  /// The positions of the columns whose values an UPDATE or a DO UPDATE keeps.
-  package var unchangedPositions: [Int] {
-    guard let new = source == nil ? onConflict?.values : values else { return [] }
-    return columns.indices.filter { new[$0].column == columns[$0] }
-  }
-
-  /// The expressions, except those that only keep the value of a column. Such a column is taken from the locked row, so a
-  /// large value in it is not read.
-  package var computedExpressions: [Expression] {
-    let unchanged = Set(unchangedPositions)
-    func assigned(_ list: [Expression]?) -> [Expression] {
-      (list ?? []).enumerated().filter { !unchanged.contains($0.offset) }.map { $0.element }
-    }
-    var conditions: [Expression] = recheck + viewChecks.map { $0.condition }
-    conditions += policyChecks.map { $0.condition }
-    if let merge { conditions += merge.flatMap { $0.expressions } }
-    guard let onConflict else { return assigned(values) + conditions }
-    if let condition = onConflict.condition { conditions.append(condition) }
-    return (values ?? []) + assigned(onConflict.values) + conditions
-  }
-
-  package var event: TriggerEvent { viewEvent ?? (source == nil ? .insert : values == nil ? .delete : .update) }
-  package var events: [TriggerEvent] {
-    guard let merge else { return onConflict?.values == nil ? [event] : [.insert, .update] }
-    return [TriggerEvent.insert, .update, .delete].filter { event in merge.contains { $0.event == event } }
-  }
-  package var verb: String { merge == nil ? event.rawValue : "MERGE" }
-  /// Whether rows are written whole, and each to the table and in the way that its values decide.
-  package var isRouted: Bool { merge != nil || partitions != nil }
-
-  /// Whether triggers can change a row between the time at which it is read or computed, and its write.
-  package var isIntercepted: Bool {
-    if partitions?.interceptsRows == true { return true }
-    return triggers.map { source == nil ? $0.interceptsRows : $0.interruptsStatement } ?? false
-  }
-
-  /// The columns that are needed apart from those in expressions.
-  package var usedColumns: [ColumnID] {
-    let stored: [ColumnID] = source.map { [$0.keyColumn, $0.rowColumn] } ?? []
-    let usesRows = triggers?.usesRows == true || isRouted || isIntercepted || !viewChecks.isEmpty
-    return usesRows ? stored + columns : stored
-  }
-
-  func updating(_ update: (Expression) throws -> Expression) rethrows -> Modification {
-    var copy = self
-    (copy.values, copy.recheck) = (try values?.map(update), try recheck.map(update))
-    copy.merge = try merge?.map { try $0.updating(update) }
-    copy.onConflict?.values = try onConflict?.values?.map(update)
-    copy.onConflict?.condition = try onConflict?.condition.map(update)
-    copy.policyChecks = try policyChecks.map { try $0.updating(update) }
-    copy.viewChecks = try viewChecks.map { ($0.view, try update($0.condition)) }
-    return copy
   }
 }

@@ -60,6 +60,8 @@ package final class StatementPlan {
   package var isCacheable = false
   /// Nil if the statement may read more than stored tables, or reads none.
   package var scannedTables: ScannedTables?
+  /// The rules that have shaped the plan.
+  package var appliedRules: RuleSet = []
   package internal(set) var routineCalls = RoutineCalls()
   /// One for each table with row-level security, and each role that uses it.
   package internal(set) var policySelections: [PolicySelection] = []
@@ -105,6 +107,7 @@ package final class StatementPlan {
     copy.referencedTables = referencedTables
     copy.isCacheable = isCacheable
     copy.scannedTables = scannedTables
+    copy.appliedRules = appliedRules
     copy.routineCalls = routineCalls
     copy.policySelections = policySelections
     copy.hidesRows = hidesRows

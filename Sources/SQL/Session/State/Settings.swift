@@ -48,6 +48,7 @@ package final class Settings {
   /// Set if `client_encoding` needs a conversion.
   package private(set) var transcoder: Transcoder?
   private(set) var disabledMethods: PlanMethods = []
+  private(set) var disabledRules: RuleSet = []
   package private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
   private(set) var lockTimeout: Nanoseconds?
@@ -82,6 +83,7 @@ package final class Settings {
     escapesBytes = other.escapesBytes
     transcoder = other.transcoder
     disabledMethods = other.disabledMethods
+    disabledRules = other.disabledRules
     searchPath = other.searchPath
     statementTimeout = other.statementTimeout
     lockTimeout = other.lockTimeout

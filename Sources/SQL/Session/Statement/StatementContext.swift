@@ -125,6 +125,7 @@ extension StatementContext: PlanningContext {
   package var cachedNames: NameResolver { session.cachedNames }
   package var functions: FunctionTable { node.engine.builtIns.functions }
   package var disabledMethods: PlanMethods { settings.current.disabledMethods }
+  package var disabledRules: RuleSet { settings.current.disabledRules }
   package var nextIdentity: Function { Sequences.nextIdentity }
   package var currentRowKey: Function { Cursors.currentRowKey }
   package var routineInvoker: any RoutineInvoker { SessionRoutines() }

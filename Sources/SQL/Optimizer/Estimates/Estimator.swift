@@ -36,6 +36,7 @@ struct Estimator {
   var batchLists: [ColumnID: BatchList] = [:]
   /// Records the estimates that depend on literals.
   let literals: LiteralTracker?
+  let rules: RuleLog
   var disabled: PlanMethods = []
   /// Set while an estimate is repeated for the literals of another statement: the values of the parameters.
   private var parameters: [Datum]?
@@ -45,7 +46,10 @@ struct Estimator {
   private static let range = 0.3
   private static let other = 0.2
 
-  init(literals: LiteralTracker?) { self.literals = literals }
+  init(literals: LiteralTracker?, rules: RuleLog) {
+    self.literals = literals
+    self.rules = rules
+  }
 
   /// Learns where the columns of a node come from. Its inputs must have been added.
   mutating func add(_ plan: Plan) {
@@ -251,6 +255,7 @@ struct Estimator {
     var plan = original
     plan.inputs = plan.inputs.map(estimated)
     plan.estimatedRows = rows(of: plan)
+    plan.cost = plan.cost ?? CostModel(estimator: self).cost(of: plan)
     return plan
   }
 

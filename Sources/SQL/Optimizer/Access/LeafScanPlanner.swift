@@ -50,7 +50,7 @@ package struct LeafScanPlanner {
       rule.predicate = try rule.predicate.flatMap { try folder.fold($0).conjuncts }
       scan.indexes.append(rule)
     }
-    var estimator = Estimator(literals: nil)
+    var estimator = Estimator(literals: nil, rules: RuleLog(disabled: context.disabledRules))
     estimator.disabled = context.disabledMethods
     estimator.add(Plan(.scan(scan)))
     return AccessChooser(scan, conditions: conditions, estimator).choose(order: [], isLimited: false).scan

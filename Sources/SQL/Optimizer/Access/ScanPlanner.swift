@@ -1,0 +1,32 @@
+import FSSQLFunctions
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Plans the scan of a table and the filter above it.
+struct ScanPlanner {
+  let planner: any InputPlanner
+
+  func plan(_ original: Scan, _ conditions: [Expression], _ goal: PlanGoal) throws -> Plan {
+    var scan = original
+    let folder = planner.environment.folder
+    planner.estimator.add(Plan(.scan(scan)))
+    try scan.table.checkIsPopulated()
+    if let current = conditions.first(where: { $0.arguments.first?.column == scan.keyColumn }) {
+      scan.access.storedKey = current.arguments[1]
+      scan.access.isPoint = true
+      return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
+    }
+    for position in scan.indexes.indices where scan.indexes[position].isComputed {
+      scan.indexes[position].keys = try scan.indexes[position].keys.map(folder.fold)
+      scan.indexes[position].predicate = try scan.indexes[position].predicate.flatMap {
+        try folder.fold($0).conjuncts
+      }
+    }
+    scan =
+      AccessChooser(scan, conditions: conditions, planner.estimator).choose(
+        order: goal.order, isLimited: goal.isLimited
+      ).scan
+    return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
+  }
+}

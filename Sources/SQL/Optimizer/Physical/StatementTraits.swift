@@ -1,0 +1,86 @@
+import FSSQLFunctions
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Derives from an optimized plan whether its statement needs a snapshot, which tables it reads, and whether its result is cached.
+enum StatementTraits {
+  /// `subqueries` and `commonTables` are all that the plan uses.
+  static func derive(for result: StatementPlan, subqueries: [Subquery], commonTables: [CommonTable]) {
+    result.needsSnapshot =
+      !subqueries.isEmpty || !result.sideEffects.isEmpty || !accessesOneRow(&result.plan)
+    let parts = [result.plan] + subqueries.map(\.plan) + commonTables.map(\.plan)
+    result.scannedTables = ScannedTables(parts, written: result.lockedTables.map(\.table))
+    result.isCacheable =
+      result.needsSnapshot && result.usesCatalog && !result.hasTransientValues && result.lockedTables.isEmpty
+      && !(parts.count == 1 && isShortLookup(result.plan)) && parts.allSatisfy(isImmutable) && result.rowKeys.isEmpty
+    if result.routineCalls.areAny { allowForRoutines(in: result, parts: parts) }
+  }
+
+  /// Takes back the shortcuts that assume that a statement reads only the tables in its plan.
+  private static func allowForRoutines(in statement: StatementPlan, parts: [Plan]) {
+    statement.isCacheable = false
+    if statement.routineCalls.needCommand { statement.scannedTables = nil }
+    if statement.routineCalls.includeStable {
+      statement.needsSnapshot = true
+    } else if statement.lockedTables.isEmpty, !parts.contains(where: readsTables) {
+      statement.needsSnapshot = false
+    }
+  }
+
+  private static func readsTables(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .scan, .catalogScan: true
+    default: plan.inputs.contains(where: readsTables)
+    }
+  }
+
+  /// Whether a plan reads only tables and calls only immutable functions, apart from its subqueries and common tables.
+  private static func isImmutable(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .catalogScan: return false
+    case .aggregate(_, let calls), .window(_, let calls):
+      guard calls.allSatisfy({ $0.function.traits.isDisjoint(with: [.stable, .volatile]) }) else { return false }
+    default: break
+    }
+    return !plan.expressions.contains { $0.contains(where: \.dependsOnSession) } && plan.inputs.allSatisfy(isImmutable)
+  }
+
+  /// Whether a plan only finds a few rows by one key of an index. Running it costs less than storing and validating its result.
+  private static func isShortLookup(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .scan(let scan):
+      let prefix = scan.access.prefix
+      return !prefix.isEmpty && !prefix.contains(where: \.isList) && plan.estimatedRows ?? .infinity <= lookupRowsMax
+    case .filter, .project, .sort, .limit: return isShortLookup(plan.inputs[0])
+    default: return false
+    }
+  }
+
+  private static let lookupRowsMax = 4.0
+
+  /// Returns whether a plan reads no row, or one by its primary key. If that row is changed without any further condition, the scan
+  /// is marked as locking it.
+  private static func accessesOneRow(_ plan: inout Plan, lock: RowLock.Strength? = nil) -> Bool {
+    switch plan.operation {
+    case .scan(var scan):
+      guard scan.access.isOnePrimaryKey else { return false }
+      scan.rowLock = lock
+      plan.operation = .scan(scan)
+      return true
+    case .modify(let change):
+      guard change.source != nil else { return change.onConflict == nil && isValues(plan.inputs[0]) }
+      guard !change.isRouted, case .filter(let conditions) = plan.inputs[0].operation,
+        case .scan(let scan) = plan.inputs[0].inputs[0].operation,
+        conditions.count == scan.access.prefix.count
+      else { return false }
+      return accessesOneRow(&plan.inputs[0].inputs[0], lock: change.values == nil ? .update : .noKeyUpdate)
+    case .filter, .project, .limit:
+      return !plan.expressions.contains(where: \.isVolatile) && accessesOneRow(&plan.inputs[0])
+    default: return false
+    }
+  }
+
+  private static func isValues(_ plan: Plan) -> Bool { if case .values = plan.operation { true } else { false } }
+
+}

@@ -1,0 +1,43 @@
+import FSSQLFunctions
+import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
+
+/// Plans a filter that compares rows with the values of an enclosing query.
+struct CorrelatedFilterPlanner {
+  let planner: any InputPlanner
+  /// The outer columns of the subquery that is being planned. Empty for any other plan.
+  let callerColumns: [ColumnID]
+
+  /// Returns a `HashedRows` node, or only its direct plan if that is likely to be faster for any number of outer rows.
+  func plan(_ filter: CorrelatedFilter, _ goal: PlanGoal) throws -> Plan {
+    let direct = try planner.plan(filter.input, filter.conditions, goal)
+    let indexed = filter.indexedKeys(in: direct)
+    let findsFirstInOrder = goal.isLimited && !goal.order.isEmpty && direct.provides(goal.order)
+    if findsFirstInOrder || filter.restrictsScan(in: direct) {
+      let values = (indexed.isEmpty ? Array(filter.keys.indices) : indexed).map { filter.keys[$0].inner }
+      guard planner.estimator.rowsPerValue(of: values) <= CorrelatedFilter.rowsPerKeyMax else { return direct }
+    }
+    var node = filter.node(callerColumns: callerColumns, stopsEarly: goal.isLimited && goal.order.isEmpty)
+    guard !indexed.isEmpty else {
+      return Plan(.hashedRows(node), direct, try planner.plan(filter.input, filter.sourceConditions))
+    }
+
+    guard node.areKeysKnownToCaller else { return direct }
+    let batch = planner.columns.all.count
+    var conditions = filter.sourceConditions
+    for position in indexed {
+      let key = filter.keys[position]
+      guard let type = key.outer.type.array else { return direct }
+      let list = planner.columns.addBatchList(of: type)
+      planner.estimator.batchLists[list] = Estimator.BatchList(batch: batch)
+      node.lookups.append(KeyLookup(key: position, column: list))
+      conditions.append(
+        Expression(
+          .arrayComparison(key.equals, isAll: false), [key.inner, planner.columns.reference(list)], type: .bool))
+    }
+    let source = try planner.plan(filter.input, conditions)
+    let usesIndex = source.keyValues.contains { planner.estimator.batchList($0)?.batch == batch }
+    return usesIndex ? Plan(.hashedRows(node), direct, source) : direct
+  }
+}

@@ -1,0 +1,68 @@
+import FSSQLCatalog
+import FSSQLFunctions
+import FSSQLSyntax
+import FSSQLTypes
+
+package struct Join {
+  /// Never `right`: the binder exchanges the inputs.
+  package var kind: JoinKind
+  package var conditions: [Expression]
+  /// The pairs that must be equal, by which rows are hashed.
+  package var keys: [(left: Expression, right: Expression)] = []
+  /// Whether the right input uses columns of the left one, and so runs for each row.
+  package var isLateral = false
+  /// If there are any, the right input runs for each batch of the left one.
+  package var lookups: [KeyLookup] = []
+
+  package init(
+    kind: JoinKind, conditions: [Expression], keys: [(left: Expression, right: Expression)] = [],
+    isLateral: Bool = false, lookups: [KeyLookup] = []
+  ) {
+    self.kind = kind
+    self.conditions = conditions
+    self.keys = keys
+    self.isLateral = isLateral
+    self.lookups = lookups
+  }
+}
+
+/// Passes the values that a batch of rows has for one key to a plan, whose scan finds them in an index.
+package struct KeyLookup {
+  /// The position of the key.
+  package let key: Int
+  /// The outer column that holds the values, as an array.
+  package let column: ColumnID
+
+  package init(key: Int, column: ColumnID) {
+    self.key = key
+    self.column = column
+  }
+}
+
+/// The rows that equal some outer values, in a plan that runs for many outer rows (Docs/Decisions/0101).
+///
+/// The node's first input, the *direct plan*, has all conditions and returns the rows for the current outer values. The second, the
+/// *source*, uses no outer values and returns the same columns.
+package struct HashedRows {
+  /// The pairs that must be equal. One side uses only columns of the source, and the other only outer columns.
+  package var keys: [(inner: Expression, outer: Expression)]
+  /// The further conditions that the source lacks.
+  package var conditions: [Expression]
+  /// If there are any, the source returns the rows for one batch of outer rows. Otherwise it returns all rows.
+  package var lookups: [KeyLookup] = []
+  /// Whether the keys use only the outer columns of the enclosing subquery, whose caller therefore knows them in advance.
+  package var areKeysKnownToCaller: Bool
+  /// The number of runs from which hashing all rows costs less than repeating the direct plan.
+  package var runsMin: Int
+
+  package init(
+    keys: [(inner: Expression, outer: Expression)], conditions: [Expression], lookups: [KeyLookup] = [],
+    areKeysKnownToCaller: Bool, runsMin: Int
+  ) {
+    self.keys = keys
+    self.conditions = conditions
+    self.lookups = lookups
+    self.areKeysKnownToCaller = areKeysKnownToCaller
+    self.runsMin = runsMin
+  }
+}

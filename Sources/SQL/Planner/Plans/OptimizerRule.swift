@@ -1,0 +1,32 @@
+/// The name of a rewrite, an access method or a join method of the optimizer (Docs/Decisions/0177).
+///
+/// A statement has the same result without any of them. The raw values appear in `filestore.disabled_rules` and `EXPLAIN (RULES)`.
+package enum OptimizerRule: String, CaseIterable, Sendable {
+  // MARK: Logical rewrites
+
+  case decorrelate
+  case hashCorrelatedRows = "hash_correlated_rows"
+
+  // MARK: Pushdown of conditions
+
+  // MARK: Joins
+
+  // MARK: Orders and limits
+
+  // MARK: Access paths
+
+  // MARK: Parameters and estimates
+}
+
+/// A set of rules, with one bit for each.
+package struct RuleSet: OptionSet, Sendable {
+  package let rawValue: UInt128
+
+  package init(rawValue: UInt128) { self.rawValue = rawValue }
+
+  /// An enum without payloads is stored as the position of its case.
+  package init(_ rule: OptimizerRule) { rawValue = 1 << UInt128(unsafeBitCast(rule, to: UInt8.self)) }
+
+  /// The members, in the order of their declaration.
+  package var rules: [OptimizerRule] { OptimizerRule.allCases.filter { contains(RuleSet($0)) } }
+}
