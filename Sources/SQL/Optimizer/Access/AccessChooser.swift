@@ -78,22 +78,22 @@ struct AccessChooser {
       var candidate = scan
       candidate.access = rule.map(access) ?? Access()
       guard candidate.access.index?.method ?? .btree == .btree || !candidate.access.isWhole else { continue }
-      let direction = order.isEmpty ? nil : candidate.access.direction(providing: order, in: scan)
+      let match = candidate.access.match(order, in: scan, given: conditions)
       let covered = candidate.access.index.map { $0.coveredPositions(in: scan.table) } ?? []
-      candidate.access.isBackward = direction == .backward
-      candidate.access.providesOrder = direction != nil
+      candidate.access.isBackward = match.isBackward
+      candidate.access.providesOrder = !match.keys.isEmpty
       candidate.isIndexOnly = !covered.isEmpty && !scan.returnsStoredRow && scan.positions.allSatisfy(covered.contains)
       if disabled.contains(.indexOnlyScan) { candidate.isIndexOnly = false }
       var cost = self.cost(of: candidate, predicate: rule?.predicate ?? [])
-      if direction != nil, isLimited { cost = min(cost, Cost.request + cost * 20 / matching) }
-      if direction == nil, !order.isEmpty { cost += matching * Cost.sortedRow + disabled.penalty(for: .sort) }
+      cost = PlanGoal(order: order, rows: isLimited ? 20 : nil)
+        .cost(of: PlanCost(startup: min(cost, Cost.request), total: cost), rows: matching, match, estimator)
       if !disabled.isEmpty {
-        cost += disabled.penalty(for: Self.method(of: candidate.access, rule, isOrdered: direction != nil))
+        cost += disabled.penalty(for: Self.method(of: candidate.access, rule, isOrdered: !match.keys.isEmpty))
       }
       if cost < best.cost { best = (candidate, cost) }
       candidates += 1
       // Reading a whole secondary index in no particular order never costs less than one range of the table.
-      if candidate.access.index == nil || !candidate.access.isWhole || direction != nil
+      if candidate.access.index == nil || !candidate.access.isWhole || !match.keys.isEmpty
         || rule?.predicate.isEmpty == false
       {
         contenders += 1

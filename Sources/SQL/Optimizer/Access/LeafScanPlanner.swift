@@ -60,10 +60,8 @@ package struct LeafScanPlanner {
 extension Scan {
   /// Completes the scan of a partitioned table once its access has been chosen.
   mutating func prune(_ tree: PartitionTree, by conditions: [Expression], order: [SortColumn]) {
-    let isOrdered =
-      order.allSatisfy { columns.contains($0.column) && $0.collationKey == nil }
-      && access.direction(providing: order, in: self) != nil
-    pruning = PartitionPruning(tree, conditions: conditions, order: isOrdered ? order : [])
+    let keys = access.providesOrder ? access.match(order, in: self, given: conditions).keys : []
+    pruning = PartitionPruning(tree, conditions: conditions, order: keys)
     // A partition may choose another index.
     if !access.isPoint { access.impliedConditions = [] }
   }

@@ -1,16 +1,53 @@
 import FSSQLPlanner
+import FSSQLSyntax
+import FSSQLTypes
 
 extension Plan {
   /// Whether an optimized plan returns its rows in this order.
-  func provides(_ order: [SortColumn]) -> Bool {
+  func provides(_ order: [SortColumn]) -> Bool { match(order).count == order.count }
+
+  /// Returns how much of an order the rows of an optimized plan are certain to have.
+  func match(_ order: [SortColumn]) -> OrderMatch {
+    guard !order.isEmpty else { return OrderMatch() }
     switch operation {
-    case .scan(let scan) where scan.partitions != nil: scan.pruning?.order == order
-    case .scan(let scan):
-      scan.access.direction(providing: order, in: scan) == (scan.access.isBackward ? .backward : .forward)
-    case .filter: inputs[0].provides(order)
-    case .project(let projections): inputs[0].provides(PlanGoal.order(order, below: projections))
-    default: false
+    case .scan(let scan): return scan.match(order, given: [])
+    case .filter(let conditions):
+      guard case .scan(let scan) = inputs[0].operation else { return inputs[0].match(order) }
+      return scan.match(order, given: conditions)
+    case .project(let projections): return inputs[0].match(PlanGoal.order(order, below: projections))
+    case .limit, .window, .projectSet, .distinct(_, isSorted: true): return inputs[0].match(order)
+    case .sort(let keys): return inputs[0].match(order, ifSortedBy: keys)
+    case .setOperation(_, _, let columns): return match(order, ifSortedBy: columns.order)
+    case .aggregate(let keys, _):
+      return inputs[0].match(PlanGoal.prefix(of: order, among: Array(keys[..<presortedKeys])))
+    case .join(let join):
+      guard join.keepsOrder else { return OrderMatch() }
+      let equalities = join.kind == .inner ? join.keys : []
+      return inputs[0].match(PlanGoal.prefix(of: order, using: Set(inputs[0].outputColumns), equalities))
+    // Hash tables reorder rows when they spill, and a locked row may have changed.
+    case .values, .catalogScan, .functions, .barrier, .hashedRows, .distinct(_, isSorted: false), .recursion,
+      .workTable,
+      .commonTable, .lock, .modify:
+      return OrderMatch()
     }
   }
 
+  /// Returns how much of an order the rows of this plan, logical or not, would have after a sort.
+  func match(_ order: [SortColumn], ifSortedBy keys: [SortColumn]) -> OrderMatch {
+    if case .project(let projections) = operation {
+      return inputs[0].match(
+        PlanGoal.order(order, below: projections), ifSortedBy: PlanGoal.order(keys, below: projections))
+    }
+    let count = zip(order, keys).prefix { $0.hasSameValue(as: $1) && $0.hasSameDirection(as: $1) }.count
+    return OrderMatch(count: count, keys: Array(keys[..<count]))
+  }
+}
+
+extension Scan {
+  fileprivate func match(_ order: [SortColumn], given conditions: [Expression]) -> OrderMatch {
+    let match = access.match(order, in: self, given: conditions)
+    guard !match.keys.isEmpty else { return match }
+    let isMerged = partitions == nil || pruning?.order.starts(with: match.keys) == true
+    return access.providesOrder && access.isBackward == match.isBackward && isMerged ? match : OrderMatch()
+  }
 }

@@ -13,6 +13,8 @@ package struct Join {
   package var isLateral = false
   /// If there are any, the right input runs for each batch of the left one.
   package var lookups: [KeyLookup] = []
+  /// Whether the rows are returned in the order of the left input.
+  package var keepsOrder = false
 
   package init(
     kind: JoinKind, conditions: [Expression], keys: [(left: Expression, right: Expression)] = [],

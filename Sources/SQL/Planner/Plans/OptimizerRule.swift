@@ -13,6 +13,15 @@ package enum OptimizerRule: String, CaseIterable, Sendable {
 
   // MARK: Orders and limits
 
+  case incrementalSort = "incremental_sort"
+  case mergeAppend = "merge_append"
+  case sortedGrouping = "sorted_grouping"
+  case minMaxByIndex = "min_max_by_index"
+  case limitBelowJoin = "limit_below_join"
+  case limitPerListValue = "limit_per_list_value"
+  case limitFromRank = "limit_from_rank"
+  case deferProjections = "defer_projections"
+
   // MARK: Access paths
 
   // MARK: Parameters and estimates

@@ -49,6 +49,8 @@ package struct Plan {
   /// Set by the optimizer: the expected number of rows, and a number that identifies the node within its statement.
   package var estimatedRows: Double?
   package var id = 0
+  /// For a sort or an aggregate: the number of its leading keys by which the input is sorted already.
+  package var presortedKeys = 0
   package var cost: PlanCost?
   /// The rules to which the optimizer owes this node.
   package var rules: RuleSet = []
@@ -238,8 +240,14 @@ package struct SortColumn: Equatable {
   package var column: ColumnID
   package var isDescending = false
   package var nullsFirst = false
-  /// Only in an order that the optimizer asks of a scan: the function that computes the collation keys of the column.
-  package var collationKey: Function?
+  /// Only in an order that the optimizer asks of a plan that lacks the column: the expression that computes it.
+  package var value: Expression?
+
+  package init(column: ColumnID, isDescending: Bool = false, nullsFirst: Bool = false) {
+    self.column = column
+    self.isDescending = isDescending
+    self.nullsFirst = nullsFirst
+  }
 }
 
 /// The output columns of a set operation, and the corresponding columns of its inputs.
@@ -247,6 +255,8 @@ package struct SetColumns {
   package var output: [ColumnID]
   package var left: [ColumnID]
   package var right: [ColumnID]
+  /// For UNION ALL: unless it is empty, both inputs have this order of the output columns, and are merged.
+  package var order: [SortColumn] = []
 }
 
 /// A call of an aggregate or a window function.
