@@ -40,6 +40,7 @@ package protocol StorageEnvironment: FunctionContext {
   var spillBytes: Int { get }
   var spillDirectory: String? { get }
   var spillSpace: MemoryPool { get }
+  var traffic: DataTraffic { get set }
 }
 
 /// The owner of a statement's `WriteSet`.

@@ -94,7 +94,7 @@ import Testing
     ])
   }
 
-  private func plan(_ query: String) -> String { node.run("explain " + query).joined(separator: "\n") }
+  private func plan(_ query: String) -> String { node.run("explain (costs off) " + query).joined(separator: "\n") }
 
   @Test func anIndexJoinUsesAllColumnsOfACompositeKey() {
     let query =

@@ -26,7 +26,7 @@ import Testing
     ("update t set c = case when a in (1, 2) then 1 end where not exists (select from u)", "Update on t"),
   ])
   func thePlanHas(statement: String, text: String) {
-    let plan = node.run("explain " + statement)
+    let plan = node.run("explain (costs off) " + statement)
     #expect(plan.contains { $0.contains(text) }, "\(plan)")
   }
 
@@ -63,7 +63,7 @@ import Testing
         "insert into l values (0); insert into r values (0); insert into \(large) select generate_series(1, 2000); analyze"
       )
       defer { node.run("drop table l, r") }
-      return node.run("explain select * from l join r using (k)").first { $0.contains("Scan") }
+      return node.run("explain (costs off) select * from l join r using (k)").first { $0.contains("Scan") }
     }
     #expect(firstTable(withRowsIn: "l")?.hasSuffix(" r") == true)
     #expect(firstTable(withRowsIn: "r")?.hasSuffix(" l") == true)
@@ -72,7 +72,7 @@ import Testing
   @Test func explainAnalyzeShowsEstimatedAndActualRows() {
     node.run("insert into u select g % 10 from generate_series(1, 200) g; analyze u")
     let plan = node.run("explain (analyze, timing off) select * from u where a = 3")
-    #expect(plan.first == "Seq Scan on u  (rows=20) (actual rows=20 loops=1)")
+    #expect(plan[0].contains(/^Seq Scan on u  \(cost=\S+ rows=20 width=\d+\) \(actual rows=20 loops=1\)$/))
   }
 
   @Test(arguments: [

@@ -193,7 +193,7 @@ class RowSecurity(unittest.TestCase):
         self.admin.execute("analyze planned")
 
         def plan(query):
-            return "\n".join(line for line, in self.sql.execute("explain (analyze, timing off) select count(*) from " + query))
+            return "\n".join(line for line, in self.sql.execute("explain (analyze, timing off, summary off) select count(*) from " + query))
 
         self.assertIn("using planned_pkey", plan("planned where k = 3"))
         self.assertIn("using planned_v", plan("planned where v = 10 * length(current_user) and tenant ~ 'a'"))

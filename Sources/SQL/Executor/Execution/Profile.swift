@@ -3,15 +3,20 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 
-/// What EXPLAIN ANALYZE measures for each node of a plan. A node's time and shards include those of its inputs.
+/// What EXPLAIN ANALYZE measures for each node of a plan. A node's time, traffic and shards include those of its inputs.
 package final class Profile {
   package struct Measurement {
     package var rows = 0
     /// How often the node was started.
     package var loops = 0
     package var time = Nanoseconds.zero
+    /// The part of the time that the first batch of each loop has taken.
+    package var startupTime = Nanoseconds.zero
+    package var traffic = DataTraffic()
     /// Iterated only where the order does not matter.
     package var shards: Set<ShardID> = []
+
+    package init() {}
   }
 
   private let environment: any ExecutionEnvironment
@@ -32,9 +37,11 @@ package final class Profile {
 
   private func measure<Result>(_ measurement: inout Measurement, _ body: () throws -> Result) rethrows -> Result {
     let start = environment.now
+    let traffic = environment.traffic
     let outer = exchange(&environment.shardsRead, with: [])
     defer {
       measurement.time = measurement.time + (environment.now - start)
+      measurement.traffic.add(from: traffic, to: environment.traffic)
       measurement.shards.formUnion(environment.shardsRead ?? [])
       environment.shardsRead = outer?.union(environment.shardsRead ?? [])
     }
@@ -44,9 +51,13 @@ package final class Profile {
   /// Pulls a batch from the operator of a node, and adds it to the node's measurement.
   fileprivate func measure(node id: Int, isFirst: Bool, _ pull: () throws -> Int) throws {
     var measurement = measurements[id] ?? Measurement()
+    let earlier = measurement.time
     let rows = try measure(&measurement, pull)
     measurement.rows += rows
-    if isFirst { measurement.loops += 1 }
+    if isFirst {
+      measurement.loops += 1
+      measurement.startupTime = measurement.startupTime + Nanoseconds(measurement.time.rawValue - earlier.rawValue)
+    }
     measurements[id] = measurement
   }
 }

@@ -27,6 +27,8 @@ package struct Deparser {
   package var definitions: [ColumnID: String] = [:]
   /// The form of each definition that is a placeholder of `QueryPrinter`. Never iterated.
   var placeholders: [ColumnID: OperandForm] = [:]
+  /// The values to show in place of parameters.
+  package var parameters: [Datum] = []
   var layout = Layout.oneLine
 
   package init(
@@ -120,7 +122,8 @@ package struct Deparser {
     switch expression.operation {
     case .constant(let constant): return try literal(constant.value, expression)
     case .column(let id): return name(of: id)
-    case .parameter(let number): return "$\(number + 1)"
+    case .parameter(let number):
+      return try number < parameters.count ? literal(parameters[number], expression) : "$\(number + 1)"
     case .rowComparison: return try placeholders.isEmpty ? text(arguments[0]) : rowComparison(expression)
     case .keyword(let keyword):
       return keyword.uppercased() + (expression.modifier >= 0 ? "(\(expression.modifier))" : "")

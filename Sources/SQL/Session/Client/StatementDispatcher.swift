@@ -51,9 +51,9 @@ final class StatementDispatcher {
     switch statement.utility {
     case nil: columns = statement.kind == .empty ? nil : try described()
     case .call: columns = try described()
-    case .explain:
-      _ = try described()
-      columns = [ResultColumn(name: "QUERY PLAN", type: .text)]
+    case .explain(let inner, let options):
+      if !inner.isExecute { _ = try described() }
+      columns = [try ExplainOptions(options).column]
     case .cursor(.declare):
       _ = try described()
       columns = nil
@@ -122,6 +122,13 @@ final class StatementDispatcher {
   ) throws -> StatementResult {
     switch syntax {
     case .query, .modification, .transaction: preconditionFailure("the caller runs these statements")
+    case .explain(.execute(let name, let arguments), let options):
+      let prepared = try self.statement(named: name)
+      guard prepared.kind != .utility, prepared.kind != .empty else {
+        throw SQLError.unsupported("EXPLAIN EXECUTE of this kind of statement")
+      }
+      let parameters = try values(of: arguments, for: prepared, named: name)
+      return try withCatalog { try explain(prepared, options, parameters) }
     case .explain(_, let options): return try withCatalog { try explain(statement, options, parameters) }
     case .call:
       let arguments = try withCatalog { try execute(statement, parameters, rowsWanted: 1) }
@@ -327,19 +334,24 @@ final class StatementDispatcher {
   {
     let options = try ExplainOptions(options)
     try session.transaction.confirmCatalog()
+    let start = session.node.host.now
     var plan = try statement.plan(session)
+    let planningTime = session.node.host.now - start
+    let values = statement.addingLiterals(
+      to: plan.variables.isEmpty ? parameters : try session.nested.parameters(of: plan))
     var profile = Profile?.none
     try session.access.authorize(plan, of: statement)
     if options.analyzes {
       plan = plan.atSnapshot()
       try session.transaction.prepare(for: plan)
-      let values = plan.variables.isEmpty ? parameters : try session.nested.parameters(of: plan)
       profile = try Profile(running: plan, parameters: values, session.statement)
       try session.transaction.checkPreconditions()
     }
-    let lines = try PlanExplainer.explain(
-      plan, options, profile, parameters: plan.variables.isEmpty ? parameters : [], session.statement)
-    return StatementResult(tag: "EXPLAIN", columns: ["QUERY PLAN"], rows: lines.map { [$0] })
+    var explainer = try PlanExplainer(plan, options, profile, parameters: values, session.statement)
+    let rows = try explainer.rows(planningTime: planningTime, session.settings.current)
+    var result = StatementResult(tag: "EXPLAIN", columns: [options.column.name], rows: rows.map { [$0] })
+    result.columns = [options.column]
+    return result
   }
 
   private func values(of arguments: [Syntax.Expression], for statement: PreparedStatement, named name: String) throws

@@ -45,6 +45,7 @@ final class PlanningScope {
     bytes.appendLittleEndian(generation)
     bytes.append(UInt8(truncatingIfNeeded: settings.extraFloatDigits))
     bytes.append(settings.disabledMethods.rawValue)
+    withUnsafeBytes(of: settings.disabledRules.rawValue) { bytes += $0 }
     bytes.append(settings.escapesBytes ? 1 : 0)
     bytes.appendLittleEndian(names.existingSchemas.count)
     for schema in names.existingSchemas { bytes.appendLittleEndian(schema.oid) }

@@ -17,6 +17,7 @@ package final class NodeClient: StorageSession {
   package let memory: MemoryAccount
   package let timer: StatementTimer
   package private(set) var oldestSnapshot: Timestamp?
+  var traffic = DataTraffic()
   private var shared = SQLEngine.View()
   /// The last one that a statement has used.
   private var lastLocation: CatalogLocation?
@@ -100,7 +101,10 @@ package final class NodeClient: StorageSession {
     request.reportsShards = statement.shardsRead != nil
     request.freesSpace = statement.freesSpace
     let reply = if let schema = temporary.schema { schema.store.execute(request) } else { host.execute(request) }
-    statement.shardsRead?.formUnion(reply.shards)
+    if request.reportsShards {
+      statement.shardsRead?.formUnion(reply.shards)
+      for result in reply.results { traffic.count(result) }
+    }
     if reply.directory !== directory { engine.note(reply.directory) }
     oldestSnapshot = reply.oldestSnapshot
     return reply

@@ -113,7 +113,8 @@ package final class Settings {
   ]
   /// The lower-case names of the parameters for which SET takes several values.
   package static let lists = [
-    "datestyle", "local_preload_libraries", "search_path", "session_preload_libraries", "temp_tablespaces",
+    "datestyle", "filestore.disabled_rules", "local_preload_libraries", "search_path", "session_preload_libraries",
+    "temp_tablespaces",
   ]
   /// The parameters that the session computes.
   private static let computed = [
@@ -144,6 +145,7 @@ package final class Settings {
     Definition("pg_trgm.strict_word_similarity_threshold", "0.5", fraction),
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
+    Definition("filestore.disabled_rules", "") { $0 },
     Definition("idle_in_transaction_session_timeout", "0", duration),
     Definition("idle_session_timeout", "0", duration),
     Definition("lock_timeout", "0", duration),
@@ -381,6 +383,7 @@ package final class Settings {
     case "max_parallel_workers_per_gather": parallelWorkers.perScan = Int(canonical) ?? 0
     case "session_replication_role": isReplica = canonical == "replica"
     case "enable_result_cache": usesResultCache = canonical == "on"
+    case "filestore.disabled_rules": disabledRules = try RuleSet(setting: canonical)
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? sessionUser : canonical
     case "row_security": allowsRowSecurity = canonical == "on"
@@ -396,6 +399,19 @@ package final class Settings {
     default:
       guard let method = PlanMethods.parameters.first(where: { $0.name == key })?.method else { return }
       if canonical == "on" { disabledMethods.subtract(method) } else { disabledMethods.formUnion(method) }
+    }
+  }
+
+  /// The parameters that affect plans and differ from their defaults, for `EXPLAIN (SETTINGS)`.
+  var changedForPlanning: [(name: String, value: String)] {
+    let names =
+      PlanMethods.parameters.map { $0.name } + [
+        "enable_kernels", "filestore.disabled_rules", "max_parallel_workers", "max_parallel_workers_per_gather",
+        "plan_cache_mode", "search_path", "work_mem",
+      ]
+    return names.sorted().compactMap { name in
+      guard let value = values[name], value != Self.byName[name]?.initial else { return nil }
+      return (name, value)
     }
   }
 

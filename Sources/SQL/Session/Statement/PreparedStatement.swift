@@ -484,11 +484,16 @@ package final class PreparedStatement {
     return (planned.instance, planned.scope)
   }
 
+  /// Returns the values of all parameters of the most recent plan, given those of the statement's own.
+  @inline(__always) func addingLiterals(to parameters: [Datum]) -> [Datum] {
+    guard !parameters.isEmpty else { return literalValues }
+    return literalValues.isEmpty ? parameters : parameters + literalValues[parameters.count...]
+  }
+
   /// Starts the plan that `plan` has just returned, or a copy of it. A modification runs to completion here.
   package func start(_ plan: StatementPlan, parameters: [Datum], _ session: SessionState) throws -> Execution {
     let context = session.statement
-    var values = parameters.isEmpty ? literalValues : parameters
-    if !parameters.isEmpty, !literalValues.isEmpty { values += literalValues[parameters.count...] }
+    let values = addingLiterals(to: parameters)
     for value in literalValues where value.byteCount > SQLLimits.smallValueBytes {
       context.noteValue(bytes: value.byteCount)
     }

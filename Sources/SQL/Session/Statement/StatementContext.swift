@@ -156,6 +156,10 @@ extension StatementContext: ExecutionEnvironment {
   package var freeMemoryBytes: Int { node.engine.memory.limit - node.engine.reservedBytes }
   package var spillDirectory: String? { node.engine.spillDirectory }
   package var spillSpace: MemoryPool { node.engine.spillSpace }
+  package var traffic: DataTraffic {
+    get { node.traffic }
+    set { node.traffic = newValue }
+  }
   package var usesKernels: Bool { settings.current.usesKernels }
   package var parallelWorkers: (perScan: Int, perLane: Int) { settings.current.parallelWorkers }
   package var clusterVersion: ClusterVersion { node.directory.clusterVersion }

@@ -55,6 +55,7 @@ package final class TemporaryFile {
     environment.leaveLane()
     let offset = size
     try reserve(block.count)
+    environment.traffic.temporaryBytesWritten += block.count
     transform(start, count: block.count, at: offset)
     var written = 0
     // A full disk first causes a short write, and then an error.
@@ -70,6 +71,7 @@ package final class TemporaryFile {
     precondition(offset >= 0 && offset + target.count <= size, "the bytes have been written")
     guard let start = target.baseAddress else { return }
     environment.leaveLane()
+    environment.traffic.temporaryBytesRead += target.count
     var filled = 0
     while filled < target.count {
       let count = pread(descriptor, start + filled, target.count - filled, offset + filled)

@@ -76,6 +76,7 @@ struct ParameterListing {
     "enable_result_cache": "Whether queries may use the result cache.",
     "escape_string_warning": withoutEffect,
     "extra_float_digits": "The precision with which floating-point numbers are printed.",
+    "filestore.disabled_rules": "The rules that the optimizer must not use, or all.",
     "idle_in_transaction_session_timeout": "How long a session may be idle in a transaction. 0 means no limit.",
     "idle_session_timeout": "How long a session may be idle outside a transaction. 0 means no limit.",
     "in_hot_standby": "Whether the cluster is a standby.",

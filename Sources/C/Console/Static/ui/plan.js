@@ -4,8 +4,8 @@ import { h } from "../lib/dom.js";
 import * as format from "../lib/format.js";
 import { meter, muted } from "./widgets.js";
 
-const estimated = / {2}\(rows=(\d+)\)/;
-const measured = / \(actual (?:time=([\d.]+) )?rows=(\d+) loops=(\d+)(?: shards=(\d+))?\)| \((never executed)\)/;
+const estimated = / {2}\(cost=[\d.]+ rows=(\d+) width=\d+\)/;
+const measured = / \(actual (?:time=\d+\.\d+\.\.([\d.]+) )?rows=(\d+) loops=(\d+)\)| \((never executed)\)/;
 const numbers = new RegExp(`^([^]*?)(?:${estimated.source})?(?:${measured.source})?$`);
 
 /** Returns the first step, and the totals that follow the plan. */
@@ -18,11 +18,13 @@ function parsePlan(lines) {
     if (indent === 0 && open.length) {
       totals.push(text);
     } else if (!open.length || /^(-> {2}|InitPlan$|SubPlan$|CTE )/.test(text)) {
-      const [, title, estimate, time, rows, loops, shards, skipped] = text.replace(/^-> {2}/, "").match(numbers);
-      const step = { title, estimate, time, rows, loops, shards, skipped, indent, details: [], inputs: [] };
+      const [, title, estimate, time, rows, loops, skipped] = text.replace(/^-> {2}/, "").match(numbers);
+      const step = { title, estimate, time, rows, loops, skipped, indent, details: [], inputs: [] };
       while (open.length > 1 && open.at(-1).indent >= indent) open.pop();
       open.at(-1)?.inputs.push(step);
       open.push(step);
+    } else if (/^Shards: \d+$/.test(text)) {
+      open.at(-1).shards = text.split(" ")[1];
     } else {
       open.at(-1).details.push(text);
     }
@@ -31,13 +33,15 @@ function parsePlan(lines) {
 }
 
 function stepView(step, totalMs) {
+  // EXPLAIN shows the time of one loop.
+  const ms = step.time * step.loops;
   const measurements = [
     step.rows && h("span", {}, format.plural(BigInt(step.rows), "row")),
     step.estimate && muted(`${format.integer(BigInt(step.estimate))} estimated`),
     step.loops > 1 && muted(format.plural(BigInt(step.loops), "loop")),
     step.shards && muted(format.plural(BigInt(step.shards), "shard")),
     step.skipped && muted(step.skipped),
-    step.time && meter(step.time / totalMs, format.milliseconds(step.time)),
+    step.time && meter(ms / totalMs, format.milliseconds(ms)),
   ];
   return h(
     "li",

@@ -1,3 +1,4 @@
+import json
 from contextlib import closing
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -35,6 +36,13 @@ class Queries(TestCase):
     def test_foreign_key(self):
         self.assertEqual(titles(author__name__istartswith="aus"), ["Emma", "Persuasion"])
         self.assertEqual(Book.objects.select_related("author").get(title="Villette").author.name, "Brontë")
+
+    def test_explain(self):
+        books = Book.objects.filter(pages__gt=300).order_by("pages")
+        (query,) = json.loads(books.explain(format="json", analyze=True, verbose=True, buffers=True))
+        self.assertEqual((query["Plan"]["Node Type"], query["Plan"]["Actual Rows"]), ("Sort", 2))
+        self.assertEqual(query["Plan"]["Plans"][0]["Relation Name"], Book._meta.db_table)
+        self.assertRegex(books.explain(), r"^Sort  \(cost=[\d.]+ rows=\d+ width=\d+\)")
 
     def test_one_to_one(self):
         Biography.objects.create(author=self.emma.author, text="Born in 1775.")
