@@ -172,11 +172,16 @@ class NewDefinitions(Case):
         table.write({1: 1, 2: -2})
         snapshot = table.call("POST", "/v1/snapshots", {"keep": "5m"}).json["snapshot"]
         self.addCleanup(table.call, "DELETE", f"/v1/snapshots/{snapshot}")
-        admin.execute("alter table pinned enable row level security; create policy positive on pinned using (v > 0)")
-        table.put(1, 5)
         old = table.using({"fs-read": f"snapshot={snapshot}"})
+        with admin.transaction():
+            admin.execute("alter table pinned enable row level security; create policy positive on pinned using (v > 0)")
+            # A denial makes each node renew its lease on the privileges from before the commit.
+            for node in NODES:
+                self.assertEqual(self.code(as_user(table).via(node).put, 3, 3), "forbidden")
+        for node in NODES:
+            self.assertEqual(self.code(as_user(old).via(node).scan), "forbidden")
+        table.put(1, 5)
         self.assertEqual(old.scan(), [(1, 1), (2, -2)])
-        self.assertEqual(self.code(as_user(old).scan), "forbidden")
 
     def test_names_and_defaults_follow_the_definition(self):
         table, rows = database.create("changed", partition="hash"), test_grpc.Client(3).rows

@@ -9,8 +9,10 @@ extension RowCall {
   /// Checks the privileges for the rows that the call accesses, with the transaction's catalog. Throws 42501, or
   /// `table-not-found` for a table that SQL does not show.
   func authorizeRows() throws {
-    // The call may have waited for longer than the policy's lease.
-    policy = try access.policy()
+    // The call may have waited for longer than the policy's lease. A change of row-level security does not wait for that lease,
+    // so only the latest policy shows whether the catalog at an old snapshot lacks one.
+    let readsOldCatalog = session.currentTransaction?.storage.fixedSnapshot != nil
+    policy = try readsOldCatalog && !access.isAdministrator ? access.read() : access.policy()
     if restrictions != nil { restrictions = nil }
     guard !isAllowedWithoutAudit(), !access.isAdministrator || policy.isAuditing else { return }
     var needed: [(table: Name, privileges: Privileges)] = []
