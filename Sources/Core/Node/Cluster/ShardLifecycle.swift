@@ -168,6 +168,11 @@ final class ShardLifecycle {
     for handle in router.requests.handles(where: { $0.shard == replica.shard }) {
       guard let request = router.requests[handle], !rerouter.maybeResend(handle, request) else { continue }
       if case .gathering = request.stage { continue }
+      if case .forwarded = request.stage, request.operation.isWrite {
+        // The leader knows the outcome, and its reply may be on the way.
+        router.shortenDeadline(of: handle, to: lane.now + lane.settings.limits.forwardGrace)
+        continue
+      }
       if request.stage.mayHaveExecuted(write: request.operation.isWrite) {
         router.finish(handle, Reply(.outcomeUnknown(why)))
       } else {

@@ -351,8 +351,10 @@ final class RequestRouter {
       guard target == node else { return }
       setStage(.waitingForLeader, of: handle)
       if case .timestamps = request.origin { oracleRoute.refused(by: node) }
+      // The shard may have been dropped or merged since the request was sent.
+      guard let replica = replicaSet.replica(request.shard) else { return route(handle) }
       // Retry now if another leader is known, and otherwise when one becomes known.
-      if let leader = replicaSet.replica(request.shard)?.leader, leader != node { route(handle) }
+      if let leader = replica.leader, leader != node { route(handle) }
     }
   }
 
