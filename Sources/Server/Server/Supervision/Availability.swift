@@ -33,6 +33,8 @@ package final class Availability {
   /// Why `/readyz` fails, or nil.
   var readiness: Problem? {
     if let problem = endOfService ?? lanes.hangProblem { return problem }
-    return node.isReady ? nil : Problem(.notReady, "The node does not know of a leader.")
+    guard node.isReady else { return Problem(.notReady, "The node does not know of a leader.") }
+    // A new cluster would reject the features of its own version until its first leader has recorded that.
+    return node.catalog.clusterVersion > .first ? nil : Problem(.notReady, "The node has yet to load the catalog.")
   }
 }
