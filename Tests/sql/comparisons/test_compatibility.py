@@ -12,6 +12,7 @@ import marks
 import mutations
 import postgres
 import reference
+import rules
 import scripts
 import sqllogictest
 from client import Database
@@ -71,6 +72,18 @@ class Compatibility(unittest.TestCase):
         for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
             problems += self.compare(seed, 2_000, kernels=True)
         self.assertEqual(len(problems), 0)
+
+    def test_the_optimizers_rules(self):
+        self.assertEqual(len(rules.compare(self.server, self.reference, seed=0, count=600, reaches_all=False)), 0)
+
+    @marks.full
+    def test_every_rule_of_the_optimizer(self):
+        count = 40_000 if os.environ.get("FS_LONG") else 8_000
+        self.assertEqual(len(rules.compare(self.server, self.reference, seed=1, count=count)), 0)
+
+    @marks.full
+    def test_the_optimizers_rules_on_split_tables(self):
+        self.assertEqual(len(rules.compare(self.server, self.reference, seed=2, count=2_000, reaches_all=False, layout=self.split)), 0)
 
     @marks.full
     def test_printed_definitions_keep_their_meaning(self):

@@ -33,10 +33,14 @@ class Connection:
             raise ConnectionError(self.connection.error_message.decode())
         self.connection.notice_handler = lambda notice: None
 
-    def run(self, statement, binary=False, copy_data=b""):
+    def run(self, statement, binary=False, copy_data=b"", parameters=()):
         """Runs a statement. Values are text, or hexadecimal digits with `binary`; NULL is None."""
         text = statement.encode()
-        result = self.connection.exec_params(text, [], result_format=1) if binary else self.connection.exec_(text)
+        if binary or parameters:
+            encoded = [None if value is None else str(value).encode() for value in parameters]
+            result = self.connection.exec_params(text, encoded, result_format=int(binary))
+        else:
+            result = self.connection.exec_(text)
         if result.status == pq.ExecStatus.COPY_IN:
             self.connection.put_copy_data(copy_data)
             self.connection.put_copy_end()
