@@ -15,7 +15,7 @@ final class PlanCompiler {
   /// Each is compiled once, however many expressions or nodes use it. Never iterated.
   private var subqueries: [ObjectIdentifier: CompiledSubquery] = [:]
   private var commonTables: [ObjectIdentifier: CompiledCommonTable] = [:]
-  /// The hash tables of the subquery that is being compiled, as far as its callers know their keys.
+  /// The hash tables of the subquery or the lateral item that is being compiled, as far as its callers know their keys.
   private var subqueryTables: [HashedRowsOperator] = []
   /// True below an operator that overwrites the columns of locked rows. A renamed column must then keep its earlier values.
   private var copiesRenamedColumns = false
@@ -153,10 +153,23 @@ final class PlanCompiler {
 
   private func join(_ join: Join, _ inputs: [Plan]) throws -> Operator {
     let left = try compile(inputs[0])
+    let batches = LeftBatches(mayReadAhead: join.mayReadAhead && !context.runsRowByRow)
+    if join.isLateral {
+      let enclosing = exchange(&subqueryTables, with: [])
+      defer { subqueryTables = enclosing }
+      // A key that comes from the left row can change along with that row.
+      let fixedPoints = pointScans
+      let right = try compile(inputs[1])
+      pointScans = fixedPoints
+      return try LateralJoinOperator(
+        join, left: left, batches, right: right, outerColumns: inputs[1].freeColumns, tables: subqueryTables, self)
+    }
     let right = try compile(inputs[1])
-    if !join.lookups.isEmpty { return try IndexLookupJoinOperator(join, left: left, right: right, self) }
-    guard join.isLateral else { return try HashJoinOperator(join, left: left, right: right, self) }
-    return try LateralJoinOperator(join, outerColumns: inputs[1].freeColumns.sorted(), left: left, right: right, self)
+    if !join.lookups.isEmpty { return try IndexLookupJoinOperator(join, left: left, batches, right: right, self) }
+    // Only a join with keys can spill.
+    return join.keepsOrder && !join.keys.isEmpty
+      ? try OrderedHashJoinOperator(join, left: left, batches, right: right, self)
+      : try HashJoinOperator(join, left: left, batches, right: right, self)
   }
 
   private func hashedRows(_ node: HashedRows, _ plan: Plan) throws -> Operator {

@@ -83,7 +83,7 @@ final class HashedRowsOperator: Operator, ExecutionCache {
     super.init(filling: rows, context)
   }
 
-  // MARK: - For the caller of the subquery
+  // MARK: - For the caller of the subquery, or the lateral join
 
   var hasConditions: Bool { !conditions.isEmpty }
   var awaitsBatch: Bool { if case .awaitingBatch = contents { true } else { false } }
@@ -117,7 +117,7 @@ final class HashedRowsOperator: Operator, ExecutionCache {
       batchKeys.reset()
       memory.releaseAll()
     }
-    if lists.isEmpty { try batchKeys.insert(keys, count: count, memory) } else { lists.assign(keys) }
+    if lists.isEmpty { try batchKeys.insert(keys, count: count, memory) } else { lists.assign(keys, rows: 0..<count) }
     contents = try load(onlyBatchKeys: lists.isEmpty) == .loaded ? .batch : .abandoned
   }
 

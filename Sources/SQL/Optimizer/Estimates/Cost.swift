@@ -1,5 +1,3 @@
-import FSSQLTypes
-
 /// The relative costs by which plans are compared. Reading one row of a range costs 1.
 enum Cost {
   /// Starting to read, which takes a request to a shard.
@@ -11,24 +9,12 @@ enum Cost {
   static let sortedRow = 1.0
   static let tableRowsMin = 1_000.0
 
-  /// Adding a row to a hash table, searching one, and returning a pair of rows.
-  private static let hashedRow = 0.6
-  private static let probe = 0.3
-  private static let pair = 0.3
-
-  // The cost of a join does not include that of its left input. All arguments but costs are numbers of rows.
-
-  /// A join that reads its right input once, at the cost `reading`.
-  static func hashJoin(hashed: Double, probing: Double, result: Double, reading: Double) -> Double {
-    reading + hashed * hashedRow + probing * probe + result * pair
-  }
-
-  /// A join without keys, which tests every pair.
-  static func nestedLoop(left: Double, right: Double, reading: Double) -> Double { reading + left * right * pair }
-
-  /// A join that finds the rows for each batch of the left input in an index, at the cost `perKey` for each left row.
-  static func indexJoin(left: Double, result: Double, perKey: Double) -> Double {
-    let batches = (left / Double(SQLLimits.batchRowsMax)).rounded(.up)
-    return hashJoin(hashed: result, probing: left, result: result, reading: batches * request + left * perKey)
-  }
+  /// Adding a row to a hash table, and searching one.
+  static let hashedRow = 0.6
+  static let probe = 0.3
+  /// Evaluating the conditions of a join for a pair of rows, and returning a pair.
+  static let testedPair = 0.6
+  static let returnedPair = 0.3
+  /// Running a plan again for another outer row. Its requests are not batched, and may each take a round trip.
+  static let restart = 50.0
 }

@@ -293,12 +293,6 @@ struct Estimator {
     return Double(rows)
   }
 
-  /// The share of all pairs of rows that match.
-  func selectivity(of join: Join, left: Double, right: Double) -> Double {
-    Self.selectivity(of: join.keys.map { key($0.left, $0.right) }, leftRows: left, rightRows: right)
-      * selectivity(of: join.conditions)
-  }
-
   static func rows(of kind: JoinKind, left: Double, right: Double, selectivity: Double) -> Double {
     let pairs = left * right * selectivity
     let rows =

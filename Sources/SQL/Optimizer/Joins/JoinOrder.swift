@@ -2,190 +2,174 @@ import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Chooses the order in which the inputs of inner joins are added to the result.
+/// Chooses the order in which the inputs of a `JoinGraph` are added to the result.
 ///
 /// This is the dynamic programming of System R (Selinger and others, 1979). Each round extends the orders of the previous round by one
 /// input, and keeps only the cheapest order for each set of inputs. An input that no condition links to the result is added only if
 /// there is no other. A round keeps a limited number of orders, so the search is exhaustive for a few inputs and greedy for many.
+///
+/// ORMs add many left joins that only fetch further columns. These *trailing* inputs remove no rows, so they keep their written order
+/// among each other, and do not count as inputs for that limit.
 struct JoinOrder {
-  struct Input {
-    let rows: Double
-    /// The cost of reading it completely.
-    let cost: Double
-    /// The other inputs whose columns it uses, and which must precede it.
-    let dependencies: [Int]
-  }
-
-  /// Corresponds to a link of the `JoinGraph`.
-  struct Link {
-    enum Estimate {
-      case key(Estimator.Key)
-      case condition(selectivity: Double)
-    }
-
-    let inputs: [Int]
-    let estimate: Estimate
-    let equivalence: Int?
-
-    fileprivate var key: Estimator.Key? { if case .key(let key) = estimate { key } else { nil } }
-  }
-
-  /// Adds one input to the result.
-  struct Step {
-    let input: Int
-    /// The positions of the links that the join applies, and the share of all pairs that satisfy them.
-    let links: [Int]
-    let selectivity: Double
-    /// The rows of the result so far.
-    let rows: Double
-  }
-
-  /// Returns the cost of finding one row's matches in an index of an input, by some links that are keys. Nil if no index applies.
-  typealias LookupCost = (_ input: Int, _ keys: [Int]) -> Double?
-
   /// An order of some of the inputs.
   private struct Order {
-    var steps: [Step] = []
+    /// The position of its start.
+    let start: Int
+    var steps: [JoinStep] = []
     var isJoined: [Bool]
-    /// One bit for each joined input. Inputs share bits only if there are so many that a round keeps one order.
-    var members: UInt64 = 0
-    var cost = 0.0
+    /// One bit for each joined input. Inputs share bits only if there are over 64, which at worst loses an order.
+    var members: UInt64
+    var result: JoinMethods.Side
   }
 
   /// An order of the previous round, by its position, and one more step.
   private struct Candidate {
     let order: Int
-    let step: Step
+    let step: JoinStep
     let members: UInt64
-    let cost: Double
-
-    /// A larger result makes all later joins more expensive.
-    var rank: Double { cost + step.rows }
+    let rank: Double
   }
 
-  var disabled: PlanMethods = []
-  private let inputs: [Input]
-  private let links: [Link]
+  let inputs: JoinInputs
+  private let graph: JoinGraph
+  private let estimates: JoinEstimates
+  private let firstBatchRows: Double
   /// For each input, the positions of its links.
   private let linksOfInput: [[Int]]
-  private let lookupCost: LookupCost
-  /// The results of `lookupCost`, by the keys followed by the input. Never iterated.
-  private var lookupCosts: [[Int]: Double] = [:]
+  private let leading: [Int]
+  private let trailing: [Int]
 
   private static let ordersMax = 64
   /// Limits the number of orders in a round times the square of the number of inputs.
   private static let effortMax = 4_096
+  /// With more leading inputs, a round cannot keep all their sets. The trailing ones then come last, so that they displace none.
+  private static let interleavedInputsMax = 5
 
-  init(inputs: [Input], links: [Link], lookupCost: @escaping LookupCost) {
-    var linksOfInput = inputs.map { _ in [Int]() }
-    for (position, link) in links.enumerated() {
+  /// `firstBatchRows` is the number of rows that the consumer asks for at first, if it is limited.
+  init(_ inputs: JoinInputs, firstBatchRows: Double?) {
+    let graph = inputs.graph
+    var linksOfInput = graph.inputs.map { _ in [Int]() }
+    for (position, link) in graph.links.enumerated() {
       for input in link.inputs { linksOfInput[input].append(position) }
     }
+    let isTrailing = graph.trailingInputs()
     self.inputs = inputs
-    self.links = links
+    self.graph = graph
     self.linksOfInput = linksOfInput
-    self.lookupCost = lookupCost
+    self.firstBatchRows = max(1, min(firstBatchRows ?? .infinity, Double(SQLLimits.batchRowsMax)))
+    estimates = JoinEstimates(graph, inputs.planner.estimator)
+    leading = isTrailing.indices.filter { !isTrailing[$0] }
+    trailing = isTrailing.indices.filter { isTrailing[$0] }
   }
 
-  /// Returns one step for each input. The context is charged for the work, and can interrupt it.
-  mutating func best(_ context: any PlanningContext) throws -> [Step] {
-    let orderCount = max(1, min(Self.ordersMax, Self.effortMax / (inputs.count * inputs.count)))
-    var orders = [Order(isJoined: inputs.map { _ in false })]
-    for _ in inputs.indices {
-      context.charge(work: 16 * orders.count * (inputs.count + links.count))
-      try context.checkInterrupt()
-      let kept = candidates(extending: orders).sorted { $0.rank < $1.rank }.prefix(orderCount)
-      orders = kept.map { [orders] candidate in
-        var order = orders[candidate.order]
-        order.steps.append(candidate.step)
-        order.isJoined[candidate.step.input] = true
-        order.members = candidate.members
-        order.cost = candidate.cost
-        return order
+  /// Returns the plan that costs least for the first `share` of its rows. With `keepsOrder`, they have the order of its start.
+  func bestPlan(from starts: [JoinInputs.Start], share: Double = 1, keepsOrder: Bool = false) throws -> Plan {
+    let context = inputs.planner.environment.context
+    let methods = JoinMethods(
+      inputs: inputs, disabled: inputs.planner.estimator.disabled, share: share, keepsOrder: keepsOrder,
+      firstBatchRows: firstBatchRows)
+    let orderCount = max(1, min(Self.ordersMax, Self.effortMax / (leading.count * leading.count)))
+    var orders = starts.enumerated().map { position, start in
+      Order(
+        start: position, isJoined: graph.inputs.indices.map { $0 == start.input }, members: Self.bit(start.input),
+        result: side(start.plan, of: start.input))
+    }
+    for _ in graph.inputs.indices.dropFirst() {
+      var candidates: [Candidate] = []
+      // Never iterated.
+      var positions: [UInt64: Int] = [:]
+      for (number, order) in orders.enumerated() {
+        context.charge(work: 16 * (graph.inputs.count + graph.links.count))
+        try context.checkInterrupt()
+        for step in try nextSteps(after: order, methods) {
+          let members = order.members ^ Self.bit(step.input)
+          // A larger result makes all later joins more expensive.
+          let rank = step.cost.partial(share) + share * step.rows
+          let candidate = Candidate(order: number, step: step, members: members, rank: rank)
+          if let position = positions[members] {
+            if rank < candidates[position].rank { candidates[position] = candidate }
+          } else {
+            positions[members] = candidates.count
+            candidates.append(candidate)
+          }
+        }
+      }
+      orders = candidates.sorted { $0.rank < $1.rank }.prefix(orderCount).map { [orders] in
+        extend(orders[$0.order], by: $0)
       }
     }
     guard let best = orders.first else { throw SQLError(.internalError, "the inputs of a join depend on each other") }
-    return best.steps
+    return JoinTreeBuilder(inputs: inputs, keepsOrder: keepsOrder).plan(from: starts[best.start], best.steps)
   }
 
-  /// Returns the cheapest candidate for each set of inputs.
-  private mutating func candidates(extending orders: [Order]) -> [Candidate] {
-    var candidates: [Candidate] = []
-    // Never iterated.
-    var positions: [UInt64: Int] = [:]
-    for (number, order) in orders.enumerated() {
-      for (input, applied) in nextInputs(after: order) {
-        let (step, cost) = join(input, to: order, by: applied)
-        let members = order.members ^ (1 << UInt64(input % 64))
-        let candidate = Candidate(order: number, step: step, members: members, cost: order.cost + cost)
-        if let position = positions[members] {
-          if candidate.rank < candidates[position].rank { candidates[position] = candidate }
-        } else {
-          positions[members] = candidates.count
-          candidates.append(candidate)
-        }
+  private static func bit(_ input: Int) -> UInt64 { 1 << UInt64(input % 64) }
+
+  private func side(_ plan: Plan, of input: Int) -> JoinMethods.Side {
+    JoinMethods.Side(rows: plan.rowCount, cost: plan.runCost, readsOnlyCatalog: inputs.readsOnlyCatalog[input])
+  }
+
+  private func extend(_ original: Order, by candidate: Candidate) -> Order {
+    let step = candidate.step
+    var order = original
+    order.steps.append(step)
+    order.isJoined[step.input] = true
+    order.members = candidate.members
+    order.result = JoinMethods.Side(
+      rows: step.rows, cost: step.cost,
+      readsOnlyCatalog: original.result.readsOnlyCatalog && inputs.readsOnlyCatalog[step.input])
+    return order
+  }
+
+  /// Returns the steps that are worth trying, with their estimates and methods.
+  private func nextSteps(after order: Order, _ methods: JoinMethods) throws -> [JoinStep] {
+    func isLinked(_ step: JoinStep) -> Bool { step.kind != .inner || !step.keys.isEmpty || !step.conditions.isEmpty }
+    var steps = leading.compactMap { step(adding: $0, to: order) }
+    if steps.contains(where: isLinked) { steps.removeAll { !isLinked($0) } }
+    if steps.isEmpty || leading.count <= Self.interleavedInputsMax,
+      let next = trailing.first(where: { !order.isJoined[$0] }), let step = step(adding: next, to: order)
+    {
+      steps.append(step)
+    }
+    for position in steps.indices {
+      let right = side(inputs.plan(for: steps[position]), of: steps[position].input)
+      estimates.estimate(&steps[position], leftRows: order.result.rows, rightRows: right.rows)
+      try methods.choose(for: &steps[position], order.result, right)
+    }
+    return steps
+  }
+
+  /// Returns a step with only its links, or nil if the input cannot come next.
+  private func step(adding input: Int, to order: Order) -> JoinStep? {
+    guard !order.isJoined[input] else { return nil }
+    let isReady = graph.inputs[input].predecessors.allSatisfy { order.isJoined[$0] }
+    guard isReady || inputs.distinct[input] != nil else { return nil }
+    var step = JoinStep(input: input, kind: isReady ? graph.inputs[input].kind : .inner)
+    for link in applicableLinks(of: input, after: order) {
+      if step.kind != .inner, graph.links[link].owner != input {
+        step.filters.append(link)
+      } else if graph.links[link].sides.contains(where: { $0.input == input }) {
+        step.keys.append(link)
+      } else {
+        step.conditions.append(link)
       }
     }
-    return candidates
-  }
-
-  private func nextInputs(after order: Order) -> [(input: Int, links: [Int])] {
-    var possible: [(input: Int, links: [Int])] = []
-    for input in inputs.indices where !order.isJoined[input] {
-      guard inputs[input].dependencies.allSatisfy({ order.isJoined[$0] }) else { continue }
-      possible.append((input, applicableLinks(of: input, after: order)))
-    }
-    let linked = possible.filter { !$0.links.isEmpty }
-    return linked.isEmpty ? possible : linked
+    return step
   }
 
   /// The joined columns of an equivalence class are already equal, so they have only as many values as the one with the fewest.
   private func applicableLinks(of input: Int, after order: Order) -> [Int] {
     var applicable: [Int] = []
-    for position in linksOfInput[input] {
-      let link = links[position]
-      guard link.inputs.allSatisfy({ $0 == input || order.isJoined[$0] }) else { continue }
-      guard link.equivalence != nil,
-        let rival = applicable.firstIndex(where: { links[$0].equivalence == link.equivalence })
+    for link in linksOfInput[input] where graph.links[link].inputs.allSatisfy({ $0 == input || order.isJoined[$0] }) {
+      guard let equivalence = graph.links[link].equivalence,
+        let rival = applicable.firstIndex(where: { graph.links[$0].equivalence == equivalence })
       else {
-        applicable.append(position)
+        applicable.append(link)
         continue
       }
-      let rivalValues = links[applicable[rival]].key?.distinctValues ?? .infinity
-      if link.key?.distinctValues ?? .infinity < rivalValues { applicable[rival] = position }
+      if estimates.distinctValues(of: link) < estimates.distinctValues(of: applicable[rival]) {
+        applicable[rival] = link
+      }
     }
     return applicable
-  }
-
-  private mutating func join(_ position: Int, to order: Order, by applied: [Int]) -> (step: Step, cost: Double) {
-    let input = inputs[position]
-    guard let left = order.steps.last?.rows else {
-      return (Step(input: position, links: [], selectivity: 1, rows: input.rows), input.cost)
-    }
-    let keys = applied.filter { links[$0].key != nil }
-    var selectivity = Estimator.selectivity(
-      of: keys.compactMap { links[$0].key }, leftRows: left, rightRows: input.rows)
-    for link in applied {
-      if case .condition(let share) = links[link].estimate { selectivity *= share }
-    }
-    let rows = Estimator.rows(of: .inner, left: left, right: input.rows, selectivity: selectivity)
-    let step = Step(input: position, links: applied, selectivity: selectivity, rows: rows)
-    guard input.dependencies.isEmpty else {
-      return (step, Cost.nestedLoop(left: left, right: input.rows, reading: left * input.cost))
-    }
-    guard !keys.isEmpty else { return (step, Cost.nestedLoop(left: left, right: input.rows, reading: input.cost)) }
-    let hashing = Cost.hashJoin(
-      hashed: min(left, input.rows), probing: max(left, input.rows), result: rows, reading: input.cost)
-    let lookingUp = Cost.indexJoin(left: left, result: rows, perKey: cost(ofLookupIn: position, by: keys))
-    return (step, min(hashing + disabled.penalty(for: .hashJoin), lookingUp + disabled.penalty(for: .indexJoin)))
-  }
-
-  /// Infinite if no index applies.
-  private mutating func cost(ofLookupIn input: Int, by keys: [Int]) -> Double {
-    let name = keys + [input]
-    if let known = lookupCosts[name] { return known }
-    let cost = lookupCost(input, keys) ?? .infinity
-    lookupCosts[name] = cost
-    return cost
   }
 }

@@ -1,51 +1,37 @@
-import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Plans a join and its inputs.
+/// Plans a tree of adjacent joins, and their inputs (Docs/Decisions/0179).
+///
+///     JoinGraph ─► JoinInputs ─► JoinOrder, which asks JoinMethods for the cost of each step ─► JoinTreeBuilder
+///
+/// The first search finds the cheapest plan for all rows, and thereby their number. If the consumer wants an order or only the
+/// first rows, `OrderedJoin` and `FastStartJoin` search again for the share of the rows that it needs.
 struct JoinTreePlanner {
   let planner: any InputPlanner
 
-  private var joins: JoinPlanner {
-    JoinPlanner(estimator: planner.estimator, columns: planner.columns, context: planner.environment.context)
-  }
+  /// The wanted rows are rarely spread evenly, so a plan that relies on stopping early must also win for this many times as many.
+  private static let caution = 2.0
 
-  func plan(_ original: Join, _ logical: Plan, _ conditions: [Expression], _ goal: PlanGoal) throws -> Plan {
-    var join = original
-    var plan = logical
+  func plan(_ logical: Plan, _ conditions: [Expression], _ goal: PlanGoal) throws -> Plan {
     planner.estimator.literals?.noteChoice()
-    if try plan.isLeftJoinWithLookup(by: conditions) {
-      join.kind = .inner
-      plan.operation = .join(join)
+    let graph = try JoinGraph(
+      logical, conditions, reordersOuterJoins: planner.rules.allows(.reorderOuterJoins),
+      fold: planner.environment.folder.fold)
+    let search = JoinOrder(try JoinInputs(graph, planner), firstBatchRows: goal.rows)
+    var best = try search.bestPlan(from: search.inputs.starts())
+    guard goal.isLimited || !goal.order.isEmpty else { return best }
+
+    var cautious = goal
+    cautious.rows = goal.rows.map { $0 * Self.caution }
+    let rivals =
+      goal.order.isEmpty
+      ? try FastStartJoin(search: search).plans(for: cautious, replacing: best)
+      : try OrderedJoin(search: search).plans(for: cautious, replacing: best)
+    for rival in rivals where cautious.cost(of: rival, planner.estimator) < cautious.cost(of: best, planner.estimator) {
+      best = rival
     }
-    return join.kind == .inner
-      ? try optimizeInnerJoins(plan, conditions)
-      : try optimizeOuterJoin(join, plan, conditions, isLimited: goal.isLimited && goal.order.isEmpty)
+    return best
   }
-
-  private func optimizeOuterJoin(_ join: Join, _ plan: Plan, _ conditions: [Expression], isLimited: Bool) throws -> Plan
-  {
-    let left = Set(plan.inputs[0].outputColumns)
-    let right = Set(plan.inputs[1].outputColumns)
-    func divide(_ list: [Expression], avoiding other: Set<ColumnID>) -> (pushed: [Expression], kept: [Expression]) {
-      func isMovable(_ condition: Expression) -> Bool {
-        join.kind != .full && !condition.isVolatile && condition.freeColumns.isDisjoint(with: other)
-      }
-      return (list.filter(isMovable), list.filter { !isMovable($0) })
-    }
-    let above = divide(conditions, avoiding: right)
-    let within = divide(join.conditions.flatMap(\.factoredConjuncts), avoiding: left)
-    let first = JoinInput(try planner.plan(plan.inputs[0], above.pushed))
-    let second = JoinInput(try planner.plan(plan.inputs[1], within.pushed))
-    return joins.join(join.kind, first, second, on: within.kept, isLimited: isLimited).plan
-      .filtered(by: above.kept.cheapestFirst)
-  }
-
-  private func optimizeInnerJoins(_ plan: Plan, _ conditions: [Expression]) throws -> Plan {
-    let graph = try JoinGraph(plan, conditions, fold: planner.environment.folder.fold)
-    let inputs = try graph.inputs.map { JoinInput(try planner.plan($0.plan, $0.conditions)) }
-    return try joins.join(inputs, by: graph)
-  }
-
 }

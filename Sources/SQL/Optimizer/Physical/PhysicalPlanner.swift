@@ -8,8 +8,8 @@ final class PhysicalPlanner: InputPlanner {
   let environment: RuleEnvironment
   var estimator: Estimator
   private var nodeCount = 0
-  /// The outer columns of the subquery that is being optimized. Empty for any other plan.
-  private var callerColumns: [ColumnID] = []
+  var callerColumns: [ColumnID] = []
+  var plannedJoinInputs = 0
   /// False in a statement that runs row by row, and within the inputs of a `HashedRows` node.
   private var mayHashRows: Bool
 
@@ -69,8 +69,8 @@ final class PhysicalPlanner: InputPlanner {
     case .catalogScan(var scan):
       scan.lookups = try scan.bestLookups(for: conditions)
       return Plan(.catalogScan(scan)).filtered(by: conditions.cheapestFirst)
-    case .join(let join):
-      return try JoinTreePlanner(planner: self).plan(join, node, conditions, goal)
+    case .join:
+      return try JoinTreePlanner(planner: self).plan(node, conditions, goal)
     case .barrier:
       return try planBarrier(over: node.inputs[0], conditions, goal)
     case .project(let projections):

@@ -15,12 +15,6 @@ extension Plan {
     }
   }
 
-  /// The expected number of rows that the plan's scans compute from the catalog, before any filter.
-  var computedCatalogRows: Double {
-    if case .catalogScan = operation { return estimatedRows ?? 1 }
-    return inputs.reduce(0) { $0 + $1.computedCatalogRows }
-  }
-
   /// Returns an optimized plan that still has all rows whose `target` is in the array `list`, but finds them by a key of a system
   /// table. Returns nil if there is no such key, or if the plan already finds few rows.
   ///
@@ -46,17 +40,7 @@ extension Plan {
     var plan = self
     plan.inputs[0] = input
     plan.estimatedRows = nil
+    plan.cost = nil
     return (plan, reach)
-  }
-
-  /// Whether this is a left join with a system table, and the conditions above the join look up that table by a key.
-  ///
-  /// No null equals a key, so the conditions reject the rows without a match. The join is then an inner join, which can start
-  /// with the lookup.
-  func isLeftJoinWithLookup(by conditions: [Expression]) throws -> Bool {
-    guard case .join(let join) = operation, join.kind == .left, case .catalogScan(let scan) = inputs[1].operation else {
-      return false
-    }
-    return try !scan.bestLookups(for: conditions).isEmpty
   }
 }

@@ -9,12 +9,16 @@ package struct Join {
   package var conditions: [Expression]
   /// The pairs that must be equal, by which rows are hashed.
   package var keys: [(left: Expression, right: Expression)] = []
-  /// Whether the right input uses columns of the left one, and so runs for each row.
+  /// Whether the right input uses columns of the left one, and so runs for each row. Such a join has no keys.
   package var isLateral = false
   /// If there are any, the right input runs for each batch of the left one.
   package var lookups: [KeyLookup] = []
   /// Whether the rows are returned in the order of the left input.
   package var keepsOrder = false
+  /// Whether the left input is hashed, and the right one is streamed. An inner join exchanges its inputs instead.
+  package var hashesLeft = false
+  /// Whether the inputs have no effects, so that the join may read more rows than a LIMIT needs.
+  package var mayReadAhead = false
 
   package init(
     kind: JoinKind, conditions: [Expression], keys: [(left: Expression, right: Expression)] = [],
@@ -52,7 +56,7 @@ package struct HashedRows {
   package var conditions: [Expression]
   /// If there are any, the source returns the rows for one batch of outer rows. Otherwise it returns all rows.
   package var lookups: [KeyLookup] = []
-  /// Whether the keys use only the outer columns of the enclosing subquery, whose caller therefore knows them in advance.
+  /// Whether the keys use only the outer columns of the enclosing subquery or lateral item, whose caller knows them in advance.
   package var areKeysKnownToCaller: Bool
   /// The number of runs from which hashing all rows costs less than repeating the direct plan.
   package var runsMin: Int
@@ -67,4 +71,9 @@ package struct HashedRows {
     self.areKeysKnownToCaller = areKeysKnownToCaller
     self.runsMin = runsMin
   }
+}
+
+extension JoinKind {
+  /// False for the kinds that only select rows of the left input.
+  package var returnsPairs: Bool { self != .semi && self != .anti }
 }

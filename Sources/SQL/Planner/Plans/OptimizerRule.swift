@@ -11,6 +11,15 @@ package enum OptimizerRule: String, CaseIterable, Sendable {
 
   // MARK: Joins
 
+  case reorderOuterJoins = "reorder_outer_joins"
+  case distinctSemiJoin = "distinct_semi_join"
+  case hashLeftInput = "hash_left_input"
+  case parameterizedScan = "parameterized_scan"
+  case subplanLookup = "subplan_lookup"
+  case orderedJoin = "ordered_join"
+  case fastStartJoin = "fast_start_join"
+  case batchLateralKeys = "batch_lateral_keys"
+
   // MARK: Orders and limits
 
   case incrementalSort = "incremental_sort"

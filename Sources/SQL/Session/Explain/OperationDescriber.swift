@@ -68,7 +68,8 @@ struct OperationDescriber {
 
   private func describe(_ join: Join) throws -> ExplainNode {
     let method = !join.lookups.isEmpty ? "Index" : join.keys.isEmpty || join.isLateral ? "Nested Loop" : "Hash"
-    let kind = capitalized(String(describing: join.kind))
+    var kind = capitalized(String(describing: join.kind))
+    if join.hashesLeft, join.kind != .full { kind = join.kind == .left ? "Right" : "Right " + kind }
     let suffix = join.kind != .inner ? " \(kind) Join" : method == "Nested Loop" ? "" : " Join"
     var result = ExplainNode(
       method == "Hash" ? "Hash Join" : "Nested Loop", title: method + suffix, attributes: [.text("Join Type", kind)])

@@ -64,7 +64,8 @@ struct PlanExplainer {
     while let last = merged.last, last.isProperty { merged.append(last.inputs[0]) }
     let plan = merged[merged.count - 1]
     // The inputs come first, because they define the computed columns.
-    let inputs = try plan.inputs.map { try node(for: $0) }
+    var inputs = try plan.inputs.map { try node(for: $0) }
+    if case .join(let join) = plan.operation, join.hashesLeft { inputs.reverse() }
     var result = try describe(merged.reversed(), outputs: outputs ?? top.outputColumns)
     let isAppend = result.attributes[0].plainValue.hasSuffix("Append")
     for (position, input) in inputs.enumerated() {

@@ -1,31 +1,55 @@
 import FSSQLPlanner
+import FSSQLSyntax
 import FSSQLTypes
 
 /// Looks up the rows of the right input that match each batch of the left input.
 ///
-/// The values that the batch has for the join keys become arrays, which the right input's scan takes as the alternatives of its
-/// index conditions. The scan sorts them and removes duplicates (`ScanKeys`), so one run of the right input serves a whole batch in one
+/// The values that the batch has for the join keys become arrays, which the right input's scans take as the alternatives of their
+/// index conditions. A scan sorts them and removes duplicates (`ScanKeys`), so one run of the right input serves a whole batch in one
 /// pass over the index. Its rows are hashed, and the batch is joined with them as in a hash join.
+///
+/// Matches that exceed `spillBytes` are joined a part at a time, which passes over the left rows repeatedly. A join that must keep
+/// their order instead looks up a smaller slice of the batch, down to a single row.
 final class IndexLookupJoinOperator: UnaryOperator {
   private let right: Operator
   private let probe: JoinProbe
   private let lists: KeyLists
+  private let slicesBatches: Bool
+  private var batches: LeftBatches
+  /// The rows of the left batch that have not been looked up, and the number that one lookup takes.
+  private var remaining = 0..<0
+  private var sliceRows = 0
 
-  init(_ join: Join, left: Operator, right: Operator, _ plans: PlanCompiler) throws {
-    let batches = CoalescingOperator(left, needed: plans.demand.ofInputs)
+  private static let slicesPerOverflow = 8
+
+  init(_ join: Join, left: Operator, _ batches: LeftBatches, right: Operator, _ plans: PlanCompiler) throws {
+    let coalesced = CoalescingOperator(left, needed: plans.demand.ofInputs)
     self.right = right
-    probe = try JoinProbe(join, left: batches.output, right: right.output, plans)
+    self.batches = batches
+    probe = try JoinProbe(join, left: coalesced.output, right: right.output, plans)
     lists = KeyLists(join.lookups, types: join.keys.map { $0.left.type }, plans.context)
-    super.init(batches, filling: probe.output)
+    slicesBatches = join.keepsOrder && join.kind.returnsPairs
+    super.init(coalesced, filling: probe.output)
   }
 
   override func produce(wanted: Int) throws -> Int? {
-    if !probe.isPairing {
-      guard let count = try input.next(wanted) else { return nil }
+    if probe.isPairing { return try probe.step(wanted: wanted) }
+    if remaining.isEmpty {
+      guard let count = try batches.next(of: input, wanted: wanted) else { return nil }
       try probe.leftKeys.evaluate(count: count)
-      lists.assign(probe.leftKeys.vectors)
-      try probe.begin(count: count, reading: right)
+      remaining = 0..<count
+      sliceRows = count
     }
+    let slice = remaining.prefix(sliceRows)
+    lists.assign(probe.leftKeys.vectors, rows: slice)
+    try right.open()
+    let isComplete = try probe.table.fill(from: right, bytesMax: context.environment.spillBytes)
+    if !isComplete, slicesBatches, slice.count > 1 {
+      sliceRows = max(1, slice.count / Self.slicesPerOverflow)
+      return 0
+    }
+    probe.begin(slice, of: remaining.upperBound, unread: isComplete ? nil : right)
+    remaining = remaining.dropFirst(slice.count)
     return try probe.step(wanted: wanted)
   }
 
@@ -33,5 +57,7 @@ final class IndexLookupJoinOperator: UnaryOperator {
     super.release()
     right.close()
     probe.reset()
+    batches.reset()
+    remaining = 0..<0
   }
 }

@@ -19,6 +19,7 @@ final class JoinTable {
   private let first = Selection()
   /// For each row, the next one with its key. Until `finish`, the number of its key.
   private let next = Selection()
+  private var hasNullRow = false
   private var memory: MemoryReservation?
   private let context: ExecutionContext
 
@@ -93,6 +94,13 @@ final class JoinTable {
     }
   }
 
+  /// Returns the position of a row of nulls in `rows`, which has no key and is not counted. The table must be finished.
+  func addNullRow() -> Int {
+    if !hasNullRow { rows.appendNulls(count: 1) }
+    hasNullRow = true
+    return count
+  }
+
   /// Returns the next row with the same key, or -1.
   func row(after row: Int) -> Int { next[row] }
 
@@ -102,6 +110,7 @@ final class JoinTable {
   func reset() {
     rows.vectors.reset()
     count = 0
+    hasNullRow = false
     inputKeys.reset()
     keys.reset()
     first.reset()

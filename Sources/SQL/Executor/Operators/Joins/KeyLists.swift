@@ -16,7 +16,11 @@ struct KeyLists {
   var isEmpty: Bool { lists.isEmpty }
 
   /// `keys` has a vector for each key.
-  func assign(_ keys: [Vector]) {
-    for list in lists { context.assign(.list(keys[list.key].array, of: list.type), to: list.array) }
+  func assign(_ keys: [Vector], rows: Range<Int>) {
+    for list in lists {
+      let vector = keys[list.key]
+      let values = rows.count == vector.count ? vector.array : rows.map { vector[$0] }
+      context.assign(.list(values, of: list.type), to: list.array)
+    }
   }
 }
