@@ -26,6 +26,7 @@
 // - Merge/ and Partitions/: MERGE, and the plans of partitions, which the executor requests as it reaches them.
 // - Queries/: grouping, SEARCH and CYCLE, sampling, and the locks of subqueries, which all become ordinary nodes.
 // - Routines/ and Variables/: calls of users' functions, aggregates and operators, and the variables of a routine.
+// - Inlining/: replaces calls of functions in SQL by their bodies.
 // - Triggers/: the arguments of a trigger function, and the rules for triggers.
 // - Security/: row security policies, and the columns on which a statement needs privileges.
 // - Printing/: prints stored definitions as PostgreSQL does.

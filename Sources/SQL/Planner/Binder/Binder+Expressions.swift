@@ -128,7 +128,7 @@ extension Binder {
 
   /// The locations in a view or a stored expression refer to another text.
   private func literal(_ constant: Expression, at location: Int) -> Expression {
-    guard let literals, view == nil, !isBindingStored else { return constant }
+    guard let literals, view == nil, !isBindingStored, inlining.routines.isEmpty else { return constant }
     return literals.parameter(for: constant, at: location)
   }
 

@@ -89,7 +89,7 @@ extension Binder {
         throw SQLError.unsupported("mutual recursion between queries of WITH", at: name.location)
       }
       try define(query, in: owner)
-      return try read(query, alias, at: name.location, in: scope)
+      return try read(instance(of: query, in: owner), alias, at: name.location, in: scope)
     }
     if let table = transitionTable(named: name) {
       let plan = plan(reading: table, as: alias?.name ?? name.name, depth: scope.depth)
@@ -216,7 +216,7 @@ extension Binder {
     var range = try range(item.columns, named: item.name, alias)
     range.isScalar = range.columns.count == 1 && item.type?.isRow != true
     range.relation = item.type?.base.dependency
-    return BoundSource(item.plan, range)
+    return BoundSource(try item.inlinedPlan() ?? item.plan, range)
   }
 
   // MARK: - Joins

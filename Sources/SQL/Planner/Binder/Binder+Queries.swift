@@ -116,7 +116,8 @@ extension Binder {
 
   /// Binds a query of the WITH clause that `scope` belongs to, unless that has already begun.
   func define(_ named: Scope.NamedQuery, in scope: Scope) throws {
-    guard case .unbound(let definition) = named.state else { return }
+    guard case .unbound = named.state else { return }
+    let definition = named.definition
     named.state = .beingDefined
     let outer = exchange(&scope.currentQuery, with: named)
     defer { scope.currentQuery = outer }
@@ -134,11 +135,27 @@ extension Binder {
     }
     let (plan, outputs) = try materialize(query)
     let table = CommonTable(named.name, plan, columns: outputs)
+    table.isMaterialized = definition.syntax.isMaterialized == true
     guard table.height <= SQLLimits.heightMax else { throw SQLError.tooComplex }
     named.columns = try Self.rename(
       outputs.map { Output(name: columns[$0].name, value: reference($0)) }, definition.syntax.alias)
     named.state = verb != "SELECT" && outputs.isEmpty ? .withoutResult : .bound(table)
     if verb != "SELECT" { sideEffects.append(table) }
+  }
+
+  /// Returns the query that a further reference should read. With NOT MATERIALIZED, each reference gets a copy of its own, which
+  /// the optimizer inlines (`InlineCommonTable`). `owner` is the scope of the WITH clause.
+  func instance(of named: Scope.NamedQuery, in owner: Scope) throws -> Scope.NamedQuery {
+    guard named.definition.syntax.isMaterialized == false, case .bound(let table) = named.state, table.references > 0,
+      table.outerColumns.isEmpty, !table.plan.isVolatile, mayInline(by: .inlineCommonTable)
+    else { return named }
+    let copy = Scope.NamedQuery(named.definition)
+    let scope = Scope(parent: owner.parent, level: owner.level)
+    scope.queries =
+      named.definition.isRecursive
+      ? owner.queries.map { $0 === named ? copy : $0 } : Array(owner.queries.prefix { $0 !== named })
+    try define(copy, in: scope)
+    return copy
   }
 
   /// Binds a query of the form `first UNION second`, in whose second part the name stands for the previous round's rows.

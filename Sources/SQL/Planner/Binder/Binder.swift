@@ -59,6 +59,7 @@ package final class Binder {
   package var requiresArbiter = true
   var volatileCalls = VolatileCalls()
   var routineCalls = RoutineCalls()
+  package var inlining = Inlining()
   /// Set for a statement of a routine. The variables that it uses become its parameters, in the order of `variables`.
   package var variableResolver: (any VariableResolver)?
   package internal(set) var variables: [Variable] = []
@@ -145,6 +146,7 @@ package final class Binder {
     }
     var (plan, outputs) = try materialize(query)
     if usesCollations { plan = try CollationRewriter.rewrite(plan, self) }
+    if routineCalls.areAny { plan = try ScalarFunctionInliner.rewrite(plan, self) }
     try checkParameters()
     try chargeMemory()
     let rereads = lockedTables.contains { isReadAgain($0.table) }
@@ -166,6 +168,7 @@ package final class Binder {
     if routineCalls.areAny { statement.routineCalls.tablesInUse = tablesInUse }
     statement.referencedTables = referencedTables
     statement.variables = variables
+    statement.appliedRules = inlining.applied
     statement.policySelections = security.selections
     statement.hidesRows = security.hidesRows
     statement.rowKeys = keyed.map { $0.table.oid }
@@ -238,6 +241,15 @@ package final class Binder {
         .statementTooComplex, "a statement can have at most \(SQLLimits.relationsMax) tables and subqueries")
     }
     try chargeMemory()
+  }
+
+  /// Returns whether one more definition may be inlined, and counts it. Inlining stops long before the statement is too complex.
+  func mayInline(by rule: OptimizerRule) -> Bool {
+    guard inlining.attemptsLeft > 0, relationCount < SQLLimits.relationsMax / 4,
+      nodeCount < SQLLimits.expressionSizeMax / 4, !context.disabledRules.contains(RuleSet(rule))
+    else { return false }
+    inlining.attemptsLeft -= 1
+    return true
   }
 
   func count(_ expression: Expression) throws {

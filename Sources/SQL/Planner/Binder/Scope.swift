@@ -38,7 +38,7 @@ package final class Scope {
     }
 
     enum State {
-      case unbound(Definition)
+      case unbound
       case bound(CommonTable)
       /// A recursive query within its own first part.
       case beingDefined
@@ -49,6 +49,7 @@ package final class Scope {
     }
 
     let name: String
+    let definition: Definition
     var state: State
     /// The names of the columns, with values that have their types.
     var columns: [Output] = []
@@ -57,7 +58,8 @@ package final class Scope {
 
     init(_ definition: Definition) {
       name = definition.syntax.alias.name
-      state = .unbound(definition)
+      self.definition = definition
+      state = .unbound
     }
 
     /// Whether its definition is being bound.

@@ -283,6 +283,20 @@ package struct Expression: Equatable {
     return arguments[0].isKnown ? (arguments[1], comparison.commuted, arguments[0]) : nil
   }
 
+  /// Whether the value is certain to be null if all the nodes that `isNull` selects are.
+  package func isNull(given isNull: (Expression) -> Bool) -> Bool {
+    if isNull(self) { return true }
+    switch operation {
+    case .call(let function):
+      return !function.traits.contains(.acceptsNull) && arguments.contains { $0.isNull(given: isNull) }
+    case .cast, .not, .field, .element, .slice, .nullIf, .rowComparison, .wholeRow:
+      return arguments[0].isNull(given: isNull)
+    case .and, .or, .coalesce: return arguments.allSatisfy { $0.isNull(given: isNull) }
+    case .arrayComparison: return arguments[1].isNull(given: isNull)
+    default: return false
+    }
+  }
+
   package var hasSubquery: Bool { contains { $0.subquery != nil } }
   var returnsSet: Bool { contains { $0.function?.returnsSet == true } }
 }
@@ -296,14 +310,17 @@ package final class Subquery: Equatable {
   package var plan: Plan
   package let columns: [ColumnID]
   /// The columns of enclosing queries that it uses, in ascending order.
-  package let outerColumns: [ColumnID]
-  package let isVolatile: Bool
+  package internal(set) var outerColumns: [ColumnID]
+  /// Whether two evaluations can differ. The optimizer clears it for a subquery that runs only once.
+  package var isVolatile: Bool
   /// The height of the plan as it was bound.
   let height: Int32
   /// The number of expressions that share one execution for each row. It exceeds 1 in `SET (a, b) = (SELECT …)`.
   package var usesPerRow = 1
   /// For ARRAY: the type of the column.
   package var itemType = SQLType.text
+  /// For ARRAY: whether it stands for the subquery of an IN, so that the limits on the size of a value do not apply.
+  package var isKeyList = false
 
   package init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
     self.kind = kind

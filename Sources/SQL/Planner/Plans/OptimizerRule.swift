@@ -4,10 +4,32 @@
 package enum OptimizerRule: String, CaseIterable, Sendable {
   // MARK: Logical rewrites
 
-  case decorrelate
+  case inlineScalarFunction = "inline_scalar_function"
+  case inlineSetFunction = "inline_set_function"
+  case inlineCommonTable = "inline_common_table"
+  case pruneUnusedResults = "prune_unused_results"
+  case removeLeftJoin = "remove_left_join"
+  case leftJoinToAntiJoin = "left_join_to_anti_join"
+  case reduceOuterJoin = "reduce_outer_join"
+  case subqueryAsList = "subquery_as_list"
+  case runSubqueryOnce = "run_subquery_once"
+  case subqueryToSemiJoin = "subquery_to_semi_join"
+  case subqueryToGroupedJoin = "subquery_to_grouped_join"
+  case pullUpJoin = "pull_up_join"
+  case pullUpLateral = "pull_up_lateral"
+  case foldSingleRow = "fold_single_row"
+  case deriveConstants = "derive_constants"
+  case evaluateStableOnce = "evaluate_stable_once"
   case hashCorrelatedRows = "hash_correlated_rows"
 
   // MARK: Pushdown of conditions
+
+  case pushIntoComputedColumn = "push_into_computed_column"
+  case pushIntoGroups = "push_into_groups"
+  case pushIntoWindow = "push_into_window"
+  case pushIntoDistinct = "push_into_distinct"
+  case pushIntoSetOperation = "push_into_set_operation"
+  case pushIntoProjectSet = "push_into_project_set"
 
   // MARK: Joins
 

@@ -61,7 +61,7 @@ package struct Plan {
   }
 
   /// One row without columns.
-  static var unit: Plan { Plan(.values([], rows: [[]])) }
+  package static var unit: Plan { Plan(.values([], rows: [[]])) }
 
   package func filtered(by conditions: [Expression]) -> Plan {
     conditions.isEmpty ? self : Plan(.filter(conditions), self)
@@ -307,10 +307,12 @@ package final class CommonTable {
   /// Replaced by the optimizer.
   package var plan: Plan
   package let columns: [ColumnID]
-  package let outerColumns: [ColumnID]
+  package internal(set) var outerColumns: [ColumnID]
   /// The height of the plan as it was bound.
   let height: Int32
   package var references = 0
+  /// Whether it has the keyword MATERIALIZED.
+  package internal(set) var isMaterialized = false
 
   package init(_ name: String, _ plan: Plan, columns: [ColumnID]) {
     self.name = name

@@ -8,7 +8,11 @@ import FSSQLTypes
 /// statement uses (Docs/Decisions/0077).
 package struct VolatileCalls {
   /// Whether the statement must be evaluated row by row.
-  package private(set) var dependOnOrder = false
+  package var dependOnOrder: Bool { needsOrder || callsRoutine }
+  /// Whether it calls a user's volatile function. Inlining can remove these calls.
+  var callsRoutine = false
+  /// Whether anything else makes the order observable.
+  private var needsOrder = false
   /// The argument of each `nextval` so far, or nil if it is not a constant.
   private var sequences: [Datum?] = []
   private var readsClock = false
@@ -22,21 +26,22 @@ package struct VolatileCalls {
 
   /// Notes an expression if its top node is the call of a volatile function.
   mutating func add(_ expression: Expression, isInCondition: Bool) {
-    guard !dependOnOrder, let function = expression.function, function.traits.contains(.volatile) else { return }
+    guard !needsOrder, let function = expression.function, function.traits.contains(.volatile) else { return }
     switch function.name {
     case "random", "gen_random_uuid": break
     case "clock_timestamp":
-      dependOnOrder = readsClock
+      needsOrder = readsClock
       readsClock = true
     case "nextval":
       let sequence = expression.arguments[0].constant
       // A join tests a whole batch of pairs, also if a LIMIT needs only the first.
-      dependOnOrder = isInCondition || sequences.contains { $0 == nil || sequence == nil || $0 == sequence }
+      needsOrder = isInCondition || sequences.contains { $0 == nil || sequence == nil || $0 == sequence }
       sequences.append(sequence)
-    default: dependOnOrder = true
+    case _ where function.definition != nil: callsRoutine = true
+    default: needsOrder = true
     }
   }
 
   /// Requires evaluation row by row for a reason other than a call.
-  mutating func requireOrder() { dependOnOrder = true }
+  mutating func requireOrder() { needsOrder = true }
 }

@@ -38,6 +38,21 @@ struct TableFunctionBinder {
   /// The type of the whole item, if it is the result of one function.
   var type: SQLType? { calls.count == 1 && ordinality == nil ? calls[0].call.type : nil }
 
+  /// Returns the query of the item's only function in place of its call, if that is possible.
+  func inlinedPlan() throws -> Plan? {
+    guard calls.count == 1, ordinality == nil,
+      let (plan, values) = try SetFunctionInliner(binder: binder).body(of: calls[0].call, depth: scope.depth)
+    else { return nil }
+    guard calls[0].call.type.isRow else { return plan.projecting([Projection(column: columns[0], value: values[0])]) }
+    return plan.projecting(
+      projections.map { projection in
+        guard case .field(let position) = projection.value.operation else {
+          preconditionFailure("each projection selects a field")
+        }
+        return Projection(column: projection.column, value: values[position])
+      })
+  }
+
   /// `unnest(a, b)` stands for `ROWS FROM (unnest(a), unnest(b))`.
   static func splittingUnnest(_ item: Syntax.TableFunction) throws -> [Syntax.TableFunction] {
     guard case .call(let call) = item.call.kind, call.name.name == "unnest", call.arguments.count > 1,

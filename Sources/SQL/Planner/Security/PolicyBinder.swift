@@ -56,6 +56,8 @@ package struct StatementSecurity {
   /// The tables whose policies are being bound, from the outside in.
   fileprivate var expanding: [OID] = []
 
+  var isInPolicy: Bool { !expanding.isEmpty }
+
   /// Protects the rows that a security barrier view hides.
   mutating func barrier(over plan: Plan) -> Plan {
     hidesRows = true

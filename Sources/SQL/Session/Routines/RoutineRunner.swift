@@ -153,7 +153,7 @@ package final class RoutineRunner {
   /// Returns a binder that knows the parameters of a routine in SQL.
   package func binder(forBodyOf routine: RoutineDescriptor) -> Binder {
     let binder = Binder(session.statement, names: session.cachedNames)
-    binder.variableResolver = SQLArguments(SQLArguments.Signature(routine), values: [])
+    binder.variableResolver = RoutineParameters(routine)
     return binder
   }
 

@@ -29,40 +29,17 @@ struct SQLLanguage: ProceduralLanguage {
 
 /// The arguments of one call of a routine in SQL.
 final class SQLArguments: VariableSource {
-  struct Signature {
-    fileprivate let name: String
-    fileprivate let inputs: [RoutineDescriptor.Parameter]
-
-    init(_ routine: RoutineDescriptor) {
-      name = routine.name
-      inputs = routine.inputs
-    }
-  }
-
-  private let signature: Signature
+  private let signature: RoutineParameters
   private let values: [Datum]
 
-  init(_ signature: Signature, values: [Datum]) {
+  init(_ signature: RoutineParameters, values: [Datum]) {
     self.signature = signature
     self.values = values
   }
 
-  var nameConflict: NameConflict { .useColumn }
-
-  /// The name of the routine can qualify that of a parameter.
-  func variable(named parts: [String]) -> (variable: Variable, length: Int)? {
-    func find(length: Int) -> (variable: Variable, length: Int)? {
-      guard let position = signature.inputs.firstIndex(where: { $0.name == parts[length - 1] }) else { return nil }
-      return variable(number: position + 1).map { ($0, length) }
-    }
-    return (parts.count > 1 && parts[0] == signature.name ? find(length: 2) : nil) ?? find(length: 1)
-  }
-
-  func variable(number: Int) -> Variable? {
-    signature.inputs.indices.contains(number - 1)
-      ? Variable(slot: number - 1, type: signature.inputs[number - 1].type) : nil
-  }
-
+  var nameConflict: NameConflict { signature.nameConflict }
+  func variable(named parts: [String]) -> (variable: Variable, length: Int)? { signature.variable(named: parts) }
+  func variable(number: Int) -> Variable? { signature.variable(number: number) }
   func value(of variable: Variable) -> Datum? { values[variable.slot] }
 }
 
@@ -78,7 +55,7 @@ private final class SQLBody: CompiledRoutine {
 
   private let routine: RoutineDescriptor
   private let fields: [Field]
-  private let signature: SQLArguments.Signature
+  private let signature: RoutineParameters
   private let list: [NestedStatement]
   /// Nil if the body is not that simple, and while a call is using the shortcut.
   private var shortcut: Shortcut?
@@ -88,7 +65,7 @@ private final class SQLBody: CompiledRoutine {
   init(_ routine: RoutineDescriptor, fields: [Field], _ statements: NestedStatements) throws {
     self.routine = routine
     self.fields = fields
-    signature = SQLArguments.Signature(routine)
+    signature = RoutineParameters(routine)
     list = try statements.parse(Array(routine.source.utf8))
     for statement in list { statement.routine = routine }
   }
@@ -99,7 +76,7 @@ private final class SQLBody: CompiledRoutine {
     for statement in list {
       columns = nil
       guard statement.kind != .utility, let syntax = statement.syntax else { continue }
-      columns = try statements.binding(statement, SQLArguments(signature, values: [])) { binder in
+      columns = try statements.binding(statement, signature) { binder in
         binder.requiresArbiter = false
         return try binder.bind(syntax).result
       }
@@ -177,7 +154,7 @@ private final class SQLBody: CompiledRoutine {
   }
 
   private func makeShortcut(_ statements: NestedStatements) throws -> Shortcut? {
-    guard let bound = try statements.bindExpression(list[0], SQLArguments(signature, values: [])) else { return nil }
+    guard let bound = try statements.bindExpression(list[0], signature) else { return nil }
     let context = ExecutionContext(statements.session.statement, parameters: [])
     defer { context.end() }
     return Shortcut(

@@ -371,7 +371,8 @@ package final class PreparedStatement {
     let plan: StatementPlan
     do {
       plan = try binding(session, literals: tracker) { binder, syntax in
-        try Optimizer.optimize(binder.bind(syntax), literals: tracker, session.statement)
+        if origin != .server { binder.inlining.enable() }
+        return try Optimizer.optimize(binder.bind(syntax), literals: tracker, session.statement)
       }
     } catch {
       tracker?.finish()
