@@ -14,24 +14,21 @@ package enum Optimizer {
       statement: statement, columns: StatementColumns(statement.columns),
       rules: RuleLog(disabled: context.disabledRules),
       folder: ConstantFolder(context, charging: memory), literals: literals, context: context)
-    try LogicalRules.apply(environment)
     TrapSite.planner.reach()
-
-    let pruner = ColumnPruner(outputs: statement.outputs, columns: environment.columns)
-    statement.plan = try pruner.prune(statement.plan)
-    for table in statement.sideEffects { try pruner.note(table) }
+    let parts = try ColumnPruner.prune(environment)
+    try LogicalRules.apply(to: parts, environment)
 
     let planner = PhysicalPlanner(environment)
     statement.plan = try planner.finish(statement.plan)
-    for subquery in pruner.subqueries {
+    for subquery in parts.subqueries {
       let goal = PlanGoal(rows: subquery.kind == .exists ? 1 : nil)
       subquery.plan = try planner.finish(subquery.plan, goal, callerColumns: subquery.outerColumns)
     }
-    for table in pruner.commonTables { table.plan = try planner.finish(table.plan) }
+    for table in parts.commonTables { table.plan = try planner.finish(table.plan) }
 
     statement.columns = environment.columns.all
     statement.appliedRules.formUnion(environment.rules.applied)
-    StatementTraits.derive(for: statement, subqueries: pruner.subqueries, commonTables: pruner.commonTables)
+    StatementTraits.derive(for: statement, subqueries: parts.subqueries, commonTables: parts.commonTables)
     return statement
   }
 }

@@ -6,6 +6,11 @@ final class StatementColumns {
   /// By their ids.
   private(set) var all: [ColumnInfo]
 
+  /// The columns that are computed below a security barrier. Never iterated.
+  var guarded: Set<ColumnID> = []
+  /// The columns that `DeriveConstants` has restricted to one value on both sides of an equality. Never iterated.
+  var constants: Set<ColumnID> = []
+
   init(_ columns: [ColumnInfo]) { all = columns }
 
   func reference(_ id: ColumnID) -> Expression {

@@ -47,6 +47,7 @@ package final class CompiledPlan {
     let context = self.context
     let compiler = PlanCompiler(context, profile: profile)
     context.runsRowByRow = statement.runsRowByRow
+    context.sharesStableResults = statement.appliedRules.contains(RuleSet(.evaluateStableOnce))
     context.callsVolatileRoutine = statement.routineCalls.includeVolatile
     context.begin(environment, parameters: [])
     defer { context.end() }

@@ -24,6 +24,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   package var runsRowByRow = false
   /// Whether a user's function has to see the rows that the statement has written before each call.
   var callsVolatileRoutine = false
+  /// Whether a stable call with the same arguments has the same result for all rows (`evaluate_stable_once`).
+  var sharesStableResults = false
   /// The keys of the rows that the statement has changed, if it could reach them again.
   var changedKeys: Set<[UInt8]> = []
   private var writeSet: WriteSet?

@@ -55,8 +55,13 @@ final class ExpressionCompiler {
       let node =
         try expression.operation == .nullIf
         ? nullIfNode(for: expression, slot: slot) : node(for: expression, slot: slot)
-      return compiled(
-        node, isUniform: node.operands.allSatisfy { $0.isUniform } && !expression.dependsOnSession, slot: slot)
+      let isUniform =
+        node.operands.allSatisfy { $0.isUniform }
+        && (!expression.dependsOnSession || context.sharesStableResults && !expression.isVolatile)
+      guard isUniform, context.sharesStableResults, expression.routine != nil, expression.freeColumns.isEmpty else {
+        return compiled(node, isUniform: isUniform, slot: slot)
+      }
+      return compiled(CachedCallNode(node, context), isUniform: true, slot: slot)
     }
   }
 

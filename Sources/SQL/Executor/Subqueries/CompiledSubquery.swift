@@ -11,6 +11,8 @@ final class SubqueryResult {
   var set: Set<Datum>?
   /// For IN with several columns.
   var rowSet: RowSet?
+  /// For an uncorrelated ARRAY. It shares its elements with `rows`.
+  var array: Datum?
 
   init(_ rows: Batch, _ memory: MemoryReservation) {
     self.rows = rows

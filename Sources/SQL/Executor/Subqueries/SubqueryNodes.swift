@@ -24,13 +24,20 @@ final class SubqueryNode: ExpressionNode {
       switch kind {
       case .exists: result.append(.bool(found.rows.count > 0))
       case .scalar: result.append(found.rows.vectors.first?.first ?? .null)
-      case .array:
-        let array = try SQLArray.collecting(found.rows.vectors.first ?? [], of: itemType)
-        try context.count(array)
-        result.append(array)
+      case .array: result.append(try found.array ?? makeArray(of: found))
       case .any, .all: preconditionFailure("a subquery with a test has a node of another class")
       }
     }
+  }
+
+  private func makeArray(of found: SubqueryResult) throws -> Datum {
+    let subquery = call.query.subquery
+    let items = found.rows.vectors.first ?? []
+    let array: Datum =
+      try subquery.isKeyList ? .array(SQLArray(items, of: itemType)) : SQLArray.collecting(items, of: itemType)
+    if !subquery.isKeyList { try context.count(array) }
+    if subquery.outerColumns.isEmpty, !itemType.isPlainArray { found.array = array }
+    return array
   }
 
   /// Takes the results for all rows from the subquery's hash table, without running any operator. Returns false if it cannot.

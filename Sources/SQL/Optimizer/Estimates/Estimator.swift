@@ -37,6 +37,8 @@ struct Estimator {
   /// Records the estimates that depend on literals.
   let literals: LiteralTracker?
   let rules: RuleLog
+  /// See `StatementColumns.constants`.
+  var constantColumns: Set<ColumnID> = []
   var disabled: PlanMethods = []
   /// Set while an estimate is repeated for the literals of another statement: the values of the parameters.
   private var parameters: [Datum]?
@@ -225,6 +227,9 @@ struct Estimator {
   }
 
   func key(_ left: Expression, _ right: Expression) -> Key {
+    if [left, right].allSatisfy({ $0.underlyingColumn.map(constantColumns.contains) ?? false }) {
+      return Key(distinctValues: 1, tableRows: 1)
+    }
     let tables = [left, right].compactMap { source(of: $0)?.tableRows }
     return Key(
       distinctValues: [left, right].compactMap { distinctValues(of: $0) }.max(),

@@ -15,19 +15,34 @@ struct ConditionPushdown {
     kept = conditions
     guard !conditions.isEmpty else { return }
     switch plan.operation {
-    case .aggregate(let keys, _):
-      if !keys.isEmpty { push { $0.freeColumns.isDisjoint(with: plan.newColumns) } }
+    case .aggregate(let keys, _): push(.pushIntoGroups, keys: keys, of: plan, environment)
+    case .window(let window, _): push(.pushIntoWindow, keys: window.partition, of: plan, environment)
+    case .distinct(let keys, _): push(.pushIntoDistinct, keys: keys, of: plan, environment)
+    case .projectSet(let calls):
+      push { PushIntoProjectSet.applies(to: $0, below: calls) && environment.rules.use(.pushIntoProjectSet) }
+    case .setOperation(let kind, let isAll, let set):
+      for condition in exchange(&kept, with: []) {
+        guard !condition.isVolatile,
+          let sides = PushIntoSetOperation.rewrite(condition, kind, isAll: isAll, set, environment.columns),
+          environment.rules.use(.pushIntoSetOperation)
+        else {
+          kept.append(condition)
+          continue
+        }
+        for side in sides.indices { pushed[side].append(sides[side]) }
+      }
     case .lock(let tables, let steps, let recheck):
       // Only the rows that the enclosing query wants are locked.
       push { _ in !conditions.contains { $0.hasSubquery } }
       plan.operation = .lock(tables, steps: steps, recheck: recheck + pushed[0])
-    case .values, .functions, .projectSet, .hashedRows, .window, .distinct, .limit, .setOperation, .recursion,
-      .workTable,
-      .commonTable:
-      break
+    case .values, .functions, .hashedRows, .limit, .recursion, .workTable, .commonTable: break
     case .scan, .catalogScan, .filter, .barrier, .project, .join, .sort, .modify:
       preconditionFailure("the planner of this operation places its conditions")
     }
+  }
+
+  private mutating func push(_ rule: OptimizerRule, keys: [ColumnID], of plan: Plan, _ environment: RuleEnvironment) {
+    push { PushIntoGroups.applies(to: $0, keys: keys, of: plan, environment.columns) && environment.rules.use(rule) }
   }
 
   private mutating func push(if isSafe: (Expression) -> Bool) {

@@ -16,6 +16,7 @@ final class PhysicalPlanner: InputPlanner {
   init(_ environment: RuleEnvironment) {
     self.environment = environment
     estimator = Estimator(literals: environment.literals, rules: environment.rules)
+    estimator.constantColumns = environment.columns.constants
     estimator.disabled = environment.context.disabledMethods
     mayHashRows = !environment.statement.runsRowByRow && environment.rules.allows(.hashCorrelatedRows)
   }

@@ -4,20 +4,31 @@ import FSSQLSyntax
 import FSSQLTypes
 
 /// Removes the columns that a statement does not use, and finds the subqueries and common tables that remain.
-final class ColumnPruner {
-  /// The subqueries and common tables that have been found, in the order in which they were first used.
-  private(set) var subqueries: [Subquery] = []
-  private(set) var commonTables: [CommonTable] = []
+///
+/// On its way it applies the rules in Pruning/, which need to know what the rest of the statement uses.
+struct ColumnPruner {
+  private let environment: RuleEnvironment
+  private let parts: StatementParts
+  /// Never iterated.
   private var used: Set<ColumnID>
-  private let columns: StatementColumns
+  private var isBelowBarrier = false
 
-  init(outputs: [ColumnID], columns: StatementColumns) {
-    used = Set(outputs)
-    self.columns = columns
+  static func prune(_ environment: RuleEnvironment) throws -> StatementParts {
+    let statement = environment.statement
+    var pruner = ColumnPruner(environment)
+    statement.plan = try pruner.prune(statement.plan)
+    for table in statement.sideEffects { try pruner.note(table) }
+    return pruner.parts
+  }
+
+  private init(_ environment: RuleEnvironment) {
+    self.environment = environment
+    parts = StatementParts(of: environment.statement)
+    used = Set(environment.statement.outputs)
   }
 
   /// Works from the top down, so every use of a column is known before the node that produces it is reached.
-  func prune(_ original: Plan) throws -> Plan {
+  private mutating func prune(_ original: Plan) throws -> Plan {
     try StackGuard.check()
     var plan = original
     switch plan.operation {
@@ -25,6 +36,7 @@ final class ColumnPruner {
       let needed = projections.filter { used.contains($0.column) || $0.value.isVolatile }
       guard !needed.isEmpty else { return try prune(plan.inputs[0]) }
       plan.operation = .project(needed)
+      if isBelowBarrier { environment.columns.guarded.formUnion(needed.map { $0.column }) }
     case .scan(var scan):
       (scan.positions, scan.returnsStoredRow) = (
         scan.positions.filter { used.contains(scan.columns[$0]) }, used.contains(scan.keyColumn)
@@ -36,41 +48,72 @@ final class ColumnPruner {
       scan.positions = kept.map { scan.positions[$0] }
       plan.operation = .catalogScan(scan)
     case .commonTable(let table, let outputs):
-      guard table.references > 1 || table.plan.isVolatile else {
-        return try prune(
-          table.plan.projecting(
-            zip(outputs, table.columns).map { Projection(column: $0, value: columns.reference($1)) }))
-      }
+      if let inlined = InlineCommonTable.rewrite(table, as: outputs, environment) { return try prune(inlined) }
       try note(table)
+    case .barrier:
+      let outer = exchange(&isBelowBarrier, with: true)
+      defer { isBelowBarrier = outer }
+      return Plan(.barrier, try prune(plan.inputs[0]))
+    case .filter(let conditions):
+      if let anti = LeftJoinToAntiJoin.rewrite(conditions, over: plan.inputs[0], used: used, environment.rules) {
+        return try prune(anti)
+      }
+    case .join(let join):
+      if RemoveLeftJoin.applies(to: join, right: plan.inputs[1], used: used, environment.rules) {
+        return try prune(plan.inputs[0])
+      }
+      parts.hasJoins = true
+      if join.kind == .left || join.kind == .full { parts.hasOuterJoins = true }
+    case .aggregate, .window, .setOperation:
+      if let narrower = PruneUnusedResults.rewrite(plan, used: used, environment.rules) { return try prune(narrower) }
     default: break
     }
     used.formUnion(plan.usedColumns)
     if case .modify(var change) = plan.operation {
-      for expression in change.computedExpressions { try expression.forEach(noteUses) }
+      for expression in change.computedExpressions { try expression.forEach { try noteUses($0) } }
       let columns = change.columns
       change.onConflict?.usedPositions = columns.indices.filter { used.contains(columns[$0]) }
       plan.operation = .modify(change)
     } else {
-      for expression in plan.expressions { try expression.forEach(noteUses) }
+      for expression in plan.expressions { try expression.forEach { try noteUses($0) } }
     }
     // A lateral input on the right uses columns of the left one.
     for position in plan.inputs.indices.reversed() { plan.inputs[position] = try prune(plan.inputs[position]) }
     return plan
   }
 
-  private func noteUses(_ expression: Expression) throws {
-    if let column = expression.column { used.insert(column) }
-    guard let subquery = expression.subquery, !subqueries.contains(subquery) else { return }
-    subqueries.append(subquery)
-    used.formUnion(subquery.columns + subquery.outerColumns)
-    subquery.plan = try prune(subquery.plan)
+  private mutating func noteUses(_ expression: Expression) throws {
+    switch expression.operation {
+    case .column(let column): used.insert(column)
+    case .call, .cast: EvaluateStableOnce.consider(expression, environment)
+    case .subquery(let subquery) where !parts.subqueries.contains(subquery):
+      parts.subqueries.append(subquery)
+      used.formUnion(subquery.columns + subquery.outerColumns)
+      subquery.plan = try prune(subquery.kind == .exists ? subquery.plan.existenceTest : subquery.plan)
+    default: break
+    }
   }
 
-  func note(_ table: CommonTable) throws {
-    guard !commonTables.contains(where: { $0 === table }) else { return }
-    commonTables.append(table)
+  private mutating func note(_ table: CommonTable) throws {
+    guard !parts.commonTables.contains(where: { $0 === table }) else { return }
+    parts.commonTables.append(table)
     used.formUnion(table.columns + table.outerColumns)
     table.plan = try prune(table.plan)
   }
 
+}
+
+extension Plan {
+  /// The plan without the last steps that cannot change whether it has a row. PostgreSQL omits the same steps.
+  fileprivate var existenceTest: Plan {
+    switch operation {
+    case .sort, .distinct: return inputs[0].existenceTest
+    case .project(let projections) where !projections.contains(where: \.value.isVolatile):
+      return inputs[0].existenceTest
+    case .limit(let count?, offset: nil, _):
+      guard case .int(let rows)? = count.withoutCasts.pinValue(), rows > 0 else { return self }
+      return inputs[0].existenceTest
+    default: return self
+    }
+  }
 }

@@ -10,13 +10,56 @@ struct RuleEnvironment {
   let context: any PlanningContext
 }
 
-/// The rewrites that need no estimates, in the order in which they run.
+/// The plans that make up a statement: its own, and those of its subqueries and common tables.
+final class StatementParts {
+  private let statement: StatementPlan
+  /// In the order in which they were first used.
+  var subqueries: [Subquery] = []
+  var commonTables: [CommonTable] = []
+  var hasJoins = false
+  var hasOuterJoins = false
+
+  init(of statement: StatementPlan) { self.statement = statement }
+
+  func updatePlans(_ update: (Plan) throws -> Plan) rethrows {
+    statement.plan = try update(statement.plan)
+    for subquery in subqueries { subquery.plan = try update(subquery.plan) }
+    for table in commonTables { table.plan = try update(table.plan) }
+  }
+
+  func forEachNode(_ visit: (Plan) -> Void) {
+    statement.plan.forEach(visit)
+    for subquery in subqueries { subquery.plan.forEach(visit) }
+    for table in commonTables { table.plan.forEach(visit) }
+  }
+
+  /// The conditions of all filters and joins.
+  var conditions: [Expression] {
+    var found: [Expression] = []
+    forEachNode { node in
+      if case .filter(let own) = node.operation { found += own }
+      if case .join(let join) = node.operation { found += join.conditions }
+    }
+    return found
+  }
+}
+
+/// One pass over a statement whose unused columns have been removed. It keeps `parts` up to date.
+protocol LogicalRule {
+  static func apply(to parts: StatementParts, _ environment: RuleEnvironment) throws
+}
+
+/// The rewrites that need no estimates. `ColumnPruner` has already applied those that depend on which columns are used.
 enum LogicalRules {
-  static func apply(_ environment: RuleEnvironment) throws {
-    let statement = environment.statement
-    // A locked row is checked again with the original conditions, so these must stay as they are.
-    if statement.lockedTables.isEmpty, environment.rules.allows(.decorrelate) {
-      statement.plan = try Decorrelator.rewrite(statement.plan, newColumn: environment.columns.add(like:))
+  static func apply(to parts: StatementParts, _ environment: RuleEnvironment) throws {
+    guard parts.hasJoins || !parts.subqueries.isEmpty else { return }
+    let passes: [any LogicalRule.Type] = [
+      ReduceOuterJoin.self, SubqueryAsList.self, RunSubqueryOnce.self, Decorrelator.self, PullUp.self,
+      DeriveConstants.self,
+    ]
+    for pass in passes {
+      try environment.context.checkInterrupt()
+      try pass.apply(to: parts, environment)
     }
   }
 }

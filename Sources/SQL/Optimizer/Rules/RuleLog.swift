@@ -12,6 +12,13 @@ final class RuleLog {
   /// Records a rewrite that is final. One of several alternatives marks its node instead (`Plan.marked`, `Access.rules`).
   func record(_ rule: OptimizerRule) { applied.formUnion(RuleSet(rule)) }
 
+  /// Returns whether a rule is allowed, and if so records it. It is the last test before a rewrite.
+  func use(_ rule: OptimizerRule) -> Bool {
+    guard allows(rule) else { return false }
+    record(rule)
+    return true
+  }
+
   /// Records the marks of a node of the final plan.
   func recordMarks(of node: Plan) {
     applied.formUnion(node.rules)

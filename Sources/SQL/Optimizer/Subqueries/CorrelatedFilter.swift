@@ -2,7 +2,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
 
-/// A filter that compares the rows of an uncorrelated input with outer values, by at least one equality.
+/// `hash_correlated_rows`: a filter that compares the rows of an uncorrelated input with outer values, by at least one equality.
 ///
 ///     WHERE b.id = a.ref AND b.size > 5 AND b.day < a.day
 ///           └─ a key ──┘     └ source ┘     └ remaining ┘
@@ -11,6 +11,8 @@ import FSSQLTypes
 /// of the subquery then probes the hash table instead of reading the input (`HashedRows`). Everything above the filter still runs for
 /// each outer row that reaches the subquery. Aggregates of no rows, LIMIT, the nulls of NOT IN and the errors of a scalar subquery
 /// therefore need no special treatment, and neither does a subquery under OR or CASE.
+///
+/// It must not apply to `WHERE b.id = a.ref AND random() < 0.5`, which selects other rows in each run.
 struct CorrelatedFilter {
   struct Key {
     let inner: Expression

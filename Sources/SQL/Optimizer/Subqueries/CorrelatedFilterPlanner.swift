@@ -20,7 +20,8 @@ struct CorrelatedFilterPlanner {
     }
     var node = filter.node(callerColumns: callerColumns, stopsEarly: goal.isLimited && goal.order.isEmpty)
     guard !indexed.isEmpty else {
-      return Plan(.hashedRows(node), direct, try planner.plan(filter.input, filter.sourceConditions))
+      return Plan(.hashedRows(node), direct, try planner.plan(filter.input, filter.sourceConditions)).marked(
+        .hashCorrelatedRows)
     }
 
     guard node.areKeysKnownToCaller else { return direct }
@@ -38,6 +39,6 @@ struct CorrelatedFilterPlanner {
     }
     let source = try planner.plan(filter.input, conditions)
     let usesIndex = source.keyValues.contains { planner.estimator.batchList($0)?.batch == batch }
-    return usesIndex ? Plan(.hashedRows(node), direct, source) : direct
+    return usesIndex ? Plan(.hashedRows(node), direct, source).marked(.hashCorrelatedRows) : direct
   }
 }

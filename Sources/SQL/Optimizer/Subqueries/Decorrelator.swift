@@ -1,49 +1,68 @@
+import FSSQLFunctions
 import FSSQLPlanner
+import FSSQLSyntax
 import FSSQLTypes
 
-/// Turns subqueries into joins, so that they do not run once for each row.
+/// Turns subqueries into joins, from the inside out, by `SubqueryToSemiJoin` and `SubqueryToGroupedJoin`. All other subqueries stay
+/// in their expressions, and may get a hash table (`CorrelatedFilter`).
 ///
-///     x IN (uncorrelated)                       an inner join with the subquery's distinct values
-///     [NOT] EXISTS, and IN, with an equality    a semi join or an anti join
-///     a scalar aggregate with equalities        a left join with the grouped aggregate, unless an index serves the subquery
-///
-/// The first two apply only to a whole condition of WHERE. The last computes groups that no outer row needs, so it applies only if
-/// that cannot raise an error. All other subqueries stay in their expressions, and may get a hash table (`CorrelatedFilter`).
-struct Decorrelator {
-  private let newColumn: (Expression) -> Expression
-  /// How often each subquery occurs in the statement. One that is shared stays as it is. Never iterated.
+/// In a statement that locks or writes, the join finds the rows at the snapshot. The recheck keeps the original condition with its
+/// subquery, which runs only for a row that has changed since.
+struct Decorrelator: LogicalRule {
+  private let parts: StatementParts
+  private let environment: RuleEnvironment
+  /// How often each subquery occurs, apart from rechecks. One that is shared stays as it is. These three are never iterated.
   private var occurrences: [ObjectIdentifier: Int] = [:]
+  private var rechecked: Set<ObjectIdentifier> = []
   private var visited: Set<ObjectIdentifier> = []
+  private var joinCount = 0
 
-  /// `newColumn` returns a reference to a new column for the values of an expression.
-  static func rewrite(_ plan: Plan, newColumn: @escaping (Expression) -> Expression) throws -> Plan {
-    var decorrelator = Decorrelator(newColumn: newColumn)
-    plan.forEachNested { node in
-      for subquery in node.expressions.flatMap(\.subqueries) {
-        decorrelator.occurrences[ObjectIdentifier(subquery), default: 0] += 1
+  static func apply(to parts: StatementParts, _ environment: RuleEnvironment) throws {
+    guard parts.subqueries.contains(where: { $0.kind == .any || !$0.outerColumns.isEmpty }) else { return }
+    var decorrelator = Decorrelator(parts, environment)
+    environment.statement.plan = try decorrelator.rewrite(environment.statement.plan)
+    for table in parts.commonTables { table.plan = try decorrelator.rewrite(table.plan) }
+  }
+
+  private init(_ parts: StatementParts, _ environment: RuleEnvironment) {
+    self.parts = parts
+    self.environment = environment
+    parts.forEachNode { node in
+      for subquery in node.expressions.flatMap({ $0.subqueries }) {
+        switch node.operation {
+        // Unless the input is read first, a recheck can run while the join is using the same work table.
+        case .lock where subquery.plan.hasRecursion,
+          .modify where environment.statement.runsRowByRow && subquery.plan.hasRecursion:
+          occurrences[ObjectIdentifier(subquery), default: 0] += 1
+        case .lock, .modify: rechecked.insert(ObjectIdentifier(subquery))
+        default: occurrences[ObjectIdentifier(subquery), default: 0] += 1
+        }
       }
     }
-    return decorrelator.occurrences.isEmpty ? plan : try decorrelator.rewrite(plan)
   }
 
   private mutating func rewrite(_ original: Plan) throws -> Plan {
     try StackGuard.check()
     var plan = original
+    let earlierJoins = joinCount
     plan.inputs = try plan.inputs.map { try rewrite($0) }
-    if case .commonTable(let table, _) = plan.operation, visited.insert(ObjectIdentifier(table)).inserted {
-      table.plan = try rewrite(table.plan)
+    if case .modify(var change) = plan.operation, change.source != nil, joinCount > earlierJoins {
+      // A join can scan the table repeatedly, and would then find the statement's own writes.
+      change.buffersInput = true
+      plan.operation = .modify(change)
     }
-    let subqueries = plan.expressions.flatMap(\.subqueries)
+    let subqueries = plan.expressions.flatMap { $0.subqueries }
     for subquery in subqueries where visited.insert(ObjectIdentifier(subquery)).inserted {
-      subquery.plan = try rewrite(subquery.kind == .exists ? subquery.plan.existenceTest : subquery.plan)
+      subquery.plan = try rewrite(subquery.plan)
     }
-    // A join would not keep the order.
-    guard !subqueries.isEmpty, !plan.isSorted else { return plan }
+    // A join would not keep the order, and would read ahead of a LIMIT.
+    guard !subqueries.isEmpty, !plan.isSorted, environment.statement.lockedTables.isEmpty || !plan.locksRows else {
+      return plan
+    }
     switch plan.operation {
     case .filter(let conditions):
       var input = plan.inputs[0]
-      var kept = conditions.filter { !joinDistinct($0, to: &input) }
-      kept = kept.filter { !joinExisting($0, to: &input) }.map { joinAggregates(in: $0, to: &input) }
+      let kept = conditions.filter { !joinTest($0, to: &input) }.map { joinAggregates(in: $0, to: &input) }
       return input.filtered(by: kept)
     case .project(let projections):
       var input = plan.inputs[0]
@@ -53,119 +72,40 @@ struct Decorrelator {
     }
   }
 
-  private func movable(_ expression: Expression) -> Subquery? {
-    expression.subquery.flatMap { !expression.isVolatile && occurrences[ObjectIdentifier($0)] == 1 ? $0 : nil }
-  }
-
-  private func joinDistinct(_ condition: Expression, to input: inout Plan) -> Bool {
-    guard let subquery = movable(condition), subquery.kind == .any, subquery.outerColumns.isEmpty else { return false }
-    let outer = Set(input.outputColumns)
-    let tests = condition.subqueryTests
-    let keys = tests.compactMap { Join.key($0, left: outer, right: Set(subquery.columns)) }
-    guard !keys.isEmpty, keys.count == tests.count else { return false }
-    let (projections, conditions) = grouping(by: keys, of: tests)
-    let values = Plan(.aggregate(keys: projections.map(\.column), []), subquery.plan.projecting(projections))
-    input = Plan(.join(Join(kind: .inner, conditions: conditions)), input, values)
-    return true
-  }
-
-  /// Returns a new column for the right side of each equality, and the equalities with those columns.
-  private func grouping(by keys: [(left: Expression, right: Expression)], of equalities: [Expression]) -> (
-    projections: [Projection], conditions: [Expression]
-  ) {
-    let columns = keys.map { newColumn($0.right) }
-    let projections = zip(columns, keys).compactMap { column, key in
-      column.column.map { Projection(column: $0, value: key.right) }
-    }
-    return (projections, keys.indices.map { equalities[$0].with([keys[$0].left, columns[$0]]) })
-  }
-
-  private func joinExisting(_ condition: Expression, to input: inout Plan) -> Bool {
-    let test = condition.operation == .not ? condition.arguments[0] : condition
-    let outer = Set(input.outputColumns)
+  private mutating func joinTest(_ condition: Expression, to input: inout Plan) -> Bool {
+    let isNegated = condition.operation == .not
+    let test = isNegated ? condition.arguments[0] : condition
     guard let subquery = movable(test),
-      subquery.kind == .exists || subquery.kind == .any && condition.operation != .not,
-      let (plan, correlated) = separate(subquery.plan, from: outer), !correlated.isEmpty
+      let joined = SubqueryToSemiJoin.rewrite(test, isNegated: isNegated, over: input),
+      environment.rules.use(.subqueryToSemiJoin)
     else { return false }
-    let conditions = correlated + test.subqueryTests
-    guard conditions.contains(where: { Join.key($0, left: outer, right: Set(plan.outputColumns)) != nil }) else {
-      return false
-    }
-    input = Plan(.join(Join(kind: condition.operation == .not ? .anti : .semi, conditions: conditions)), input, plan)
+    input = joined
+    noteJoined(subquery)
     return true
   }
 
-  /// Removes the conditions that use outer columns. Returns nil if anything else uses them.
-  private func separate(_ plan: Plan, from outer: Set<ColumnID>) -> (plan: Plan, conditions: [Expression])? {
-    guard !plan.freeColumns.isDisjoint(with: outer) else { return (plan, []) }
-    func isLocal(_ expression: Expression) -> Bool { expression.freeColumns.isDisjoint(with: outer) }
-    switch plan.operation {
-    case .filter(let conditions):
-      return separate(plan.inputs[0], from: outer).map {
-        ($0.plan.filtered(by: conditions.filter(isLocal)), $0.conditions + conditions.filter { !isLocal($0) })
-      }
-    case .project(let projections) where projections.allSatisfy({ isLocal($0.value) }):
-      return separate(plan.inputs[0], from: outer).map { ($0.plan.projecting(projections), $0.conditions) }
-    default: return nil
+  private mutating func joinAggregates(in expression: Expression, to input: inout Plan) -> Expression {
+    expression.replacing { node in
+      guard let subquery = movable(node),
+        let (joined, value) = SubqueryToGroupedJoin.rewrite(subquery, over: input, environment.columns),
+        environment.rules.use(.subqueryToGroupedJoin)
+      else { return nil }
+      input = joined
+      noteJoined(subquery)
+      return value
     }
   }
 
-  private func joinAggregates(in expression: Expression, to input: inout Plan) -> Expression {
-    expression.replacing { node in movable(node).flatMap { $0.kind == .scalar ? joinAggregate($0, to: &input) : nil } }
-  }
-
-  /// Returns the expression that replaces the subquery.
-  private func joinAggregate(_ subquery: Subquery, to input: inout Plan) -> Expression? {
-    var top = subquery.plan
-    var value = Expression(.column(subquery.columns[0]), type: .unknown)
-    let outer = Set(input.outputColumns)
-    while case .project(let projections) = top.operation, !projections.contains(where: \.value.hasSubquery) {
-      guard let inlined = value.inlining(projections) else { return nil }
-      value = inlined
-      top = top.inputs[0]
-    }
-    guard case .aggregate([], let calls) = top.operation,
-      top.expressions.allSatisfy({ $0.freeColumns.isDisjoint(with: outer) }),
-      top.cannotFail,
-      let (plan, correlated) = separate(top.inputs[0], from: outer), !correlated.isEmpty
+  private func movable(_ expression: Expression) -> Subquery? {
+    guard let subquery = expression.subquery, !expression.isVolatile, occurrences[ObjectIdentifier(subquery)] == 1
     else { return nil }
-    let keys = correlated.compactMap { Join.key($0, left: outer, right: Set(plan.outputColumns)) }
-    guard keys.count == correlated.count, !keys.contains(where: { Self.isIndexed($0.right, in: plan) }) else {
-      return nil
-    }
-    let (projections, conditions) = grouping(by: keys, of: correlated)
-    input = Plan(
-      .join(Join(kind: .left, conditions: conditions)), input,
-      Plan(.aggregate(keys: projections.map(\.column), calls), plan.projecting(projections)))
-    // A row without a group gets nulls, but the count of no rows is zero.
-    return value.replacing { node in
-      calls.contains { $0.column == node.column && $0.function.name == "count" }
-        ? Expression(.coalesce, [node, Expression(.int(0), type: .int8)], type: .int8) : nil
-    }
+    return subquery
   }
 
-  /// Whether the result for no rows is null or zero, and accumulating cannot overflow.
-  fileprivate static func isGroupable(_ call: AggregateCall) -> Bool {
-    switch call.function.name {
-    case "count", "min", "max": true
-    case "sum", "avg": call.type.isInteger || call.type == .numeric
-    default: false
-    }
-  }
-
-  private static func isIndexed(_ value: Expression, in plan: Plan) -> Bool {
-    var isIndexed = false
-    plan.forEach { node in
-      if case .scan(let scan) = node.operation,
-        scan.indexes.contains(where: { $0.keys[0].withoutCasts == value.withoutCasts })
-      {
-        isIndexed = true
-      }
-      if case .catalogScan(let scan) = node.operation, value.underlyingColumn.flatMap(scan.key) != nil {
-        isIndexed = true
-      }
-    }
-    return isIndexed
+  private mutating func noteJoined(_ subquery: Subquery) {
+    joinCount += 1
+    parts.hasJoins = true
+    if !rechecked.contains(ObjectIdentifier(subquery)) { parts.subqueries.removeAll { $0 === subquery } }
   }
 }
 
@@ -175,11 +115,6 @@ extension Expression {
     var found: [Subquery] = []
     forEach { if let subquery = $0.subquery { found.append(subquery) } }
     return found
-  }
-
-  /// For ANY: the conditions that a row of the subquery must satisfy.
-  fileprivate var subqueryTests: [Expression] {
-    arguments.flatMap { ($0.operation == .rowComparison ? $0.arguments[0] : $0).conjuncts }
   }
 }
 
@@ -201,26 +136,31 @@ extension Join {
 }
 
 extension Plan {
-  /// The plan without the last steps that cannot change whether it has a row. PostgreSQL omits the same steps.
-  fileprivate var existenceTest: Plan {
+  /// Removes the conditions that use outer columns. Returns nil if anything else uses them.
+  func separatingConditions(on outer: Set<ColumnID>) -> (plan: Plan, conditions: [Expression])? {
+    guard !freeColumns.isDisjoint(with: outer) else { return (self, []) }
+    func isLocal(_ expression: Expression) -> Bool { expression.freeColumns.isDisjoint(with: outer) }
     switch operation {
-    case .sort, .distinct: return inputs[0].existenceTest
-    case .project(let projections) where !projections.contains(where: \.value.isVolatile):
-      return inputs[0].existenceTest
-    case .limit(let count?, offset: nil, _):
-      guard case .int(let rows)? = count.withoutCasts.pinValue(), rows > 0 else { return self }
-      return inputs[0].existenceTest
-    default: return self
+    case .filter(let conditions):
+      return inputs[0].separatingConditions(on: outer).map {
+        ($0.plan.filtered(by: conditions.filter(isLocal)), $0.conditions + conditions.filter { !isLocal($0) })
+      }
+    case .project(let projections) where projections.allSatisfy({ isLocal($0.value) }):
+      return inputs[0].separatingConditions(on: outer).map { ($0.plan.projecting(projections), $0.conditions) }
+    default: return nil
     }
   }
 
-  /// Whether no row can make the plan raise an error.
-  fileprivate var cannotFail: Bool {
+  fileprivate var hasRecursion: Bool {
+    if case .recursion = operation { true } else { inputs.contains { $0.hasRecursion } }
+  }
+
+  /// Whether reading more rows of the plan can lock or change more rows.
+  fileprivate var locksRows: Bool {
     switch operation {
-    case .commonTable(let table, _): table.references == 1 && table.plan.cannotFail
-    case .aggregate(_, let calls) where !calls.allSatisfy(Decorrelator.isGroupable): false
-    case .window, .limit: false
-    default: expressions.allSatisfy(\.cannotFail) && inputs.allSatisfy(\.cannotFail)
+    case .lock, .modify: true
+    case .commonTable(let table, _): table.plan.isVolatile
+    default: inputs.contains { $0.locksRows }
     }
   }
 
