@@ -123,6 +123,28 @@ class Scenarios:
         self.check_all_pairs("repeatable read")
         self.check_all_pairs("serializable")
 
+    def test_a_queue_locks_only_the_rows_that_it_takes(self):
+        first = "from p order by id limit 1 for update skip locked"
+        for statement in (f"update p set n = 1 where id = (select id {first}) returning id",
+                          f"delete from p where id in (select id {first}) returning id",
+                          f"update p set n = 1 where (id, code) in (select id, code {first}) returning id",
+                          "select id from p where code in (select id from p) order by id limit 1 for update skip locked",
+                          "select id from p where not exists (select from c where c.p = id) order by id limit 1 for update skip locked"):
+            with self.subTest(statement), self.holding(self.a, statement), self.holding(self.b, ""):
+                self.assertEqual(self.b.execute(statement).fetchall(), [(8,)])
+
+    def test_a_changed_row_is_rechecked_against_its_subquery(self):
+        tests = ("partial in (select id from p where code < 5)", "partial in (select id from p order by id limit 1)",
+                 "exists (select from p q where q.id = p.partial and q.code < 5)")
+        statements = ("update p set n = 7 where {}", "delete from p where {}", "select from p where {} for update")
+        for test, statement, (change, count) in itertools.product(tests, statements, (("n = 1", 1), ("partial = 2", 0))):
+            with self.subTest(test=test, statement=statement, change=change):
+                self.a.execute(RESET)
+                self.a.execute(f"begin; update p set {change} where id = 1")
+                future = self.start_waiting(statement.format(test))
+                self.a.execute("commit")
+                self.assertEqual(future.result().rowcount, count)
+
     def test_a_lock_through_a_subquery_takes_only_the_returned_rows(self):
         for query in ("(select id + 1 as k from p) s order by k limit 1 for update", "(select * from p for update) s where id = 1",
                       "(select * from (table p) t) s join (values (1)) v(k) on k = id for update"):
