@@ -18,9 +18,17 @@ package protocol SessionHost: AnyObject {
   func charge(work: Int)
   /// Continues on a worker thread until the statement ends.
   func leaveLane()
-  /// Precedes a statement of a routine. A loop of short statements then runs on the lane in slices, as a client's would, and so
-  /// keeps its direct calls. It has no effect after `leaveLane`.
+  /// Counts calls of the node for a few rows. A session that makes many yields the lane instead of leaving it.
+  func count(shortCalls: Int)
+  /// Moves from a worker to the lane for direct calls. Returns false if the host cannot do that. Otherwise `endVisit` must follow,
+  /// with only a bounded amount of work in between, which is not counted.
+  func beginVisit() -> Bool
+  func endVisit()
+  /// Returns to the lane, or yields it if the slice is half over. A series of short steps then runs on the lane in slices, as a
+  /// client's statements would, and so keeps its direct calls. It has no effect after `leaveLane`.
   func beginShortStep()
+  /// Like `beginShortStep`, but a session on a worker stays there.
+  func yieldIfDue()
   /// Lets `beginShortStep` return to the lane again. Returns whether `leaveLane` was in effect, which the caller must then call
   /// before the work that needed it continues.
   func releaseWorker() -> Bool
@@ -47,6 +55,10 @@ extension SessionHost {
   package var local: (any LocalSession)? { nil }
   package var lane: (any SessionLane)? { nil }
   package var endpoints: SessionEndpoints? { nil }
+  package func count(shortCalls: Int) {}
+  package func beginVisit() -> Bool { false }
+  package func endVisit() {}
+  package func yieldIfDue() {}
   package func beginShortStep() {}
   package func releaseWorker() -> Bool { false }
   /// Without a relay, a listener gets its notifications only when it catches up.

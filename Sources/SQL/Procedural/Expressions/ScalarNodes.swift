@@ -203,8 +203,8 @@ final class ScalarCall: ScalarNode {
     guard case .scalar(let body) = function.body else { preconditionFailure("other calls need a plan") }
     try frame.count(work: 1)
     let context = frame.context
-    if !function.isBounded { context.leaveLane() }
-    return try frame.counting(body(Call(values: values, types: types, resultType: resultType, context: context)))
+    let call = Call(values: values, types: types, resultType: resultType, context: context)
+    return try frame.counting(function.isBounded ? body(call) : frame.nested.session.timer.onWorker { try body(call) })
   }
 }
 

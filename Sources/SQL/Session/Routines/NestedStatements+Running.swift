@@ -38,7 +38,9 @@ extension NestedStatements {
   ) throws -> Result {
     let frame = try suspendCaller()
     frame.running = (statement, variables)
+    let outer = session.timer.beginScope()
     defer {
+      session.timer.endScope(outer)
       frame.running = nil
       noteScope()
     }
@@ -70,7 +72,7 @@ extension NestedStatements {
   /// Starts a plan, which is made again for as long as its catalog turns out to be old.
   private func start(_ statement: PreparedStatement, in frame: RoutineFrame) throws -> StatementResult {
     let transaction = session.transaction
-    session.node.host.beginShortStep()
+    session.node.host.yieldIfDue()
     if frame.reading != .shared { try transaction.beginStatement(isCounted: true) }
     if frame.reading == .newForFirstStatement {
       try transaction.confirmCatalog()

@@ -52,10 +52,6 @@ package final class NestedStatements {
     try StackGuard.check()
     try session.checkInterrupt()
     let storage = session.openTransaction().storage
-    // The caller probably locks and writes one row for each call.
-    if volatility == .volatile, storage.hasWritten, session.statement.tablesInUse?.isEmpty == false {
-      session.node.host.beginShortStep()
-    }
     try storage.checkPreconditions()
     let frame = RoutineFrame(in: innermost, isReadOnly: volatility != .volatile, session.statement)
     guard frame.depth <= Self.depthMax else {
@@ -68,6 +64,7 @@ package final class NestedStatements {
     }
     scopes.note(session.planningScope())
     if innermost == nil { try notePolicy() }
+    frame.outerScope = session.timer.beginScope()
     innermost = frame
     return frame
   }
@@ -75,6 +72,7 @@ package final class NestedStatements {
   func leave(_ frame: RoutineFrame) {
     precondition(innermost === frame, "routines end in the reverse order of their starts")
     if case .suspended(let statement) = frame.caller { session.openTransaction().resume(statement) }
+    if let outer = frame.outerScope { session.timer.endScope(outer) }
     innermost = frame.parent
     noteScope()
   }

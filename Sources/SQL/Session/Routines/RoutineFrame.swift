@@ -63,6 +63,9 @@ final class RoutineFrame {
   /// The statement that is running, and its variables.
   var running: (statement: NestedStatement, variables: any VariableSource)?
 
+  /// Set once the routine has been entered.
+  var outerScope: StatementTimer.OuterScope?
+
   init(in parent: RoutineFrame?, isReadOnly: Bool, _ context: StatementContext) {
     self.parent = parent
     self.isReadOnly = isReadOnly

@@ -188,7 +188,9 @@ package final class Sequences {
   /// Takes `count` values, or all that are left.
   private static func take(_ count: Int, from sequence: Resolved, _ node: NodeClient) throws -> SequenceValues {
     let operation = SequenceOperation.take(sequence.rule, count: count)
-    if let values = node.host.local?.execute(operation, onCounter: sequence.key) { return values }
+    if let values = (node.host.local ?? node.returnToLane())?.execute(operation, onCounter: sequence.key) {
+      return values
+    }
     return try send(operation, to: sequence.key, node)
   }
 

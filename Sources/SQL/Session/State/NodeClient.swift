@@ -93,6 +93,16 @@ package final class NodeClient: StorageSession {
   package var hasTemporaryRows: Bool { temporary.schema != nil }
   @inline(__always) private var needsRequests: Bool { statements.current.needsRequests || tracer?.isRecording == true }
 
+  package func returnToLane() -> (any LocalSession)? {
+    guard !needsRequests, timer.fitsLane else { return nil }
+    host.beginShortStep()
+    updateDirectory()
+    return host.local
+  }
+
+  package func beginVisit() -> (any LocalSession)? { !needsRequests && host.beginVisit() ? host.local : nil }
+  package func endVisit() { host.endVisit() }
+
   package func send(_ request: SessionRequest) -> SessionReply {
     var request = request
     let statement = statements.current
@@ -253,6 +263,7 @@ package final class NodeClient: StorageSession {
   package func checkInterrupt() throws { try timer.check() }
 
   package func charge(work: Int) { timer.charge(work: work) }
+  package func chargeShortCall(work: Int) { timer.chargeShortCall(work: work) }
   package func noteValue(bytes: Int) { timer.noteValue(bytes: bytes) }
   package func leaveLane() { timer.leaveLane() }
 

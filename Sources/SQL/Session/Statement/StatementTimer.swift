@@ -7,6 +7,12 @@ import FSSQLTypes
 ///
 /// It also counts the statement's work for the host (`WorkCounter`). A loop that checks for interrupts is thereby counted.
 package final class StatementTimer {
+  /// What `endScope` restores.
+  package struct OuterScope {
+    fileprivate let needsWorker: Bool
+    fileprivate let memoryBytes: Int
+  }
+
   private unowned(unsafe) let host: any SessionHost
   private let memory: MemoryAccount
   /// The start of the client's current or most recent statement, in microseconds since 2000.
@@ -18,6 +24,13 @@ package final class StatementTimer {
 
   /// The work that has not been reported to the host.
   private var unreportedWork = 0
+  private var unreportedCalls = 0
+  /// Whether the statement has handled a value that is too large for the lane.
+  private var hasLargeValue = false
+  /// Whether the statement has called `leaveLane`.
+  private var hasLeftLane = false
+  /// The session's memory when the innermost scope began.
+  private var outerMemoryBytes = 0
   /// What a unit of work counts, given the statement's largest value.
   private var weight = 1
 
@@ -26,6 +39,8 @@ package final class StatementTimer {
   private static let unreportedWorkMax = 256
   /// A single step on a larger value may take too long for the event loop.
   private static let laneValueBytesMax = 64 << 10
+  /// Freeing memory is not counted, so short calls do not keep a scope with more than this on the lane.
+  private static let laneMemoryBytesMax = 8 << 20
   /// A library can spend so long on a larger value that each step has to check for interrupts.
   private static let slowValueBytes = 256 << 10
 
@@ -43,6 +58,8 @@ package final class StatementTimer {
 
   package func stop() {
     deadline = nil
+    hasLargeValue = false
+    hasLeftLane = false
     weight = 1
     checkInterval = Self.stepsBetweenChecks
     memory.releaseTransient()
@@ -81,8 +98,22 @@ package final class StatementTimer {
 
   func charge(work: Int) {
     unreportedWork += work * weight
-    if unreportedWork >= Self.unreportedWorkMax { host.charge(work: exchange(&unreportedWork, with: 0)) }
+    if unreportedWork >= Self.unreportedWorkMax { report() }
   }
+
+  /// Like `charge`, after a direct call for a few rows.
+  func chargeShortCall(work: Int) {
+    unreportedCalls += 1
+    charge(work: work)
+  }
+
+  @inline(never) private func report() {
+    if case let calls = exchange(&unreportedCalls, with: 0), calls > 0, fitsLane { host.count(shortCalls: calls) }
+    host.charge(work: exchange(&unreportedWork, with: 0))
+  }
+
+  /// Whether short calls may keep the session on the lane, or bring it back.
+  var fitsLane: Bool { memory.used - outerMemoryBytes <= Self.laneMemoryBytesMax }
 
   func noteValue(bytes: Int) {
     guard bytes <= Self.laneValueBytesMax else {
@@ -90,12 +121,37 @@ package final class StatementTimer {
         checkInterval = 0
         stepsUntilCheck = 0
       }
+      hasLargeValue = true
       return host.leaveLane()
     }
     weight = max(weight, 1 + bytes / SQLLimits.smallValueBytes)
   }
 
-  func leaveLane() { host.leaveLane() }
+  func leaveLane() {
+    hasLeftLane = true
+    host.leaveLane()
+  }
+
+  /// Begins a part of the statement that decides by itself whether it needs a worker, such as a routine or a nested statement. An
+  /// earlier `leaveLane` has no effect until `endScope`. The part must report the large values that it is given.
+  package func beginScope() -> OuterScope {
+    OuterScope(needsWorker: host.releaseWorker(), memoryBytes: exchange(&outerMemoryBytes, with: memory.used))
+  }
+
+  /// Ends the effect of `leaveLane` within the scope, unless the caller may have received a large value or a temporary file.
+  package func endScope(_ outer: OuterScope) {
+    outerMemoryBytes = outer.memoryBytes
+    if outer.needsWorker { return host.leaveLane() }
+    if hasLeftLane, !hasLargeValue, memory.temporaryFiles.isEmpty { _ = host.releaseWorker() }
+  }
+
+  /// Runs work that is not counted on a worker. The rest of the statement may return to the lane.
+  package func onWorker<Result>(_ body: () throws -> Result) rethrows -> Result {
+    let outer = beginScope()
+    defer { endScope(outer) }
+    leaveLane()
+    return try body()
+  }
 
   /// Waits for this long. Throws as `check` does, as soon as the statement has to stop.
   package func sleep(_ duration: Nanoseconds) throws {

@@ -260,7 +260,7 @@ package final class SQLTransaction {
     statements.current.readMode = .snapshot
     storage.beginStatement()
     if definitions.needsReload {
-      try definitions.load(with: session.temporary.schema)
+      try node.timer.onWorker { try definitions.load(with: session.temporary.schema) }
     } else if !definitions.isChecked, !definitions.isChanged {
       definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     }

@@ -16,6 +16,8 @@ import FSTables
 private struct DirectAccess {
   private var pause = 0
   private var attemptsToSkip = 0
+  /// Whether the next read is expected to have few rows. For ranges, the previous read predicts that.
+  var isShort = false
 
   private static let pauseMax = 63
   /// With these, a read takes about as long as a slice of a session.
@@ -28,10 +30,11 @@ private struct DirectAccess {
     _ read: (any BlockReads) -> Bool
   ) -> Bool {
     var limits = RowBlock.Limits(rows: rowsMax, bytes: min(bytesMax, Self.bytesMax), lookups: Self.lookupsMax)
-    if let local = storage.session.local {
+    if let local = isShort ? storage.localForShortCall() : storage.session.local {
       block.begin(limits)
       let hasProgress = read(local)
-      storage.session.charge(work: block.count + 16 * block.lookups + block.byteCount / 256)
+      isShort = Self.rows(in: block) <= StorageTransaction.shortCallRowsMax
+      storage.chargeCall(rows: Self.rows(in: block), work: block.count + 16 * block.lookups + block.byteCount / 256)
       return hasProgress
     }
     guard let lane = storage.session.lane else { return false }
@@ -45,8 +48,12 @@ private struct DirectAccess {
     lane.visit { hasProgress = read($0) }
     pause = hasProgress ? 0 : min(2 * pause + 1, Self.pauseMax)
     attemptsToSkip = pause / 2
+    isShort = hasProgress && Self.rows(in: block) <= StorageTransaction.shortCallRowsMax
     return hasProgress
   }
+
+  /// Returns the number of reads of single rows that take as long as filling this block.
+  static func rows(in block: RowBlock) -> Int { block.lookups + block.count / 16 + block.byteCount / 4_096 }
 }
 
 /// Adds a row of a reply to a block. It can be much larger than one that is read directly.
@@ -144,6 +151,7 @@ package final class RangeReader {
   package func request(rowsMax: Int, into block: RowBlock, _ storage: StorageTransaction) throws {
     let end = min(ranges.count, next + min(rangesPerRequest, 1 + rowsMax / Self.rowsPerRange))
     rangesPerRequest = min(2 * rangesPerRequest, Self.rangesPerRequestMax)
+    if access.isShort { storage.prepareShortRequest() }
     let results = try storage.execute(ranges[next..<end].map { .scan($0, limit: rowsMax, validation) })
     block.begin()
     for result in results {
@@ -156,6 +164,7 @@ package final class RangeReader {
         break
       }
     }
+    access.isShort = block.count <= StorageTransaction.shortCallRowsMax
   }
 }
 
@@ -200,6 +209,7 @@ package final class KeyReader {
   {
     let first = next
     if allowsDirectReads, let timestamp = try storage.snapshotForBlocks(of: StateKey.table(of: keys.key(at: first))) {
+      access.isShort = remaining <= StorageTransaction.shortCallRowsMax
       _ = access.perform(for: storage, rowsMax: SQLLimits.batchRowsMax, into: block) { node in
         next = node.get(keys, from: first, at: timestamp, in: storage.slot, into: block)
         return next > first

@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLTypes
@@ -20,8 +21,8 @@ extension StorageTransaction {
   /// The work that is counted for each row of a direct read.
   private static var rowWork: Int { 8 }
 
-  /// The handle for direct reads. Nil if the session is not on the lane, or other calls have to come first.
-  @inline(__always) private var directReads: (any LocalSession)? { hasPendingCalls ? nil : session.local }
+  /// Returns the handle for direct reads. Nil if the session needs its worker, or other calls have to come first.
+  @inline(__always) private func directReads() -> (any LocalSession)? { hasPendingCalls ? nil : localForShortCall() }
 
   /// The timestamp at which the statement reads. Nil if it has none yet.
   @inline(__always) package var statementSnapshot: Timestamp? {
@@ -44,7 +45,7 @@ extension StorageTransaction {
   ///
   /// The statement must then read no other table at its snapshot. Requires `mayTakeLocalSnapshot`.
   package func takeLocalSnapshot(for scope: ReadScope) {
-    guard let local = session.local else { return }
+    guard let local = localForShortCall() else { return }
     let tables = scope.tables
     if let timestamp = local.takeLocalSnapshot(of: tables, in: slot) {
       adopt(LocalSnapshot(timestamp: timestamp, tables: tables))
@@ -82,8 +83,8 @@ extension StorageTransaction {
     #endif
     return switch read {
     case .locked, .validatedLatest: false
-    case .latest: directReads?.hasRow(key, equalTo: row, at: nil) ?? false
-    case .snapshot: statementSnapshot.flatMap { directReads?.hasRow(key, equalTo: row, at: $0) } ?? false
+    case .latest: directReads()?.hasRow(key, equalTo: row, at: nil) ?? false
+    case .snapshot: statementSnapshot.flatMap { directReads()?.hasRow(key, equalTo: row, at: $0) } ?? false
     }
   }
 
@@ -112,10 +113,7 @@ extension StorageTransaction {
   private func getDirectly(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws
     -> Bool?
   {
-    guard let timestamp = statementSnapshot else { return nil }
-    // A direct read would see all of the transaction's writes.
-    if hasCommand, hasWritten(to: StateKey.table(of: key)) { return nil }
-    try checkSnapshotCovers(StateKey.table(of: key))
+    guard let timestamp = statementSnapshot, try allowsDirectGets(of: StateKey.table(of: key)) else { return nil }
     guard let isFound = try getDirectly(key, at: timestamp, visit: visit) else { return nil }
     noteRead(KeyRange(only: Array(key)), at: timestamp)
     return isFound
@@ -132,45 +130,78 @@ extension StorageTransaction {
   @inline(__always) private func getDirectly(
     _ key: UnsafeRawBufferPointer, at timestamp: Timestamp?, visit: (UnsafeRawBufferPointer) throws -> Void
   ) rethrows -> Bool? {
-    guard let local = directReads else { return nil }
-    var isFound = false
     var bytes = 0
-    let isServed = try local.get(key, at: timestamp, in: slot) { row in
-      guard let row else { return }
-      isFound = true
-      bytes = row.count
-      try visit(row)
+    let isFound = try onLane(rows: 1) { local -> Bool? in
+      guard !hasPendingCalls else { return nil }
+      var isFound = false
+      let isServed = try local.get(key, at: timestamp, in: slot) { row in
+        guard let row else { return }
+        isFound = true
+        bytes = row.count
+        try visit(row)
+      }
+      return isServed ? isFound : nil
     }
-    guard isServed else { return nil }
-    charge(rows: 1, bytes: bytes)
+    if isFound != nil { charge(rows: 1, bytes: bytes) }
     return isFound
   }
 
   /// Reads rows at the snapshot.
   package func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
-    try rows(keys, directly: { try getDirectly($0, visit: $1) }, otherwise: { .get($0) })
+    guard let timestamp = statementSnapshot else { return try rows(keys) { .get($0) } }
+    return try rows(keys, at: timestamp) { .get($0) }
   }
 
   /// Reads the latest version of each row separately.
   package func getLatest(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
-    try rows(keys, directly: { try getLatestDirectly($0, visit: $1) }, otherwise: { .inspect($0, .latest) })
+    if !keys.isEmpty { footprint?.invalidate() }
+    return try rows(keys, at: nil) { .inspect($0, .latest) }
   }
 
   /// Reads rows directly until a read is declined, and sends a request for the others.
-  private func rows(
-    _ keys: [[UInt8]], directly read: (UnsafeRawBufferPointer, (UnsafeRawBufferPointer) throws -> Void) throws -> Bool?,
-    otherwise call: ([[UInt8]]) -> SessionCall
-  ) throws -> [[UInt8]?] {
+  private func rows(_ keys: [[UInt8]], at timestamp: Timestamp?, otherwise call: ([[UInt8]]) -> SessionCall) throws
+    -> [[UInt8]?]
+  {
     var found: [[UInt8]?] = []
-    for key in keys {
-      var row: [UInt8]?
-      guard try key.withUnsafeBytes({ try read($0) { row = Array($0) } }) != nil else {
-        return try found.isEmpty ? rows(keys, call) : found + rows(Array(keys[found.count...]), call)
+    found.reserveCapacity(keys.count)
+    while found.count < keys.count {
+      let first = found.count
+      let step = keys[first...].prefix(Self.stepRowsMax)
+      let bytes = try onLane(rows: step.count) { try append(rowsOf: step, at: timestamp, from: $0, to: &found) }
+      guard let bytes, found.count > first else {
+        return try first == 0 ? rows(keys, call) : found + rows(Array(keys[first...]), call)
       }
-      if found.isEmpty { found.reserveCapacity(keys.count) }
-      found.append(row)
+      charge(rows: found.count - first, bytes: bytes)
     }
     return found
+  }
+
+  /// Stops when a read is declined, or the rows are large. Returns their size.
+  private func append(
+    rowsOf keys: ArraySlice<[UInt8]>, at timestamp: Timestamp?, from local: any LocalSession, to found: inout [[UInt8]?]
+  ) throws -> Int {
+    guard !hasPendingCalls else { return 0 }
+    var bytes = 0
+    for key in keys where bytes < Self.stepBytesMax {
+      if timestamp != nil, try !allowsDirectGets(of: StateKey.table(of: key)) { break }
+      var row: [UInt8]?
+      let isServed = key.withUnsafeBytes { key in
+        local.get(key, at: timestamp, in: slot) { row = $0.map { [UInt8](copying: $0) } }
+      }
+      guard isServed else { break }
+      if let timestamp { noteRead(KeyRange(only: key), at: timestamp) }
+      bytes += row?.count ?? 0
+      found.append(row)
+    }
+    return bytes
+  }
+
+  /// Whether a direct get returns what the statement's snapshot has.
+  @inline(__always) private func allowsDirectGets(of table: TableID) throws -> Bool {
+    // A direct read would see all of the transaction's writes.
+    if hasCommand, hasWritten(to: table) { return false }
+    try checkSnapshotCovers(table)
+    return true
   }
 
   /// Reads rows at the snapshot. Unlike `get`, it adds nothing to what a serializable transaction validates.
@@ -229,7 +260,7 @@ extension StorageTransaction {
     // Another plan of the same query may have read other indexes.
     if let local = localSnapshot, !extent.tables.allSatisfy({ local.tables.contains($0) }) { return false }
     if let timestamp = statementSnapshot,
-      let isUnchanged = directReads?.isUnchanged(
+      let isUnchanged = directReads()?.isUnchanged(
         extent.tables, during: min(timestamp, extent.snapshot)...max(timestamp, extent.snapshot))
     {
       session.charge(work: Self.rowWork * extent.tables.count)
@@ -265,6 +296,6 @@ extension StorageTransaction {
 
   /// The session may leave the lane here, so no pointer into a page may be in use.
   @inline(__always) private func charge(rows: Int, bytes: Int) {
-    session.charge(work: Self.rowWork * max(rows, 1) + bytes / 256)
+    chargeCall(rows: rows, work: Self.rowWork * rows + bytes / 256)
   }
 }

@@ -36,8 +36,6 @@ struct PrefetchedRow {
 extension StorageTransaction {
   /// The work that is counted for each row that is locked or written.
   private static var rowWork: Int { 16 }
-  /// The rows that one call locks directly are at most about this large together.
-  private static var directBytesMax: Int { 256 << 10 }
   /// A request for more rows than this may have to be divided, and prefetches nothing.
   private static var prefetchingKeysMax: Int { 8 }
 
@@ -46,9 +44,10 @@ extension StorageTransaction {
   /// Locks a row and returns its latest version.
   package func lock(key: [UInt8], _ lock: SessionLock) throws -> [UInt8]? {
     state.mustCommit = true
-    session.charge(work: Self.rowWork)
+    session.chargeShortCall(work: Self.rowWork)
     locksByRequest = false
-    if let local = beginDirectLocks(), case .locked(let row) = local.lock(key, lock, in: slot) { return row }
+    let outcome = onLane(rows: 1) { beginDirectLocks($0) ? $0.lock(key, lock, in: slot) : nil }
+    if case .locked(let row)? = outcome { return row }
     locksByRequest = true
     return try rows([key]) { .lock($0, lock) }[0]
   }
@@ -71,25 +70,33 @@ extension StorageTransaction {
   {
     state.mustCommit = true
     guard !keys.isEmpty else { return }
-    session.charge(work: Self.rowWork * keys.count)
+    chargeCall(rows: keys.count, work: Self.rowWork * keys.count)
     locksByRequest = false
-    var order: [Int]?
+    // One small request is cheaper than locking many rows by requests.
+    if keys.count > Self.shortCallRowsMax { try sendDeferredWrites() }
+    let order = Self.order(of: keys)
     var count = 0
-    if let local = beginDirectLocks() {
-      order = Self.order(of: keys)
-      var bytes = 0
-      while count < keys.count, bytes < Self.directBytesMax {
-        let index = order?[count] ?? count
-        guard case .locked(let row) = local.lock(keys[index], lock, in: slot) else { break }
-        try take(index, row)
-        bytes += row?.count ?? 0
-        count += 1
+    while true {
+      let end = min(keys.count, count + Self.stepRowsMax)
+      let bytes = try onLane(rows: keys.count) { local -> Int? in
+        guard beginDirectLocks(local) else { return nil }
+        var bytes = 0
+        while count < end, bytes < Self.stepBytesMax {
+          let index = order?[count] ?? count
+          guard case .locked(let row) = local.lock(keys[index], lock, in: slot) else { return nil }
+          try take(index, row)
+          bytes += row?.count ?? 0
+          count += 1
+        }
+        return bytes
       }
       if count == keys.count { return }
+      guard let bytes else { break }
+      session.charge(work: bytes / 64)
+      try session.checkInterrupt()
     }
     // The node handles a request in one turn of its event loop, so a request must not have many keys.
-    let requestKeysMax = 256
-    if count == 0, order == nil, keys.count > requestKeysMax { order = Self.order(of: keys) }
+    let requestKeysMax = Self.stepRowsMax
     let extra = keys.count - count <= Self.prefetchingKeysMax ? prefetching() : Prefetch()
     locksByRequest = true
     for start in stride(from: count, to: keys.count, by: requestKeysMax) {
@@ -115,7 +122,9 @@ extension StorageTransaction {
     if mode == .keyShare, prefetched.contains(where: { $0.isDescriptor && $0.key == key && $0.row == row }) {
       return true
     }
-    if beginDirectLocks()?.lock(key, mode, expecting: row, in: slot) == true { return true }
+    if let local = localForShortCall(), beginDirectLocks(local), local.lock(key, mode, expecting: row, in: slot) {
+      return true
+    }
     expect(key, row: row, .locked(mode))
     return false
   }
@@ -174,8 +183,18 @@ extension StorageTransaction {
     try session.noteWrites(changes)
     session.charge(work: Self.rowWork * changes.count)
     var count = 0
-    if !hasTemporaryRows, let local = directWrites {
-      while count < changes.count, local.write(changes[count].key, changes[count].row, in: slot) { count += 1 }
+    /// Returns false if a write is declined.
+    func writeStep(_ local: any LocalSession) -> Bool {
+      let end = min(changes.count, count + Self.stepRowsMax)
+      while count < end, local.write(changes[count].key, changes[count].row, in: slot) { count += 1 }
+      return count == end
+    }
+    if !hasTemporaryRows, allowsDirectWrites {
+      if changes.count > Self.shortCallRowsMax {
+        while count < changes.count, onLane(rows: changes.count, { writeStep($0) }) == true {}
+      } else if let local = localForShortCall() {
+        _ = writeStep(local)
+      }
       if count == changes.count { return }
     }
     let rest = count == 0 ? changes : Array(changes[count...])

@@ -22,6 +22,14 @@ package protocol StorageSession: WorkCounter {
   /// Whether `send` also serves temporary tables, and so has to see all savepoints and commands.
   var hasTemporaryRows: Bool { get }
 
+  /// Moves a session whose `local` is nil to the lane, unless it needs its worker or requests. Returns `local`.
+  func returnToLane() -> (any LocalSession)?
+  /// Like `returnToLane`, for any session on a worker. Unless it returns nil, `endVisit` must follow before any work is counted.
+  func beginVisit() -> (any LocalSession)?
+  func endVisit()
+  /// Counts the work of a direct call for a few rows. Many such calls keep the session on the lane.
+  func chargeShortCall(work: Int)
+
   /// Sends a request with the current statement's time limits, and waits for the reply.
   func send(_ request: SessionRequest) -> SessionReply
   /// Returns the `SQLError` or `StaleCatalog` that a failed request causes.
@@ -248,21 +256,21 @@ package final class StorageTransaction {
     if case .locked = read { state.mustCommit = true }
   }
 
-  /// The handle for direct writes. Nil if the session is not on the lane, or deferred calls have to come first.
-  var directWrites: (any LocalSession)? { isUsable && deferred.isEmpty && beginTimestamp != nil ? session.local : nil }
+  /// False if deferred calls have to come first.
+  var allowsDirectWrites: Bool { isUsable && deferred.isEmpty && beginTimestamp != nil }
 
-  /// Returns the handle for direct locks, and begins the node's transaction if necessary. Returns nil if a request is needed.
-  func beginDirectLocks() -> (any LocalSession)? {
-    guard !hasPendingCalls, let local = session.local else { return nil }
+  /// Begins the node's transaction if necessary. Returns false if locks need a request.
+  func beginDirectLocks(_ local: any LocalSession) -> Bool {
+    guard !hasPendingCalls else { return false }
     if beginTimestamp == nil {
       guard mayBeginWithoutSnapshot, let id = local.beginWithoutSnapshot(in: slot, user: session.loginUser) else {
-        return nil
+        return false
       }
       noteBeginWithoutSnapshot(id)
     }
-    guard boundaries.areUnsent else { return local }
+    guard boundaries.areUnsent else { return true }
     sendBoundaries()
-    return deferred.isEmpty ? local : nil
+    return deferred.isEmpty
   }
 
   private var mayBeginWithoutSnapshot: Bool {
@@ -282,9 +290,15 @@ package final class StorageTransaction {
     if state.deferredBytes > Self.deferredBytesMax { try execute([]) }
   }
 
+  /// Sends the deferred writes, if only they prevent direct calls.
+  func sendDeferredWrites() throws { if hasPendingCalls, !hasPendingCallsBesidesWrites { try execute([]) } }
+
   /// Executes a call that `LocalWrites.apply` accepts, now or with the next request.
-  func applyOrDefer(_ call: SessionCall) {
-    if session.hasTemporaryRows || directWrites?.apply(call, in: slot) != true { deferred.append(call) }
+  func applyOrDefer(_ call: SessionCall) { if !applyDirectly(call) { deferred.append(call) } }
+
+  /// Returns false if the call needs a request.
+  func applyDirectly(_ call: SessionCall) -> Bool {
+    !session.hasTemporaryRows && allowsDirectWrites && localForShortCall()?.apply(call, in: slot) == true
   }
 
   /// Executes calls after the deferred ones, and returns their results.
@@ -381,6 +395,7 @@ package final class StorageTransaction {
     throws -> [Row]
   {
     guard !keys.isEmpty else { return [] }
+    if keys.count <= Self.shortCallRowsMax { prepareShortRequest() }
     do { return rows(try execute([call(keys)])[0]) } catch let error as SQLError
       where error.state == .programLimitExceeded && keys.count > 8
     {

@@ -18,6 +18,9 @@ import FSSQLTypes
 /// Nothing preempts a fiber on the lane. It counts its work instead, and leaves once one *slice*, the time from a resume to the
 /// next suspension, has used its budget. The count does not depend on a clock, so neither the machine's load nor a profiler changes
 /// where a statement runs.
+///
+/// A slice with several short calls of the node is an exception. On a worker, each of them would cost two switches of threads, so
+/// the fiber waits for the next turn of the event loop instead (Docs/Decisions/0185).
 final class ScheduledFiber: @unchecked Sendable {
   enum Place {
     case lane, worker
@@ -32,6 +35,8 @@ final class ScheduledFiber: @unchecked Sendable {
 
   /// The units of work in a slice, which take about 200 µs. `WorkCounter` defines the unit.
   static let sliceWork = 8_192
+  /// With this many short calls in a slice, the fiber stays on the lane.
+  private static let shortCallsMin = 3
 
   private var queue: RunQueue
   /// Set for the whole time in which the body can run.
@@ -41,6 +46,7 @@ final class ScheduledFiber: @unchecked Sendable {
   private(set) var place = Place.lane
   private var suspension = Suspension.finished
   private var work = 0
+  private var shortCalls = 0
   /// Whether a test has caused the trap, if there is one.
   var isTrapInjected = false
 
@@ -86,6 +92,7 @@ final class ScheduledFiber: @unchecked Sendable {
     // The body may have trapped on a worker.
     guard suspension != .trapped else { return .trapped }
     work = 0
+    shortCalls = 0
     suspension = .trapped
     fiber?.resume()
     return suspension
@@ -152,11 +159,21 @@ final class ScheduledFiber: @unchecked Sendable {
     return result
   }
 
-  /// Counts work, and moves to a worker if the slice has used its budget.
+  /// Counts work, and ends the slice if it has used its budget.
   func charge(work units: Int) {
     guard place == .lane else { return }
     work += units
-    if work > Self.sliceWork { move(to: .worker) }
+    if work > Self.sliceWork { endSlice(before: units) }
+  }
+
+  func count(shortCalls count: Int) { shortCalls += count }
+
+  /// The units may not have been done yet, so they have to fit in the next slice.
+  @inline(never) private func endSlice(before units: Int) {
+    guard shortCalls >= Self.shortCallsMin, units <= Self.sliceWork / 2 else { return move(to: .worker) }
+    // Unlike a yield, this lets the lane poll its sockets and disks first.
+    wait(until: queue.work.now)
+    work = units
   }
 
   /// Counts a short step that has ended on the lane. If the slice is half over, lets the other fibers run, so that a series of

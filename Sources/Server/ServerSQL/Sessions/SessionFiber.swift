@@ -350,6 +350,16 @@ extension SessionFiber: SessionHost {
     if !needsWorker { fiber.move(to: .lane) }
   }
 
+  func yieldIfDue() { if fiber.place == .lane { fiber.yieldIfDue(afterWork: 0) } }
+  func count(shortCalls: Int) { fiber.count(shortCalls: shortCalls) }
+
+  func beginVisit() -> Bool {
+    fiber.move(to: .lane)
+    return true
+  }
+
+  func endVisit() { fiber.move(to: .worker) }
+
   func releaseWorker() -> Bool { exchange(&needsWorker, with: false) && fiber.place == .worker }
 
   var tracer: (any StatementTracer)? { spans }
