@@ -24,6 +24,9 @@ package protocol LocalReads: BlockReads {
     visit: (UnsafeRawBufferPointer?) throws -> Void
   ) rethrows -> Bool
 
+  /// Returns false if it is certain that the transaction has no write in a range, so that a direct scan misses nothing.
+  func mayHaveWrites(in range: KeyRange, of slot: SessionRequest.Slot) -> Bool
+
   /// Reads the latest version of a row, outside any transaction.
   func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow
 

@@ -1,6 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSchema
 import FSTables
 
 /// Serves the direct locks and writes of sessions (Docs/Decisions/0091).
@@ -40,7 +41,7 @@ final class DirectWrites {
   // MARK: - Locks
 
   func lock(_ key: [UInt8], _ request: SessionLock, in transaction: Transaction) -> DirectLock {
-    guard canLock(in: transaction) else { return .declined }
+    guard canLock(key, in: transaction) else { return .declined }
     return key.withBytes { bytes -> DirectLock in
       let held = transaction.buffer.lockState(of: bytes)
       if case .written(let mode) = held {
@@ -60,7 +61,7 @@ final class DirectWrites {
   }
 
   func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in transaction: Transaction) -> Bool {
-    guard canLock(in: transaction) else { return false }
+    guard canLock(key, in: transaction) else { return false }
     return key.withBytes { bytes -> Bool in
       let held = transaction.buffer.lockState(of: bytes)
       if case .written = held { return false }
@@ -71,9 +72,18 @@ final class DirectWrites {
     }
   }
 
-  /// Once a transaction has stored intents, each request also checks that its anchor has not aborted it.
-  private func canLock(in transaction: Transaction) -> Bool {
-    canContinue(transaction) && transaction.anchor == nil && !transaction.mustSpillLocks
+  @inline(__always) private func canLock(_ key: [UInt8], in transaction: Transaction) -> Bool {
+    canContinue(transaction) && !transaction.mustSpillLocks
+      && (transaction.anchor == nil || hasAllIntents(of: StateKey.table(of: key), transaction))
+  }
+
+  /// Whether a row without an intent is certain to have no stored write of the transaction. That is not so while a run is
+  /// unfinished, or after the anchor has aborted the transaction, because the shards then discard its intents.
+  @inline(never) private func hasAllIntents(of table: TableID, _ transaction: Transaction) -> Bool {
+    guard !transaction.hasStoredLocks, transaction.runs?.isSettled ?? true else { return false }
+    guard transaction.tablesWithIntents.contains(table) else { return true }
+    guard let replica = transaction.anchor?.withBytes({ reads.leader(of: $0, at: nil) }) else { return false }
+    return reads.reader(replica).isUndecided(transaction.id)
   }
 
   /// Returns the row, unless something other than the lock table requires a request.

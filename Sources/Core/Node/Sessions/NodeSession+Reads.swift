@@ -14,6 +14,12 @@ extension NodeSession: LocalReads {
 
   func releaseSnapshot(in name: SessionRequest.Slot) { slot(name).releaseSnapshot() }
 
+  func mayHaveWrites(in range: KeyRange, of name: SessionRequest.Slot) -> Bool {
+    guard let transaction = slot(name).transaction else { return true }
+    return !transaction.allowsDirectReads(of: StateKey.table(of: range.lower))
+      || transaction.buffer.hasWrites(in: range)
+  }
+
   func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow {
     components.directReads.row(key, at: nil)
   }

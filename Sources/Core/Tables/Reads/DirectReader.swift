@@ -117,6 +117,11 @@ package struct DirectReader {
     return !participants.contains { $0.blocksRead(at: nil) && !$0.hasReadableIntents }
   }
 
+  /// Returns true if it is certain that this shard has recorded no outcome for a transaction.
+  package func isUndecided(_ id: TransactionID) -> Bool {
+    do throws(PageMissing) { return try transactions.recordedStatus(of: id) == nil } catch { return false }
+  }
+
   /// Reads a row that the shard owns, at a timestamp or with nil in its latest version.
   package func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> DirectRow {
     guard canRead(at: timestamp) else { return .declined }

@@ -7,7 +7,7 @@ import FSTables
 // The readers that fill a `RowBlock` for a scan. Each tries a direct read first, and sends a request if that is declined.
 //
 // A direct read does not see the transaction's own writes. A reader therefore makes one only if the transaction had not written to the
-// table when the scan began. What the statement itself writes later, the scan need not see.
+// table when the scan began, or if the node knows that a range has no such write. What the statement itself writes later, the scan need not see.
 
 /// Makes direct reads for a session, wherever it is running.
 ///
@@ -129,10 +129,15 @@ package final class RangeReader {
     -> Bool
   {
     isInLongRange = false
-    guard let timestamp = try directSnapshot(storage) else { return false }
+    let checksWrites = !allowsDirectReads
+    if checksWrites, validation == .always || table.isTemporary || storage.hasPendingCalls { return false }
+    guard let timestamp = try storage.snapshotForBlocks(of: table) else { return false }
     return access.perform(for: storage, rowsMax: rowsMax, bytesMax: bytesMax, into: block) { node in
       let first = next
       while next < ranges.count, !block.isFull {
+        if checksWrites, storage.session.local?.mayHaveWrites(in: ranges[next], of: storage.slot) != false {
+          return next > first
+        }
         storage.noteRead(ranges[next], at: timestamp)
         switch node.scan(ranges[next], at: timestamp, in: storage.slot, into: block) {
         case .declined: return next > first

@@ -64,6 +64,10 @@ final class GuardedSession: LocalSession {
     return try node.get(key, at: timestamp, in: slot, visit: visit)
   }
 
+  func mayHaveWrites(in range: KeyRange, of slot: SessionRequest.Slot) -> Bool {
+    CriticalSection.run { node.mayHaveWrites(in: range, of: slot) }
+  }
+
   func committedRow(_ key: UnsafeRawBufferPointer) -> DirectRow {
     CriticalSection.run { node.committedRow(key) }
   }
