@@ -133,6 +133,7 @@ package final class Cursors: TransactionParticipant {
 
   /// Closes the cursors that were declared after a savepoint. The others keep their positions.
   func rollBack(to savepoint: SavepointNumber) {
+    guard !cursors.isEmpty else { return }
     cursors = cursors.filter { $0.value.savepoint < savepoint }
     for cursor in cursors.values { cursor.changedRows?.rollBack(to: savepoint) }
   }

@@ -511,8 +511,13 @@ package final class SQLTransaction {
     if storage.hasPreconditions { definitions.forgetCheck() }
     try storage.rollBack(toSavepoint: name)
     let savepoint = savepoints.rollBack(to: position)
-    session.settings.values = savepoint.settings
-    session.settings.version += 1
+    if session.settings.current !== savepoint.settings.current
+      || session.settings.committed !== savepoint.settings.committed
+      || isReadOnly != savepoint.isReadOnly
+    {
+      session.settings.values = savepoint.settings
+      session.settings.version += 1
+    }
     state.characteristics.isReadOnly = savepoint.isReadOnly
     locks.rolledBackToSavepoint()
     session.sequences.forgetLocks()

@@ -134,7 +134,10 @@ extension StorageTransaction {
   package func addSavepoint(_ name: String) throws {
     guard name == Self.subtransaction else {
       precondition(!hasUnsentSavepoint, "a subtransaction contains no statement about savepoints")
-      return try addDeferred(.savepoint(name))
+      // A deferred savepoint would make the next lock a request, which also needs a timestamp to begin the transaction.
+      if beginTimestamp == nil, let local = session.local { _ = beginDirectLocks(local) }
+      if !applyDirectly(.savepoint(name)) { try addDeferred(.savepoint(name)) }
+      return
     }
     boundaries.unsentSavepoints += 1
     boundaries.areUnsent = true
@@ -143,7 +146,8 @@ extension StorageTransaction {
   package func release(savepoint name: String) throws {
     guard name == Self.subtransaction else {
       precondition(!hasUnsentSavepoint, "a subtransaction contains no statement about savepoints")
-      return try addDeferred(.release(savepoint: name))
+      if !applyDirectly(.release(savepoint: name)) { try addDeferred(.release(savepoint: name)) }
+      return
     }
     if hasUnsentSavepoint { boundaries.unsentSavepoints -= 1 } else { applyOrDefer(.release(savepoint: name)) }
   }

@@ -409,6 +409,7 @@ package final class StorageTransaction {
     preconditions = []
     guard !hasUnsentSavepoint else { return try checkUsable() }
     runs.forgetDuplicates()
+    prepareShortRequest()
     try execute([.rollBackTo(savepoint: name)])
   }
 
