@@ -3,6 +3,7 @@ import FSEncoding
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
+import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
@@ -14,6 +15,18 @@ import FSTables
 ///
 /// Values are in the order of the key's columns. The referencing table is searched by statements, which can use any of its indexes.
 package final class Reference {
+  /// What a statement does with the referencing rows that have some values.
+  private enum Purpose: Hashable {
+    case find, delete
+    case update(ForeignKeyAction, isForDeletion: Bool)
+  }
+
+  /// The text of a statement. Each parameter is an array of one of the types.
+  private struct Template {
+    let text: String
+    let types: [SQLType]
+    let arrayTypes: [SQLType]
+  }
 
   private let key: ForeignKeyDescriptor
   private let child: TableDescriptor
@@ -29,6 +42,8 @@ package final class Reference {
   /// Set if the referenced table is partitioned. Its leaves then have references of their own, which are never iterated.
   private let partitions: ReferencedPartitions?
   private var leaves: [OID: Reference] = [:]
+  /// A deep cascade runs the same statement for each level. Never iterated.
+  private var templates: [Purpose: Template] = [:]
   private unowned(unsafe) let session: SessionState
 
   private static var keyShare: SessionLock { SessionLock(.keyShare, ignoresSnapshot: true) }
@@ -197,7 +212,6 @@ package final class Reference {
   /// statement covers all values, so a referencing table without a suitable index is read once.
   private func handleRemoval(of list: [[Datum]], isDeleted: Bool, replacements: [[Datum]]) throws {
     session.charge(work: 16 * list.count)
-    let columns = key.columns.map { Quoting.identifier(child.column($0).name) }
     // An action needs privileges of the table's owner, not of the client.
     func authorize(_ privileges: Privileges) throws {
       let object = session.access.securable(.table(child))
@@ -205,21 +219,18 @@ package final class Reference {
         [Requirement(object: object, privileges: privileges, role: child.owner)],
         statement: "action of foreign key \(Quoting.identifier(key.name))")
     }
-    func assign(_ value: (Int) -> String) throws {
-      try authorize(.update)
-      let positions: [Int] = (isDeleted ? key.options.assignedOnDelete : nil) ?? Array(columns.indices)
-      let assignments = positions.map { "\(columns[$0]) = \(value($0))" }.joined(separator: ", ")
-      _ = try run("UPDATE \(table) c SET \(assignments) FROM", list, replacements: replacements)
-    }
     let action = isDeleted ? key.options.onDelete : key.options.onUpdate
+    func update() throws {
+      try authorize(.update)
+      _ = try run(.update(action, isForDeletion: isDeleted), list, replacements: replacements)
+    }
     switch action {
     case .cascade where isDeleted:
       try authorize(.delete)
-      _ = try run("DELETE FROM \(table) c USING", list)
-    case .cascade: try assign { "k.v\(columns.count + $0)" }
-    case .setNull: try assign { _ in "NULL" }
+      _ = try run(.delete, list)
+    case .cascade, .setNull: try update()
     case .setDefault, .noAction, .restrict:
-      if action == .setDefault { try assign { _ in "DEFAULT" } }
+      if action == .setDefault { try update() }
       // Except with RESTRICT, another row may have taken the place of the removed one.
       let missing =
         action == .restrict ? list : try missingParents(among: list) { try session.transaction.storage.getLatest($0) }
@@ -230,16 +241,11 @@ package final class Reference {
   /// Returns one of the values that a row of the referencing table has, or nil if there is none.
   private func firstReferenced(among list: [[Datum]]) throws -> [Datum]? {
     guard !list.isEmpty else { return nil }
-    return try run("SELECT k.* FROM \(table) c,", list, suffix: " LIMIT 1")?.vectors.row(0)
+    return try run(.find, list)?.vectors.row(0)
   }
 
-  private var table: String { session.cachedNames.displayName(.table(child), isQualified: true) }
-
-  /// Runs a statement that joins the referencing table `c` with the values `k`. It sees everything that has committed,
-  /// and has the rights of that table's owner.
-  private func run(_ start: String, _ list: [[Datum]], replacements: [[Datum]] = [], suffix: String = "") throws
-    -> Batch?
-  {
+  /// Writes a statement that joins the referencing table `c` with the values `k`.
+  private func makeTemplate(_ purpose: Purpose) throws -> Template {
     // Values from either side have the same representation, and fit the wider of the two types.
     let own = zip(key.columns, key.parentColumns).map { childID, parentID -> SQLType in
       let referencing = child.column(childID).type.base
@@ -248,8 +254,8 @@ package final class Reference {
       // The comparison takes text, and would cast the whole array again for each batch.
       return wider == .varchar ? .text : wider
     }
-    let (types, rows) = replacements.isEmpty ? (own, list) : (own + own, zip(list, replacements).map(+))
-    let conditions = key.columns.enumerated().map { position, id in
+    let types = purpose == .update(.cascade, isForDeletion: false) ? own + own : own
+    let compared = key.columns.enumerated().map { position, id -> String in
       var column = "c." + Quoting.identifier(child.column(id).name)
       // The referenced column decides which values are equal.
       if case let collation = parent.column(key.parentColumns[position]).collation,
@@ -257,7 +263,7 @@ package final class Reference {
       {
         column += " COLLATE " + session.cachedNames.qualifiedName(of: collation ?? .default)
       }
-      return "\(column) = k.v\(position)" + (position == 0 ? " AND \(column) = ANY($1)" : "")
+      return column
     }
     let arrays: [String] = types.indices.map { "$\($0 + 1)" }
     var source = "pg_catalog.unnest(\(arrays.joined(separator: ", ")))"
@@ -265,13 +271,42 @@ package final class Reference {
     if types.contains(where: { $0.isComposite }) {
       source = "(SELECT \(arrays.map { "pg_catalog.unnest(\($0))" }.joined(separator: ", ")))"
     }
-    let text =
-      "\(start) \(source) k(\(types.indices.map { "v\($0)" }.joined(separator: ", "))) "
-      + "WHERE " + conditions.joined(separator: " AND ") + suffix
-    let statement = try statement(text, types.map { try $0.arrayType() })
+    source += " k(\(types.indices.map { "v\($0)" }.joined(separator: ", ")))"
+    let filter = "WHERE \(compared[0]) = ANY($1)"
+    let joined = "\(source) \(filter)" + compared.indices.map { " AND \(compared[$0]) = k.v\($0)" }.joined()
+    let table = session.cachedNames.displayName(.table(child), isQualified: true)
+    // With one array, the filter alone finds the rows to change.
+    let text: String =
+      switch purpose {
+      case .find: "SELECT k.* FROM \(table) c, \(joined) LIMIT 1"
+      case .delete: "DELETE FROM \(table) c " + (types.count == 1 ? filter : "USING \(joined)")
+      case .update(let action, let isForDeletion):
+        "UPDATE \(table) c SET \(assignments(of: action, isForDeletion: isForDeletion)) "
+          + (types.count == 1 ? filter : "FROM \(joined)")
+      }
+    return Template(text: text, types: types, arrayTypes: try types.map { try $0.arrayType() })
+  }
+
+  private func assignments(of action: ForeignKeyAction, isForDeletion: Bool) -> String {
+    let positions: [Int] = (isForDeletion ? key.options.assignedOnDelete : nil) ?? Array(key.columns.indices)
+    return positions.map { position -> String in
+      let value = action == .cascade ? "k.v\(key.columns.count + position)" : action == .setNull ? "NULL" : "DEFAULT"
+      return "\(Quoting.identifier(child.column(key.columns[position]).name)) = \(value)"
+    }.joined(separator: ", ")
+  }
+
+  /// Runs a statement that sees everything that has committed, and has the rights of the referencing table's owner.
+  private func run(_ purpose: Purpose, _ list: [[Datum]], replacements: [[Datum]] = []) throws -> Batch? {
+    let template = try templates[purpose] ?? makeTemplate(purpose)
+    templates[purpose] = template
+    let types = template.types
+    let rows: [[Datum]] = replacements.isEmpty ? list : zip(list, replacements).map { $0 + $1 }
+    let statement = try statement(template.text, template.arrayTypes)
     let transaction = session.transaction
     return try transaction.storage.withNewSnapshots {
       transaction.storage.beginStatement()
+      // Later reads may concern tables that the snapshot does not cover.
+      defer { if transaction.storage.isLimitedToScope { transaction.storage.beginStatement() } }
       let parameters = types.enumerated().map { position, type in Datum.list(rows.map { $0[position] }, of: type) }
       let cause = session.statement
       return try session.statements.run {
@@ -279,11 +314,24 @@ package final class Reference {
         defer { session.statement.cause = nil }
         return try session.access.acting(asOwnerOf: child) {
           let plan = try statement.plan(session)
-          if plan.routineCalls.areAny { try transaction.prepareForRoutines(of: plan) }
+          if plan.routineCalls.areAny {
+            try transaction.prepareForRoutines(of: plan)
+          } else {
+            takeLocalSnapshot(for: plan)
+          }
           return try statement.start(plan, parameters: parameters, session).next(1)
         }
       }
     }
+  }
+
+  /// Spares a statement the oracle. The locks on the descriptors keep its plan valid.
+  private func takeLocalSnapshot(for plan: StatementPlan) {
+    let transaction = session.transaction
+    guard !transaction.definitions.isChanged, transaction.storage.mayTakeLocalSnapshot,
+      let scope = plan.scannedTables?.scope(in: session.node.directory)
+    else { return }
+    transaction.storage.takeLocalSnapshot(for: scope)
   }
 
   private func statement(_ text: String, _ types: [SQLType]) throws -> PreparedStatement {

@@ -62,6 +62,8 @@ extension StorageTransaction {
   }
 
   package var hasLocalSnapshot: Bool { localSnapshot != nil }
+  /// Whether the statement has a local snapshot, or may get one with its first read.
+  package var isLimitedToScope: Bool { localSnapshot != nil || leaderScope != nil }
 
   /// Throws XX000 if the statement's snapshot may be stale for this table.
   @inline(__always) func checkSnapshotCovers(_ table: TableID) throws {
