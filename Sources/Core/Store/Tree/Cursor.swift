@@ -215,6 +215,12 @@ extension Cursor {
     return try store.value(of: try leaf(), steps[0].slot + (run.isForward ? index : -index))
   }
 
+  /// Like `value(at:in:)`, but reads no overflow page.
+  package func lazyValue(at index: Int, in run: LeafRun) throws(PageMissing) -> LazyValue {
+    precondition(index >= 0 && index < run.count, "the run has the record")
+    return LazyValue(store: store, leaf: try leaf(), slot: steps[0].slot + (run.isForward ? index : -index))
+  }
+
   /// Moves past the run that starts at the current row. Returns whether the cursor is on a row.
   package func skip(_ run: LeafRun) throws(PageMissing) -> Bool {
     guard run.reachesBound else { return try leave(forward: run.isForward) }
@@ -227,10 +233,17 @@ extension Cursor {
   ///
   /// - Parameter descents: Is incremented if the search has started at the root.
   package func find(_ key: UnsafeRawBufferPointer, descents: inout Int) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    try locate(key, descents: &descents)?.whole()
+  }
+
+  /// Like `find`, but reads no overflow page.
+  @inline(__always) package func locate(_ key: UnsafeRawBufferPointer, descents: inout Int) throws(PageMissing)
+    -> LazyValue?
+  {
     if isOnRow {
       let leaf = try leaf()
       let (slot, isFound) = leaf.find(key)
-      if isFound { return try store.value(of: leaf, slot) }
+      if isFound { return LazyValue(store: store, leaf: leaf, slot: slot) }
       if slot > 0, slot < leaf.count { return nil }
     }
     descents += 1
@@ -242,7 +255,7 @@ extension Cursor {
       isFound = result.found
       return max(0, min(result.index, page.count - 1))
     }
-    return hasRow && isFound ? try value() : nil
+    return hasRow && isFound ? LazyValue(store: store, leaf: try leaf(), slot: steps[0].slot) : nil
   }
 
   /// After a seek or a step has missed a leaf, saves the leaves that follow it for `takeReadAhead`, as far as they have the same

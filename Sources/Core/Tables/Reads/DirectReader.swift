@@ -193,6 +193,13 @@ package struct DirectReader {
           block.lookups += 2
           if try transactions.writer(of: key)?.blocksRead(at: timestamp) == true { break }
         }
+        if block.expectsWideRow, let narrower = block.narrower,
+          let value = try cursor.locate(key, descents: &block.lookups),
+          try narrower.append(key: key, value, visibleAt: timestamp, to: block)
+        {
+          next += 1
+          continue
+        }
         var stored = try cursor.find(key, descents: &block.lookups)
         if let snapshot, stored.map({ StoredValue.version($0) > timestamp }) ?? true {
           block.lookups += 1
@@ -200,6 +207,7 @@ package struct DirectReader {
         }
         if let stored {
           guard stored.count <= Self.rowBytesMax else { break }
+          block.expectsWideRow = stored.count >= RowNarrower.rowBytesMin
           block.append(key: key, row: StoredValue.row(stored))
         }
         next += 1

@@ -92,6 +92,14 @@ struct BlockScanner {
 
   private mutating func copy(_ run: LeafRun) throws(PageMissing) -> Bool {
     var next = 0
+    // The first row stands for the others in its leaf, so that the loop for narrow rows needs no further test.
+    if run.count > 0, run[0].value?.count ?? 0 >= RowNarrower.rowBytesMin, block.narrower != nil {
+      for index in 0..<run.count {
+        guard try copyOther(at: index, in: run) else { return false }
+        lastInLeaf = run[index].key
+      }
+      return true
+    }
     while true {
       let unchanged = Self.copyUnchanged(run, from: next, at: visibleVersion, keepsHeaders: keepsHeaders, to: block)
       if unchanged > next { lastInLeaf = run[unchanged - 1].key }
@@ -135,6 +143,12 @@ struct BlockScanner {
     let (key, inline) = run[index]
     // A full block stops the scan without reading overflow pages.
     guard inline != nil || block.hasSpace else { return false }
+    if block.hasSpace, inline?.count ?? .max >= RowNarrower.rowBytesMin, let narrower = block.narrower {
+      guard !block.isFull || !hasProgress else { return false }
+      if try narrower.append(key: key, rows.lazyValue(at: index, in: run), visibleAt: snapshot.version, to: block) {
+        return true
+      }
+    }
     let newest = try rows.value(at: index, in: run)
     guard StoredValue.version(newest) > snapshot.version else { return append(key: key, value: newest) }
     guard spendLookup() else { return false }

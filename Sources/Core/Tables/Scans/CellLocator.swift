@@ -64,6 +64,9 @@ package final class CellLocator {
     return CellColumn(words: words + position * count, count: count, arena: arena)
   }
 
+  /// Returns nil unless the source is SQL's rows.
+  func makeNarrower() -> RowNarrower? { source == .rows ? RowNarrower(ids: columns.map { Int($0.id) }) : nil }
+
   /// Frees a large buffer.
   package func reset() {
     count = 0

@@ -27,6 +27,12 @@ package final class RowBlock {
   /// The used part of the arena.
   package private(set) var byteCount = 0
   package internal(set) var lookups = 0
+  /// If set, a reader may omit the fields that this does not locate.
+  private let locator: CellLocator?
+  /// Nil if rows have to be whole. It is created for the first wide row.
+  private(set) lazy var narrower: RowNarrower? = locator?.makeNarrower()
+  /// Whether the last row that was looked up by its key was wide.
+  var expectsWideRow = false
 
   /// The words of the rows, followed by those of the keys. Each part has `capacity` words.
   private var words: UnsafeMutablePointer<Int64>
@@ -38,7 +44,9 @@ package final class RowBlock {
   private static var retainedRows: Int { 8 }
   private static var retainedBytes: Int { 480 }
 
-  package init(keepsKeys: Bool) {
+  /// Pass a locator if nothing else reads the rows.
+  package init(keepsKeys: Bool, onlyFor locator: CellLocator? = nil) {
+    self.locator = locator
     self.keepsKeys = keepsKeys
     words = .allocate(capacity: 2 * Self.retainedRows)
     base = Self.allocateArena(Self.retainedBytes)
@@ -103,6 +111,14 @@ package final class RowBlock {
     if count == capacity { growWords() }
     if keepsKeys { words[capacity + count] = store(key) }
     words[count] = store(row)
+    count += 1
+  }
+
+  /// Like `append`, for the result of `extendArena`.
+  func append(key: UnsafeRawBufferPointer, rowInArena word: Int64) {
+    if count == capacity { growWords() }
+    if keepsKeys { words[capacity + count] = store(key) }
+    words[count] = word
     count += 1
   }
 

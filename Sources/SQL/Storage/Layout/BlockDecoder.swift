@@ -73,7 +73,7 @@ package final class BlockDecoder {
     guard let cells = CellLocator(layout.source, columns: stored, in: layout.stored) else { throw layout.corruption }
     self.columns = columns
     self.cells = cells
-    block = RowBlock(keepsKeys: columns.returnsKey || cells.needsKeys)
+    block = RowBlock(keepsKeys: columns.returnsKey || cells.needsKeys, onlyFor: columns.returnsRow ? nil : cells)
     types = columns.positions.map { layout.indexesTypedRows ? layout.table.cellType(at: $0) : all[$0].type }
     isTyped = layout.source == .typedRows
     hasOnlyTypedColumns = types.allSatisfy { $0 != .json && VectorType($0) != nil }
