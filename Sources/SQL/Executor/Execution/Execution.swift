@@ -5,13 +5,16 @@ import FSSQLTypes
 /// A running statement, from which the rows of its result are pulled.
 ///
 ///     streaming ── materialize ──► buffered
-///         └──────── an error ────► failed
+///         ├──────── an error ────► failed
+///         └──────── park ────────► parked, which ends in the same ways
 ///
 /// It borrows a `CompiledPlan`, and resets it when it is released.
 package final class Execution {
   private enum State {
     /// Rows are computed as they are pulled.
     case streaming
+    /// The same, but other statements may have run, so each step needs the scope.
+    case parked(any ExecutionScope)
     /// All rows have been computed, and all writes made. The buffer is nil for a statement without a result. The error, if any,
     /// is thrown after the buffer's rows.
     case buffered(RowBufferOperator?, then: (any Error)?)
@@ -48,7 +51,29 @@ package final class Execution {
   package var parameterBytes: Int { plan.context.parameters.byteCount }
 
   /// Whether the execution will read and write nothing more.
-  package var isFinished: Bool { if case .streaming = state { false } else { true } }
+  package var isFinished: Bool {
+    switch state {
+    case .streaming, .parked: false
+    case .buffered, .failed: true
+    }
+  }
+
+  package var isParked: Bool { if case .parked = state { true } else { false } }
+
+  /// Makes an unfinished execution compute its further rows within a scope. Its result is no longer collected.
+  package func park(in scope: any ExecutionScope) {
+    guard case .streaming = state else { preconditionFailure("only a streaming execution is parked") }
+    collector = nil
+    state = .parked(scope)
+  }
+
+  @inline(never) private func streaming<Result>(in scope: any ExecutionScope, _ step: () throws -> Result) throws
+    -> Result
+  {
+    state = .streaming
+    defer { if case .streaming = state { state = .parked(scope) } }
+    return try scope.run(step)
+  }
 
   /// Returns up to `wanted` rows, with one vector for each column of the result.
   package func next(_ wanted: Int) throws -> Batch? {
@@ -62,6 +87,7 @@ package final class Execution {
         fail(with: error)
         throw error
       }
+    case .parked(let scope): return try streaming(in: scope) { try next(wanted) }
     case .buffered(let buffer, let deferredError):
       if let buffer, let count = try buffer.next(wanted) { return plan.result(count: count, of: buffer) }
       if let deferredError { throw deferredError }
@@ -73,6 +99,9 @@ package final class Execution {
   /// Computes the remaining rows now, so that they do not depend on what the transaction does next.
   /// With `defersErrors`, an error that the data causes is thrown only when the batches before it have been pulled.
   package func materialize(defersErrors: Bool = false) throws {
+    if case .parked(let scope) = state {
+      return try streaming(in: scope) { try materialize(defersErrors: defersErrors) }
+    }
     guard case .streaming = state else { return }
     // A function that fails may have written, so its error must abort the transaction now.
     let defersErrors = defersErrors && !statement.routineCalls.includeVolatile
@@ -122,6 +151,11 @@ package final class Execution {
     collector = nil
     plan.stopComputing()
   }
+}
+
+/// Gives a parked execution the view of the data with which it began.
+package protocol ExecutionScope: AnyObject {
+  func run<Result>(_ step: () throws -> Result) throws -> Result
 }
 
 /// Receives the rows of a result as they are computed.

@@ -396,7 +396,7 @@ package final class Session {
     }
   }
 
-  /// Runs the work of one statement. Suspended portals are completed first, because the statement may take a new snapshot or write
+  /// Runs the work of one statement. Suspended portals are parked or completed first, because the statement may take a new snapshot or write
   /// rows that they must not see.
   private func working<Result>(on statement: PreparedStatement, resuming: Portal? = nil, _ body: () throws -> Result)
     throws -> Result
@@ -405,22 +405,35 @@ package final class Session {
     do {
       if portals.hasNamed || portals.unnamed != nil && portals.unnamed !== resuming, !statement.endsTransaction {
         if resuming?.isReady == true { try convertPortal(fetchedBy: statement) }
-        try completeSuspendedPortals(except: resuming)
+        try setPortalsAside(for: statement, except: resuming)
       }
-      if state.cursors.hasUnfinished, statement.disturbsCursors {
-        state.leaveLane()
-        try state.cursors.materialize()
-      }
+      if state.cursors.hasUnfinished { try setCursorsAside(for: statement) }
       guard state.monitoring.tracer != nil else { return try body() }
       return try state.monitoring.traced(resuming == nil ? "parse" : statement.spanName, body)
     } catch let error as SQLError { throw error.positioned(in: statement.text) }
   }
 
-  @inline(never) private func completeSuspendedPortals(except resuming: Portal?) throws {
+  @inline(never) private func setCursorsAside(for statement: PreparedStatement) throws {
+    // FETCH from a parked cursor disturbs one that is not parked.
+    guard statement.disturbsCursors || !statement.endsTransaction && statement.kind != .empty && state.cursors.hasParked
+    else { return }
+    try state.cursors.materialize { execution in
+      if try park(execution, during: statement) { return true }
+      state.leaveLane()
+      return false
+    }
+  }
+
+  private func park(_ execution: Execution, during statement: PreparedStatement) throws -> Bool {
+    try statement.allowsParkedQueries && ParkedQuery.park(execution, state.statement)
+  }
+
+  @inline(never) private func setPortalsAside(for statement: PreparedStatement, except resuming: Portal?) throws {
     for portal in portals.all where portal !== resuming {
       guard case .running(let result) = portal.state, let execution = result.execution, !execution.isFinished else {
         continue
       }
+      if portal !== portals.unnamed, try park(execution, during: statement) { continue }
       state.leaveLane()
       let wasActive = exchange(&portal.isActive, with: true)
       defer { portal.isActive = wasActive }

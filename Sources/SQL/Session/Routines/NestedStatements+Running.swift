@@ -177,6 +177,7 @@ extension NestedStatements {
     case .cursor?: noteLastingEffect()
     default: break
     }
+    if !prepared.allowsParkedQueries { try session.cursors.materializeParked() }
     // The plan of EXPLAIN may have been made for variables of other types.
     prepared.releasePlan()
     var result = try requireHost().run(utility: prepared, session)

@@ -121,9 +121,23 @@ package final class Cursors: TransactionParticipant {
     portals?.removePortal(named: name)
   }
 
-  /// Computes the remaining rows of all cursors, so that they do not depend on what the transaction does next.
-  package func materialize() throws {
-    for (_, cursor) in all { try cursor.materialize() }
+  var hasParked: Bool { cursors.values.contains { $0.isParked } }
+
+  /// Computes the remaining rows of cursors, so that they do not depend on what the transaction does next. `isKept` is called
+  /// for each that has any.
+  func materialize(unless isKept: (Execution) throws -> Bool) throws {
+    for (_, cursor) in all {
+      if let execution = cursor.unfinished, try !isKept(execution) { try cursor.materialize() }
+    }
+  }
+
+  /// Completes the parked cursors and portals, because a routine is about to change the schema.
+  func materializeParked() throws {
+    try materialize { !$0.isParked }
+    for (_, portal) in portals?.namedPortals ?? [] {
+      guard case .running(let result) = portal.state, result.execution?.isParked == true else { continue }
+      try result.execution?.materialize(defersErrors: true)
+    }
   }
 
   func savepointAdded() -> SavepointNumber {
@@ -147,7 +161,7 @@ package final class Cursors: TransactionParticipant {
   }
 
   /// Closes the cursors that an error may have left between two rows.
-  package func closeUnfinished() { cursors = cursors.filter(\.value.isMaterialized) }
+  package func closeUnfinished() { cursors = cursors.filter { $0.value.isMaterialized || $0.value.isParked } }
 
   func transactionEnded(hasCommitted: Bool) {
     guard !cursors.isEmpty else { return }
@@ -281,6 +295,8 @@ package final class Cursor {
   }
 
   fileprivate var isMaterialized: Bool { result.execution?.isFinished ?? true }
+  fileprivate var isParked: Bool { result.execution?.isParked == true }
+  fileprivate var unfinished: Execution? { hasRowsToCompute ? result.execution : nil }
   fileprivate var hasRowsToCompute: Bool { !isMaterialized && !isExhausted }
 
   fileprivate func materialize() throws {
@@ -373,6 +389,7 @@ package final class Cursor {
       throw error
     }
     isExhausted = true
+    result.execution = nil
     return nil
   }
 

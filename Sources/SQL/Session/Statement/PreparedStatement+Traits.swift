@@ -27,6 +27,15 @@ extension PreparedStatement {
     }
   }
 
+  /// Whether the statement leaves the schema, the settings and the transaction in place, so that a `ParkedQuery` can outlast it.
+  var allowsParkedQueries: Bool {
+    switch utility {
+    case nil, .cursor, .show, .prepare, .deallocate, .notification: true
+    case .transaction(.savepoint), .transaction(.release), .transaction(.rollbackTo): true
+    default: false
+    }
+  }
+
   /// The kind of statement. It has nothing of the statement's text.
   package var spanName: String {
     switch utility {

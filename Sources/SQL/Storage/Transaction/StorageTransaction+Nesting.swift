@@ -13,7 +13,7 @@ struct WriteBoundaries {
   fileprivate(set) var areUnsent = false
   /// Whether the statements of stable functions can use the current statement's snapshot.
   fileprivate var isSnapshotShared = false
-  /// The commands of the suspended statements, and those that the node knows, oldest first.
+  /// The commands of the parked and the suspended statements, and those that the node knows, oldest first.
   fileprivate var suspended: [CommandNumber] = []
   fileprivate var sent: [CommandNumber] = []
   fileprivate(set) var lastCommand: CommandNumber = 0
@@ -21,7 +21,7 @@ struct WriteBoundaries {
   fileprivate var unsentSavepoints = 0
 
   fileprivate var live: [CommandNumber] {
-    command == 0 || suspended.last == command ? suspended : suspended + [command]
+    command <= suspended.last ?? 0 ? suspended : suspended + [command]
   }
 
   mutating func endCommand() {
@@ -39,7 +39,7 @@ package struct SuspendedReads {
   fileprivate let localSnapshot: LocalSnapshot?
   fileprivate let command: CommandNumber
   fileprivate let isSnapshotShared: Bool
-  fileprivate let enclosing: [CommandNumber]
+  fileprivate var enclosing: [CommandNumber]
   fileprivate let duplicates: [RunDuplicate]
 }
 
@@ -127,6 +127,36 @@ extension StorageTransaction {
     for _ in 0..<exchange(&boundaries.unsentSavepoints, with: 0) { applyOrDefer(.savepoint(Self.subtransaction)) }
     let live = boundaries.live
     if exchange(&boundaries.sent, with: live) != live { applyOrDefer(.setCommands(live)) }
+  }
+
+  // MARK: - Parked queries
+
+  /// Each command can keep a version of each row that is written.
+  private static var parkedMax: Int { 64 }
+
+  /// Sets the reads of a client's query aside, so that it can continue after later statements without seeing their snapshots or
+  /// writes. They stay valid until `releaseSnapshot`. Returns nil if that is not possible.
+  package func park() throws -> SuspendedReads? {
+    guard statementSnapshot != nil, outer == nil, !hasPreconditions, !hasCommand,
+      boundaries.suspended.count < Self.parkedMax
+    else { return nil }
+    try beginCommand(sharesSnapshot: false)
+    state.hasParkedReads = true
+    defer { boundaries.endCommand() }
+    return try suspend()
+  }
+
+  /// Continues a parked query while the current statement is suspended.
+  package func resume(parked: SuspendedReads) {
+    var reads = parked
+    reads.enclosing = boundaries.suspended
+    resume(reads)
+  }
+
+  @inline(never) func forgetParkedReads() {
+    state.hasParkedReads = false
+    boundaries.suspended = []
+    boundaries.areUnsent = true
   }
 
   // MARK: - Savepoints

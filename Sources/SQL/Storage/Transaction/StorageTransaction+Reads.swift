@@ -37,7 +37,8 @@ extension StorageTransaction {
     #if PLANTED_BUGS
       if PlantedBug.localSnapshotAtRepeatableRead.isPlanted, isolation == .repeatableRead { return outer == nil }
     #endif
-    return state.needsSnapshot && isolation == .readCommitted && outer == nil
+    // The slot protects only its last local snapshot, which a parked query may need.
+    return state.needsSnapshot && isolation == .readCommitted && outer == nil && !state.hasParkedReads
   }
 
   /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise the

@@ -70,6 +70,8 @@ package final class StorageTransaction {
     var holdsSnapshot = false
     var readsNewSnapshots = false
     var hasExportedSnapshot = false
+    /// Whether a query may continue at an earlier snapshot (`park`).
+    var hasParkedReads = false
     var mustCommit = false
     var snapshot: Timestamp?
     fileprivate var fixedSnapshot: Timestamp?
@@ -213,6 +215,7 @@ package final class StorageTransaction {
 
   /// At read committed, lets garbage collection pass the snapshots so far. The next read takes a new one.
   package func releaseSnapshot() {
+    if state.hasParkedReads { forgetParkedReads() }
     guard beginTimestamp != nil || state.holdsSnapshot, isolation == .readCommitted, outer == nil, fixedSnapshot == nil
     else {
       return
