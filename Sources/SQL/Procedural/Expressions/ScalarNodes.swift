@@ -156,6 +156,9 @@ final class ScalarOperation: ScalarNode {
     case .coalesce:
       for operand in operands.dropFirst() where value.isNull { value = try operand.value(frame) }
       return value
+    case .element where operands.count == 2:
+      guard case .int(let index) = try operands[1].value(frame), case .array(let array) = value else { return .null }
+      return array.element(at: Int(index))
     case .element:
       var subscripts: [Int] = []
       for operand in operands.dropFirst() {

@@ -9,6 +9,8 @@ final class VariableFrame {
     var value = Datum.null
     /// The size of a large value, and otherwise 0.
     var bytes = 0
+    /// What the call has reserved for it. An array that grows reserves ahead.
+    var reservedBytes = 0
     /// For a composite variable or an assigned record: the fields of the value, even while it is null.
     var shape: RowShape?
   }
@@ -21,11 +23,13 @@ final class VariableFrame {
   /// The part of `memory` for the large values that the current statement has computed.
   private var intermediateBytes = 0
   private var uncheckedWork = 0
-  /// Zero once the call has seen a large value, on which one step can take long.
+  /// It shrinks once the call has seen a large value, on which one step can take long.
   private var uncheckedWorkMax = 256
+  private var largestBytes = 0
 
   /// An estimate of a call's share of the stack.
   private static let callBytes = 4 << 10
+  private static let growthBytes = 1 << 10
 
   init(_ header: ProceduralBody.Header, _ nested: NestedStatements) throws {
     let bytes = Self.callBytes + header.variables.count * SQLLimits.smallValueBytes
@@ -85,7 +89,8 @@ final class VariableFrame {
     guard bytes != slots[slot].bytes else { return }
     releaseIntermediates()
     try noteLargeValue(bytes: bytes)
-    try memory.resize(to: memory.bytes + bytes - slots[slot].bytes)
+    try memory.resize(to: memory.bytes + bytes - slots[slot].reservedBytes)
+    slots[slot].reservedBytes = bytes
     slots[slot].bytes = bytes
   }
 
@@ -94,10 +99,17 @@ final class VariableFrame {
   func replaceElement(of variable: LocalVariable, at index: Int?, with element: Datum) throws -> Bool {
     let slot = variable.slot
     guard slots[slot].bytes > 0, let (position, oldBytes) = locateElement(at: index, in: slot) else { return false }
-    try resize(slot, to: slots[slot].bytes + element.byteCount - oldBytes)
+    let bytes = slots[slot].bytes + element.byteCount - oldBytes
+    if bytes > slots[slot].reservedBytes { try resize(slot, to: bytes + Self.growthBytes) }
+    slots[slot].bytes = bytes
     var array = takeArray(from: slot)
     defer { slots[slot].value = .array(array) }
-    try array.setElement(at: [position], to: element)
+    let offset = position - array.lowerBound
+    if offset < array.elements.count {
+      array.elements[offset] = element
+    } else {
+      try array.append(element)
+    }
     return true
   }
 
@@ -140,8 +152,9 @@ final class VariableFrame {
   }
 
   private func noteLargeValue(bytes: Int) throws {
-    uncheckedWorkMax = 0
     nested.session.noteValue(bytes: bytes)
+    largestBytes = max(largestBytes, bytes)
+    uncheckedWorkMax = StatementTimer.uncheckedWorkMax(valueBytes: largestBytes)
     try SQLLimits.checkMemory(bytes)
     nested.session.memory.releaseTransient()
   }

@@ -127,6 +127,12 @@ package final class StatementTimer {
     weight = max(weight, 1 + bytes / SQLLimits.smallValueBytes)
   }
 
+  /// Returns how many units of work may pass between two checks, given the largest value that has been noted. On the lane, they
+  /// must be a small part of a slice. On a worker, they only delay an interruption.
+  package static func uncheckedWorkMax(valueBytes: Int) -> Int {
+    valueBytes <= laneValueBytesMax ? laneValueBytesMax / max(valueBytes, 1 << 10) : (16 << 20) / valueBytes
+  }
+
   func leaveLane() {
     hasLeftLane = true
     host.leaveLane()

@@ -172,6 +172,11 @@
   /// Returns null unless there is one subscript within each dimension.
   package func element(at subscripts: [Int]) -> Datum { offset(of: subscripts).map { elements[$0] } ?? .null }
 
+  /// Like `element(at: [index])`.
+  package func element(at index: Int) -> Datum {
+    inner.isEmpty && index >= lowerBound && index - lowerBound < elements.count ? elements[index - lowerBound] : .null
+  }
+
   /// Returns the elements within the bounds, with subscripts that start at 1. Dimensions without bounds are taken whole.
   package func slice(_ bounds: [Bounds]) throws -> SQLArray {
     var block = dimensions
@@ -194,6 +199,14 @@
     }
     guard elements.isEmpty || subscripts.count == inner.count + 1 else { throw Self.wrongSubscriptCount }
     try setSlice(subscripts.map { (lower: $0, upper: $0) }, to: [value])
+  }
+
+  /// Like `setElement`, after the last element of an array with one dimension.
+  package mutating func append(_ value: Datum) throws {
+    let index = lowerBound + elements.count
+    guard inner.isEmpty, index < Int(Int32.max) - 1 else { return try setElement(at: [index], to: value) }
+    try SQLLimits.checkArrayLength(elements.count + 1)
+    elements.append(value)
   }
 
   /// Like `setElement`. Values beyond the size of the slice are ignored.
