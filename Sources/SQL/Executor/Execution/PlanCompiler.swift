@@ -191,7 +191,9 @@ final class PlanCompiler {
     let rows = try PartialRowsOperator(partial, of: scan, self)
     let combining = try aggregation(
       of: measured(rows, as: plan.inputs[0], weights: rows.rowCounts), partial.combiningCalls)
-    return ShardAggregateOperator(rows, combining: combining, plain: plain)
+    let isShort =
+      !scan.access.isWhole && plan.inputs[0].estimatedRows ?? .infinity <= ShardAggregateOperator.shortRowsMax
+    return ShardAggregateOperator(rows, combining: combining, plain: plain, isShort: isShort)
   }
 
   private func distinct(_ input: Operator, by columns: [ColumnID], isSorted: Bool = false) -> Operator {

@@ -7,9 +7,14 @@ final class ShardAggregateOperator: Operator {
   /// The aggregation of `partialRows`, and that of the table's rows.
   private let combining: AggregateOperator
   private let plain: AggregateOperator
+  /// Whether so few rows are expected that setting up the program takes longer than aggregating them.
+  private let isShort: Bool
   private var chosen: AggregateOperator?
 
-  init(_ partialRows: PartialRowsOperator, combining: AggregateOperator, plain: AggregateOperator) {
+  static let shortRowsMax = 32.0
+
+  init(_ partialRows: PartialRowsOperator, combining: AggregateOperator, plain: AggregateOperator, isShort: Bool) {
+    self.isShort = isShort
     self.partialRows = partialRows
     self.combining = combining
     self.plain = plain
@@ -22,9 +27,11 @@ final class ShardAggregateOperator: Operator {
   }
 
   private func choose() throws -> AggregateOperator {
-    try combining.open()
-    if try partialRows.startScan() { return combining }
-    combining.close()
+    if !isShort || context.environment.storage.session.local == nil {
+      try combining.open()
+      if try partialRows.startScan() { return combining }
+      combining.close()
+    }
     try plain.open()
     return plain
   }
