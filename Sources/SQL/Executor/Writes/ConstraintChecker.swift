@@ -22,6 +22,11 @@ package final class ConstraintChecker {
     partition = rules.partition == nil ? nil : PartitionChecker(rules, evaluator.context)
   }
 
+  /// The ids of the columns that the checks and the partition constraint use.
+  var usedColumns: Set<UInt16> {
+    Set(rules.table.checks.flatMap { $0.expression.columns }).union(partition?.usedColumns ?? [])
+  }
+
   /// With `isExisting`, the errors say that the table already contains the row.
   package func check(_ rows: [[Datum]], isExisting: Bool = false) throws {
     for position in notNullPositions {
@@ -37,6 +42,7 @@ package final class ConstraintChecker {
       for index in changes.indices {
         guard let row = changes[index].new, row[position].isNull else { continue }
         if changes[index].largeValues?.keeps(position) == true { continue }
+        if changes[index].carried?.includes(column: rules.table.columns[position].id) == true { continue }
         throw try nullViolation(row, at: position, isExisting: false)
       }
     }

@@ -153,8 +153,25 @@ package final class TableWriter {
     }
     guard start < changes.count else { return lastKey }
     let rest = start == 0 ? changes : Array(changes[start...])
-    try constraints.check(rest)
+    do { try constraints.check(rest) } catch let error as SQLError where rest.contains(where: { $0.carried != nil }) {
+      // The error shows the whole row, so the rows are checked again, with the values of one at a time in memory.
+      guard error.state == .notNullViolation || error.state == .checkViolation else { throw error }
+      for change in rest {
+        try context.environment.checkInterrupt()
+        if let new = change.new { try constraints.check([change.carried?.completing(new) ?? new]) }
+      }
+      throw error
+    }
     return try apply(rest)
+  }
+
+  /// Returns the ids of the columns that the keys, the indexes and the foreign keys need for an update or a deletion.
+  func usedColumns(isUpdate: Bool) -> Set<UInt16> {
+    let table = primary.table
+    let indexes = (isUpdate && updatesKeepKeys ? affectedByUpdates : secondary).map { $0.descriptor }
+    var used = Set(table.foreignKeys.flatMap { $0.columns })
+    for index in indexes + (table.primaryKey.map { [$0] } ?? []) { used.formUnion(index.usedColumns) }
+    return used
   }
 
   /// Returns a change with those large values that the indexes, the foreign keys and the checks need, and checks its new row.
@@ -165,11 +182,8 @@ package final class TableWriter {
       try constraints.check([original])
       return original
     }
-    let table = primary.table
-    let indexes = (original.new != nil && updatesKeepKeys ? affectedByUpdates : secondary).map { $0.descriptor }
-    var used = Set(table.foreignKeys.flatMap { $0.columns })
-    for index in indexes + (table.primaryKey.map { [$0] } ?? []) { used.formUnion(index.usedColumns) }
-    let checked = Set(table.checks.flatMap { $0.expression.columns }).union(constraints.partition?.usedColumns ?? [])
+    let used = usedColumns(isUpdate: original.new != nil)
+    let checked = constraints.usedColumns
     func read(_ pointers: [ValuePointer]) throws -> [Datum] {
       try reader.values(pointers, of: primary, from: .lockedRow, context.environment)
     }
@@ -235,7 +249,7 @@ package final class TableWriter {
     if let row = change.new {
       let key = try key(of: row, replacing: change.old?.key, primary)
       keepsKey = change.old.map { Self.areEqual($0.key, key) } ?? false
-      let stored = try encode(row, replacing: change.largeValues, primary)
+      let stored = try encode(row, replacing: change.largeValues, adding: change.carried, primary)
       additions.append(Addition(key: key, row: stored, unique: keepsKey ? nil : (primary.index, keyValues)))
       newKey = key
     }
@@ -261,8 +275,11 @@ package final class TableWriter {
   }
 
   /// Returns the stored form of a new row, and writes the chunks of its new large values.
-  private func encode(_ row: [Datum], replacing old: ReplacedValues?, _ primary: TableLayout) throws -> [UInt8] {
-    let stored = try primary.encode(old?.withoutKept(row) ?? row, buffer: &buffer)
+  private func encode(
+    _ row: [Datum], replacing old: ReplacedValues?, adding carried: CarriedFields?, _ primary: TableLayout
+  ) throws -> [UInt8] {
+    var stored = try primary.encode(old?.withoutKept(row) ?? row, buffer: &buffer)
+    if let carried { stored = try carried.adding(to: stored, in: primary) }
     guard stored.count > SQLLimits.smallValueBytes || old != nil else { return stored }
     let environment = context.environment
     environment.noteValue(bytes: stored.count)

@@ -7,6 +7,8 @@ package struct ChangedRow {
   package var new: [Datum]?
   /// Must be set if the old row has large values.
   package var largeValues: ReplacedValues?
+  /// Set if some columns are null in both rows only because they have not been decoded.
+  package var carried: CarriedFields?
 
   package init(old: (key: [UInt8], values: [Datum])? = nil, new: [Datum]? = nil) {
     self.old = old

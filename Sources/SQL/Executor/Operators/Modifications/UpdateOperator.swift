@@ -1,4 +1,5 @@
 import FSEncoding
+import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
@@ -24,9 +25,14 @@ final class UpdateOperator: ModifyOperator {
   private let oldVectors: [Vector]
   private let unreadVectors: [Vector]
   private let unreadDecoder: TupleDecoder
+  /// Determined for the first wide row. Nil if rows have to be decoded whole.
+  private lazy var carriedColumns: CarriedColumns? = makeCarriedColumns()
   private var keys: [[UInt8]] = []
   private var latest: [[UInt8]?] = []
   private let claimed = Selection()
+
+  /// A smaller row is decoded whole.
+  private static let wideRowBytes = 512
 
   init(_ input: Operator, _ modification: Modification, _ scan: Scan, _ plans: PlanCompiler) throws {
     let rows = input.output
@@ -99,22 +105,42 @@ final class UpdateOperator: ModifyOperator {
   /// row, the indexes and the foreign keys need. Their large values are left to the writer.
   private func change(of row: Int, key: [UInt8], stored: [UInt8], _ layout: TableLayout) throws -> TableWriter.Change {
     let largeValues = try ReplacedValues.of(stored, in: layout, unchanged: unchanged)
-    if largeValues == nil {
+    let carried = stored.count < Self.wideRowBytes ? nil : try decodeWide(key: key, stored: stored, layout)
+    if largeValues == nil, carried == nil {
       try withBytes(key, stored) {
         try layout.decode(key: $0, row: $1, with: unreadDecoder, appendingTo: unreadVectors)
       }
-    } else {
+    } else if largeValues != nil {
       let inline = try layout.decodeInline(key: key, row: stored, with: unreadDecoder)
       for (vector, value) in zip(unreadVectors, inline) { vector.append(value) }
     }
     let old = oldVectors.row(row)
     var change = TableWriter.Change(old: (key, old))
     change.largeValues = largeValues
+    if let carried { change.carried = carried }
     guard let values else { return change }
     var new = old
     for index in assigned.indices { new[assigned[index]] = values.vectors[index][row] }
     change.new = new
     return change
+  }
+
+  /// Decodes only those unread columns that the writer needs. Returns nil, without an effect, if the row has to be decoded whole.
+  @inline(never) private func decodeWide(key: [UInt8], stored: [UInt8], _ layout: TableLayout) throws -> CarriedFields?
+  {
+    guard let columns = carriedColumns, let fields = columns.fields(of: stored, in: layout) else { return nil }
+    let vectors = columns.others.positions.map { oldVectors[$0] }
+    try withBytes(key, stored) { try layout.decode(key: $0, row: $1, with: columns.others, appendingTo: vectors) }
+    for position in columns.positions { oldVectors[position].append(.null) }
+    return fields
+  }
+
+  private func makeCarriedColumns() -> CarriedColumns? {
+    guard triggers == nil, policies == nil else { return nil }
+    let table = writer.primary.table
+    var needed = writer.usedColumns(isUpdate: values != nil).union(constraints.usedColumns)
+    for position in assigned { needed.insert(table.columns[position].id) }
+    return CarriedColumns(of: table, unread: unreadDecoder.positions, needed: needed)
   }
 
   override func release() {
