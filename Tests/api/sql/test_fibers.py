@@ -56,6 +56,26 @@ class Fibers(NodeCase):
             self.assertGreater(self.moves(statement), 0, statement)
         self.assertEqual(self.moves("select name from t where id = 8"), 0)
 
+    def test_many_lookups_do_not_change_threads_each(self):
+        self.admin.execute("create table t (id int primary key, parent int references t on delete cascade); create index on t (parent);"
+                           "insert into t select g, nullif(g - 1, 0) from generate_series(1, 1000) g; analyze t")
+        chain = "with recursive r as (select 1 as id union all select (select id from t where parent = r.id) from r where id < 500)"
+        for statement in (f"{chain} select ({LONG}), max(id) from r",
+                          "begin; delete from t where id = 500; rollback",
+                          "do $$ begin perform 'a' ~ 'a+'; for i in 1..500 loop perform from t where parent = i; end loop; end $$",
+                          "do $$ begin for i in 1..500 loop begin insert into t values (i); "
+                          "exception when unique_violation then null; end; end loop; end $$"):
+            self.assertLess(self.moves(statement), 100, statement)
+
+    def test_endless_lookups_starve_no_others_and_can_be_cancelled(self):
+        self.admin.execute("create table t (id int primary key, next int); insert into t values (1, 2), (2, 1)")
+        endless = self.begin("do $$ declare i int := 1; begin loop select next into i from t where id = i; end loop; end $$", 1)
+        endless += self.begin("with recursive r as (select 1::bigint as n union all select n + coalesce((select 1 from t where id = n), 1) "
+                              "from r) select count(*) from r", 2)
+        self.assertEqual(self.value("insert into t values (3, 3) returning id"), 3)
+        for session in endless:
+            self.cancel(session)
+
     def test_endless_statements_starve_no_others_and_can_be_cancelled(self):
         endless = self.begin(ENDLESS, 5)
         self.assertEqual(self.value(LONG), 100000)
