@@ -2,6 +2,7 @@
 ///
 /// A session runs on its lane's thread, where nothing can preempt it. It therefore counts its work, and moves to a worker thread once
 /// the count exceeds a budget, or before a step whose length is unknown. It returns when the statement ends.
+/// A session that has only exceeded the budget also returns for short calls of the node (Docs/Decisions/0185).
 ///
 /// Each method may switch threads, and so may a check for interrupts. The caller must hold no lock and no pointer into a page.
 package protocol WorkCounter: AnyObject {
