@@ -38,8 +38,16 @@ package enum OrderedSets {
   private static func addPercentile(
     _ name: String, of type: SQLType, to table: inout FunctionTable, _ pick: @escaping Percentile
   ) {
-    @Sendable func finish(_ rows: [[Datum]], _ call: Call) throws -> Datum {
-      let values: [Datum] = rows.map { $0[1] }.filter { !$0.isNull }
+    typealias State = (fractions: Datum, values: [Datum])
+    @Sendable func step(_ state: inout State, _ call: Call) throws {
+      if state.fractions.isNull { state.fractions = call[0] }
+      guard !call[1].isNull else { return }
+      // The array grows by doubling.
+      try call.memory?.add(call[1].byteCount + MemoryLayout<Datum>.stride)
+      state.values.append(call[1])
+    }
+    @Sendable func finish(_ state: State, _ call: Call) throws -> Datum {
+      let values = state.values
       func percentile(_ fraction: Datum) throws -> Datum {
         guard !fraction.isNull else { return .null }
         guard (0...1).contains(fraction.float) else {
@@ -47,14 +55,16 @@ package enum OrderedSets {
         }
         return values.isEmpty ? .null : try pick(fraction.float, values)
       }
-      guard case .array(var array) = rows[0][0] else { return try percentile(rows[0][0]) }
+      guard case .array(var array) = state.fractions else { return try percentile(state.fractions) }
       guard !values.isEmpty else { return .null }
       array.elements = try array.elements.map(percentile)
       array.elementType = call.types[1]
       return .array(array)
     }
-    table.addCollection(name, [.float8, type], type, finish)
-    table.addCollection(name, [.float8Array, type], type.array ?? .anyArray, finish)
+    for (fractions, result) in [(SQLType.float8, type), (.float8Array, type.array ?? .anyArray)] {
+      table.addAggregate(
+        name, [fractions, type], result, .acceptsNull, initial: State(.null, []), step: step, finish: finish)
+    }
   }
 }
 

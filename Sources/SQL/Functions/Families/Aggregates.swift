@@ -7,49 +7,121 @@ package protocol Accumulator: AnyObject {
   func result(_ call: Call) throws -> Datum
   /// Removes the oldest row. Returns false if that is impossible, after which the accumulator is not used again.
   func remove(_ call: Call) throws -> Bool
+  /// Returns the accumulator that replaces this empty one if rows will be removed.
+  func forSlidingFrame() -> any Accumulator
 }
 
 extension Accumulator {
   package func remove(_ call: Call) throws -> Bool { false }
+  package func forSlidingFrame() -> any Accumulator { self }
 }
 
-/// An accumulator that is defined by a state and two functions.
+/// How an aggregate follows a window frame from which rows leave.
+enum Sliding<State>: Sendable {
+  /// It is computed again for each frame.
+  case restart
+  /// Undoes the step of the oldest row, like `Accumulator.remove`.
+  case inverse(@Sendable (inout State, Call) throws -> Bool)
+  case accumulator(@Sendable () -> any Accumulator)
+}
+
+/// An accumulator that is defined by a state and its functions.
 private final class Fold<State>: Accumulator {
   private var state: State
+  private let sliding: Sliding<State>
   private let step: (inout State, Call) throws -> Void
   private let finish: (State, Call) throws -> Datum
 
   init(
-    _ state: State, step: @escaping (inout State, Call) throws -> Void, finish: @escaping (State, Call) throws -> Datum
+    _ state: State, _ sliding: Sliding<State>, step: @escaping (inout State, Call) throws -> Void,
+    finish: @escaping (State, Call) throws -> Datum
   ) {
     self.state = state
+    self.sliding = sliding
     self.step = step
     self.finish = finish
   }
 
   func add(_ call: Call) throws { try step(&state, call) }
   func result(_ call: Call) throws -> Datum { try finish(state, call) }
+
+  func remove(_ call: Call) throws -> Bool {
+    guard case .inverse(let undo) = sliding else { return false }
+    return try undo(&state, call)
+  }
+
+  func forSlidingFrame() -> any Accumulator { if case .accumulator(let make) = sliding { make() } else { self } }
 }
 
 /// The count, the sum and the sum of squares of exact numbers.
 private struct ExactSums: Sendable {
   var count: Int64 = 0
-  private var integers: Int128 = 0
-  private var decimals = Numeric.zero
+  /// The sum has two parts: the small numbers that have the scale of the first one, and all others.
+  private var coefficient: Int128 = 0
+  private var coefficientScale = 0
+  private var remainder: Numeric?
   private(set) var squares = Numeric.zero
+  /// The largest scale, which is that of the sum, and the number of values that have it.
+  private var scaleMax = 0
+  private var countAtScaleMax = 0
 
-  var sum: Numeric { decimals + Numeric(integers) }
+  var sum: Numeric {
+    let small =
+      Int64(exactly: coefficient).map { Numeric($0, scale: coefficientScale) }
+      ?? Numeric(coefficient, scale: coefficientScale)
+    return remainder.map { $0 + small } ?? small
+  }
 
   /// The sums may exceed the range of `numeric`. Only a result has to fit.
   mutating func add(_ value: Datum) {
     count += 1
-    if case .int(let integer) = value { integers += Int128(integer) } else { decimals = decimals + value.numeric }
+    guard case .numeric(let number) = value else { return add(integer: Int128(value.int)) }
+    if count == 1 { coefficientScale = number.scale }
+    if number.scale > scaleMax {
+      scaleMax = number.scale
+      countAtScaleMax = 0
+    }
+    if number.scale == scaleMax { countAtScaleMax += 1 }
+    add(number: number)
+  }
+
+  private mutating func add(integer: Int128) {
+    if coefficientScale == 0 { coefficient += integer } else { add(number: Numeric(integer)) }
+  }
+
+  private mutating func add(number: Numeric) {
+    if number.scale == coefficientScale, let small = number.small {
+      coefficient += Int128(small.coefficient)
+    } else {
+      remainder = (remainder ?? .zero) + number
+    }
+  }
+
+  /// Returns false if the value is not finite, or if the sum would have a smaller scale without it.
+  mutating func remove(_ value: Datum) -> Bool {
+    count -= 1
+    guard case .numeric(let number) = value else {
+      add(integer: -Int128(value.int))
+      return true
+    }
+    if number.scale == scaleMax { countAtScaleMax -= 1 }
+    add(number: -number)
+    return number.isFinite && countAtScaleMax > 0
   }
 
   mutating func addWithSquare(_ call: Call) throws {
     add(call[0])
+    squares = try squares + Self.square(call)
+  }
+
+  mutating func removeWithSquare(_ call: Call) throws -> Bool {
+    squares = try squares - Self.square(call)
+    return remove(call[0])
+  }
+
+  private static func square(_ call: Call) throws -> Numeric {
     let number = if case .int(let integer) = call[0] { Numeric(integer) } else { call[0].numeric }
-    squares = try squares + number.multiplied(by: number, call.context.checkInterrupt)
+    return try number.multiplied(by: number, call.context.checkInterrupt)
   }
 
   /// Adds the sum of several numbers.
@@ -59,7 +131,10 @@ private struct ExactSums: Sendable {
   }
 
   func total(_ call: Call) throws -> Datum {
-    count == 0 ? .null : try Cast.convert(.numeric(sum.checked()), from: .numeric, to: call.resultType, call.context)
+    guard count > 0 else { return .null }
+    guard call.resultType != .numeric else { return .numeric(try sum.checked()) }
+    if remainder == nil, coefficientScale == 0, let integer = Int64(exactly: coefficient) { return .int(integer) }
+    return try Cast.convert(.numeric(sum.checked()), from: .numeric, to: call.resultType, call.context)
   }
 
   func average() throws -> Datum { count == 0 ? .null : .numeric(try sum.divided(by: Numeric(count))) }
@@ -83,6 +158,8 @@ package struct FloatSums: Sendable {
 
   package init() {}
 
+  init(_ values: ArraySlice<Double>) throws { for value in values { try add(value) } }
+
   package var average: Datum { count == 0 ? .null : .float(sum / count) }
 
   func variance(isSample: Bool, root: Bool) -> Datum {
@@ -96,7 +173,8 @@ package struct FloatSums: Sendable {
     (count, sum) = (count + 1, sum + value)
     let difference = value * count - sum
     if count > 1 { deviations += difference * difference / (count * (count - 1)) }
-    _ = try Datum.checked(max(abs(sum), deviations), as: .float8, mayBeInfinite: !wasFinite)
+    let largest = max(abs(sum), deviations)
+    if largest.isInfinite { _ = try Datum.checked(largest, as: .float8, mayBeInfinite: !wasFinite) }
     if !wasFinite { deviations = .nan }
   }
 }
@@ -104,18 +182,22 @@ package struct FloatSums: Sendable {
 extension FunctionTable {
   mutating func addAggregate<State: Sendable>(
     _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], initial: State,
+    sliding: Sliding<State> = .restart,
     step: @escaping @Sendable (inout State, Call) throws -> Void,
     finish: @escaping @Sendable (State, Call) throws -> Datum
   ) {
-    add(names, parameters, result, traits, body: .aggregate { Fold(initial, step: step, finish: finish) })
+    add(names, parameters, result, traits, body: .aggregate { Fold(initial, sliding, step: step, finish: finish) })
   }
 
-  /// Adds an aggregate that starts with the first value and combines it with each further one.
+  /// Adds an aggregate that starts with the first value and combines it with each further one. Without `sliding`, the
+  /// combination must be associative.
   mutating func addReduction(
-    _ names: String, _ type: SQLType, _ combine: @escaping @Sendable (Datum, Datum) throws -> Datum
+    _ names: String, _ type: SQLType, sliding: Sliding<Datum>? = nil,
+    _ combine: @escaping @Sendable (Datum, Datum) throws -> Datum
   ) {
     addAggregate(
-      names, [type], type, initial: Datum.null, step: { $0 = $0.isNull ? $1[0] : try combine($0, $1[0]) },
+      names, [type], type, initial: Datum.null, sliding: sliding ?? .accumulator { SlidingReduction(combine) },
+      step: { $0 = $0.isNull ? $1[0] : try combine($0, $1[0]) },
       finish: { state, _ in state })
   }
 
@@ -133,9 +215,13 @@ extension FunctionTable {
   }
 
   mutating func addAggregates() {
+    let decrement = Sliding<Int64>.inverse { count, _ in
+      count -= 1
+      return true
+    }
     for parameters in [[], [SQLType.any]] {
       addAggregate(
-        "count", parameters, .int8, initial: Int64(0), step: { count, _ in count += 1 },
+        "count", parameters, .int8, initial: Int64(0), sliding: decrement, step: { count, _ in count += 1 },
         finish: { count, _ in .int(count) })
     }
     let ordered: [SQLType] = [
@@ -164,23 +250,37 @@ extension FunctionTable {
   }
 
   private mutating func addSums() {
+    let subtract = Sliding<ExactSums>.inverse { $0.remove($1[0]) }
     for type in [SQLType.int2, .int4, .int8, .numeric] {
       let result: SQLType = type == .int2 || type == .int4 ? .int8 : .numeric
-      addAggregate("sum", [type], result, initial: ExactSums(), step: { $0.add($1[0]) }) { try $0.total($1) }
-      addAggregate("avg", [type], .numeric, initial: ExactSums(), step: { $0.add($1[0]) }) { sums, _ in
+      addAggregate("sum", [type], result, initial: ExactSums(), sliding: subtract, step: { $0.add($1[0]) }) {
+        try $0.total($1)
+      }
+      addAggregate("avg", [type], .numeric, initial: ExactSums(), sliding: subtract, step: { $0.add($1[0]) }) {
+        sums, _ in
         try sums.average()
       }
     }
     for type in [SQLType.float4, .float8] {
-      addReduction("sum", type) {
+      let sum = Sliding<Datum>.accumulator { SlidingFloats { try SlidingFloats.sum(of: $0, as: type) } }
+      let average = Sliding<FloatSums>.accumulator { SlidingFloats { try FloatSums($0).average } }
+      addReduction("sum", type, sliding: sum) {
         try .checked($0.float + $1.float, as: type, mayBeInfinite: $0.float.isInfinite || $1.float.isInfinite)
       }
-      addAggregate("avg", [type], .float8, initial: FloatSums(), step: { try $0.add($1[0].float) }) { sums, _ in
+      addAggregate("avg", [type], .float8, initial: FloatSums(), sliding: average, step: { try $0.add($1[0].float) }) {
+        sums, _ in
         sums.average
       }
     }
     addReduction("sum", .interval) { .interval(try $0.interval.adding($1.interval)) }
-    addAggregate("avg", [.interval], .interval, initial: (sum: Interval.zero, count: Double(0))) { state, call in
+    let subtractInterval = Sliding<(sum: Interval, count: Double)>.inverse { state, call in
+      guard let rest = try? state.sum.adding(call[0].interval.negated()) else { return false }
+      state = (rest, state.count - 1)
+      return true
+    }
+    addAggregate(
+      "avg", [.interval], .interval, initial: (sum: Interval.zero, count: Double(0)), sliding: subtractInterval
+    ) { state, call in
       state.sum = try state.sum.adding(call[0].interval)
       state.count += 1
     } finish: { state, _ in
@@ -207,14 +307,20 @@ extension FunctionTable {
       ("stddev_pop", false, true),
     ]
     for (names, isSample, root) in kinds {
+      let exact = Sliding<ExactSums>.inverse { try $0.removeWithSquare($1) }
+      let floats = Sliding<FloatSums>.accumulator {
+        SlidingFloats { try FloatSums($0).variance(isSample: isSample, root: root) }
+      }
       for type in [SQLType.int2, .int4, .int8, .numeric] {
-        addAggregate(names, [type], .numeric, initial: ExactSums(), step: { try $0.addWithSquare($1) }) {
+        addAggregate(names, [type], .numeric, initial: ExactSums(), sliding: exact, step: { try $0.addWithSquare($1) })
+        {
           sums, call in
           try sums.variance(isSample: isSample, root: root, call.context.checkInterrupt)
         }
       }
       for type in [SQLType.float4, .float8] {
-        addAggregate(names, [type], .float8, initial: FloatSums(), step: { try $0.add($1[0].float) }) { sums, _ in
+        addAggregate(names, [type], .float8, initial: FloatSums(), sliding: floats, step: { try $0.add($1[0].float) }) {
+          sums, _ in
           sums.variance(isSample: isSample, root: root)
         }
       }
