@@ -10,6 +10,8 @@ import FSSQLTypes
 ///
 ///     input ─► join with the sets ─► key = CASE WHEN in set THEN value END ─► aggregate by number and keys
 ///
+/// If possible, the input is first reduced to its `FinestGrouping`.
+///
 /// An empty set has a group even without any input. The join is then a full one, and the aggregates skip the row that it adds.
 final class GroupingBinder {
   private struct Key {
@@ -179,8 +181,10 @@ final class GroupingBinder {
       masked.append(Projection(column: key.column, value: binder.reference(key.source).orNull(unless: isInSet)))
     }
 
-    var source = input
-    var calls = original.map { computingVolatileInputs(of: $0, in: &source) }
+    let finestKeys = Set(keys.map { $0.source } + columns).subtracting(masked.map { $0.column }).sorted()
+    let finest = FinestGrouping(of: input, by: finestKeys, original, depth: scope.depth, binder)
+    var source = finest?.plan ?? input
+    var calls = finest?.calls ?? original.map { computingVolatileInputs(of: $0, in: &source) }
     var conditions: [Expression] = []
     if sets.contains([]) {
       let presence = binder.newColumn("has_row", type: .bool, depth: scope.depth)
