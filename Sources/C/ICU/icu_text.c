@@ -41,6 +41,13 @@ size_t fs_collator_key(const fs_collator *collator, const uint8_t *text, size_t 
   return needed < 0 ? 0 : (size_t)needed;
 }
 
+int fs_collator_compare(const fs_collator *collator, const uint8_t *a, size_t a_length, const uint8_t *b, size_t b_length) {
+  UErrorCode status = U_ZERO_ERROR;
+  UCollationResult order = ucol_strcollUTF8(
+      (const UCollator *)collator, (const char *)a, clamped(a_length), (const char *)b, clamped(b_length), &status);
+  return U_SUCCESS(status) ? order : 0;
+}
+
 static int32_t map_units(
     fs_text_mapping mapping, const char *locale, const UChar *text, int32_t count, UChar *result, int32_t capacity,
     UErrorCode *status) {

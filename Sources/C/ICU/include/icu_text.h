@@ -17,6 +17,9 @@ void fs_collator_version(const fs_collator *collator, char *version);
 /// is exhausted.
 size_t fs_collator_key(const fs_collator *collator, const uint8_t *text, size_t length, uint8_t *key, size_t capacity);
 
+/// Returns -1, 0 or 1, as a comparison of the two sort keys would. Returns 0 if memory is exhausted.
+int fs_collator_compare(const fs_collator *collator, const uint8_t *a, size_t a_length, const uint8_t *b, size_t b_length);
+
 typedef enum {
   FS_TEXT_LOWER, FS_TEXT_UPPER, FS_TEXT_TITLE, FS_TEXT_NFC, FS_TEXT_NFD, FS_TEXT_NFKC, FS_TEXT_NFKD
 } fs_text_mapping;

@@ -107,12 +107,12 @@ final class PlanCompiler {
     case .project(let projections): return try project(compile(plan.inputs[0]), projections)
     case .projectSet(let calls):
       let input = try compile(plan.inputs[0])
-      return try ProjectSetOperator(input, calls, expressions(for: input.output))
+      return try ProjectSetOperator(input, calls, needed: demand.ofOutput, expressions(for: input.output))
     case .join(let join): return try self.join(join, plan.inputs)
     case .hashedRows(let node): return try hashedRows(node, plan)
     case .aggregate(let keys, let calls): return try aggregate(plan, keys: keys, calls)
     case .window(let window, let calls): return try WindowOperator(compile(plan.inputs[0]), window, calls, self)
-    case .sort(let keys): return SortOperator(try compile(plan.inputs[0]), by: keys, demand)
+    case .sort(let keys): return try sort(plan, by: keys)
     case .distinct(let keys, let isSorted): return distinct(try compile(plan.inputs[0]), by: keys, isSorted: isSorted)
     case .limit(let count, let offset, let ties): return try limit(plan.inputs[0], count, offset: offset, ties: ties)
     case .setOperation(let kind, let isAll, let columns): return try combine(plan.inputs, kind, isAll: isAll, columns)
@@ -138,8 +138,13 @@ final class PlanCompiler {
   private func filter(_ plan: Plan, by conditions: [Expression]) throws -> Operator {
     let input = try compile(plan)
     var needed = conditions
-    if case .scan(let scan) = plan.operation { needed = scan.access.removingImplied(from: conditions) }
-    return needed.isEmpty ? input : FilterOperator(input, try Conjunction(needed, expressions(for: input.output)))
+    var readsAhead = false
+    if case .scan(let scan) = plan.operation {
+      needed = scan.access.removingImplied(from: conditions)
+      readsAhead = !context.runsRowByRow && needed.allSatisfy { $0.cannotFail }
+    }
+    guard !needed.isEmpty else { return input }
+    return FilterOperator(input, try Conjunction(needed, expressions(for: input.output)), readsAhead: readsAhead)
   }
 
   private func project(_ input: Operator, _ projections: [Projection]) throws -> Operator {
@@ -185,6 +190,10 @@ final class PlanCompiler {
       try AggregateOperator(input, keys: keys, calls, filling: output, expressions(for: input.output))
     }
     let input = try compile(plan.inputs[0])
+    if plan.presortedKeys > 0 {
+      let segments = SegmentReader(input, keys: Array(keys[..<plan.presortedKeys]), needed: demand.ofInputs)
+      return SegmentedOperator(try aggregation(of: segments, calls), over: segments)
+    }
     if context.runsRowByRow, plan.usesSessionState { return try aggregation(of: RowByRowOperator(input), calls) }
     let plain = try aggregation(of: input, calls)
     guard let scan = plan.inputs[0].tableScan?.scan, let partial = scan.pushdown?.aggregation else { return plain }
@@ -196,6 +205,20 @@ final class PlanCompiler {
     return ShardAggregateOperator(rows, combining: combining, plain: plain, isShort: isShort)
   }
 
+  private func sort(_ plan: Plan, by keys: [SortColumn]) throws -> Operator {
+    let input = try compile(plan.inputs[0])
+    guard plan.presortedKeys == 0 else {
+      let segments = SegmentReader(input, keys: keys[..<plan.presortedKeys].map { $0.column }, needed: demand.ofInputs)
+      return SegmentedOperator(SortOperator(segments, by: keys, demand), over: segments)
+    }
+    let sort = SortOperator(input, by: keys, demand)
+    if let projection = ((input as? MeasuredOperator)?.input ?? input) as? ProjectOperator {
+      projection.cutoff = CollationCutoff(
+        keys[0], computedBy: plan.inputs[0], from: projection.input.output, sort.sorter)
+    }
+    return sort
+  }
+
   private func distinct(_ input: Operator, by columns: [ColumnID], isSorted: Bool = false) -> Operator {
     // A column of an enclosing query is the same in all rows.
     let keys = columns.compactMap { input.output[$0] }
@@ -204,16 +227,15 @@ final class PlanCompiler {
 
   private func limit(_ plan: Plan, _ count: Expression?, offset: Expression?, ties: [ColumnID]) throws -> Operator {
     let input = try compile(plan)
-    var sorter: RowSorter?
-    if case .sort(let keys) = plan.operation, ties.isEmpty || ties == keys.map({ $0.column }) {
-      sorter = (((input as? MeasuredOperator)?.input ?? input) as? SortOperator)?.sorter
-    }
-    return try LimitOperator(input, sorter: sorter, count: count, offset: offset, ties: ties, self)
+    var announcesLimit = ties.isEmpty
+    if case .sort(let keys) = plan.operation, ties == keys.map({ $0.column }) { announcesLimit = true }
+    return try LimitOperator(input, announcesLimit: announcesLimit, count: count, offset: offset, ties: ties, self)
   }
 
   private func combine(_ inputs: [Plan], _ kind: SetOperator, isAll: Bool, _ columns: SetColumns) throws -> Operator {
     let left = try compile(inputs[0], returning: columns.left, as: columns.output)
     let right = try compile(inputs[1], returning: columns.right, as: columns.output)
+    guard columns.order.isEmpty else { return MergeAppendOperator(left: left, right: right, columns) }
     guard kind != .union else {
       let both = AppendOperator(left: left, right: right, columns: columns.output)
       return isAll ? both : distinct(both, by: columns.output)

@@ -77,6 +77,8 @@ final class MeasuredOperator: UnaryOperator {
     super.init(input, passingOn: input.output)
   }
 
+  override func expect(_ limit: RowSorter.Limit) { input.expect(limit) }
+
   override func produce(wanted: Int) throws -> Int? {
     var count: Int?
     try profile.measure(node: id, isFirst: exchange(&isFirstBatch, with: false)) {

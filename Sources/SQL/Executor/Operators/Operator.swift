@@ -64,6 +64,10 @@ class Operator {
 
   // MARK: For consumers
 
+  /// Announces, before each `open`, that only the first rows of the run matter. Any further row may then be missing or misplaced.
+  /// An operator passes this on if it returns the rows of its input one for one, so that a sort below keeps only those rows.
+  func expect(_ limit: RowSorter.Limit) {}
+
   /// Starts a run from the first row. Nothing is read until rows are pulled.
   final func open() throws {
     close()

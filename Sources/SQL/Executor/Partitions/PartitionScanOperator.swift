@@ -6,7 +6,8 @@ import FSSQLTypes
 /// Reads a partitioned table. Each run prunes the partitions, and then reads the remaining leaves one after the other.
 ///
 /// If the plan needs an order, each leaf provides it by an index, and the operator merges them: it keeps the leaves sorted by their
-/// next rows, and always takes the first of those rows.
+/// next rows, and always takes the first of those rows. If the order starts with the key of range partitions, it
+/// reads them one after the other instead, and a limit keeps most of them from being opened.
 final class PartitionScanOperator: Operator {
   private final class Leaf {
     let oid: OID
@@ -95,12 +96,27 @@ final class PartitionScanOperator: Operator {
     }
     state = .appending(tables[...])
     guard !order.isEmpty, tables.count > 1 else { return }
+    if followOneAnother(tables) {
+      if order[0].order.isDescending { state = .appending(ArraySlice(tables.reversed())) }
+      return
+    }
     let batchRows = max(1, min(wanted, Batch.sizeMax / tables.count))
     state = .merging(batchRows: batchRows)
     for table in tables {
       try open(table)
       try reorderLastLeaf(batchRows: batchRows)
     }
+  }
+
+  /// Whether each leaf has smaller values of the first sort key than the next. A default partition can have any values, and
+  /// partitions on lower levels can overlap.
+  private func followOneAnother(_ tables: [TableDescriptor]) -> Bool {
+    let map = tree.root.map
+    guard map.key.strategy == .range, tree.root.keys.count == 1, map.key.columns[0].collator == nil,
+      tree.root.keys[0].column == columns[order[0].position]
+    else { return false }
+    let defaultOID = map.defaultPosition.map { map.partitions[$0].oid }
+    return tables.allSatisfy { $0.partitionOf?.parent == tree.root.table.oid && $0.oid != defaultOID }
   }
 
   private func leaf(_ table: TableDescriptor) throws -> Leaf {

@@ -22,7 +22,7 @@ package final class RowComparator {
     }
   }
 
-  private let keys: [Key]
+  let keys: [Key]
   private let context: any SortContext
   private lazy var columnSorter = ColumnSorter()
 
@@ -35,7 +35,7 @@ package final class RowComparator {
   }
 
   /// Returns a negative number, zero or a positive number. The first `skipped` keys are known to be equal.
-  func compare(_ a: [Vector], _ first: Int, _ b: [Vector], _ second: Int, skipping skipped: Int = 0) -> Int {
+  package func compare(_ a: [Vector], _ first: Int, _ b: [Vector], _ second: Int, skipping skipped: Int = 0) -> Int {
     for index in skipped..<keys.count {
       let key = keys[index]
       let left = a[key.position]

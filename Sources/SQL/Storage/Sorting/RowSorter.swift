@@ -91,6 +91,12 @@ package final class RowSorter {
     if memory.bytes > bytesMax { try addRun() }
   }
 
+  /// The first key of the last row that is needed so far. Nil while every new row is kept.
+  package var leadingKeyOfLastRow: Datum? {
+    guard let last = heap?.lastRow, let key = comparator.keys.first else { return nil }
+    return rows[key.position][last]
+  }
+
   private func dropEvictedRows(of heap: BoundedHeap, _ memory: MemoryReservation) throws {
     guard let last = heap.lastRow else { preconditionFailure("the heap is full") }
     comparator.select(rows, count: rowCount, before: (rows, last), orEqual: true, into: order)

@@ -62,19 +62,30 @@ package final class Collator: @unchecked Sendable {
     try Self.check(text, &marks, searchesMarks: true)
     var capacity = 2 * text.count + 16
     while true {
-      var key = [UInt8](repeating: Self.keyMark, count: 1 + capacity)
+      var key = [UInt8](repeating: Self.keyMark, count: 1 + capacity + text.count)
       let length = key.withUnsafeMutableBufferPointer {
         fs_collator_key(handle, text, text.count, $0.baseAddress?.successor(), capacity)
       }
       guard length > 0 else { throw SQLError(.outOfMemory, "out of memory in ICU") }
       if length <= capacity {
-        key.removeLast(capacity - length)
+        key.removeLast(key.count - 1 - length)
         if isDeterministic { key += text }
         return .bytes(key)
       }
       try SQLLimits.checkLimit(ofLength: length)
       capacity = length
     }
+  }
+
+  /// Returns the text from which a deterministic collator has made a key.
+  package func text(inKey key: [UInt8]) -> [UInt8] { Array(key.drop { $0 != 0 }.dropFirst()) }
+
+  /// Returns the order of the keys of two strings, or 0 if only their bytes can tell them apart. `keyed` must have had its key
+  /// computed. Throws 54000.
+  package func compare(_ text: [UInt8], _ keyed: [UInt8]) throws -> Int {
+    var marks = CombiningMarks()
+    try Self.check(text, &marks, searchesMarks: true)
+    return Int(fs_collator_compare(handle, text, text.count, keyed, keyed.count))
   }
 
   /// Bounds the time of a call of ICU, which cannot be interrupted (Docs/Decisions/0161). Throws 54000.

@@ -11,6 +11,8 @@ import FSVectors
 /// of a later pass, which may partition it again.
 final class AggregateOperator: Operator {
   private let input: Operator
+  /// Set if that is the input.
+  private let segments: SegmentReader?
   private let keys: ExpressionList
   private let aggregates: [GroupedAggregate]
   /// Nil without keys.
@@ -30,6 +32,7 @@ final class AggregateOperator: Operator {
     _ compiler: ExpressionCompiler
   ) throws {
     self.input = input
+    segments = input as? SegmentReader
     self.keys = ExpressionList(columns: keys, compiler)
     let share = calls.count { $0.arrangesRows }
     aggregates = try calls.map { try GroupedAggregate($0, share: share, compiler) }
@@ -72,7 +75,10 @@ final class AggregateOperator: Operator {
     var partitions: Partitions?
     while let count = try pass.scan.next() {
       try keys.evaluate(count: count)
-      if partitions == nil {
+      if segments?.isSingleRun == false {
+        // Spilling would mix up the runs of a segment, which is only one batch.
+        try addGroups(to: groups, count: count, memory)
+      } else if partitions == nil {
         // Each key is kept twice: as a value and in normal form.
         let freeBytes = (Partitions.bytesMax(at: pass.level, context) - memory.bytes) / 2
         let admitted = KeySet.rowsThatFit(in: freeBytes, keys: keys.vectors, count: count)

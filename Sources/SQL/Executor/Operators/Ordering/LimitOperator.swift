@@ -6,7 +6,7 @@ import FSSQLTypes
 ///
 ///     starting ──► skipping ──► returning ──► the rows that tie with the last one
 ///
-/// It never asks its input for more rows than it can use, so later rows are neither computed nor locked. A sort directly below it
+/// It never asks its input for more rows than it can use, so later rows are neither computed nor locked. A sort below it
 /// learns how many rows are needed.
 final class LimitOperator: Operator {
   private enum State {
@@ -17,7 +17,7 @@ final class LimitOperator: Operator {
   }
 
   private let input: Operator
-  private let sorter: RowSorter?
+  private let announcesLimit: Bool
   private let count: ScalarExpression?
   private let offset: ScalarExpression?
   /// The columns in which a further row must equal the last one. Nil without WITH TIES.
@@ -28,14 +28,14 @@ final class LimitOperator: Operator {
   /// Stands for no limit. Two such numbers can be added.
   private static let numberMax = 1 << 60
 
-  /// `sorter` is that of the input, if the input is a sort. The ties must then be its keys.
+  /// With ties, `announcesLimit` requires that the input is a sort by exactly these columns.
   init(
-    _ input: Operator, sorter: RowSorter?, count: Expression?, offset: Expression?, ties: [ColumnID],
+    _ input: Operator, announcesLimit: Bool, count: Expression?, offset: Expression?, ties: [ColumnID],
     _ plans: PlanCompiler
   ) throws {
     let compiler = plans.expressions(for: VectorSet([]))
     self.input = input
-    self.sorter = sorter
+    self.announcesLimit = announcesLimit
     self.count = try count.map { try ScalarExpression($0, compiler) }
     self.offset = try offset.map { try ScalarExpression($0, compiler) }
     self.ties = ties.isEmpty ? nil : ExpressionList(columns: ties, plans.expressions(for: input.output))
@@ -64,7 +64,7 @@ final class LimitOperator: Operator {
   private func openInput() throws {
     let skipped = try number(offset, "OFFSET", .invalidRowCountInOffset) ?? 0
     let returned = try number(count, "LIMIT", .invalidRowCountInLimit) ?? Self.numberMax
-    sorter?.limit = RowSorter.Limit(count: skipped + returned, includesTies: ties != nil)
+    if announcesLimit { input.expect(RowSorter.Limit(count: skipped + returned, includesTies: ties != nil)) }
     try input.open()
     state = skipped > 0 && returned > 0 ? .skipping(skipped, thenReturning: returned) : .returning(returned)
   }

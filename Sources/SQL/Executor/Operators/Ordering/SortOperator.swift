@@ -5,7 +5,6 @@ import FSVectors
 
 /// Reads its whole input into a `RowSorter`, and then copies the rows out of it in sorted order. Equal rows keep their order.
 final class SortOperator: UnaryOperator {
-  /// A `LimitOperator` sets its limit before each run.
   let sorter: RowSorter
   /// The input's vectors that are sorted.
   private let source: [Vector]
@@ -16,18 +15,13 @@ final class SortOperator: UnaryOperator {
   init(_ input: Operator, by columns: [SortColumn], _ demand: ColumnDemand) {
     let needed = input.output.restricted(to: demand.ofInputs)
     let rows = needed.withNewVectors()
-    // A column of an enclosing query is the same in all rows.
-    let keys = columns.compactMap { column in
-      rows.position(of: column.column).map {
-        RowComparator.Key(
-          position: $0, order: SortOrder(isDescending: column.isDescending, nullsFirst: column.nullsFirst))
-      }
-    }
     source = needed.vectors
-    sorter = RowSorter(in: rows.vectors, by: keys, input.context)
+    sorter = RowSorter(in: rows.vectors, by: rows.sortKeys(columns), input.context)
     sorted = rows.restricted(to: demand.ofOutput)
     super.init(input, filling: sorted.withNewVectors())
   }
+
+  override func expect(_ limit: RowSorter.Limit) { sorter.limit = limit }
 
   override func produce(wanted: Int) throws -> Int? {
     if !hasReadInput {
@@ -44,5 +38,17 @@ final class SortOperator: UnaryOperator {
     super.release()
     sorter.reset()
     hasReadInput = false
+  }
+}
+
+extension VectorSet {
+  /// Leaves out the columns of enclosing queries, which are the same in all rows.
+  func sortKeys(_ columns: [SortColumn]) -> [RowComparator.Key] {
+    columns.compactMap { column in
+      position(of: column.column).map {
+        RowComparator.Key(
+          position: $0, order: SortOrder(isDescending: column.isDescending, nullsFirst: column.nullsFirst))
+      }
+    }
   }
 }

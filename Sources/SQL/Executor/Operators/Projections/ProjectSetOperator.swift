@@ -1,54 +1,57 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
+import FSVectors
 
 /// Adds the results of set-returning functions in the select list. Each input row is repeated until all functions have ended for
 /// it. A function that ends early is padded with nulls, and one with several columns returns records.
 final class ProjectSetOperator: UnaryOperator {
   private let calls: SetReturningCalls
-  private let fields: [[Field]]
+  /// Whether a batch may have the results for several input rows. Otherwise the consumer could observe the early calls.
+  private let combinesRows: Bool
+  /// The needed columns of the input, and its row for each result.
+  private let source: VectorSet
+  private let sourceRows = Selection()
   /// The two parts of the output.
   private let repeated: VectorSet
-  private let results: VectorSet
+  private let results: [[Vector]]
   /// The rows of the input's batch for which the functions have not been called yet. The row before them is the current one.
   private var waiting = 0..<0
 
   /// The compiler is that for the input.
-  init(_ input: Operator, _ projections: [Projection], _ compiler: ExpressionCompiler) throws {
-    calls = try SetReturningCalls(projections.map { $0.value }, compiler)
-    fields = projections.map { $0.value.fields }
-    repeated = input.output.withNewVectors()
-    results = VectorSet(projections.map { $0.column })
-    super.init(input, filling: repeated.beside(results))
+  init(_ input: Operator, _ projections: [Projection], needed: Set<ColumnID>?, _ compiler: ExpressionCompiler) throws {
+    let computed = VectorSet(projections.map { $0.column })
+    calls = try SetReturningCalls(projections.map { $0.value }, returnsRecords: true, compiler)
+    combinesRows = projections.allSatisfy { $0.value.isImmutable }
+    source = input.output.restricted(to: needed)
+    repeated = source.withNewVectors()
+    results = computed.vectors.map { [$0] }
+    super.init(input, filling: repeated.beside(computed))
   }
 
   override func produce(wanted: Int) throws -> Int? {
-    let rows = try calls.next(wanted)
-    guard !rows.isEmpty else {
+    calls.beginBatch()
+    sourceRows.removeAll()
+    while sourceRows.count < wanted, !calls.isBatchFull {
+      let count = try calls.next(wanted - sourceRows.count, appendingTo: results)
+      for _ in 0..<count { sourceRows.append(waiting.lowerBound - 1) }
+      guard count == 0 else { continue }
+      guard sourceRows.count == 0 || combinesRows && !waiting.isEmpty else { break }
       if waiting.isEmpty {
         guard let count = try input.next(wanted) else { return nil }
         waiting = 0..<count
       }
+      try context.environment.checkInterrupt()
       try calls.start(row: waiting.removeFirst())
-      return 0
     }
-    for row in rows {
-      for (position, values) in row.enumerated() {
-        results.vectors[position].append(try values.map { try value($0, of: position) } ?? .null)
-      }
-    }
-    for (target, source) in zip(repeated.vectors, input.output.vectors) {
-      target.append(source[waiting.lowerBound - 1], count: rows.count)
-    }
-    return rows.count
-  }
-
-  private func value(_ values: [Datum], of call: Int) throws -> Datum {
-    values.count == 1 ? values[0] : .record(try Record(fields[call], values))
+    repeated.gather(sourceRows.rows, of: source)
+    return sourceRows.count
   }
 
   override func release() {
     super.release()
     calls.reset()
+    sourceRows.reset()
     waiting = 0..<0
   }
 }

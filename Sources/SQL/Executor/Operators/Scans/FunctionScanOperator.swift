@@ -24,16 +24,12 @@ final class FunctionScanOperator: Operator {
   override func produce(wanted: Int) throws -> Int? {
     if rowCount == nil { try calls.start(row: 0) }
     let earlier = rowCount ?? 0
-    let rows = try calls.next(wanted)
-    guard !rows.isEmpty else { return nil }
-    for (index, row) in rows.enumerated() {
-      for (vectors, values) in zip(results, row) {
-        for column in vectors.indices { vectors[column].append(values?[column] ?? .null) }
-      }
-      ordinality?.append(.integer(earlier + index + 1))
-    }
-    rowCount = earlier + rows.count
-    return rows.count
+    calls.beginBatch()
+    let count = try calls.next(wanted, appendingTo: results)
+    guard count > 0 else { return nil }
+    if let ordinality { context.assignIntegers(to: ordinality, count: count) { earlier + $0 + 1 } }
+    rowCount = earlier + count
+    return count
   }
 
   override func release() {

@@ -1,3 +1,4 @@
+import FSSQLStorage
 import FSSQLTypes
 
 /// UNION ALL: returns the rows of the left input, and then those of the right one. UNION is a `DistinctOperator` above it.
@@ -8,6 +9,11 @@ final class AppendOperator: UnaryOperator {
   init(left: Operator, right: Operator, columns: [ColumnID]) {
     self.right = right
     super.init(left, filling: VectorSet(columns))
+  }
+
+  override func expect(_ limit: RowSorter.Limit) {
+    input.expect(limit)
+    right.expect(limit)
   }
 
   override func start() throws {

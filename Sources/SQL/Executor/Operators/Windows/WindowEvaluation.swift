@@ -1,6 +1,7 @@
 import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
+import FSSQLSyntax
 import FSSQLTypes
 
 /// Computes the functions of a window for one row after the other. It reads their arguments from a `RowStore`, and serves one run.
@@ -20,13 +21,17 @@ final class WindowEvaluation {
   private static let resultBytesMax = 1 << 20
   private static let workPerResult = 3
 
-  /// `offsets` are the sizes of the offsets of the frame's start and end. The store and the layout must be complete.
+  /// `offsets` are the sizes of the offsets of the frame's start and end.
   init(
     _ window: CompiledWindow, offsets: [Datum?], _ store: RowStore, _ layout: WindowLayout, _ context: ExecutionContext
   ) {
     calls = window.calls
     aggregates = window.calls.map { call in
-      if case .window = call.site.function.body { nil } else { RunningAggregate(call, store, context) }
+      if case .window = call.site.function.body {
+        nil
+      } else {
+        RunningAggregate(call, window.definition, store, context)
+      }
     }
     frames = FrameFinder(window, offsets: offsets, store, layout, context)
     self.store = store
@@ -40,6 +45,7 @@ final class WindowEvaluation {
     precondition(rows.lowerBound == position.row + 1, "the rows are computed in order")
     let environment = context.environment
     environment.charge(work: Self.workPerResult * rows.count * calls.count)
+    try position.update(from: layout)
     for row in rows {
       try environment.checkInterruptOccasionally()
       try position.advance(in: layout)
@@ -111,12 +117,17 @@ final class WindowEvaluation {
 private final class RunningAggregate {
   private let compiled: CompiledWindow.FunctionCall
   private let store: RowStore
+  /// Whether rows leave the frame at its start.
+  private let isSliding: Bool
   private var call: Call
   /// Pays for what the accumulator keeps.
   private let memory: MemoryReservation
   private var state: (accumulator: any Accumulator, rows: Range<Int>, result: Datum)?
 
-  init(_ compiled: CompiledWindow.FunctionCall, _ store: RowStore, _ context: ExecutionContext) {
+  init(
+    _ compiled: CompiledWindow.FunctionCall, _ window: WindowDefinition, _ store: RowStore, _ context: ExecutionContext
+  ) {
+    isSliding = if case .unbounded = window.frame.start { false } else { true }
     var site = compiled.site
     self.compiled = compiled
     self.store = store
@@ -135,7 +146,8 @@ private final class RunningAggregate {
     } else {
       state = nil
       memory.releaseAll()
-      accumulator = compiled.site.function.makeAccumulator()
+      let plain = compiled.site.function.makeAccumulator()
+      accumulator = isSliding && rows != nil ? plain.forSlidingFrame() : plain
       try add(frame.before, to: accumulator)
       try add(frame.current, to: accumulator)
       try add(frame.after, to: accumulator)

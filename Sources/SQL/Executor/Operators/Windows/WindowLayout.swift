@@ -9,7 +9,7 @@ import FSVectors
 ///     groups       0     │ 1 ║ 2   │ 3 │ 4     ║ 5       the first row of each is stored
 ///     partitions   0         ║ 1               ║ 2       the first group of each is stored
 ///
-/// After `finish`, both lists have a further entry that marks the end. They spill to disk, because every row can be a group.
+/// The last group and the last partition end with the rows so far, and can still grow. Both lists spill to disk, because every row can be a group.
 final class WindowLayout {
   private let partitionChanges: KeyChanges
   private let peerChanges: KeyChanges
@@ -48,19 +48,31 @@ final class WindowLayout {
     rowCount += count
   }
 
-  func finish() throws {
-    try append(count: 1, to: firstGroups) { _ in firstRows.count }
-    try append(count: 1, to: firstRows) { _ in rowCount }
-  }
-
   private func append(count: Int, to store: RowStore, _ entry: (Int) -> Int) throws {
     guard count > 0 else { return }
     context.assignIntegers(to: entries[0], count: count, entry)
     try store.append(count: count, from: entries)
   }
 
-  func firstRow(ofGroup group: Int) throws -> Int { try firstRows.value(0, at: group).index }
-  func firstGroup(ofPartition partition: Int) throws -> Int { try firstGroups.value(0, at: partition).index }
+  func firstRow(ofGroup group: Int) throws -> Int {
+    group == firstRows.count ? rowCount : try firstRows.value(0, at: group).index
+  }
+
+  func firstGroup(ofPartition partition: Int) throws -> Int {
+    partition == firstGroups.count ? firstRows.count : try firstGroups.value(0, at: partition).index
+  }
+
+  /// Returns the number of rows whose results no further input can change. There must be a row.
+  func settledRows(_ extent: WindowLookahead.Extent, distance: Int) throws -> Int {
+    let lastPartition = try firstRow(ofGroup: firstGroup(ofPartition: firstGroups.count - 1))
+    let complete: Int =
+      switch extent {
+      case .row: rowCount
+      case .peers: try firstRow(ofGroup: firstRows.count - 1)
+      case .partition: lastPartition
+      }
+    return max(lastPartition, min(complete, rowCount - distance))
+  }
 
   func reset() {
     partitionChanges.reset()
@@ -82,6 +94,14 @@ struct WindowPosition {
   private(set) var peers = 0..<0
   private(set) var group = -1
   private var partitionCount = 0
+
+  /// Extends the peers and the partition by the rows that have been added to the layout.
+  mutating func update(from layout: WindowLayout) throws {
+    guard row >= 0 else { return }
+    peers = try peers.lowerBound..<layout.firstRow(ofGroup: group + 1)
+    groups = try groups.lowerBound..<layout.firstGroup(ofPartition: partitionCount)
+    partition = try partition.lowerBound..<layout.firstRow(ofGroup: groups.upperBound)
+  }
 
   /// Moves to the next row, which must exist.
   mutating func advance(in layout: WindowLayout) throws {

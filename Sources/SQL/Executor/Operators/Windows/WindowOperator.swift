@@ -5,11 +5,14 @@ import FSVectors
 
 /// Adds the results of window functions to rows that are sorted by partition and order.
 ///
-///     reading ──► returning
+/// It copies its input into a `RowStore`, together with the functions' arguments, and notes where the partitions and the groups of
+/// peers begin. It returns the rows in order, and a `WindowEvaluation` computes their results. All of this spills to disk, so a
+/// partition can have any size, with any frame. Only the state of an aggregate must fit in memory.
 ///
-/// It first copies its whole input into a `RowStore`, together with the functions' arguments, and notes where the partitions and the
-/// groups of peers begin. It then returns the rows in order, and a `WindowEvaluation` computes their results. All of this spills to
-/// disk, so a partition can have any size, with any frame. Only the state of an aggregate must fit in memory.
+///     │ returned │ settled │ waiting for their `WindowLookahead` │ not read
+///
+/// For a consumer that may stop early, it reads only until some rows are settled. Otherwise it first reads the whole input, which
+/// then releases its memory.
 final class WindowOperator: UnaryOperator {
   private let window: CompiledWindow
   /// The two parts of the output.
@@ -17,9 +20,14 @@ final class WindowOperator: UnaryOperator {
   private let results: [Vector]
   private let store: RowStore
   private let layout: WindowLayout
-  /// Set once the input has been read.
+  private let extent: WindowLookahead.Extent
+  private let distances: [ScalarExpression]
+  private var isLimited = false
+  /// Both are set with the first batch of a run.
   private var evaluation: WindowEvaluation?
+  private var offsets: [Datum?] = []
   private var nextRow = 0
+  private var settledRows = 0
   /// Pays for the results in the output.
   private var memory: MemoryReservation?
 
@@ -32,36 +40,54 @@ final class WindowOperator: UnaryOperator {
     window = try CompiledWindow(definition, calls, after: passedOn.vectors, plans.expressions(for: input.output))
     store = RowStore(width: window.stored.count, plans.context)
     layout = WindowLayout(definition, in: input.output, plans.context)
+    let lookahead = WindowLookahead(definition, calls)
+    extent = lookahead.extent
+    distances = try lookahead.distances.map { try ScalarExpression($0, plans.expressions(for: VectorSet([]))) }
     super.init(input, filling: copies.beside(computed))
   }
 
+  override func expect(_ limit: RowSorter.Limit) {
+    isLimited = true
+    if extent == .row, distances.isEmpty { input.expect(limit) }
+  }
+
   override func produce(wanted: Int) throws -> Int? {
-    guard let evaluation = try evaluation ?? readInput(), nextRow < store.count else { return nil }
+    if nextRow == settledRows { try readInput(wanted: wanted) }
+    guard let evaluation, nextRow < settledRows else { return nil }
     let memory = context.reservation(&memory)
     memory.releaseAll()
     // The store may return fewer rows, and so may the evaluation if their results are large.
-    let available = try store.read(from: nextRow, wanted: wanted, appendingTo: rows)
+    let available = try store.read(from: nextRow, wanted: min(wanted, settledRows - nextRow), appendingTo: rows)
     let count = try evaluation.compute(nextRow..<nextRow + available, appendingTo: results, memory)
     if count < available { rows.keep(Rows(count: count)) }
     nextRow += count
     return count
   }
 
-  /// Returns nil if there are no rows.
-  private func readInput() throws -> WindowEvaluation? {
-    var sizes: [Datum?]?
-    while let count = try input.next() {
-      let offsets = try sizes ?? window.evaluateOffsets()
-      sizes = offsets
+  /// Settles further rows, unless there are none.
+  private func readInput(wanted: Int) throws {
+    // The batches grow with the number of rows that are waiting.
+    while let count = try input.next(min(wanted + 4 * (store.count - nextRow), Batch.sizeMax)) {
+      if evaluation == nil {
+        offsets = try window.evaluateOffsets()
+        evaluation = WindowEvaluation(window, offsets: offsets, store, layout, context)
+      }
       try window.evaluate(count: count, offsets: offsets)
       try layout.add(count: count)
       try store.append(count: count, from: window.stored)
+      guard isLimited || wanted < Batch.sizeMax else { continue }
+      settledRows = try layout.settledRows(extent, distance: largestDistance())
+      if settledRows > nextRow { return }
     }
     window.reset()
-    guard let sizes else { return nil }
-    try layout.finish()
-    evaluation = WindowEvaluation(window, offsets: sizes, store, layout, context)
-    return evaluation
+    settledRows = store.count
+  }
+
+  private func largestDistance() throws -> Int {
+    try distances.reduce(0) { (largest: Int, distance: ScalarExpression) -> Int in
+      guard case .int(let rows) = try distance.value() else { return largest }
+      return max(largest, Int(clamping: rows.magnitude))
+    }
   }
 
   override func release() {
@@ -71,6 +97,7 @@ final class WindowOperator: UnaryOperator {
     store.reset()
     layout.reset()
     nextRow = 0
+    settledRows = 0
     memory = nil
   }
 }
