@@ -7,7 +7,7 @@ import FSSQLTypes
 package enum Optimizer {
   /// Changes a plan that the binder has just made, and returns it. `literals` is the binder's tracker.
   package static func optimize(
-    _ statement: StatementPlan, literals: LiteralTracker? = nil, _ context: any PlanningContext
+    _ statement: StatementPlan, literals: LiteralTracker? = nil, isCursor: Bool = false, _ context: any PlanningContext
   ) throws -> StatementPlan {
     guard let memory = statement.memory else { preconditionFailure("the plan has not been shared") }
     let environment = RuleEnvironment(
@@ -19,7 +19,8 @@ package enum Optimizer {
     try LogicalRules.apply(to: parts, environment)
 
     let planner = PhysicalPlanner(environment)
-    statement.plan = try planner.finish(statement.plan)
+    let goal = isCursor ? try GoalPlanner(planner: planner).goal(ofCursor: statement.plan) : PlanGoal()
+    statement.plan = try planner.finish(statement.plan, goal)
     for subquery in parts.subqueries {
       let goal = PlanGoal(rows: subquery.kind == .exists ? 1 : nil)
       subquery.plan = try planner.finish(subquery.plan, goal, callerColumns: subquery.outerColumns)

@@ -292,7 +292,7 @@ struct Estimator {
     }
   }
 
-  private func limit(_ count: Expression) -> Double? {
+  func limit(_ count: Expression) -> Double? {
     guard case .int(let rows)? = value(of: count, isRelevant: true) else { return nil }
     if let number = count.literalParameter { literals?.finishEstimate(Double(rows)) { Double($0[number].int) } }
     return Double(rows)

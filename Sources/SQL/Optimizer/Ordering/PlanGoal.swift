@@ -17,8 +17,7 @@ struct PlanGoal {
 
   /// Returns the cost of meeting the goal with an optimized plan, including any sort above it.
   func cost(of plan: Plan, _ estimator: Estimator) -> Double {
-    let rows = plan.estimatedRows ?? 1
-    return cost(of: plan.cost ?? PlanCost(startup: 0, total: rows), rows: rows, plan.match(order), estimator)
+    cost(of: plan.runCost, rows: plan.rowCount, plan.match(order), estimator)
   }
 
   /// The same for a plan that has not been built. `match` is that of `order`, or of a prefix of it.
@@ -43,6 +42,9 @@ struct PlanGoal {
   }
 
   // MARK: - The goals of inputs
+
+  /// The goal for a plan that cannot provide any order. If the consumer then has to sort, it reads all rows.
+  var ignoringOrder: PlanGoal { order.isEmpty ? self : PlanGoal() }
 
   /// Returns the same goal for the input of some projections.
   func below(_ projections: [Projection]) -> PlanGoal {

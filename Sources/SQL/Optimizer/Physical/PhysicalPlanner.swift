@@ -53,7 +53,7 @@ final class PhysicalPlanner: InputPlanner {
   }
 
   private func numbered(_ original: Plan) -> Plan {
-    var plan = original
+    var plan = ExpandFunctionInPlace.rewrite(original, rules) ?? original
     rules.recordMarks(of: plan)
     nodeCount += 1
     plan.id = nodeCount
@@ -77,8 +77,7 @@ final class PhysicalPlanner: InputPlanner {
     case .project(let projections):
       return try ProjectionPlanner(planner: self).plan(projections, node.inputs[0], conditions, goal)
     case .sort(let keys):
-      let input = try plan(node.inputs[0], conditions, PlanGoal(order: keys, rows: goal.rows))
-      return input.provides(keys) ? input : Plan(node.operation, input)
+      return try SortPlanner(planner: self).plan(keys, over: node.inputs[0], conditions, goal)
     case .modify(let modification):
       return try ModificationPlanner(planner: self).plan(modification, over: node.inputs[0]).filtered(by: conditions)
     case .values, .functions, .projectSet, .hashedRows, .aggregate, .window, .distinct, .limit, .setOperation,

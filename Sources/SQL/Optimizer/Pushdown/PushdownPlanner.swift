@@ -17,7 +17,7 @@ struct PushdownPlanner {
       scan.pushdown = scan.pushdown(filteringBy: conditions)
       plan.operation = .scan(scan)
     case .filter(let own): plan.inputs[0] = annotated(plan.inputs[0], conditions: own)
-    case .aggregate(let keys, let calls):
+    case .aggregate(let keys, let calls) where plan.presortedKeys == 0:
       let pushdown = aggregating(keys, calls, over: plan.inputs[0])
       plan.inputs[0] = pushdown.map { Self.attaching($0, below: plan.inputs[0]) } ?? annotated(plan.inputs[0])
     default: plan.inputs = plan.inputs.map { annotated($0) }

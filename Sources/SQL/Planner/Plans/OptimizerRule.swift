@@ -52,6 +52,7 @@ package enum OptimizerRule: String, CaseIterable, Sendable {
   case limitPerListValue = "limit_per_list_value"
   case limitFromRank = "limit_from_rank"
   case deferProjections = "defer_projections"
+  case expandFunctionInPlace = "expand_function_in_place"
 
   // MARK: Access paths
 

@@ -33,15 +33,27 @@ struct OperationDescriber {
       return ExplainNode(
         "Hash", title: hashed.lookups.isEmpty ? "Hashed Rows" : "Batched Rows",
         details: try [.text("Hash Cond", keys)] + condition("Hash Filter", hashed.conditions))
+    case .aggregate(let keys, _) where plan.presortedKeys > 0:
+      let names = keys.map(deparser.name)
+      return ExplainNode(
+        "Aggregate", title: "GroupAggregate",
+        attributes: [.text("Strategy", "Sorted"), .text("Partial Mode", "Simple")],
+        details: [.list("Group Key", names), .list("Presorted Key", Array(names[..<plan.presortedKeys]))])
     case .aggregate(let keys, _):
       return ExplainNode(
         "Aggregate", title: keys.isEmpty ? "Aggregate" : "HashAggregate",
         attributes: [.text("Strategy", keys.isEmpty ? "Plain" : "Hashed"), .text("Partial Mode", "Simple")],
         details: keys.isEmpty ? [] : [.list("Group Key", keys.map(deparser.name))])
     case .window: return ExplainNode("WindowAgg")
+    case .sort(let keys) where plan.presortedKeys > 0:
+      let presorted = keys[..<plan.presortedKeys].map { deparser.name(of: $0.column) }
+      return ExplainNode(
+        "Incremental Sort", details: [.list("Sort Key", keys.map(sortKey)), .list("Presorted Key", presorted)])
     case .sort(let keys): return ExplainNode("Sort", details: [.list("Sort Key", keys.map(sortKey))])
     case .distinct(let keys, _): return ExplainNode("Unique", details: [.list("Key", keys.map(deparser.name))])
     case .limit: return ExplainNode("Limit")
+    case .setOperation(_, _, let columns) where !columns.order.isEmpty:
+      return ExplainNode("Merge Append", details: [.list("Sort Key", columns.order.map(sortKey))])
     case .setOperation(.union, isAll: true, _): return ExplainNode("Append")
     case .setOperation(let kind, let isAll, _):
       let command = capitalized(kind.rawValue) + (isAll ? " All" : "")

@@ -372,7 +372,8 @@ package final class PreparedStatement {
     do {
       plan = try binding(session, literals: tracker) { binder, syntax in
         if origin != .server { binder.inlining.enable() }
-        return try Optimizer.optimize(binder.bind(syntax), literals: tracker, session.statement)
+        return try Optimizer.optimize(
+          binder.bind(syntax), literals: tracker, isCursor: returnsRowKeys, session.statement)
       }
     } catch {
       tracker?.finish()
