@@ -16,6 +16,7 @@
 // - KeyChanges/: leads a statement to the rows whose primary keys have changed since its snapshot (Docs/Decisions/0155).
 // - Bulk/: sorts the entries of a load, and sends them as runs (Docs/Decisions/0103).
 // - Scans/: reads a range with several helpers, or by a program on the shards.
+// - Search/: finds the keys of rows in the posting lists of an inverted index (Docs/Decisions/0181).
 // - Copy/: converts the fields of COPY FROM into vectors.
 // - Sorting/: sorts vectors of rows, in memory or through files (Docs/Decisions/0100).
 // - Files/: encrypted temporary files of bytes and of rows.

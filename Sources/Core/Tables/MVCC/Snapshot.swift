@@ -82,6 +82,7 @@ struct Snapshot {
       let borrowed = BorrowedRange(lower: lower, upper: upper, isDescending: range.isDescending)
       var scanner = BlockScanner(self, borrowed, into: block, with: cursor)
       scanner.keepsHeaders = keepsHeaders
+      scanner.mayHaveChanges = version.rawValue < .max
       do throws(PageMissing) {
         guard try !scanner.scan() else { return range }
       } catch {

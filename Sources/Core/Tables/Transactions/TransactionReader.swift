@@ -231,13 +231,16 @@ struct TransactionReader {
         authors.append(Author(participant))
       }
     }
+    // If the table has not changed since the snapshot, its latest rows are read, and the tombstones need no search.
+    let lastChange = changeTimes?[StateKey.table(of: here.lower)]
+    let visible = lastChange.map { $0 <= timestamp } == true ? Timestamp(.max) : timestamp
     // The first intent can be far ahead of the scan, as while a load is resolved. The rows before it then fill the page. Reading
     // a page of intents as well would start again after each missing leaf, and never catch up with the resolution.
     var intentsMax = 1
     while true {
       let written = authors.isEmpty ? (writes: [], covered: here) : try writes(of: authors, in: here, limit: intentsMax)
       var rows: [KeyedRow] = []
-      let covered = try applied.snapshot(at: timestamp).visitRows(
+      let covered = try applied.snapshot(at: visible).visitRows(
         in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes
       ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
       let needsMoreIntents = intentsMax < limit && covered == written.covered && covered != here

@@ -127,6 +127,6 @@ extension SQLType {
 extension IndexMethod {
   /// The operators that are typically used with an inverted index, and hold for few rows.
   package static let invertedOperators = [
-    "@>", "&&", "-|-", "?", "?|", "?&", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>",
+    "@>", "&&", "-|-", "?", "?|", "?&", "@?", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>",
   ]
 }

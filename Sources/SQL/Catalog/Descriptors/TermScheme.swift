@@ -33,7 +33,8 @@ package enum TermScheme: Sendable {
   package var operators: [String] {
     switch self {
     case .elements: ["@>", "&&"]
-    case .json, .pairs: ["@>", "?", "?|", "?&"]
+    case .json: ["@>", "?", "?|", "?&", "@?", "@@"]
+    case .pairs: ["@>", "?", "?|", "?&"]
     case .lexemes: ["@@", "@@@"]
     case .trigrams: ["~~", "~~*", "~", "~*", "=", "%", "%>", "%>>"]
     case .scalar: ["="]

@@ -25,16 +25,27 @@ package struct LeafScanPlanner {
     let isBinding = isOrdered || access.isPoint || access.prefix.contains { $0.isList }
     if !isBinding, !conditions.isEmpty, leaf.allIndexes.contains(where: { $0.inheritedFrom == nil }) {
       scan = try choosingIndex(for: scan, by: conditions, context)
-    } else if access.storedKey == nil,
-      let chosen = access.index ?? (access.isWhole && !isOrdered ? nil : tree.root.table.primaryKey)
-    {
-      guard let index = tree.catalog.index(of: leaf, inheriting: chosen.oid) else { throw SQLError.invalidCatalog }
-      let covered = index.coveredPositions(in: leaf)
-      scan.access.index = index.storage == nil ? nil : index
-      scan.isIndexOnly = whole.isIndexOnly && index.storage != nil && scan.positions.allSatisfy { covered.contains($0) }
+    } else if access.storedKey == nil, access.index != nil || !access.isWhole || isOrdered {
+      scan.access = try inherited(access, by: leaf)
+      let covered = scan.access.index?.coveredPositions(in: leaf) ?? []
+      scan.isIndexOnly = whole.isIndexOnly && !covered.isEmpty && scan.positions.allSatisfy { covered.contains($0) }
     }
     if scan.allowsPushdown { scan.pushdown = scan.pushdown(filteringBy: conditions) }
     return scan
+  }
+
+  /// Replaces each index of an access by the leaf's part of it.
+  private func inherited(_ original: Access, by leaf: TableDescriptor) throws -> Access {
+    var access = original
+    if let combination = access.combination {
+      access.combination = Access.Combination(
+        combination.kind, try combination.parts.map { try inherited($0, by: leaf) })
+    } else if let chosen = access.index ?? tree.root.table.primaryKey {
+      guard let index = tree.catalog.index(of: leaf, inheriting: chosen.oid) else { throw SQLError.invalidCatalog }
+      access.index = index.storage == nil ? nil : index
+      access.alternatives = try access.alternatives.map { try inherited($0, by: leaf) }
+    }
+    return access
   }
 
   private func choosingIndex(for original: Scan, by conditions: [Expression], _ context: any PlanningContext) throws
@@ -53,7 +64,7 @@ package struct LeafScanPlanner {
     var estimator = Estimator(literals: nil, rules: RuleLog(disabled: context.disabledRules))
     estimator.disabled = context.disabledMethods
     estimator.add(Plan(.scan(scan)))
-    return AccessChooser(scan, conditions: conditions, estimator).choose(order: [], isLimited: false).scan
+    return AccessChooser(scan, conditions: conditions, estimator).choose().scan
   }
 }
 

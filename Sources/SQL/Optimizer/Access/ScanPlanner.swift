@@ -23,10 +23,9 @@ struct ScanPlanner {
         try folder.fold($0).conjuncts
       }
     }
-    scan =
-      AccessChooser(scan, conditions: conditions, planner.estimator).choose(
-        order: goal.order, isLimited: goal.isLimited
-      ).scan
-    return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
+    let choice = AccessChooser(scan, conditions: conditions, planner.estimator).choose(goal)
+    var plan = Plan(.scan(choice.scan))
+    plan.cost = choice.cost
+    return plan.filtered(by: conditions.cheapestFirst)
   }
 }

@@ -13,6 +13,10 @@ extension Access {
   ///     index (a, b), primary key (id)      WHERE a = 1 ORDER BY b DESC, id DESC, c      backward, all three keys
   func match(_ order: [SortColumn], in scan: Scan, given conditions: [Expression]) -> OrderMatch {
     guard !order.isEmpty else { return OrderMatch() }
+    if let nearest {
+      let isProvided = order[0].sorts(by: nearest.distance) && !order[0].isDescending && !order[0].nullsFirst
+      return isProvided ? OrderMatch(count: 1, keys: [order[0]]) : OrderMatch()
+    }
     let facts = RowFacts(scan, conditions)
     var remaining = indexKeys(in: scan, facts)[...]
     var match = OrderMatch()
@@ -45,13 +49,13 @@ extension Access {
 
   /// Returns the values by which the entries are sorted. There are none if the access does not follow one ordered index.
   private func indexKeys(in scan: Scan, _ facts: RowFacts) -> [IndexKey] {
-    guard let index = index ?? scan.table.primaryKey, index.method == .btree,
+    guard combination == nil, let index = index ?? scan.table.primaryKey, index.method == .btree,
       prefix.first?.isList == false || !scan.isHashed(self.index)
     else { return [] }
     var keys = facts.keys(of: index)
     guard scan.partitions == nil else {
       // Partitions are merged before the filter runs, and each can have a primary key of its own.
-      for position in keys.indices where position >= prefix.count || prefix[position].isList {
+      for position in keys.indices.dropFirst(prefix.prefix(while: { !$0.isList }).count) {
         keys[position].isFixed = false
       }
       return keys

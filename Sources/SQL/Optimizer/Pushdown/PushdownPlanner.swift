@@ -90,8 +90,8 @@ struct PushdownPlanner {
 extension Scan {
   /// Whether the scan reads one range, and needs only the values of some columns.
   var allowsPushdown: Bool {
-    partitions == nil && !returnsStoredRow && !table.oid.isTemporary && !access.isPoint && access.search == nil
-      && !access.prefix.contains(where: \.isList) && (access.index?.storage == nil || isIndexOnly)
+    partitions == nil && !returnsStoredRow && !table.oid.isTemporary && access.isOneRange
+      && (access.index?.storage == nil || isIndexOnly)
       && positions.count <= ScanProgram.listMax
       && positions.allSatisfy { table.columns[$0].missingValue?.count ?? 0 <= ScanProgram.cellBytesMax }
   }

@@ -252,51 +252,6 @@ package struct Expression: Equatable {
     return arguments[0].withoutCasts
   }
 
-  /// Whether this condition holds for every row that satisfies all of the others, as far as simple rules show.
-  package func isImplied(by conditions: [Expression]) -> Bool {
-    if operation == .or, arguments.contains(where: { $0.conjuncts.allSatisfy { $0.isImplied(by: conditions) } }) {
-      return true
-    }
-    return conditions.contains { given in
-      guard given != self, given.function?.comparison != nil else { return given == self }
-      if operation == .isNull(isNegated: true), !arguments[0].type.isRow {
-        return given.arguments.contains { $0.withoutCasts == arguments[0].withoutCasts }
-      }
-      guard let (operand, wanted, bound) = comparisonWithConstant,
-        let (givenOperand, known, givenBound) = given.comparisonWithConstant,
-        givenOperand == operand, givenBound.type == bound.type,
-        let value = givenBound.pinValue(), let limit = bound.pinValue(), !value.isNull, !limit.isNull
-      else { return false }
-      guard known != .equal else { return wanted.holds(for: value.compare(limit)) }
-      // The direction in which the given values extend from their bound.
-      let direction = known.holds(for: 1) == known.holds(for: -1) ? 0 : known.holds(for: 1) ? 1 : -1
-      let distance = direction * value.compare(limit).signum()
-      return direction != 0 && wanted.holds(for: direction)
-        && (distance > 0 || distance == 0 && (wanted.holds(for: 0) || !known.holds(for: 0)))
-    }
-  }
-
-  /// The parts of a comparison with a constant, as if the constant were written on the right.
-  private var comparisonWithConstant: (operand: Expression, comparison: Comparison, bound: Expression)? {
-    guard let comparison = function?.comparison else { return nil }
-    if arguments[1].isKnown { return (arguments[0], comparison, arguments[1]) }
-    return arguments[0].isKnown ? (arguments[1], comparison.commuted, arguments[0]) : nil
-  }
-
-  /// Whether the value is certain to be null if all the nodes that `isNull` selects are.
-  package func isNull(given isNull: (Expression) -> Bool) -> Bool {
-    if isNull(self) { return true }
-    switch operation {
-    case .call(let function):
-      return !function.traits.contains(.acceptsNull) && arguments.contains { $0.isNull(given: isNull) }
-    case .cast, .not, .field, .element, .slice, .nullIf, .rowComparison, .wholeRow:
-      return arguments[0].isNull(given: isNull)
-    case .and, .or, .coalesce: return arguments.allSatisfy { $0.isNull(given: isNull) }
-    case .arrayComparison: return arguments[1].isNull(given: isNull)
-    default: return false
-    }
-  }
-
   package var hasSubquery: Bool { contains { $0.subquery != nil } }
   var returnsSet: Bool { contains { $0.function?.returnsSet == true } }
 }

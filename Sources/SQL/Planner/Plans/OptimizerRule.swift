@@ -56,6 +56,17 @@ package enum OptimizerRule: String, CaseIterable, Sendable {
 
   // MARK: Access paths
 
+  case nullKey = "null_key"
+  case booleanKey = "boolean_key"
+  case patternPrefix = "pattern_prefix"
+  case orToList = "or_to_list"
+  case orToRanges = "or_to_ranges"
+  case listProduct = "list_product"
+  case indexUnion = "index_union"
+  case indexIntersection = "index_intersection"
+  case skipScan = "skip_scan"
+  case nearestFirst = "nearest_first"
+
   // MARK: Parameters and estimates
 }
 

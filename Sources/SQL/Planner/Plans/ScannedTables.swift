@@ -34,8 +34,8 @@ package final class ScannedTables: Sendable {
       case .catalogScan: return nil
       case .scan(let scan):
         guard scan.partitions == nil else { return nil }
-        add(scan.table, indexes: scan.access.index.map { [$0] } ?? [])
-        if let index = scan.access.index?.storage, !scan.isIndexOnly, scan.access.search == nil {
+        add(scan.table, indexes: scan.access.indexes)
+        if let index = scan.access.index?.storage, !scan.isIndexOnly, !scan.access.findsRowKeys {
           lookups.append(Lookup(index: index, table: scan.table.storage))
         }
       default: break

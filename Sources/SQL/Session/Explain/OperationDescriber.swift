@@ -102,6 +102,12 @@ struct OperationDescriber {
 
   func describe(_ scan: Scan) throws -> ExplainNode {
     let access = scan.access
+    if access.combination != nil {
+      var result = node("Bitmap Heap Scan", on: scan.table, alias: scan.alias)
+      result.details = try condition("Recheck Cond", access.conditions)
+      result.add(try describe(part: access, of: scan.table), as: "Outer")
+      return result
+    }
     guard let index = access.index ?? (access.isWhole && !access.isBackward ? nil : scan.table.primaryKey) else {
       return node("Seq Scan", on: scan.table, alias: scan.alias)
     }
@@ -113,7 +119,26 @@ struct OperationDescriber {
       ],
       on: scan.table, alias: scan.alias)
     result.details = try condition("Index Cond", access.conditions)
+    if let column = access.prefix.firstIndex(where: { $0.isSkipped }) {
+      let name = scan.table.columns[scan.table.position(ofColumn: index.columns[column].id)].name
+      result.details.append(.text("Skipped Key", Quoting.identifier(name)))
+    }
+    if let nearest = access.nearest { result.details += try condition("Order By", [nearest.distance]) }
     return result
+  }
+
+  /// Describes how the keys of rows are found. The names are those of PostgreSQL, although the keys are a sorted list.
+  private func describe(part access: Access, of table: TableDescriptor) throws -> ExplainNode {
+    if let combination = access.combination {
+      var result = ExplainNode(combination.kind == .union ? "BitmapOr" : "BitmapAnd")
+      for part in combination.parts { result.add(try describe(part: part, of: table), as: "Member") }
+      return result
+    }
+    let name = (access.index ?? table.primaryKey)?.name ?? table.name
+    return ExplainNode(
+      "Bitmap Index Scan", title: "Bitmap Index Scan on \(Quoting.identifier(name))",
+      attributes: [.text("Index Name", name)],
+      details: try condition("Index Cond", access.conditions))
   }
 
   private func describe(_ scan: CatalogScan) throws -> ExplainNode {
@@ -155,7 +180,10 @@ struct OperationDescriber {
   func describe(filters all: [Expression], over plan: Plan) throws -> [ExplainProperty] {
     guard case .scan(let scan) = plan.operation else { return try condition("Filter", all) }
     var filters = all
-    filters.removeAll { scan.partitions == nil && scan.access.conditions.contains($0) && $0.function?.name != "~~" }
+    // An index finds only a part of a pattern.
+    let patterns = scan.access.search == nil ? ["~~", "~", "^@", "starts_with"] : ["~~"]
+    let indexed = scan.partitions == nil ? scan.access.conditions + scan.access.impliedConditions : []
+    filters.removeAll { indexed.contains($0) && !patterns.contains($0.function?.name ?? "") }
     let pushed = scan.pushdown?.conditions ?? []
     var details = try condition("Shard Filter", filters.filter(pushed.contains))
     details += try condition("Filter", filters.filter { !pushed.contains($0) })

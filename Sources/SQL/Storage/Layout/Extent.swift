@@ -65,10 +65,17 @@ package struct Extent {
 
   /// Returns ascending ranges of keys that have every overlapping extent. `prefix` precedes the code in each key.
   package func keyRanges(after prefix: [UInt8]) -> [KeyRange] {
-    Self.levels.map { (level: Int) -> KeyRange in
+    func levelPrefix(_ level: Int) -> [UInt8] {
+      var key: [UInt8] = []
+      key.reserveCapacity(prefix.count + 1 + Self.positionBytes)
+      key += prefix
+      key.append(UInt8(level + 1))
+      return key
+    }
+    return Self.levels.map { (level: Int) -> KeyRange in
       let reach: UInt64 = ~(UInt64.max << (4 * level))
-      var start = prefix + [UInt8(level + 1)]
-      var end = start
+      var start = levelPrefix(level)
+      var end = levelPrefix(level)
       Self.append(lower - min(lower, reach), to: &start)
       Self.append(upper, to: &end)
       return KeyRange(lower: start, upper: prefixEnd(end))
@@ -77,7 +84,11 @@ package struct Extent {
 
   /// Returns whether a key in one of the `keyRanges` has an extent that overlaps this one.
   package func overlaps(key: [UInt8], after prefix: [UInt8]) -> Bool {
-    let bytes = key.dropFirst(prefix.count + 1 + Self.positionBytes).prefix(Self.positionBytes)
+    key.withUnsafeBytes { overlaps(key: $0, after: prefix.count) }
+  }
+
+  func overlaps(key: UnsafeRawBufferPointer, after prefixBytes: Int) -> Bool {
+    let bytes = key.dropFirst(prefixBytes + 1 + Self.positionBytes).prefix(Self.positionBytes)
     return bytes.reduce(UInt64(0)) { (word: UInt64, byte: UInt8) in word << 7 | UInt64(byte & 0x7F) } >= lower
   }
 }

@@ -15,8 +15,9 @@ import FSSQLTypes
 package struct InvertedTerms {
   /// The terms that a row must have. Nil stands for a search that any row can match.
   package enum Search {
-    /// A term whose code starts with these bytes.
     case code([UInt8])
+    /// Any term whose code starts with these bytes.
+    case prefix([UInt8])
     /// A code that starts with these bytes, and continues with an extent that overlaps this one.
     case overlapping(Extent, after: [UInt8])
     /// The list is not empty.
@@ -96,6 +97,8 @@ package struct InvertedTerms {
     case "?": return .code(code(of: Self.term(forName: operand.bytes)))
     case "?|": return .atLeast(1, of: each(names()))
     case "?&": return .every(each(names()))
+    case "@?": return try pathTerms.search(forItemsOf: JSONPath(text: operand.bytes))
+    case "@@" where scheme == .json: return try pathTerms.search(forTruthOf: JSONPath(text: operand.bytes))
     case "@@", "@@@":
       guard let query = try TSQuery.decode(operand) else { return nothing }
       return try search(for: query)
@@ -127,7 +130,7 @@ package struct InvertedTerms {
     try StackGuard.check()
     switch query.kind {
     case .term(let term) where term.isPrefix:
-      return isOrdered ? .code(start + term.lexeme.prefix(Self.orderedBytes)) : nil
+      return isOrdered ? .prefix(start + term.lexeme.prefix(Self.orderedBytes)) : nil
     case .term(let term): return .code(code(of: term.lexeme))
     case .not: return nil
     case .and, .phrase: return .every(try query.operands.compactMap(search(for:)))
@@ -151,6 +154,13 @@ package struct InvertedTerms {
   }
 
   // MARK: - JSON
+
+  private var pathTerms: PathTerms {
+    PathTerms { keys, scalar in
+      let path = keys.reduce([UInt8]()) { KeyCodec.hash($0 + $1) }
+      return .code(code(of: Self.scalars(in: scalar, path: path)[0]))
+    }
+  }
 
   private static func terms(of json: JSONB) -> [[UInt8]] { scalars(in: json) + names(in: json).map(term(forName:)) }
   private static func term(forName name: [UInt8]) -> [UInt8] { [0] + name }

@@ -239,10 +239,24 @@ package final class TableLayout: Sendable {
   }
 
   package func key(code: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
-    var key = keyPrefix(code: code)
+    var key = makeKeyBuffer(for: [], extraBytes: code.count + rowKey.count)
+    startKey(in: &key)
+    KeyValueTable.appendKeyPart(code, to: &key)
     finish(&key, with: rowKey)
     guard key.count <= StateKey.bytesMax else { throw keyTooLong }
     return key
+  }
+
+  /// Turns the `keyPrefix` of a term into the key of a row's entry. Returns false if there cannot be such a key.
+  func finishEntryKey(_ key: inout [UInt8], with row: RowKey) -> Bool {
+    if indexesTypedRows {
+      var rowKey = prefix
+      row.append(to: &rowKey)
+      Self.append(typedRowKey: rowKey, to: &key)
+    } else {
+      row.append(to: &key)
+    }
+    return key.count <= StateKey.bytesMax
   }
 
   /// Ends the key of an entry with that of its row. A row's key in the key-value format is already escaped and terminated.
@@ -303,6 +317,22 @@ package final class TableLayout: Sendable {
     }
     startKey(in: &key)
     key.appendBytes(suffix)
+  }
+
+  /// Returns the key to which an entry of this index points. `stateKey(of:)` validates it.
+  package func rowKey(of entry: UnsafeRawBufferPointer) throws -> RowKey {
+    var reader = ByteReader(KeyValueTable.value(in: entry))
+    guard let suffix = try? reader.readSized(limit: TableLimits.keyBytesMax) else { throw corruption }
+    return RowKey(suffix)
+  }
+
+  /// Returns the whole key of a row of this table.
+  package func stateKey(of row: RowKey) throws -> [UInt8] {
+    var key = makeKeyBuffer(for: [], extraBytes: 24)
+    startKey(in: &key)
+    row.append(to: &key)
+    guard key.withUnsafeBytes({ stored.isValidKey($0.rest(prefix.count)) }) else { throw corruption }
+    return key
   }
 
   // MARK: - Rows

@@ -9,10 +9,12 @@ import Synchronization
 
 /// Reads the rows of a table through its primary key or a secondary index, a block at a time.
 ///
-///     starting ─┬─► points       the keys of the conditions, or those that an inverted index has found
+///     starting ─┬─► points       the keys of the conditions, or of a `KeySource`
 ///               ├─► ranges       of rows, or of index entries that have all the columns (`RangeScan`)
 ///               ├─► entries      ranges of other index entries
 ///               └─► finished     a small table that an earlier run of this execution has read
+///
+/// With a `KeySource`, the scan starts again for each portion of the keys.
 ///
 /// An entry of a secondary index has the key of its row and the values of some columns. Unless those are all that the plan
 /// needs, the rows of each block of entries are then read by their keys.
@@ -30,7 +32,7 @@ final class TableScanOperator: Operator {
   }
 
   private let keys: ScanKeys
-  private var search: InvertedSearch?
+  private let source: (any KeySource)?
   private let pushdown: CompiledPushdown?
   private let rowDecoder: TupleDecoder
   /// The output, under the scan's own columns. The stored key and the stored row are last, if the plan needs them.
@@ -42,8 +44,8 @@ final class TableScanOperator: Operator {
   private let isSmall: Bool
   private let rowLock: LockMode?
   private let isIndexOnly: Bool
-  /// The table or the index whose scans are counted, and its counters from the first run on.
-  private let countedRelation: OID
+  /// The table or the index whose scans are counted, and its counters from the first run on. A combination counts its own.
+  private let countedRelation: OID?
   private var usage: UsageCounters?
   private var table: ResolvedLayout
   /// Nil if the scan reads the table itself.
@@ -52,8 +54,8 @@ final class TableScanOperator: Operator {
   private var state = State.starting
   /// Blocks start small, in case the consumer stops early, and then grow.
   private var blockRows = 0
-  /// Pays for the keys that an inverted index has found.
-  private var searchMemory: MemoryReservation?
+  /// Whether the source may have further keys.
+  private var expectsKeys = false
 
   private var decoder: BlockDecoder?
   private var rangeScan: RangeScan?
@@ -69,11 +71,14 @@ final class TableScanOperator: Operator {
   private static let blockPartsBytes = 2_048
 
   /// The compiler has no input. The rows of a partition are not kept for later runs, because there can be any number of small ones.
-  init(_ scan: Scan, isPartition: Bool = false, _ compiler: ExpressionCompiler) throws {
+  /// `given` replaces the source of the scan's access.
+  init(_ scan: Scan, isPartition: Bool = false, keysFrom given: (any KeySource)? = nil, _ compiler: ExpressionCompiler)
+    throws
+  {
     let output = VectorSet(scan.outputColumns)
     rows = output
-    keys = try ScanKeys(scan, compiler)
-    search = try InvertedSearch(scan, compiler)
+    keys = try ScanKeys(scan.access, of: scan.table, compiler)
+    source = try given ?? scan.keySource(compiler)
     pushdown = try CompiledPushdown(scan, compiler)
     rowDecoder = TupleDecoder(scan.table, positions: scan.positions)
     let stored = scan.returnsStoredRow ? [output.vector(of: scan.keyColumn), output.vector(of: scan.rowColumn)] : []
@@ -84,10 +89,11 @@ final class TableScanOperator: Operator {
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
     rowLock = scan.rowLock.map { LockMode($0) }
     isIndexOnly = scan.isIndexOnly
-    countedRelation = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
+    let counted = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
+    countedRelation = given == nil && scan.access.combination == nil ? counted : nil
     let ignoresKeys = scan.access.isWhole && !scan.access.providesOrder
     table = ResolvedLayout(ignoresKeys ? scan.table.ignoringCollatorVersions : scan.table, index: nil)
-    if scan.access.search == nil, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
+    if !scan.access.findsRowKeys, let used = scan.access.index { index = ResolvedLayout(scan.table, index: used) }
     super.init(filling: output, compiler.context)
     if !scan.access.isPoint { context.compiledBytes += Self.blockPartsBytes }
   }
@@ -95,7 +101,7 @@ final class TableScanOperator: Operator {
   override func start() throws {
     let environment = context.environment
     let generation = environment.directoryGeneration
-    if usage == nil { usage = environment.usage(of: countedRelation) }
+    if usage == nil, let countedRelation { usage = environment.usage(of: countedRelation) }
     usage?.scans.wrappingAdd(1, ordering: .relaxed)
     try table.resolve(environment, generation: generation)
     try index?.resolve(environment, generation: generation)
@@ -104,7 +110,8 @@ final class TableScanOperator: Operator {
   override func release() {
     state = .starting
     blockRows = 0
-    searchMemory = nil
+    expectsKeys = false
+    source?.reset()
     keys.reset()
     batches.reset()
     decoder?.reset()
@@ -124,7 +131,7 @@ final class TableScanOperator: Operator {
   private var mayRepeat: Bool { isWhole && context.hasOuterValues }
 
   override func produce(wanted: Int) throws -> Int? {
-    guard case .starting = state else { return isExhausted ? nil : try readBatch(wanted: wanted) }
+    guard case .starting = state else { return try isExhausted ? startNextPortion() : readBatch(wanted: wanted) }
     if isWhole, let kept = context.smallTables[keyColumn] {
       state = .finished
       rows.append(kept)
@@ -132,7 +139,7 @@ final class TableScanOperator: Operator {
     }
     try computeKeys()
     try startReading(program: try makeProgram())
-    guard !isExhausted else { return nil }
+    guard !isExhausted else { return startNextPortion() }
     let count = try readBatch(wanted: wanted)
     if mayRepeat, isExhausted, rangeScan?.runsProgram != true {
       let kept = rows.batch(count: count)
@@ -148,15 +155,19 @@ final class TableScanOperator: Operator {
       && rowKeys?.remaining ?? 0 == 0
   }
 
+  /// Returns what `produce` returns once all keys have been read.
+  private func startNextPortion() -> Int? {
+    guard expectsKeys else { return nil }
+    state = .starting
+    keys.points.recycle()
+    rangeScan?.reset()
+    entryReader?.reset()
+    return 0
+  }
+
   private func computeKeys() throws {
-    let environment = context.environment
-    if search == nil {
-      try keys.compute(for: scanned, environment)
-    } else if let found = try search?.rowKeys(in: table.layout, context.reservation(&searchMemory), environment) {
-      keys.points = found
-    } else {
-      keys.ranges = [table.layout.wholeRange]
-    }
+    guard let source else { return try keys.compute(for: scanned, context.environment) }
+    expectsKeys = try source.supply(keys, in: scanned, context.environment)
   }
 
   /// Returns nil if the scan has no program, or cannot use it in this run.
