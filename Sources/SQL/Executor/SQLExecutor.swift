@@ -12,7 +12,7 @@
 // Rows travel a batch at a time, in one `Vector` for each column. The vectors belong to the compiled plan, and each consumer has
 // found those that it reads when it was compiled, so a call of `next` returns only a number of rows. A `CompiledExpression`
 // computes a whole vector at a time. A consumer says how many rows it wants, so that a LIMIT keeps later rows from being read or
-// locked. Only the result is copied, into a `Batch`.
+// locked. Only the result is copied, into a `Batch`, and a client reads the later batches of a long one in place.
 //
 // A vector holds either `Datum`s or, for large batches of common types, the typed values of the module Vectors. Expressions and
 // operators use kernels on typed values, and fall back to `Datum`s with the same results (Docs/Decisions/0098).

@@ -3,7 +3,9 @@ import FSSQLTypes
 /// The functions that may run on the event loop. A statement moves to a worker thread before it calls any other (`WorkCounter`).
 ///
 /// A bounded function takes a time that is about linear in the size of its arguments, or else checks for interrupts as it goes. Its
-/// result is not much larger than its arguments. It blocks only by waiting for the node or by sleeping in `SessionHost`. A new
+/// result is not much larger than its arguments, unless it counts that work.
+///
+/// It blocks only by waiting for the node or by sleeping in `SessionHost`. A new
 /// function is unbounded until it is listed here, which costs two switches of threads for a statement that calls it.
 enum BoundedFunctions {
   /// The names of which every signature is bounded. Never iterated.
@@ -15,10 +17,14 @@ enum BoundedFunctions {
     ascii bit_length btrim char_length character_length chr gen_random_uuid initcap left length like_escape lower ltrim
     hashtext hashtextextended md5 octet_length position right rtrim split_part starts_with strpos substr to_hex upper
     age clock_timestamp date_part extract isfinite make_date make_interval make_time make_timestamp now
-    statement_timestamp to_timestamp transaction_timestamp
+    statement_timestamp to_timestamp transaction_timestamp date_bin date_trunc timezone to_char to_date
     array_append array_cat array_length array_lower array_position array_prepend array_upper cardinality
     daterange int4range int8range isempty lower_inc lower_inf numrange tsrange tstzrange upper_inc upper_inf -|- &< &>
-    generate_series unnest jsonb_array_length jsonb_typeof row_to_json to_json to_jsonb
+    generate_series unnest jsonb_array_length jsonb_typeof row_to_json to_json to_jsonb array_to_json json_typeof ?| ?& #-
+    json_build_array json_build_object jsonb_build_array jsonb_build_object jsonb_insert jsonb_set jsonb_strip_nulls
+    jsonb_array_elements jsonb_array_elements_text jsonb_each jsonb_each_text jsonb_object_keys
+    jsonb_extract_path jsonb_extract_path_text concat concat_ws replace reverse
+    array_agg json_agg json_object_agg jsonb_agg jsonb_object_agg string_agg
     avg bool_and bool_or count every max min sum dense_rank rank row_number
     current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version
     collation_key collation_pair collation_value
@@ -36,11 +42,9 @@ enum BoundedFunctions {
     switch name {
     // The other signatures take a regular expression.
     case "substring": parameters.contains(.int4)
-    case "&&": parameters.first?.isPolymorphicRange == true
+    case "&&": parameters.first?.isPolymorphicRange == true || parameters.first == .anyArray
     // The operator of pg_trgm.
     case "%": !parameters.contains(.text)
-    // The third argument is a time zone, which may have to be read from a file.
-    case "date_trunc": parameters.count == 2
     case _ where namesForSmallValues.contains(name):
       !parameters.contains { [.text, .bpchar, .name, .citext, .numeric].contains($0) }
     default: names.contains(name) || name.hasPrefix("pg_advisory_") || name.hasPrefix("pg_try_advisory_")

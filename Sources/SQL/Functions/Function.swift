@@ -195,7 +195,7 @@ package struct FunctionTable: Sendable {
     table.addPatternFunctions()
     table.addDateTimeFunctions()
     table.addFormattingFunctions()
-    table.addJSONFunctions()
+    JSONFunctions.add(to: &table)
     table.addArrayFunctions()
     table.addAggregates()
     table.addWindowFunctions()

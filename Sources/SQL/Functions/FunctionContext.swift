@@ -13,6 +13,7 @@ package protocol FunctionContext: TypeContext {
   /// The session's share of the node's memory for statements.
   var memory: MemoryAccount { get }
   var regularExpressions: RegularExpressionCache { get }
+  var parsedArguments: ParsedArguments { get }
 
   /// Throws 23502 or 23514 if a value violates the constraints of a domain, not counting those of its underlying type.
   func check(_ value: Datum, against domain: UserType) throws

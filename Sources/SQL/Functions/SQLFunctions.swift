@@ -11,12 +11,13 @@
 // A body receives a `Call`, whose `FunctionContext` has the settings, the clock, memory and the check for interruptions. It cannot
 // reach the transaction. The few functions that must, such as `nextval` and `pg_get_viewdef`, are in SQLSystemCatalog.
 //
-// - Families/: one file for each family of functions. Aggregates/: ordered sets, regression, and parts for users' aggregates.
+// - Families/: one file for each family of functions. Aggregates/: collections, ordered sets, regression, and parts for
+//   users' aggregates.
 // - Kernels/: versions of the most common functions and casts that compute a whole batch of typed values.
 // - Patterns/: LIKE, SIMILAR TO, and regular expressions, which are translated for PCRE2.
 // - TextSearch/: the parser, dictionaries, matching, ranking and headlines. Extensions/: the code of the built-in extensions.
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
-// - JSONPath/: the evaluation of `jsonpath`.
+// - JSON/: the functions on `json` and `jsonb`. JSONPath/: the evaluation of `jsonpath`.
 // - Ranges/: ranges and multiranges.
 // - Scalars/: bit strings, `money`, network addresses and the other special-purpose types.
 //

@@ -14,7 +14,7 @@
 // - Formats/: the text and binary forms, and keys.
 // - Numeric/: decimals of arbitrary precision, with PostgreSQL's rules for the scale of a result.
 // - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
-// - JSON/: `JSONDocument` keeps the text of a `json` value, and `JSONB` is the normalized tree of a `jsonb` value.
+// - JSON/: `JSONDocument` keeps the text of a `json` value, and `JSONB` is the binary form of a `jsonb` value.
 // - JSONPath/: the tree, the parser and the normalized text of `jsonpath`.
 // - Scalars/: network addresses, bit strings, `timetz`, `money`, `pg_lsn` and `hstore`.
 // - Text/: UTF-8, collations and quoting.

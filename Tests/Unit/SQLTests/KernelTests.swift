@@ -9,14 +9,15 @@ import Testing
 
 /// The context of functions that depend only on their arguments.
 private final class PlainContext: FunctionContext {
-  let timeZone = SQLTimeZone.utc
+  let timeZone = try! SQLTimeZone.named("XST-5:30XDT,M3.2.0/0,M11.1.0/0")
+  let parsedArguments = ParsedArguments()
   let dateTimeStyle = DateTimeStyle.standard
   let extraFloatDigits = 1
   let letters = Letters.unicode
   let transactionTime: Int64 = 0
   let statementTime: Int64 = 0
   let clockTime: Int64 = 0
-  var memory: MemoryAccount { preconditionFailure("no function with a kernel reserves memory") }
+  let memory = MemoryAccount(StatementBudget(bytes: 1 << 20).memory)
   var regularExpressions: RegularExpressionCache { preconditionFailure("no kernel uses a regular expression") }
 
   func oid(named name: String, as type: SQLType) -> OID { 0 }
@@ -82,11 +83,12 @@ private final class PlainContext: FunctionContext {
     let functions = FunctionTable.standard.functions.values.joined().filter { $0.kernel != nil }
     #expect(functions.count > 40)
     for function in functions {
-      let isLike = function.name.hasSuffix("~~")
+      let isLike = function.name.hasSuffix("~~") || function.name.hasSuffix("~~*")
       func constant(_ position: Int, _ values: inout RandomValues) -> Datum? {
         if isLike, position == 1 { return .bytes(pattern(&values)) }
-        guard function.name == "extract", position == 0 else { return nil }
-        return .text(values.pick(["year", "quarter", "month", "day", "week"]))
+        if function.name == "to_char", position == 1 { return .text(values.pick(["YYYY-MM", "Dy DDth HH24 TZ", ""])) }
+        guard ["extract", "date_trunc"].contains(function.name), position == 0 else { return nil }
+        return .text(values.pick(["year", "quarter", "month", "day", "week", "hour", "epoch", "dow"]))
       }
       let kernel = try #require(function.kernel)
       try compare(kernel, function.parameters, function.name, rounds: isLike ? 1_000 : 150, constant: constant) {
@@ -96,7 +98,7 @@ private final class PlainContext: FunctionContext {
   }
 
   private func pattern(_ values: inout RandomValues) -> [UInt8] {
-    let parts = ["%", "%", "%", "a", "ab", "b a", "é", "aaaaaaaaa", "_", "\\%", "\\"]
+    let parts = ["%", "%", "%", "a", "A", "ab", "b a", "é", "aaaaaaaaa", "_", "\\%", "\\"]
     return (0..<values.number(in: 0...5)).flatMap { _ in Array(values.pick(parts).utf8) }
   }
 
@@ -109,10 +111,41 @@ private final class PlainContext: FunctionContext {
     }
   }
 
+  @Test(arguments: [SQLType.int2, .int8, .numeric])
+  func aCastFromTextAgreesWithItsKernel(target: SQLType) throws {
+    let texts = ["0", "-0", "007", "-12", "32768", " 1", "1.50", "-0.0", "1e2", "", "x", "9223372036854775808"]
+    let kernel = try #require(ScalarKernel.forCast(from: .text, to: target, modifier: -1))
+    try compare(kernel, [.text], target.name, constant: { .text($1.pick(texts)) }) {
+      try Cast.convert($0[0], from: .text, to: target, PlainContext())
+    }
+  }
+
+  @Test(arguments: [SQLType.int2, .int4, .int8, .numeric, .text, .bpchar, .date, .timestamp, .timestamptz])
+  func aTypedColumnIsWrittenAsItsDatumsAre(type: SQLType) throws {
+    var random = RandomValues(seed: 1)
+    let context = PlainContext()
+    var compared = 0
+    for round in 0..<200 {
+      let isBinary = round % 2 == 0
+      let values = (0..<2).map { _ in random.value(of: type, hasLimits: true) }
+      guard let column = try column(values, of: type),
+        let format = ColumnFormat(column.view, of: type, isBinary: isBinary, context)
+      else { continue }
+      var actual: [UInt8] = []
+      var expected: [UInt8] = []
+      withExtendedLifetime(column) { format.appendSized(row: 1, in: context.timeZone, to: &actual) }
+      let sent = isBinary || values[1].isNull ? values[1] : .bytes(try TextFormat.format(values[1], as: type, context))
+      try BinaryFormat.appendSized(sent, as: isBinary ? type : .text, to: &expected)
+      #expect(actual == expected, "\(values[1])")
+      compared += 1
+    }
+    #expect(compared > 20)
+  }
+
   @Test func everyCastAgreesWithItsKernel() throws {
     var casts: [(source: SQLType, target: SQLType, numbers: [Int])] = [
       (.date, .timestamp, []), (.timestamp, .date, []), (.int8, .numeric, []), (.bpchar, .text, []),
-      (.text, .bpchar, []),
+      (.text, .bpchar, []), (.timestamptz, .date, []), (.int8, .text, []),
     ]
     for source in [SQLType.int8, .numeric] {
       for target in [SQLType.int2, .int4, .int8, .float8] { casts.append((source, target, [])) }

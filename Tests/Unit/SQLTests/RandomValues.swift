@@ -22,7 +22,7 @@ struct RandomValues {
     case .numeric: .numeric(Numeric(number(in: -40...40) * pick([1, 5, 10, 100]), scale: number(in: 0...3)))
     case .float4, .float8: .float(Double(number(in: -12...12)) / 4)
     case .date: .int(Int64(number(in: -800_000...20_000)))
-    case .timestamp: .int(Int64(number(in: -800_000...20_000)) * Microseconds.day + pick([0, 1, -1]))
+    case .timestamp, .timestamptz: .int(Int64(number(in: -800_000...20_000)) * Microseconds.day + pick([0, 1, -1]))
     case .text, .varchar: .bytes(text())
     case .bpchar: .padded(text() + [UInt8](repeating: 0x20, count: pick([0, 1, 9])))
     default: .int(Int64(number(in: -6...12)))
@@ -41,7 +41,7 @@ struct RandomValues {
       return .numeric(pick([number, number, number, number * number, .nan]))
     case .float8: return .float(pick(doubles))
     case .date: return .int(pick([.min, .max, -2_451_545, 2_145_031_948, 106_751_982, 106_751_983]))
-    case .timestamp: return .int(pick([.min, .max, -211_813_488_000_000_000, 9_223_371_331_199_999_999]))
+    case .timestamp, .timestamptz: return .int(pick([.min, .max, -211_813_488_000_000_000, 9_223_371_331_199_999_999]))
     case .text, .varchar: return .bytes([UInt8](repeating: 0x61, count: pick([0, 7, 8, 16, 17, 255, 256, 257])))
     default: return ordinary(of: type)
     }

@@ -96,6 +96,20 @@ package final class Execution {
     }
   }
 
+  /// Whether `nextInPlace` may be called. It pays only for a result that has already had many rows.
+  package var prefersReadingInPlace: Bool {
+    if count >= SQLLimits.kernelRowsMin, case .streaming = state { collector == nil } else { false }
+  }
+
+  /// Like `next`, but returns the plan's own vectors, which are valid until the execution is used again.
+  package func nextInPlace(_ wanted: Int) throws -> (vectors: [Vector], count: Int)? {
+    precondition(prefersReadingInPlace, "only rows that nothing collects are read in place")
+    do { return try pull(wanted).map { (plan.root.output.vectorsByColumn, $0) } } catch {
+      fail(with: error)
+      throw error
+    }
+  }
+
   /// Computes the remaining rows now, so that they do not depend on what the transaction does next.
   /// With `defersErrors`, an error that the data causes is thrown only when the batches before it have been pulled.
   package func materialize(defersErrors: Bool = false) throws {

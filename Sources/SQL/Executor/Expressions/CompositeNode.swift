@@ -90,9 +90,7 @@ package enum Composites {
       case .element where type == .hstore: new = try HStore.assigning(part, at: operands[operands.startIndex], in: old)
       case .element(let count) where type == .jsonb:
         new = try JSONB.assigning(
-          part.isNull ? .null : part.jsonb, at: operands.prefix(count), in: old.isNull ? nil : old.jsonb
-        )
-        .checked()
+          part.isNull ? .null : part.jsonb, at: operands.prefix(count), in: old.isNull ? nil : old.jsonb)
       case .element(let count):
         var array = old.isNull ? SQLArray([], of: element) : old.array
         let subscripts = operands.prefix(count).map { $0.index }

@@ -95,6 +95,7 @@ final class ExpressionCompiler {
     switch expression.operation {
     case .call(let function):
       if let comparison = function.comparison { return ComparisonNode(comparison, operands, context) }
+      if JSONFieldNode.computes(function) { return JSONFieldNode(operands, context) }
       return CallNode(function, expression, operands, context)
     case .cast(let isExplicit): return CastNode(expression, isExplicit: isExplicit, operands, context)
     case .and: return LogicNode(decisive: false, operands, context)

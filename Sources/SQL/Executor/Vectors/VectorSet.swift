@@ -155,4 +155,7 @@ struct VectorSet {
 
   /// Appends a copy of the set's `count` rows to a batch with as many columns.
   func copy(count: Int, to batch: inout Batch) { batch.append(count: count) { vectors[positions[$0]] } }
+
+  /// One vector for each column, even if columns share one.
+  var vectorsByColumn: [Vector] { positions.map { vectors[$0] } }
 }

@@ -105,9 +105,12 @@ package enum HStoreFunctions {
       }
       table.add("hstore_to_\(type.name)_loose", [.hstore], type) { call in
         var writer = JSONWriter(call.context, isBinary: type == .jsonb)
-        try writer.list("{", ", ", "}", HStore(call[0]).pairs) { (writer: inout JSONWriter, pair: HStore.Pair) in
-          let parts: [(Datum, SQLType)] = [(.bytes(pair.key), .text), guessingType(of: pair.value)]
-          try writer.list("", ": ", "", parts) { try $0.append($1.0, of: $1.1) }
+        let pairs = try HStore(call[0]).pairs
+        try writer.list("{", ", ", "}", count: pairs.count) { writer, position in
+          let (value, type) = guessingType(of: pairs[position].value)
+          try writer.append(.bytes(pairs[position].key), of: .text)
+          writer.append(verbatim: ": ")
+          try writer.append(value, of: type)
         }
         return try writer.finish()
       }

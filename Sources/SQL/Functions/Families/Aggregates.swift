@@ -243,7 +243,7 @@ extension FunctionTable {
     }
     addSums()
     addStatistics()
-    addCollections()
+    CollectingAggregates.add(to: &self)
     OrderedSets.add(to: &self)
     RegressionSums.add(to: &self)
     TransitionFunctions.add(to: &self)
@@ -326,41 +326,6 @@ extension FunctionTable {
       }
     }
   }
-
-  private mutating func addCollections() {
-    for item in [SQLType.anyNonArray, .anyArray] {
-      addCollection("array_agg", [item], .anyArray) { rows, call in
-        let type = item == .anyArray ? call.types[0].base : call.types[0]
-        return try SQLArray.collecting(rows.map { $0[0] }, of: type)
-      }
-    }
-    for type in [SQLType.text, .bytea] {
-      addCollection("string_agg", [type, type], type) { rows, _ in
-        let parts = rows.filter { !$0[0].isNull }.flatMap { [$0[1].isNull ? [] : $0[1].bytes, $0[0].bytes] }
-        return parts.isEmpty ? .null : try .joining(Array(parts.dropFirst()), separator: [])
-      }
-    }
-    for type in [SQLType.json, .jsonb] {
-      addCollection(type.name + "_agg", [.anyElement], type) { rows, call in
-        var writer = JSONWriter(call.context, isBinary: type == .jsonb)
-        let isStructured = call.types[0].isRow || call.types[0].element != nil
-        try writer.list("[", "", "]", rows.indices) { writer, position in
-          let separator = position == 0 ? "" : isStructured && !rows[position][0].isNull ? ", \n " : ", "
-          try writer.list(separator, "", "", rows[position]) { try $0.append($1, of: call.types[0]) }
-        }
-        return try writer.finish()
-      }
-      addCollection(type.name + "_object_agg", [.any, .any], type) { rows, call in
-        var writer = JSONWriter(call.context, isBinary: type == .jsonb)
-        try writer.list("{ ", ", ", " }", rows) { writer, row in
-          try writer.append(key: row[0], of: call.types[0])
-          try writer.append(row[1], of: call.types[1])
-        }
-        return try writer.finish()
-      }
-    }
-  }
-
 }
 
 /// The functions that can be used only with OVER. `WindowEvaluation` computes them.

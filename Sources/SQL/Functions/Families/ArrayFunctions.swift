@@ -119,16 +119,20 @@ extension FunctionTable {
   }
 
   private mutating func addArraySearching() {
-    @Sendable func present(_ array: Datum) throws -> Set<Datum> {
-      Set(try Self.comparable(array).filter { !$0.isNull })
+    /// Returns whether any of the items is in the array or, unless `isPresent`, whether any is missing. Null is always missing.
+    @Sendable func hasAny(of items: Datum, in array: Datum, isPresent: Bool) throws -> Bool {
+      let elements = try Self.comparable(array)
+      let wanted = items.array.elements
+      let set = min(elements.count, wanted.count) > 8 ? Set(elements) : nil
+      return wanted.contains { (!$0.isNull && (set?.contains($0) ?? elements.contains($0))) == isPresent }
     }
     @Sendable func positions(_ call: Call) throws -> [Int] {
       let first = try Self.flat(call[0].array, .featureNotSupported).lowerBound
       return zip(first..., try Self.matches(call)).filter(\.1).map(\.0)
     }
-    add("@>", [.anyArray, .anyArray], .bool) { .bool(try present($0[0]).isSuperset(of: $0[1].array.elements)) }
-    add("<@", [.anyArray, .anyArray], .bool) { .bool(try present($0[1]).isSuperset(of: $0[0].array.elements)) }
-    add("&&", [.anyArray, .anyArray], .bool) { .bool(try !present($0[0]).isDisjoint(with: $0[1].array.elements)) }
+    add("@>", [.anyArray, .anyArray], .bool) { .bool(try !hasAny(of: $0[1], in: $0[0], isPresent: false)) }
+    add("<@", [.anyArray, .anyArray], .bool) { .bool(try !hasAny(of: $0[0], in: $0[1], isPresent: false)) }
+    add("&&", [.anyArray, .anyArray], .bool) { .bool(try hasAny(of: $0[1], in: $0[0], isPresent: true)) }
     add("array_position", [.anyCompatibleArray, .anyCompatible, .int4], .int4, .acceptsNull, optional: 1) { call in
       guard !call[0].isNull else { return .null }
       guard call.optional(2)?.isNull != true else {

@@ -5,6 +5,8 @@ import FSSQLTypes
 extension Call {
   /// The session's time zone if the first argument has a time zone, and otherwise UTC.
   var zone: SQLTimeZone { types[0] == .timestamptz ? context.timeZone : .utc }
+  /// The field that the first argument names.
+  fileprivate var field: DateTimeField { context.field(named: self[0].bytes) }
 }
 
 extension FunctionTable {
@@ -87,7 +89,7 @@ extension FunctionTable {
     }
     add("isfinite", [.interval], .bool) { _ in .bool(true) }
     add("date_trunc", [.text, .interval], .interval) {
-      .interval(try DateTimeFields.truncate($0[1].interval, to: $0[0].string))
+      .interval(try DateTimeFields.truncate($0[1].interval, to: $0.field))
     }
   }
 
@@ -125,8 +127,8 @@ extension FunctionTable {
       "date_trunc", [.text, type] + (type == .timestamptz ? [.text] : []), type, traits,
       optional: type == .timestamptz ? 1 : 0
     ) { call in
-      let zone = try call.optional(2).map { try SQLTimeZone.named($0.string).region } ?? zone(call.context)
-      return .int(try DateTimeFields.truncate(call[1].int, of: type, to: call[0].string, in: zone))
+      let zone = try call.optional(2).map { try call.context.zone(named: $0.bytes).region } ?? zone(call.context)
+      return .int(try DateTimeFields.truncate(call[1].int, of: type, to: call.field, in: zone))
     }
     add("date_bin", [.interval, type, type], type) { call in
       guard !call[1].int.isInfiniteTime else { return call[1] }
@@ -150,14 +152,14 @@ extension FunctionTable {
 
   private mutating func addExtraction(_ type: SQLType) {
     @Sendable func field(_ call: Call) throws -> Numeric? {
-      try DateTimeFields.extract(call[0].string, from: call[1], of: type, in: call.context.timeZone)
+      try DateTimeFields.extract(call.field, from: call[1], of: type, in: call.context.timeZone)
     }
     let traits: Function.Traits = type == .timestamptz ? .stable : []
     add("extract", [.text, type], .numeric, traits) { try field($0).map(Datum.numeric) ?? .null }
     add("date_part", [.text, type], .float8, traits) { call in
       guard type == .date else { return try field(call).map { .float($0.double) } ?? .null }
       let midnight = Datum.int(try DateTimeValue.timestamp(days: call[1].int))
-      return try DateTimeFields.extract(call[0].string, from: midnight, of: .timestamp, in: .utc).map {
+      return try DateTimeFields.extract(call.field, from: midnight, of: .timestamp, in: .utc).map {
         .float($0.double)
       } ?? .null
     }
@@ -239,7 +241,7 @@ extension FunctionTable {
 
   private mutating func addTimeZoneConversion() {
     @Sendable func zone(_ call: Call) throws -> SQLTimeZone {
-      guard call.types[0] == .interval else { return try .named(call[0].string) }
+      guard call.types[0] == .interval else { return try call.context.zone(named: call[0].bytes) }
       let offset = call[0].interval
       guard offset.months == 0, offset.days == 0, offset.microseconds.magnitude < Microseconds.day else {
         throw SQLError.invalidParameter("an interval time zone must be shorter than a day")

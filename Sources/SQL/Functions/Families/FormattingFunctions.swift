@@ -8,7 +8,7 @@ extension FunctionTable {
       add("to_char", [type, .text], .text, .stable) { call in
         guard !call[0].int.isInfiniteTime, !call[1].bytes.isEmpty else { return .null }
         let formatter = DateTimeFormatter(timestamp: call[0].int, in: type == .timestamptz ? call.zone : nil)
-        return try .checked(formatter.format(DateTimeTemplate(call[1].bytes)))
+        return try .checked(formatter.format(call.context.dateTimeTemplate(call[1].bytes)))
       }
     }
     add("timeofday", [], .text, .volatile) { call in
@@ -17,26 +17,26 @@ extension FunctionTable {
     }
     add("to_char", [.interval, .text], .text, .stable) { call in
       guard !call[1].bytes.isEmpty else { return .null }
-      return try .checked(DateTimeFormatter(call[0].interval).format(DateTimeTemplate(call[1].bytes)))
+      return try .checked(DateTimeFormatter(call[0].interval).format(call.context.dateTimeTemplate(call[1].bytes)))
     }
     for type in [SQLType.int4, .int8, .numeric, .float4, .float8] {
       add("to_char", [type, .text], .text, .stable) {
-        try .checked(NumberFormatter.format($0[0], of: type, by: NumberTemplate($0[1].bytes)))
+        try .checked(NumberFormatter.format($0[0], of: type, by: $0.context.numberTemplate($0[1].bytes)))
       }
     }
     add("to_date", [.text, .text], .date, .stable) { call in
-      let value = try DateTimeTemplateReader.read(call[0].bytes, by: DateTimeTemplate(call[1].bytes))
+      let value = try DateTimeTemplateReader.read(call[0].bytes, by: call.context.dateTimeTemplate(call[1].bytes))
       return .int(try DateTimeValue.date(value.days))
     }
     add("to_timestamp", [.text, .text], .timestamptz, .stable) { call in
-      let value = try DateTimeTemplateReader.read(call[0].bytes, by: DateTimeTemplate(call[1].bytes))
+      let value = try DateTimeTemplateReader.read(call[0].bytes, by: call.context.dateTimeTemplate(call[1].bytes))
       let zone = value.offset.map(SQLTimeZone.init(offset:)) ?? call.context.timeZone
       let timestamp = try zone.absolute(days: value.days, time: value.time)
       return try TypeModifier.apply(Int32(value.precision), to: .int(timestamp), of: .timestamptz, isExplicit: true)
     }
     add("to_number", [.text, .text], .numeric, .stable) { call in
       guard !call[1].bytes.isEmpty else { return .null }
-      return .numeric(try NumberTemplateReader.read(call[0].bytes, by: NumberTemplate(call[1].bytes)))
+      return .numeric(try NumberTemplateReader.read(call[0].bytes, by: call.context.numberTemplate(call[1].bytes)))
     }
   }
 }

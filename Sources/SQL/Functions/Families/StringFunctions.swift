@@ -82,11 +82,31 @@ extension FunctionTable {
     }
     add("split_part", [.text, .text, .int4], .text) { call in
       guard call[2].int != 0 else { throw SQLError.invalidParameter("field position must not be zero") }
-      let parts = try call[0].bytes.components(separatedBy: call[1].bytes)
-      return .bytes(parts.element(wrapping: call[2].index - (call[2].int > 0 ? 1 : 0)) ?? [])
+      let text = call[0].bytes
+      var skipped =
+        call[2].index + (call[2].int > 0 ? -1 : TextParts(text, separator: call[1].bytes).count { _ in true })
+      for part in TextParts(text, separator: call[1].bytes) {
+        if skipped == 0 { return .bytes(text.copy(part)) }
+        skipped -= 1
+      }
+      return .bytes([])
     }
     add("replace", [.text, .text, .text], .text) { call in
-      try .joining(call[0].bytes.components(separatedBy: call[1].bytes), separator: call[2].bytes)
+      let text = call[0].bytes
+      let new = call[2].bytes
+      let parts = TextParts(text, separator: call[1].bytes)
+      let matches = parts.count { $0.lowerBound > 0 }
+      guard matches > 0 else { return call[0] }
+      let length = text.count + matches * (new.count - call[1].bytes.count)
+      try SQLLimits.checkLength(length)
+      call.context.noteValue(bytes: length)
+      var out: [UInt8] = []
+      out.reserveCapacity(length)
+      for part in parts {
+        if part.lowerBound > 0 { new.withBytes { out.appendBytes($0) } }
+        text.withBytes { out.appendBytes($0.part(part.lowerBound, part.count)) }
+      }
+      return .bytes(out)
     }
     add("get_byte", [.bytea, .int4], .int4) { .integer($0[0].bytes[try Self.byteIndex($0)]) }
     add("set_byte", [.bytea, .int4, .int4], .bytea) { call in
@@ -134,19 +154,41 @@ extension FunctionTable {
         while right, let last = rest.last, unwanted.contains(last) { rest.removeLast() }
         return rest
       }
-      add(name, [.text, .text], .text, optional: 1) {
-        .bytes([UInt8](scalars: trim($0[0].bytes.scalars, $0.optional(1)?.bytes.scalars ?? [" "])))
+      add(name, [.text, .text], .text, optional: 1) { call in
+        let text = call[0].bytes
+        let unwanted = call.optional(1)?.bytes ?? [0x20]
+        guard unwanted.count <= 16, unwanted.isPlainASCII else {
+          return .bytes([UInt8](scalars: trim(text.scalars, unwanted.scalars)))
+        }
+        var kept = text.indices
+        while left, let first = kept.first, unwanted.contains(text[first]) { kept.removeFirst() }
+        while right, let last = kept.last, unwanted.contains(text[last]) { kept.removeLast() }
+        return .bytes(kept.count == text.count ? text : text.copy(kept))
       }
       add(name, [.bytea, .bytea], .bytea) { .bytes(Array(trim($0[0].bytes, $0[1].bytes))) }
     }
     for name in ["lpad", "rpad"] {
       add(name, [.text, .int4, .text], .text, optional: 1) { call in
         let length = max(call[1].index, 0)
-        let fill = call.optional(2)?.bytes.scalars ?? [" "]
+        let fill = call.optional(2)?.bytes ?? [0x20]
         try SQLLimits.checkLength(length)
-        let text = call[0].bytes.scalars.prefix(length)
-        let padding = fill.isEmpty ? [] : (0..<length - text.count).map { fill[$0 % fill.count] }
-        return try .checked([UInt8](scalars: name == "lpad" ? padding + text : Array(text) + padding))
+        let text = call[0].bytes
+        let missing = length - text.characterCount
+        guard missing > 0, !fill.isEmpty else { return .bytes(text.copy(0..<text.offset(ofCharacter: length))) }
+        let (repeats, rest) = missing.quotientAndRemainder(dividingBy: fill.characterCount)
+        let restBytes = fill.offset(ofCharacter: rest)
+        let total = text.count + repeats * fill.count + restBytes
+        try SQLLimits.checkLength(total)
+        var out: [UInt8] = []
+        withBytes(text, fill) { text, fill in
+          out.appendFields(bytesMax: total) { fields in
+            if name == "rpad" { fields.writeBytes(text) }
+            for _ in 0..<repeats { fields.writeBytes(fill) }
+            fields.writeBytes(fill.part(0, restBytes))
+            if name == "lpad" { fields.writeBytes(text) }
+          }
+        }
+        return .bytes(out)
       }
     }
   }
@@ -198,9 +240,22 @@ extension FunctionTable {
     @Sendable func texts(_ call: Call) throws -> [[UInt8]?] {
       try TextFormat.formatAll(call.values, as: call.types, call.context)
     }
-    add("concat", [.any], .text, traits) { try .joining(texts($0).compactMap(\.self), separator: []) }
+    @Sendable func join(_ call: Call, from first: Int, separator: [UInt8]) throws -> Datum {
+      call.context.noteValue(bytes: separator.count * call.values.count)
+      var out: [UInt8] = []
+      out.reserveCapacity(48)
+      var isFirst = true
+      for position in first..<call.values.count where !call[position].isNull {
+        if !isFirst { separator.withBytes { out.appendBytes($0) } }
+        isFirst = false
+        try TextFormat.append(call[position], as: call.types[position], to: &out, call.context)
+        try SQLLimits.checkLength(out.count)
+      }
+      return .bytes(out)
+    }
+    add("concat", [.any], .text, traits) { try join($0, from: 0, separator: []) }
     add("concat_ws", [.text, .any], .text, traits) {
-      $0[0].isNull ? .null : try .joining(texts($0).dropFirst().compactMap(\.self), separator: $0[0].bytes)
+      $0[0].isNull ? .null : try join($0, from: 1, separator: $0[0].bytes)
     }
     add("format", [.text], .text, .stable) { try StringFormatter.format($0[0].bytes, []) }
     add("format", [.text, .any], .text, traits) {
@@ -270,8 +325,35 @@ extension FunctionTable {
 extension Datum {
   /// Joins strings. Throws 54000 before building a result that would be too long.
   static func joining(_ parts: [[UInt8]], separator: [UInt8]) throws -> Datum {
-    try SQLLimits.checkLength(parts.reduce(-separator.count) { $0 + $1.count + separator.count })
-    return .bytes(Array(parts.joined(separator: separator)))
+    let length = parts.reduce(-separator.count) { $0 + $1.count + separator.count }
+    try SQLLimits.checkLength(length)
+    var out: [UInt8] = []
+    out.reserveCapacity(Swift.max(length, 0))
+    for position in parts.indices {
+      if position > 0 { separator.withBytes { out.appendBytes($0) } }
+      parts[position].withBytes { out.appendBytes($0) }
+    }
+    return .bytes(out)
+  }
+}
+
+/// The ranges of a text between the occurrences of a separator. An empty separator gives the whole text.
+private struct TextParts: Sequence, IteratorProtocol {
+  private let text: [UInt8]
+  private let separator: [UInt8]
+  /// Nil after the last part.
+  private var start: Int? = 0
+
+  init(_ text: [UInt8], separator: [UInt8]) {
+    self.text = text
+    self.separator = separator
+  }
+
+  mutating func next() -> Range<Int>? {
+    guard let first = start else { return nil }
+    let end = separator.isEmpty ? nil : text.find(separator, from: first)
+    start = end.map { $0 + separator.count }
+    return first..<(end ?? text.count)
   }
 }
 
@@ -279,12 +361,11 @@ extension Array where Element == UInt8 {
   /// An empty separator gives the whole text.
   func components(separatedBy separator: [UInt8]) throws -> [[UInt8]] {
     var parts = [[UInt8]]()
-    var start = 0
-    while !separator.isEmpty, let end = find(separator, from: start) {
-      parts.append(Array(self[start..<end]))
-      start = end + separator.count
+    parts.reserveCapacity(12)
+    for part in TextParts(self, separator: separator) {
       try SQLLimits.checkArrayLength(parts.count)
+      parts.append(copy(part))
     }
-    return parts + [Array(self[start...])]
+    return parts
   }
 }

@@ -37,7 +37,7 @@ struct JSONPathEvaluator {
   private var rootScope: Scope { Scope(current: Item(document), ignoresStructuralErrors: isLax) }
 
   /// Throws `JSONPathFailure` or `SQLError`, possibly after some results.
-  func forEachResult(_ visit: (JSONB) throws -> Void) throws {
+  func forEachResult(_ visit: (JSONBSlice) throws -> Void) throws {
     try evaluate(path.expression, rootScope) { try visit($0.json) }
   }
 
@@ -53,7 +53,7 @@ struct JSONPathEvaluator {
     case .current: try visit(scope.current)
     case .last: try visit(Item(.number(Numeric(scope.lastIndex))))
     case .variable(let name): try visit(variable(name))
-    case .predicate(let predicate): try visit(Item(test(predicate, scope).map(JSONB.bool) ?? .null))
+    case .predicate(let predicate): try visit(Item(test(predicate, scope).map { JSONB.bool($0) } ?? .null))
     case .path(let start, let steps): try evaluate(start, scope) { try follow(steps[...], from: $0, scope, visit) }
     case .signed(let operand, let isNegative):
       try withItems(of: operand, scope) { (items: [Item]) in
@@ -75,12 +75,12 @@ struct JSONPathEvaluator {
   }
 
   private func variable(_ name: [UInt8]) throws -> Item {
-    guard case .object(let members)? = variables else { return Item(.null) }
-    guard let position = members.firstIndex(where: { $0.key == name }) else {
+    guard let members = variables.map({ JSONBSlice($0) }) else { return Item(.null) }
+    guard let position = members.position(ofKey: name) else {
       throw SQLError(.undefinedObject, "could not find jsonpath variable \"\(String(utf8: name))\"")
     }
     // No child of the document has such a position.
-    return Item(document).child(members[position].value, at: Int(UInt32.max) + position)
+    return Item(document).child(members[position], at: Int(UInt32.max) + position)
   }
 
   private func compute(_ a: Numeric, _ symbol: JSONPath.Operator, _ b: Numeric) throws -> Numeric {
@@ -102,8 +102,9 @@ struct JSONPathEvaluator {
     var items: [Item] = []
     func add(_ item: Item) throws {
       try context.checkInterruptOccasionally()
-      // Only a number can be large without being a part of the document.
-      try memory.add(4 * MemoryLayout<Item>.stride + (item.number == nil ? 0 : item.json.byteCount))
+      // Only a copy or a number can be large without being a part of the document.
+      try memory.add(
+        4 * MemoryLayout<Item>.stride + item.copiedBytes + (item.json.kind == .number ? item.json.byteCount : 0))
       items.append(item)
     }
     try evaluate(expression, scope) { (item: Item) in
@@ -152,27 +153,27 @@ struct JSONPathEvaluator {
   private func apply(_ step: JSONPath.Step, to item: Item, _ scope: Scope, _ visit: Visitor) throws {
     switch step {
     case .member(let key):
-      guard case .object(let members) = item.json, let position = members.firstIndex(where: { $0.key == key }) else {
+      guard let position = item.json.position(ofKey: key) else {
         return try scope.structuralError(
-          .memberNotFound, "JSON \(item.json.typeName) does not contain key \"\(String(utf8: key))\"")
+          .memberNotFound, "JSON \(item.json.kind.name) does not contain key \"\(String(utf8: key))\"")
       }
-      try visit(item.child(members[position].value, at: position))
+      try visit(item.child(item.json[position], at: position))
     case .allMembers:
-      guard case .object = item.json else {
+      guard item.json.kind == .object else {
         return try scope.structuralError(.objectNotFound, "the jsonpath accessor .* needs an object")
       }
       try item.forEachChild(visit)
     case .allElements where item.isArray: try item.forEachChild(visit)
-    case .allElements: if try elements(of: item, scope) != nil { try visit(item) }
+    case .allElements: if try length(of: item, scope) != nil { try visit(item) }
     case .elements(let ranges): try select(ranges, of: item, scope, visit)
     case .descendants(let first, let last): try descend(item, level: 0, first: first, last: last, visit)
     case .filter(let predicate):
       var inner = scope
       inner.current = item
       if try test(predicate, inner) == true { try visit(item) }
-    case .method(.type): try visit(Item(.string(Array((item.dateTime?.type.displayName ?? item.json.typeName).utf8))))
-    case .method(.size): if let all = try elements(of: item, scope) { try visit(Item(.number(Numeric(all.count)))) }
-    case .method(.keyvalue): try item.forEachPair(visit)
+    case .method(.type): try visit(Item(.string(Array((item.dateTime?.type.displayName ?? item.json.kind.name).utf8))))
+    case .method(.size): if let count = try length(of: item, scope) { try visit(Item(.number(Numeric(count)))) }
+    case .method(.keyvalue): try item.forEachPair(context.memory, visit)
     case .method(let method): try visit(Item(.number(item.number(by: method))))
     case .dateTime(let template):
       guard let text = item.string else {
@@ -185,19 +186,19 @@ struct JSONPathEvaluator {
     }
   }
 
-  private func elements(of item: Item, _ scope: Scope) throws -> [JSONB]? {
-    if case .array(let elements) = item.json { return elements }
-    try scope.structuralError(.arrayNotFound, "the jsonpath accessor needs an array, not a JSON \(item.json.typeName)")
-    return isLax ? [item.json] : nil
+  private func length(of item: Item, _ scope: Scope) throws -> Int? {
+    if item.isArray { return item.json.count }
+    try scope.structuralError(.arrayNotFound, "the jsonpath accessor needs an array, not a JSON \(item.json.kind.name)")
+    return isLax ? 1 : nil
   }
 
   private func select(
     _ ranges: [(first: JSONPath.Expression, last: JSONPath.Expression?)], of item: Item, _ scope: Scope,
     _ visit: Visitor
   ) throws {
-    guard let elements = try elements(of: item, scope) else { return }
+    guard let count = try length(of: item, scope) else { return }
     var inner = scope
-    inner.lastIndex = elements.count - 1
+    inner.lastIndex = count - 1
     for range in ranges {
       let first = try index(range.first, inner)
       let last = try range.last.map { try index($0, inner) } ?? first
@@ -205,7 +206,7 @@ struct JSONPathEvaluator {
         try scope.structuralError(.invalidSubscript, "jsonpath array subscript is out of bounds")
       }
       for position in stride(from: max(first, 0), through: min(last, inner.lastIndex), by: 1) {
-        try visit(item.isArray ? item.child(elements[position], at: position) : item)
+        try visit(item.isArray ? item.child(item.json[position], at: position) : item)
       }
     }
   }
@@ -221,7 +222,7 @@ struct JSONPathEvaluator {
   private func descend(_ item: Item, level: Int, first: Int, last: Int, _ visit: Visitor) throws {
     try StackGuard.check()
     try context.checkInterruptOccasionally()
-    let isSelected = first == Int.max && last == Int.max ? level > 0 && item.json.isScalar : level >= first
+    let isSelected = first == Int.max && last == Int.max ? level > 0 && item.json.kind.isScalar : level >= first
     if isSelected { try visit(item) }
     if level < last { try item.forEachChild { try descend($0, level: level + 1, first: first, last: last, visit) } }
   }
@@ -241,6 +242,8 @@ struct JSONPathEvaluator {
       case .not(let operand): return try test(operand, scope).map { !$0 }
       case .isUnknown(let operand): return try test(operand, scope) == nil
       case .exists(let operand): return try exists(operand, scope)
+      case .comparison(let left, let relation, .literal(let value)):
+        return try anyItem(of: left, scope) { try compare($0, relation, Item(value)) }
       case .comparison(let left, let relation, let right):
         return try anyPair(left, right, unwrapsRight: true, scope) { try compare($0, relation, $1) }
       case .startsWith(let left, let right):
@@ -275,6 +278,20 @@ struct JSONPathEvaluator {
     }
   }
 
+  /// Like `anyOf`, without collecting the items. It sees all of them, because a later one may fail.
+  private func anyItem(of expression: JSONPath.Expression, _ scope: Scope, _ holds: (Item) throws -> Bool?) throws
+    -> Bool?
+  {
+    let decisive: Bool? = isLax ? true : nil
+    var result: Bool? = false
+    func test(_ item: Item) throws {
+      try context.checkInterruptOccasionally()
+      if result != decisive, case let outcome = try holds(item), outcome != false { result = outcome }
+    }
+    try evaluate(expression, scope) { if isLax, $0.isArray { try $0.forEachChild(test) } else { try test($0) } }
+    return result
+  }
+
   /// If one item gives true and another unknown, the result is true in lax mode and unknown in strict mode.
   private func anyOf(_ items: [Item], _ holds: (Item) throws -> Bool?) throws -> Bool? {
     let decisive: Bool? = isLax ? true : nil
@@ -289,14 +306,12 @@ struct JSONPathEvaluator {
 
   private func compare(_ a: Item, _ relation: JSONPath.Relation, _ b: Item) throws -> Bool? {
     let order: Int?
-    switch (a.json, b.json) {
+    switch (a.json.kind, b.json.kind) {
     case (.null, .null): order = 0
     case (.null, _), (_, .null): return relation == .notEqual
     case _ where a.dateTime != nil || b.dateTime != nil:
       order = try b.dateTime.flatMap { try a.dateTime?.compare($0, usesZone: usesZone, context) }
-    case (.number(let x), .number(let y)): order = x.compare(y)
-    case (.string(let x), .string(let y)): order = x.compare(y)
-    case (.bool(let x), .bool(let y)): order = Datum.bool(x).compare(.bool(y))
+    case (.number, .number), (.string, .string), (.boolean, .boolean): order = a.json.compare(b.json)
     default: order = nil
     }
     guard let order else { return nil }

@@ -13,16 +13,16 @@ enum JSONPathFunctions {
       }
       @Sendable func query(_ call: Call) throws -> Query {
         try Query(
-          call, variables: call.optional(2)?.jsonb ?? .object([]), isSilent: call.optional(3)?.isTrue ?? false,
+          call, variables: call.optional(2)?.jsonb ?? .emptyObject, isSilent: call.optional(3)?.isTrue ?? false,
           usesZone: usesZone)
       }
       add("exists", .bool, .scalar { try query($0).exists() })
       add("match", .bool, .scalar { try query($0).matches() })
-      add("query_array", .jsonb, .scalar { try JSONB.array(query($0).results()).checked() })
-      add("query_first", .jsonb, .scalar { try query($0).results(countMax: 1).first?.checked() ?? .null })
+      add("query_array", .jsonb, .scalar { try query($0).array() })
+      add("query_first", .jsonb, .scalar { try query($0).results(countMax: 1).first.map(Datum.jsonb) ?? .null })
       let rows = Function.Body.rows(fields: []) { call in
         var results = try query(call).results().makeIterator()
-        return { try results.next().map { [try $0.checked()] } }
+        return { results.next().map { [.jsonb($0)] } }
       }
       add("query", .jsonb, rows)
     }
@@ -34,11 +34,11 @@ private struct Query {
   private let isSilent: Bool
 
   init(_ call: Call, variables: JSONB?, isSilent: Bool, usesZone: Bool) throws {
-    guard case .object = variables ?? .object([]) else {
+    guard (variables?.kind ?? .object) == .object else {
       throw SQLError.invalidParameter("\"vars\" argument is not an object")
     }
     evaluator = JSONPathEvaluator(
-      path: try JSONPath(text: call[1].bytes), document: call[0].jsonb, variables: variables, usesZone: usesZone,
+      path: try call.context.path(call[1].bytes), document: call[0].jsonb, variables: variables, usesZone: usesZone,
       context: call.context)
     self.isSilent = isSilent
   }
@@ -52,14 +52,23 @@ private struct Query {
     var results: [JSONB] = []
     var bytes = 0
     do {
-      try evaluator.forEachResult { (result: JSONB) in
+      try evaluator.forEachResult { (result: JSONBSlice) in
         guard results.count < countMax else { return }
-        bytes += result.byteCount
+        bytes += 48 + result.byteCount
         try SQLLimits.checkMemory(bytes)
-        results.append(result)
+        results.append(result.copy)
       }
     } catch let failure as JSONPathFailure { try report(failure) }
     return results
+  }
+
+  func array() throws -> Datum {
+    let array = try JSONB.build { builder in
+      let container = builder.begin(.array)
+      for result in try results() { builder.append(result) }
+      try builder.end(container)
+    }
+    return .jsonb(array)
   }
 
   func exists() throws -> Datum {
@@ -69,11 +78,9 @@ private struct Query {
 
   func matches() throws -> Datum {
     let results = try results(countMax: 2)
-    switch results.count == 1 ? results.first : nil {
-    case .bool(let value)?: return .bool(value)
-    case .null?: break
-    default: try report(JSONPathFailure(.singletonRequired, "single boolean result is expected"))
-    }
+    let single = results.count == 1 ? results.first : nil
+    if let value = single?.bool { return .bool(value) }
+    if single?.kind != .null { try report(JSONPathFailure(.singletonRequired, "single boolean result is expected")) }
     return .null
   }
 }

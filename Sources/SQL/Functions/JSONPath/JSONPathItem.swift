@@ -3,48 +3,56 @@ import FSSQLTypes
 /// One item of the sequence that a `jsonpath` yields.
 struct JSONPathItem {
   /// For a date or a time, its text.
-  let json: JSONB
+  let json: JSONBSlice
   /// A hash of the item's place in its document, which `.keyvalue()` shows as the `id` of an object. The root has 0.
   var place: UInt64 = 0
   /// Set for the result of `.datetime()`.
   var dateTime: JSONPathDateTime?
+  /// The size of the object of `.keyvalue()` that the item keeps in memory.
+  private(set) var copiedBytes = 0
 
-  init(_ json: JSONB) { self.json = json }
+  init(_ json: JSONB) { self.json = JSONBSlice(json) }
+  private init(part: JSONBSlice) { json = part }
 
-  var number: Numeric? { if case .number(let number) = json { number } else { nil } }
-  var string: [UInt8]? { if case .string(let text) = json, dateTime == nil { text } else { nil } }
-  var isArray: Bool { if case .array = json { true } else { false } }
+  var number: Numeric? { json.kind == .number ? json.copy.number : nil }
+  var string: [UInt8]? { json.kind == .string && dateTime == nil ? json.copy.string : nil }
+  var isArray: Bool { json.kind == .array }
 
   /// Returns an item that this one contains or produces. Each must have another position.
-  func child(_ json: JSONB, at position: Int) -> JSONPathItem {
-    var child = JSONPathItem(json)
+  func child(_ json: JSONBSlice, at position: Int) -> JSONPathItem {
+    var child = JSONPathItem(part: json)
     let mixed: UInt64 = place ^ (place >> 32)
     child.place = (mixed &+ UInt64(position + 1)) &* 0x9E37_79B9_7F4A_7C15
+    child.copiedBytes = copiedBytes
     return child
   }
 
   /// Visits the elements of an array, or the values of an object.
   func forEachChild(_ visit: (JSONPathItem) throws -> Void) throws {
-    switch json {
-    case .array(let elements): for position in elements.indices { try visit(child(elements[position], at: position)) }
-    case .object(let members):
-      for position in members.indices { try visit(child(members[position].value, at: position)) }
-    default: break
-    }
+    for position in 0..<json.count { try visit(child(json[position], at: position)) }
   }
 
   /// Visits the objects of `.keyvalue()`.
-  func forEachPair(_ visit: (JSONPathItem) throws -> Void) throws {
-    guard case .object(let members) = json else {
+  func forEachPair(_ memory: MemoryAccount, _ visit: (JSONPathItem) throws -> Void) throws {
+    guard json.kind == .object else {
       throw JSONPathFailure(.objectNotFound, "jsonpath item method .keyvalue() needs an object")
     }
     // Clients that read numbers as doubles keep 53 bits.
-    let id: JSONB.Member = (Array("id".utf8), .number(Numeric(place >> 11)))
-    let key = Array("key".utf8)
-    let value = Array("value".utf8)
-    for position in members.indices {
-      let pair: [JSONB.Member] = [id, (key, .string(members[position].key)), (value, members[position].value)]
-      try visit(child(.object(pair), at: members.count + position))
+    let id = JSONB.number(Numeric(place >> 11))
+    for position in 0..<json.count {
+      let pair = try JSONB.build { builder in
+        let object = builder.begin(.object)
+        for (key, value) in [("id", id), ("key", .string(json.key(at: position))), ("value", json[position].copy)] {
+          builder.append(key: Array(key.utf8))
+          builder.append(value)
+        }
+        try builder.end(object)
+      }
+      var item = child(JSONBSlice(pair), at: json.count + position)
+      item.copiedBytes = pair.bytes.count
+      let reservation = try MemoryReservation(memory, bytes: item.copiedBytes)
+      defer { reservation.releaseAll() }
+      try visit(item)
     }
   }
 

@@ -1,13 +1,20 @@
+import FSEncoding
 import FSSQLTypes
 import FSVectors
 
-// The kernels of text. None depends on a collation. They decline results longer than `SQLLimits.typedValueBytesMax`.
+// The kernels of text. None depends on a collation, so those that map case decline all but ASCII.
+// They decline results longer than `SQLLimits.typedValueBytesMax`.
 
 extension ScalarKernel {
   static func forText(_ name: String, _ parameters: [SQLType]) -> ScalarKernel? {
     guard parameters[0] == .text || parameters[0] == .bpchar else { return nil }
     switch name {
     case "~~", "!~~": return matching(isNegated: name == "!~~")
+    case "~~*", "!~~*": return matchingAnyCase(isNegated: name == "!~~*")
+    case "lower", "upper":
+      return ScalarKernel { operands, result, _ in
+        mapCase(of: operands[0], from: name == "lower" ? "A" : "a", into: result)
+      }
     case "length", "char_length", "character_length": return parameters.count == 1 ? length : nil
     case "substr", "substring": return parameters.dropFirst().allSatisfy { $0 == .int4 } ? substring : nil
     case "||": return parameters == [.text, .text] ? concatenation : nil
@@ -23,6 +30,59 @@ extension ScalarKernel {
       work.charge(work: operands[0].count * pattern.stepsPerByteMax)
       pattern.apply(operands[0], isNegated: isNegated, into: result)
       return true
+    }
+  }
+
+  private static func matchingAnyCase(isNegated: Bool) -> ScalarKernel {
+    ScalarKernel { operands, result, context in
+      let lowered = ColumnVector()
+      guard let written = operands[1].constantBytes, written.withBytes({ $0.isPlainASCII }),
+        let pattern = written.lowercasedText.withBytes({ LikeKernel(pattern: $0) }),
+        mapCase(of: operands[0], from: "A", into: lowered)
+      else { return false }
+      context.charge(work: operands[0].count * pattern.stepsPerByteMax)
+      withExtendedLifetime(lowered) { pattern.apply(lowered.view, isNegated: isNegated, into: result) }
+      return true
+    }
+  }
+
+  /// Changes the case of the 26 letters that start at `first`. Returns false unless all the text is ASCII.
+  private static func mapCase(of text: ColumnView, from first: Unicode.Scalar, into result: ColumnVector) -> Bool {
+    let first = UInt8(ascii: first)
+    result.begin(.bytes)
+    for row in 0..<text.count {
+      guard !text.isNull(at: row) else {
+        result.appendNull()
+        continue
+      }
+      let bytes = text.bytes(at: row)
+      guard bytes.isPlainASCII else { return false }
+      let (start, offset) = result.extendArena(by: bytes.count)
+      let target = UnsafeMutableRawBufferPointer(start: start, count: bytes.count)
+      for index in 0..<bytes.count { target[index] = bytes[index] ^ (bytes[index] &- first < 26 ? 0x20 : 0) }
+      result.append(word: ByteSpan.word(offset: offset, length: bytes.count))
+    }
+    return true
+  }
+
+  /// The casts between text and exact numbers. They decline a text that is not in the usual form.
+  static func forNumberText(from source: SQLType, to target: SQLType) -> ScalarKernel? {
+    if source.isInteger, target == .text || target == .varchar {
+      return ScalarKernel { operands, result, _ in
+        operands[0].mapToText(into: result) { row, out in
+          appendInt64(operands[0].word(at: row), to: &out)
+          return true
+        }
+      }
+    }
+    guard source == .text || source == .varchar, target.isInteger || target == .numeric else { return nil }
+    return ScalarKernel { operands, result, _ in
+      let text = operands[0]
+      guard target.isInteger else { return text.mapToDecimal(into: result) { Numeric(canonical: text.bytes(at: $0)) } }
+      return text.map(to: .integer, into: result) { (word: Int64) -> Int64? in
+        TextFormat.plainInteger(
+          UnsafeRawBufferPointer(start: text.arena + ByteSpan.offset(word), count: ByteSpan.length(word)), as: target)
+      }
     }
   }
 

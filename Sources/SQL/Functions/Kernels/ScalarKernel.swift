@@ -1,12 +1,13 @@
 import FSSQLTypes
 import FSVectors
 
-/// Computes an immutable function, a cast or a test for a whole batch of typed values (Docs/Decisions/0098).
+/// Computes a function, a cast or a test for a whole batch of typed values (Docs/Decisions/0098).
 ///
 /// A kernel gives exactly the values that the function gives, and never raises an error. It *declines* a batch in which any row
 /// would fail or needs more than a word. The caller then calls the function for each row.
 package struct ScalarKernel: Sendable {
-  package typealias Body = @Sendable (_ operands: [ColumnView], _ result: ColumnVector, _ work: any WorkCounter) -> Bool
+  package typealias Body =
+    @Sendable (_ operands: [ColumnView], _ result: ColumnVector, _ context: any FunctionContext) -> Bool
 
   /// Replaces the contents of the result, or returns false to decline. The caller has counted one unit of work for each row.
   package let apply: Body
@@ -22,6 +23,7 @@ package struct ScalarKernel: Sendable {
 
   /// Returns the kernel of a cast to a type with a modifier, or nil if it has none.
   package static func forCast(from source: SQLType, to target: SQLType, modifier: Int32) -> ScalarKernel? {
+    if modifier < 0, let kernel = forNumberText(from: source, to: target) { return kernel }
     if source.isInteger || source == .numeric { return forNumberCast(to: target, modifier: modifier) }
     if source.isText, target.isText { return forTextCast(from: source, to: target, modifier: modifier) }
     return modifier < 0 ? forDateCast(from: source, to: target) : nil
@@ -71,4 +73,36 @@ extension SQLType {
 extension ColumnView {
   /// The word that all rows share. Nil unless the view is a constant other than null.
   var constantWord: Int64? { isConstant && !isNull(at: 0) ? word(at: 0) : nil }
+  /// Like `constantWord`, for a string.
+  var constantBytes: [UInt8]? { constantWord == nil ? nil : [UInt8](copying: bytes(at: 0)) }
+
+  /// Computes a string for each row that is not null. `text` appends it to an empty buffer, or returns false to decline.
+  @inline(__always) func mapToText(into result: ColumnVector, _ text: (Int, inout [UInt8]) -> Bool) -> Bool {
+    var buffer: [UInt8] = []
+    result.begin(.bytes)
+    for row in 0..<count {
+      guard !isNull(at: row) else {
+        result.appendNull()
+        continue
+      }
+      buffer.removeAll(keepingCapacity: true)
+      guard text(row, &buffer), buffer.count <= SQLLimits.typedValueBytesMax else { return false }
+      buffer.withUnsafeBytes { result.append(bytes: $0) }
+    }
+    return true
+  }
+
+  /// Computes a decimal for each row that is not null. Declines if `number` returns nil.
+  @inline(__always) func mapToDecimal(into result: ColumnVector, _ number: (Int) -> Numeric?) -> Bool {
+    result.begin(.decimal)
+    for row in 0..<count {
+      guard !isNull(at: row) else {
+        result.appendNull()
+        continue
+      }
+      guard let small = number(row)?.small, result.append(coefficient: small.coefficient, scale: Int(small.scale))
+      else { return false }
+    }
+    return true
+  }
 }

@@ -35,6 +35,8 @@ final class RegularExpression {
   private struct Search {
     let context: any FunctionContext
     var interruption: (any Error)?
+    /// The callouts that check nothing. In a short text, most matches end before these do.
+    var freeCallouts: Int
   }
 
   private let code: OpaquePointer
@@ -113,10 +115,10 @@ final class RegularExpression {
     guard result > 0, let offsets = pcre2_get_ovector_pointer_8(data) else {
       throw Self.error(result, "regular expression failed")
     }
-    let ranges = (0..<Int(pcre2_get_ovector_count_8(data))).map { group -> Range<Int>? in
+    let groups = (1..<Int(pcre2_get_ovector_count_8(data))).map { group -> Range<Int>? in
       group < result && offsets[2 * group] >= 0 ? offsets[2 * group]..<offsets[2 * group + 1] : nil
     }
-    return ranges[0].map { Match(range: $0, groups: Array(ranges.dropFirst())) }
+    return Match(range: offsets[0]..<offsets[1], groups: groups)
   }
 
   private func freeStack() {
@@ -129,7 +131,7 @@ final class RegularExpression {
     throws
     -> Int32
   {
-    var search = Search(context: context)
+    var search = Search(context: context, freeCallouts: text.count <= SQLLimits.smallValueBytes ? 64 : 0)
     pcre2_set_heap_limit_8(matchContext, stackKiB)
     let result = withUnsafeMutablePointer(to: &search) { search in
       pcre2_set_callout_8(matchContext, Self.callout, search)
@@ -148,6 +150,8 @@ final class RegularExpression {
       guard let search = argument?.assumingMemoryBound(to: Search.self) else {
         preconditionFailure("a callout has its search")
       }
+      search.pointee.freeCallouts -= 1
+      guard search.pointee.freeCallouts < 0 else { return 0 }
       do { try search.pointee.context.checkInterruptOccasionally() } catch {
         search.pointee.interruption = error
         return PCRE2_ERROR_CALLOUT
@@ -190,8 +194,8 @@ package final class RegularExpressionCache {
   package init(_ account: MemoryAccount) { self.account = account }
 
   func expression(_ pattern: [UInt8], flags: String = "", _ letters: Letters) throws -> RegularExpression {
-    if let cached = entries.first(where: { $0.pattern == pattern && $0.flags == flags && $0.letters == letters }) {
-      return cached.compiled
+    for position in entries.indices where entries[position].pattern.hasSameBytes(as: pattern) {
+      if entries[position].letters == letters, entries[position].flags == flags { return entries[position].compiled }
     }
     let compiled = try RegularExpression(pattern, flags: flags, letters)
     let keyBytes = pattern.count + flags.utf8.count

@@ -6,6 +6,12 @@ import FSSQLTypes
 struct DateTimeFormatter {
   private typealias Field = DateTimeTemplate.Field
 
+  /// A value and its least number of digits.
+  private struct Number {
+    let value: Int
+    var width = 1
+  }
+
   private let isInterval: Bool
   /// The fields as they are shown.
   private let date: CivilDate
@@ -41,6 +47,13 @@ struct DateTimeFormatter {
   /// Throws 22007 if the value is an interval and the template needs a calendar date.
   func format(_ template: DateTimeTemplate) throws -> [UInt8] {
     var out: [UInt8] = []
+    out.reserveCapacity(48)
+    try append(template, to: &out)
+    return out
+  }
+
+  /// Like `format`.
+  func append(_ template: DateTimeTemplate, to out: inout [UInt8]) throws {
     for item in template.items {
       switch item {
       case .separator(let byte): out.append(byte)
@@ -51,9 +64,14 @@ struct DateTimeFormatter {
             .invalidDatetimeFormat, "invalid format specification for an interval value",
             hint: "Intervals are not tied to specific calendar dates.")
         }
-        if let digits = number(field) {
-          out += digits
-          if let ordinal = field.ordinal { out.append(ordinal.ordinalSuffix(of: digits)) }
+        if let number = number(field) {
+          let start = out.count
+          if case .yearWithComma = field.pattern {
+            out.append(number: shownYear / 1_000)
+            out.append(",")
+          }
+          out.append(number: number.value, width: number.width)
+          if let ordinal = field.ordinal { out.append(ordinal.ordinalSuffix(of: Array(out[start...]))) }
         } else if field.pattern == .zoneAbbreviation, field.letterCase == .upper {
           // Some abbreviations have small letters, such as ChST.
           out.append(zone.abbreviation)
@@ -62,7 +80,6 @@ struct DateTimeFormatter {
         }
       }
     }
-    return out
   }
 
   private static func needsCalendar(_ pattern: DateTimeTemplate.Pattern) -> Bool {
@@ -73,16 +90,17 @@ struct DateTimeFormatter {
     }
   }
 
+  private var shownYear: Int { isInterval ? date.year : date.displayYear }
   private var hour: Int { time / Int(Microseconds.hour) }
 
-  /// Returns nil for a pattern that is not a number.
-  private func number(_ field: Field) -> [UInt8]? {
+  /// Returns nil for a pattern that is not a number. Of `Y,YYY`, returns the part after the comma.
+  private func number(_ field: Field) -> Number? {
     let seconds = time / 1_000_000
     let microseconds = time % 1_000_000
     // For these fields, a minus sign counts toward the width.
-    func signed(_ value: Int, width: Int) -> [UInt8] { Self.digits(value, width: value < 0 ? width - 1 : width) }
-    func padded(_ value: Int, to width: Int) -> [UInt8] { Self.digits(value, width: field.isCompact ? 1 : width) }
-    func year(_ year: Int, digits: Int) -> [UInt8] {
+    func signed(_ value: Int, width: Int) -> Number { Number(value: value, width: value < 0 ? width - 1 : width) }
+    func padded(_ value: Int, to width: Int) -> Number { Number(value: value, width: field.isCompact ? 1 : width) }
+    func year(_ year: Int, digits: Int) -> Number {
       let shown = isInterval || year > 0 ? year : 1 - year
       let width = shown < 0 && date.year >= 0 ? digits - 1 : digits
       return padded(digits == 4 ? shown : shown % Self.powersOfTen[digits], to: width)
@@ -92,28 +110,26 @@ struct DateTimeFormatter {
     case .hour24: return padded(hour, to: 2)
     case .minute: return padded(seconds / 60 % 60, to: 2)
     case .second: return padded(seconds % 60, to: 2)
-    case .secondOfDay: return Self.digits(seconds)
+    case .secondOfDay: return Number(value: seconds)
     case .millisecond: return signed(microseconds / 1_000, width: 3)
     case .microsecond: return signed(microseconds, width: 6)
     case .fraction(let digits): return signed(microseconds / Self.powersOfTen[6 - digits], width: digits)
     case .century:
       return padded(isInterval ? date.year / 100 : date.year > 0 ? (date.year + 99) / 100 : date.year / 100 - 1, to: 2)
-    case .yearWithComma:
-      let shown = isInterval ? date.year : date.displayYear
-      return Self.digits(shown / 1_000) + ",".utf8 + signed(shown % 1_000, width: 3)
+    case .yearWithComma: return signed(shownYear % 1_000, width: 3)
     case .year(let digits): return year(date.year, digits: digits)
     case .isoYear(let digits): return year(calendarDay.isoWeek.year, digits: digits)
-    case .quarter: return date.month == 0 ? nil : Self.digits((date.month - 1) / 3 + 1)
+    case .quarter: return date.month == 0 ? nil : Number(value: (date.month - 1) / 3 + 1)
     case .month: return padded(date.month, to: 2)
     case .weekOfYear: return signed((dayOfYear - 1) / 7 + 1, width: field.isCompact ? 1 : 2)
-    case .weekOfMonth: return Self.digits((date.day - 1) / 7 + 1)
+    case .weekOfMonth: return Number(value: (date.day - 1) / 7 + 1)
     case .isoWeek: return padded(calendarDay.isoWeek.week, to: 2)
     case .dayOfYear: return signed(dayOfYear, width: field.isCompact ? 1 : 3)
     case .isoDayOfYear: return padded(7 * (calendarDay.isoWeek.week - 1) + calendarDay.isoWeekday, to: 3)
     case .day: return signed(date.day, width: field.isCompact ? 1 : 2)
-    case .weekday: return Self.digits(date.weekday + 1)
-    case .isoWeekday: return Self.digits(date.isoWeekday)
-    case .julianDay: return Self.digits(Int(calendarDay.days + CivilDate.julianEpoch))
+    case .weekday: return Number(value: date.weekday + 1)
+    case .isoWeekday: return Number(value: date.isoWeekday)
+    case .julianDay: return Number(value: Int(calendarDay.days + CivilDate.julianEpoch))
     default: return nil
     }
   }
@@ -126,7 +142,7 @@ struct DateTimeFormatter {
     func name(_ name: String, isShort: Bool) -> String {
       isShort ? String(name.prefix(3)) : field.isTranslated ? name : padded(name, to: 9)
     }
-    func twoDigits(_ value: Int) -> String { String(utf8: Self.digits(value, width: 2)) }
+    func twoDigits(_ value: Int) -> String { (value < 10 ? "0" : "") + String(value) }
     let sign = zone.offset < 0 ? "-" : "+"
     let (offsetHours, offsetSeconds) = abs(zone.offset).quotientAndRemainder(dividingBy: 3_600)
     switch field.pattern {
@@ -150,10 +166,4 @@ struct DateTimeFormatter {
   }
 
   static let powersOfTen = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000]
-
-  private static func digits(_ value: Int, width: Int = 1) -> [UInt8] {
-    var out: [UInt8] = []
-    out.append(number: value, width: width)
-    return out
-  }
 }

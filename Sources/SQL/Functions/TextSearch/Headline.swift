@@ -27,7 +27,8 @@ package struct Headline {
     var words = 0
     var bytes = 0
     try analyzer.analyze(text) { token, lexeme, position in
-      let found: [TSQuery.Term] = lexeme.map { lexeme in terms.filter { $0.matches(lexeme) } } ?? []
+      var found: [TSQuery.Term] = []
+      if let lexeme { for term in terms where term.matches(lexeme) { found.append(term) } }
       if !found.isEmpty {
         hits.append(tokens.count)
         occurrences.append(Occurrence(position: position, terms: found))

@@ -20,22 +20,24 @@ package struct QueryMatcher {
   /// Returns the distinct positions of a term in ascending order, or nil if it occurs at unknown positions.
   let positions: (TSQuery.Term) -> [Int]?
 
-  /// Up to this many terms, comparing each lexeme with all of them is cheaper than decoding it.
-  private static let filteredTermsMax = 8
-
   /// The operator `@@`.
   package static func matches(vector: Datum, _ query: TSQuery?, _ context: any FunctionContext) throws -> Bool {
+    try matches(vector: vector, prepared: query.map(SearchQuery.init), context)
+  }
+
+  static func matches(vector: Datum, prepared query: SearchQuery?, _ context: any FunctionContext) throws -> Bool {
     guard let query else { return false }
-    let terms = query.terms
-    let document = TSVector(vector) { lexeme in terms.count > filteredTermsMax || terms.contains { $0.matches(lexeme) }
-    }
+    let document = query.relevantEntries(of: vector)
     let matcher = QueryMatcher(context: context) { term in
       let entries = document.entries(for: term)
       guard entries.allSatisfy({ !$0.positions.isEmpty }) else { return nil }
-      let found = entries.flatMap(\.positions).filter { term.accepts(weight: $0.weight) }.map(\.number)
+      var found: [Int] = []
+      for entry in entries {
+        for position in entry.positions where term.accepts(weight: position.weight) { found.append(position.number) }
+      }
       return entries.count > 1 ? found.sorted().withoutRepeats : found
     }
-    return try matcher.matches(query)
+    return try matcher.matches(query.root)
   }
 
   func matches(_ node: TSQuery) throws -> Bool {

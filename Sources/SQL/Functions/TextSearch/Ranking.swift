@@ -14,8 +14,10 @@ struct Ranking {
     case rankPlusOne = 32
   }
 
+  /// It may lack the entries that match no term, unless a divisor counts them.
   private let document: TSVector
   private let query: TSQuery
+  private let distinctTerms: [TSQuery.Term]
   private let divisors: [Divisor]
   private let context: any FunctionContext
   /// From D to A.
@@ -35,11 +37,15 @@ struct Ranking {
       for index in 0..<4 where given[index].float >= 0 { weights[index] = Float(given[index].float) }
       guard weights.allSatisfy({ $0 <= 1 }) else { throw SQLError(.invalidParameterValue, "weight out of range") }
     }
-    document = TSVector(call[first])
-    guard let query = try TSQuery.decode(call[first + 1]), !document.entries.isEmpty else { return nil }
-    self.query = query
+    guard let prepared = try call.context.searchQuery(call[first + 1]), TSVector.count(of: call[first]) > 0 else {
+      return nil
+    }
+    query = prepared.root
+    distinctTerms = prepared.distinctTerms
     let bits = call.optional(first + 2)?.int ?? 0
-    divisors = Divisor.allCases.filter { bits & $0.rawValue != 0 }
+    divisors = bits == 0 ? [] : Divisor.allCases.filter { bits & $0.rawValue != 0 }
+    let needsLength = divisors.contains { $0 != .rankPlusOne && $0 != .distanceOfCovers }
+    document = needsLength ? TSVector(call[first]) : prepared.relevantEntries(of: call[first])
     context = call.context
   }
 
@@ -59,8 +65,7 @@ struct Ranking {
   // MARK: - ts_rank
 
   func standard() throws -> Float {
-    var seen: Set<[UInt8]> = []
-    let terms = query.terms.filter { seen.insert($0.lexeme).inserted }.sorted { $0.lexeme.compare($1.lexeme) < 0 }
+    let terms = distinctTerms
     let needsAll = terms.count > 1 && query.kind != .or && query.kind != .not
     var rank = try needsAll ? proximity(of: terms) : frequency(of: terms)
     for divisor in divisors {

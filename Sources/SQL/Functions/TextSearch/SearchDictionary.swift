@@ -1,4 +1,5 @@
 import FSCStemmer
+import FSEncoding
 import FSSQLTypes
 
 /// A dictionary of text search, which turns a token into a lexeme (PostgreSQL's manual, section 12.6).
@@ -17,6 +18,8 @@ package final class SearchDictionary {
   private let template: DictionaryDefinition.Template
   /// Never iterated.
   private var stopWords: Set<[UInt8]> = []
+  /// For each `slot`, whether a stop word has it. This spares most words the hashing.
+  private var stopSlots = [Bool](repeating: false, count: 1_024)
   private var accepts = true
   private var stemmer: OpaquePointer?
 
@@ -43,7 +46,9 @@ package final class SearchDictionary {
     switch (option, template) {
     case ("stopwords", .simple), ("stopwords", .snowball):
       guard let list = WordLists.stopWords[value] else { throw missingFile }
-      stopWords = Set(list.utf8.split(whereSeparator: \.isSpace).map { [UInt8]($0) })
+      let words = list.utf8.split(whereSeparator: \.isSpace).map { [UInt8]($0) }
+      stopWords = Set(words)
+      for word in words { stopSlots[slot(of: word)] = true }
     case ("accept", .simple):
       guard let flag = TextFormat.boolean(value) else {
         throw SQLError(.syntaxError, "accept requires a Boolean value")
@@ -61,19 +66,22 @@ package final class SearchDictionary {
     }
   }
 
+  private func slot(of word: [UInt8]) -> Int { word.reduce(0) { $0 &* 31 &+ Int($1) } & (stopSlots.count - 1) }
+
   package func lexize(_ token: [UInt8], letters: Letters) throws -> Result {
     if template == .unaccent {
       let plain = try Self.withoutAccents(token)
       return plain == token ? .unrecognized : .filtered(plain)
     }
     let word = letters.lowercased(token)
-    guard !word.isEmpty, !stopWords.contains(word) else { return .stopWord }
+    guard !word.isEmpty, !stopSlots[slot(of: word)] || !stopWords.contains(word) else { return .stopWord }
     guard let stemmer, token.count <= Self.stemmedBytesMax else { return accepts ? .lexeme(word) : .unrecognized }
     guard let stem = sb_stemmer_stem(stemmer, word, Int32(word.count)) else {
       throw SQLError(.outOfMemory, "out of memory")
     }
     let count = Int(sb_stemmer_length(stemmer))
-    return .lexeme(count == 0 ? word : Array(UnsafeBufferPointer(start: stem, count: count)))
+    let stemmed = UnsafeRawBufferPointer(start: stem, count: count)
+    return .lexeme(count == 0 || word.withBytes { $0.equals(stemmed) } ? word : [UInt8](copying: stemmed))
   }
 
   /// Never iterated.

@@ -13,9 +13,11 @@ package struct SearchedJSON {
 
   /// The filter is a name or an array of names. Throws 22023.
   package static func parts(in filter: JSONB) throws -> [Part] {
-    let names: [JSONB] = if case .array(let elements) = filter { elements } else { [filter] }
+    let names: [JSONB] = filter.withView { list in
+      list.kind == .array ? (0..<list.count).map { JSONB(list[$0]) } : [filter]
+    }
     let parts = try names.flatMap { (name: JSONB) -> [Part] in
-      let text = if case .string(let text) = name { String(utf8: text).asciiLowercased } else { "" }
+      let text = String(utf8: name.string ?? []).asciiLowercased
       if let part = Part(rawValue: text) { return [part] }
       guard text != "all" else { return Part.allCases }
       throw SQLError(

@@ -5,10 +5,10 @@ import FSSQLTypes
 extension FunctionTable {
   mutating func addTextSearchFunctions() {
     add("@@ @@@", [.tsvector, .tsquery], .bool) {
-      .bool(try QueryMatcher.matches(vector: $0[0], TSQuery.decode($0[1]), $0.context))
+      .bool(try QueryMatcher.matches(vector: $0[0], prepared: $0.context.searchQuery($0[1]), $0.context))
     }
     add("@@ @@@", [.tsquery, .tsvector], .bool) {
-      .bool(try QueryMatcher.matches(vector: $0[1], TSQuery.decode($0[0]), $0.context))
+      .bool(try QueryMatcher.matches(vector: $0[1], prepared: $0.context.searchQuery($0[0]), $0.context))
     }
     let ranked: [SQLType] = [.tsvector, .tsquery, .int4]
     for parameters in [ranked, [SQLType.float4.builtInArray] + ranked] {
@@ -54,7 +54,7 @@ extension FunctionTable {
   }
 
   private mutating func addVectorConversions() {
-    add("length", [.tsvector], .int4) { .integer(TSVector($0[0]).entries.count) }
+    add("length", [.tsvector], .int4) { .integer(TSVector.count(of: $0[0])) }
     add("tsvector_to_array", [.tsvector], .textArray) { call in
       .list(TSVector(call[0]).entries.map { Datum.bytes($0.lexeme) }, of: .text)
     }

@@ -55,9 +55,10 @@ struct TokenPatterns {
   /// A run of letters and digits.
   func word(from start: Int) -> (type: TokenType, end: Int) {
     let end = skip(from: start) { classes[$0] != .other }
-    let run = classes[start..<end]
-    if run.allSatisfy({ $0 == .asciiLetter }) { return (.asciiWord, end) }
-    return (!run.contains(.digit) ? .word : digits(from: start) == end ? .unsigned : .numberedWord, end)
+    if (start..<end).allSatisfy({ classes[$0] == .asciiLetter }) { return (.asciiWord, end) }
+    return (
+      !classes[start..<end].contains(.digit) ? .word : digits(from: start) == end ? .unsigned : .numberedWord, end
+    )
   }
 
   /// `1`, `1.2`, `1.2e-3` or `1.2.3`.

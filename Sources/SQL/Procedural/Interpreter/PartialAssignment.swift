@@ -95,6 +95,5 @@ struct PartialAssignment {
     let member = try apply(rest, to: .null, DeclaredType(.jsonb))
     frame.context.leaveLane()
     return try JSONB.assigning(member.isNull ? .null : member.jsonb, at: path[...], in: old.isNull ? nil : old.jsonb)
-      .checked()
   }
 }

@@ -493,9 +493,12 @@ package final class Session {
     var sent = 0
     if let columns = result.columns {
       if announcesColumns { try announce(columns, of: statement) }
-      while sent < rowsMax, let batch = try result.next(min(rowsMax - sent, Batch.sizeMax)) {
-        sent += batch.count
-        try client.send(ResultRows(columns: columns, batch: batch, formats: portal.formats, context: state))
+      while sent < rowsMax,
+        let rows = try result.nextRows(
+          min(rowsMax - sent, Batch.sizeMax), columns: columns, formats: portal.formats, state)
+      {
+        sent += rows.count
+        try client.send(rows)
       }
       state.statement.counters.rows += sent
       portal.rowsSent += sent

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLExecutor
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// Receives the results of statements, and provides the data of COPY. Methods may block, and throw if the client is gone.
@@ -24,18 +25,57 @@ package protocol SessionClient: AnyObject {
 
 /// Some rows of a result.
 package struct ResultRows {
+  /// The vectors of a running plan.
+  private struct InPlace {
+    let vectors: [Vector]
+    /// For each column, the way to write its typed values.
+    let formats: [ColumnFormat?]
+    let zone: SQLTimeZone
+  }
+
   package let columns: [ResultColumn]
-  let batch: Batch
-  let formats: Formats
-  let context: any TypeContext
+  package let count: Int
+  /// The values of each column, unless they are read in place.
+  private let copies: [[Datum]]
+  private let inPlace: InPlace?
+  private let formats: Formats
+  private let context: any TypeContext
 
-  package var count: Int { batch.count }
+  init(columns: [ResultColumn], batch: Batch, formats: Formats, context: any TypeContext) {
+    self.columns = columns
+    self.formats = formats
+    self.context = context
+    count = batch.count
+    copies = batch.vectors
+    inPlace = nil
+  }
 
-  package subscript(row: Int, column: Int) -> Datum { batch.vectors[column][row] }
+  /// The vectors must not change while the rows are in use.
+  init(columns: [ResultColumn], vectors: [Vector], count: Int, formats: Formats, context: any TypeContext) {
+    self.columns = columns
+    self.formats = formats
+    self.context = context
+    self.count = count
+    copies = []
+    let typed = columns.indices.map { column in
+      vectors[column].typed.flatMap {
+        ColumnFormat($0, of: columns[column].type, isBinary: formats.isBinary(column), context)
+      }
+    }
+    inPlace = InPlace(vectors: vectors, formats: typed, zone: context.timeZone)
+  }
+
+  package subscript(row: Int, column: Int) -> Datum { inPlace?.vectors[column][row] ?? copies[column][row] }
+
+  @inline(__always) func isNull(row: Int, column: Int) -> Bool {
+    inPlace?.vectors[column].isNull(at: row) ?? copies[column][row].isNull
+  }
 
   /// Appends a value that is not null, in the format that the client has requested.
   package func append(row: Int, column: Int, to out: inout [UInt8]) throws {
-    if formats.isBinary(column) {
+    if let inPlace, let format = inPlace.formats[column] {
+      format.append(row: row, in: inPlace.zone, to: &out)
+    } else if formats.isBinary(column) {
       try BinaryFormat.append(self[row, column], as: columns[column].type, to: &out)
     } else {
       try TextFormat.append(self[row, column], as: columns[column].type, to: &out, context)
@@ -46,14 +86,18 @@ package struct ResultRows {
   package func appendSized(row: Int, to out: inout [UInt8], bytesMax: Int) throws {
     let first = out.count
     for column in 0..<columns.count {
-      let start = out.count
-      out.appendBigEndian(Int32(-1))
-      guard !self[row, column].isNull else { continue }
-      try append(row: row, column: column, to: &out)
+      if let inPlace, let format = inPlace.formats[column] {
+        format.appendSized(row: row, in: inPlace.zone, to: &out)
+      } else {
+        let start = out.count
+        out.appendBigEndian(Int32(-1))
+        guard !isNull(row: row, column: column) else { continue }
+        try append(row: row, column: column, to: &out)
+        out.patch(Int32(clamping: out.count - start - 4).byteSwapped, at: start)
+      }
       guard out.count - first <= bytesMax else {
         throw SQLError(.programLimitExceeded, "a row of the result is larger than \(bytesMax) bytes")
       }
-      out.patch(Int32(out.count - start - 4).byteSwapped, at: start)
     }
     context.charge(work: 4 + columns.count)
   }

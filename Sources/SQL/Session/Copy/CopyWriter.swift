@@ -38,8 +38,8 @@ struct CopyWriter {
     if isBinary { line = CopyOptions.binarySignature + [UInt8](repeating: 0, count: 8) }
     var result = started
     var count = 0
-    while let batch = try result.next(Batch.sizeMax) {
-      let rows = ResultRows(columns: columns, batch: batch, formats: isBinary ? .binary : .text, context: context)
+    while let rows = try result.nextRows(Batch.sizeMax, columns: columns, formats: isBinary ? .binary : .text, context)
+    {
       for row in 0..<rows.count {
         if isBinary {
           line.appendBigEndian(Int16(columns.count))
@@ -53,7 +53,7 @@ struct CopyWriter {
         }
         try send()
       }
-      count += batch.count
+      count += rows.count
       progress.update(bytes: sentBytes, rows: count)
     }
     if isBinary {
@@ -85,7 +85,7 @@ struct CopyWriter {
   private mutating func appendLine(_ row: Int, of rows: ResultRows, isQuoted: [Bool]) throws {
     for column in isQuoted.indices {
       if column > 0 { line.append(options.delimiter) }
-      guard !rows[row, column].isNull else {
+      guard !rows.isNull(row: row, column: column) else {
         options.null.withBytes { line.appendBytes($0) }
         continue
       }

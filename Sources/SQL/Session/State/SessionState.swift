@@ -40,6 +40,7 @@ package final class SessionState: CatalogContext {
   package var currentTransaction: SQLTransaction?
 
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
+  private(set) lazy var parsedArguments = ParsedArguments()
   package private(set) lazy var textSearch = TextSearchCache()
 
   /// It refers back to the session, so it is nil until the end of `init`. A lazy property would cost a call at each use.

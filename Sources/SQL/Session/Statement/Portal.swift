@@ -160,6 +160,17 @@ package struct StatementResult {
     memory = try MemoryReservation(node.memory, bytes: bytes)
   }
 
+  /// Like `next`, for a client. The rows are valid until the result is used again.
+  @inline(__always) mutating func nextRows(
+    _ wanted: Int, columns: [ResultColumn], formats: Formats, _ context: any TypeContext
+  ) throws -> ResultRows? {
+    if case .none = pending, case .none = fetch, let execution, execution.prefersReadingInPlace {
+      guard let rows = try execution.nextInPlace(wanted) else { return nil }
+      return ResultRows(columns: columns, vectors: rows.vectors, count: rows.count, formats: formats, context: context)
+    }
+    return try next(wanted).map { ResultRows(columns: columns, batch: $0, formats: formats, context: context) }
+  }
+
   /// Returns up to `wanted` rows.
   package mutating func next(_ wanted: Int) throws -> Batch? {
     guard let batch = pending.take(), batch.count > 0 else { return try fetch?(wanted) ?? execution?.next(wanted) }

@@ -99,6 +99,7 @@ extension StatementContext: FunctionContext {
   package var statementTime: Int64 { timer.startTime }
   package var clockTime: Int64 { node.clockTime }
   package var regularExpressions: RegularExpressionCache { session.regularExpressions }
+  package var parsedArguments: ParsedArguments { session.parsedArguments }
 
   package func oid(named name: String, as type: SQLType) throws -> OID { try session.oid(named: name, as: type) }
   package func name(of oid: OID, as type: SQLType) throws -> String? { try session.name(of: oid, as: type) }

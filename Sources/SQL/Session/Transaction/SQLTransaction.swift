@@ -458,7 +458,7 @@ package final class SQLTransaction {
     {
       try StorageFinder(self).checkStillHasNamedStorage(table)
     }
-    let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored)
+    let layout = TableLayout(table, index: index ?? table.primaryKey, in: stored, at: node.directory.clusterVersion)
     try layout.checkCollators()
     return layout
   }

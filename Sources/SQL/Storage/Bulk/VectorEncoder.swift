@@ -209,7 +209,7 @@ package struct VectorEncoder {
         fields.write(UInt64(bitPattern: coefficient), length: count)
       case .text, .bytes:
         let bytes = values.bytes(at: row)
-        guard cells[index].form == .bytes || RowCodec.isValid(text: bytes) else { return false }
+        guard cells[index].form == .bytes || bytes.isValidText else { return false }
         fields.writeVarint(UInt64(bytes.count))
         fields.writeBytes(bytes)
       }

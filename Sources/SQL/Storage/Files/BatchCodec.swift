@@ -52,7 +52,7 @@ struct BatchCodec {
     }
     func cell(_ type: SQLType) throws -> [UInt8] {
       var cell: [UInt8] = []
-      try RowCodec.append(value, as: type, to: &cell)
+      try RowCodec.append(value, as: type, documents: .binary, to: &cell)
       return cell
     }
     switch value {

@@ -166,20 +166,23 @@ package struct InvertedTerms {
   private static func term(forName name: [UInt8]) -> [UInt8] { [0] + name }
 
   private static func names(in json: JSONB) -> [[UInt8]] {
-    switch json {
-    case .string(let text): [text]
-    case .array(let elements): elements.compactMap { if case .string(let text) = $0 { text } else { nil } }
-    case .object(let members): members.map(\.key)
-    default: []
+    json.withView { root in
+      if root.kind == .object { return (0..<root.count).map { [UInt8](copying: root.key(at: $0)) } }
+      let values = root.kind == .array ? (0..<root.count).map { root[$0] } : [root]
+      return values.filter { $0.kind == .string }.map { [UInt8](copying: $0.payload) }
     }
   }
 
   /// Arrays add nothing to the path, because containment ignores the order of their elements.
   private static func scalars(in json: JSONB, path: [UInt8] = []) -> [[UInt8]] {
-    switch json {
-    case .array(let elements): elements.flatMap { scalars(in: $0, path: path) }
-    case .object(let members): members.flatMap { scalars(in: $0.value, path: KeyCodec.hash(path + $0.key)) }
-    default: [[1] + path + KeyCodec.encode(.jsonb(json))]
+    var terms: [[UInt8]] = []
+    func visit(_ value: JSONBView, path: [UInt8]) {
+      if value.kind.isScalar { terms.append([1] + path + KeyCodec.encode(value.datum)) }
+      for position in 0..<value.count {
+        visit(value[position], path: value.kind == .object ? KeyCodec.hash(path + value.key(at: position)) : path)
+      }
     }
+    json.withView { visit($0, path: path) }
+    return terms
   }
 }

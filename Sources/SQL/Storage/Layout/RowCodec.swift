@@ -10,9 +10,14 @@ import FSTables
 /// Numbers are varints. Values are tagged with their column, so rows stay readable when columns are added or dropped.
 /// `TupleEncoder` and `TupleDecoder` handle whole rows.
 package enum RowCodec {
-  /// Appends a value that is not null.
-  package static func append(_ value: Datum, as type: SQLType, to cell: inout [UInt8]) throws {
+  /// Appends a value that is not null. `documents` does not apply to the parts of an array or a record.
+  package static func append(
+    _ value: Datum, as type: SQLType, documents: DocumentFormat = .text, to cell: inout [UInt8]
+  ) throws {
     switch value {
+    case .jsonb(let json):
+      // Validation finds a key with NUL, which typed storage can supply.
+      return try json.bytes.withUnsafeBytes { documents.append(try JSONBView(validating: $0), to: &cell) }
     case .int(let integer): return append(integer, to: &cell)
     case .numeric(let number):
       guard let (coefficient, scale) = number.small else { return try BinaryFormat.append(value, as: type, to: &cell) }
@@ -36,30 +41,7 @@ package enum RowCodec {
 
   /// Throws 22021 unless the bytes are UTF-8 without NUL.
   package static func validate(text: UnsafeRawBufferPointer) throws {
-    if !isValid(text: text) { _ = try Array(text).validatedText() }
-  }
-
-  package static func isValid(text: UnsafeRawBufferPointer) -> Bool {
-    isASCIIWithoutNUL(text) || !text.containsByte(0) && isUTF8(text)
-  }
-
-  /// Tests eight bytes at a time. A byte outside 1 to 127 has its highest bit set, either before or after 1 is subtracted from it.
-  /// Only a zero borrows from the next byte, and the result is then false in any case.
-  @inline(__always) private static func isASCIIWithoutNUL(_ text: UnsafeRawBufferPointer) -> Bool {
-    guard text.count >= 8, let start = text.baseAddress else { return text.allSatisfy { $0 &- 1 < 0x7F } }
-    func flags(at offset: Int) -> UInt64 {
-      let word = start.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-      return word | (word &- 0x0101_0101_0101_0101)
-    }
-    // The last word may overlap the one before it.
-    let last = text.count &- 8
-    var found = flags(at: last)
-    var offset = 0
-    while offset < last {
-      found |= flags(at: offset)
-      offset &+= 8
-    }
-    return found & 0x8080_8080_8080_8080 == 0
+    if !text.isValidText { _ = try Array(text).validatedText() }
   }
 
   private static func integer(_ cell: UnsafeRawBufferPointer) throws -> Int64 {
@@ -73,7 +55,7 @@ package enum RowCodec {
     case .text, .varchar, .bpchar:
       try cell.withUnsafeBytes { try validate(text: $0) }
       return type == .bpchar ? .padded(cell) : .bytes(cell)
-    case .bytea, .json, .jsonb: return try BinaryFormat.parse(cell, as: type)
+    case .bytea, .json: return try BinaryFormat.parse(cell, as: type)
     default: return try cell.withUnsafeBytes { try value($0, type) }
     }
   }
@@ -98,20 +80,15 @@ package enum RowCodec {
       let time = try integer(cell)
       guard !time.isInfiniteTime else { return .int(time) }
       return .int(type == .date ? try DateTimeValue.date(time) : try DateTimeValue.timestamp(Int128(time)))
+    case .jsonb: return .jsonb(try DocumentFormat.document(in: cell))
     case .money: return .int(try integer(cell))
     case .time: return .int(max(0, min(try integer(cell), Microseconds.day)))
     case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole,
       .regconfig, .regdictionary:
       return .integer(OID(truncatingIfNeeded: try integer(cell)))
     default:
+      if type.definition == nil, !type.hasRanges { return try BinaryFormat.parse(untrusted: cell, as: type) }
       return type.isEnum ? .int(try integer(cell)) : try StoredFormat.parse([UInt8](copying: cell), as: type)
     }
-  }
-}
-
-extension Array where Element == UInt8 {
-  /// Like `Array(bytes)`, but by a single copy. `init(unsafeUninitializedCapacity:)` would look up type metadata each time.
-  @inlinable @inline(__always) package init(copying bytes: UnsafeRawBufferPointer) {
-    self.init(bytes.assumingMemoryBound(to: UInt8.self))
   }
 }

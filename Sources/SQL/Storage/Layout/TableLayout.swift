@@ -43,7 +43,10 @@ package final class TableLayout: Sendable {
   private let encoder: TupleEncoder
   package let decoder: TupleDecoder
 
-  package init(_ table: TableDescriptor, index: IndexDescriptor?, in stored: Table) {
+  /// The layout writes what all nodes can read at the cluster version. It reads the rows of every version.
+  package init(
+    _ table: TableDescriptor, index: IndexDescriptor?, in stored: Table, at version: ClusterVersion = .second
+  ) {
     self.table = table
     self.index = index
     self.stored = stored
@@ -61,7 +64,8 @@ package final class TableLayout: Sendable {
     hasUniqueKeys = index?.isUnique ?? false
     nullsAreDistinct = index?.nullsAreDistinct ?? true
     let positions = isSecondary ? index?.coveredPositions(in: table) ?? [] : Array(table.columns.indices)
-    encoder = TupleEncoder(table, positions: positions)
+    // Entries are compared as bytes, so their form must not depend on when they were written.
+    encoder = TupleEncoder(table, positions: positions, documents: isSecondary ? .text : DocumentFormat(at: version))
     decoder = TupleDecoder(table, positions: positions)
   }
 
@@ -69,6 +73,9 @@ package final class TableLayout: Sendable {
   package var wholeRange: KeyRange {
     KeyRange(lower: prefix, upper: allowsPointers ? prefix + [Self.chunkMark] : prefixEnd(prefix))
   }
+
+  /// The form in which `jsonb` columns are written.
+  package var documents: DocumentFormat { encoder.documents }
 
   /// The format of the rows.
   package var source: ScanProgram.Source { isTyped ? .typedRows : isSecondary ? .indexEntries : .rows }

@@ -13,12 +13,14 @@ struct TupleEncoder: Sendable {
 
   private let columns: [Column]
   private let lastColumn: UInt64
+  let documents: DocumentFormat
 
   /// The limit of a row's values, and space for their ids and lengths.
   private static var bytesMax: Int { SQLLimits.rowBytesMax + 16 * SQLLimits.columnsMax }
 
   /// The positions are in ascending order.
-  init(_ table: TableDescriptor, positions: [Int]) {
+  init(_ table: TableDescriptor, positions: [Int], documents: DocumentFormat) {
+    self.documents = documents
     let all = table.columns
     columns = positions.map { Column(position: $0, id: UInt64(all[$0].id), type: table.cellType(at: $0)) }
     lastColumn = UInt64(table.lastColumn)
@@ -49,7 +51,7 @@ struct TupleEncoder: Sendable {
       case let value:
         var cell: [UInt8] = []
         cell.reserveCapacity(16)
-        try RowCodec.append(value, as: column.type, to: &cell)
+        try RowCodec.append(value, as: column.type, documents: documents, to: &cell)
         cell.withUnsafeBytes { Self.append($0, id: column.id, to: &out) }
       }
       guard out.count <= Self.bytesMax else { throw SQLError.rowTooBig(SQLLimits.rowBytesMax) }

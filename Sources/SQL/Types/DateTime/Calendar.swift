@@ -3,17 +3,17 @@
 import FSEncoding
 
 extension Int64 {
-  package var isInfiniteTime: Bool { self == .min || self == .max }
+  @inlinable package var isInfiniteTime: Bool { self == .min || self == .max }
 }
 
 /// Lengths of time in microseconds.
-package enum Microseconds {
-  package static let second: Int64 = 1_000_000
-  package static let minute: Int64 = 60 * second
-  package static let hour: Int64 = 60 * minute
-  package static let day: Int64 = 24 * hour
+@usableFromInline package enum Microseconds {
+  @inlinable package static var second: Int64 { 1_000_000 }
+  @inlinable package static var minute: Int64 { 60 * second }
+  @inlinable package static var hour: Int64 { 60 * minute }
+  @inlinable package static var day: Int64 { 24 * hour }
   /// From 1970 to 2000.
-  package static let unixEpoch: Int64 = 946_684_800 * second
+  @inlinable package static var unixEpoch: Int64 { 946_684_800 * second }
 }
 
 /// A day of the calendar. The year 0 is 1 BC.

@@ -1,46 +1,84 @@
+import FSEncoding
+
 /// The output of dates, times and timestamps.
 package enum DateTimeText {
   /// Formats a date or a timestamp. JSON uses the ISO format with a `T` between the date and the time.
   package static func format(
     _ value: Int64, as type: SQLType, in zone: SQLTimeZone, style: DateStyle = DateStyle(), forJSON: Bool = false
   ) -> [UInt8] {
-    guard !value.isInfiniteTime else { return Array((value < 0 ? "-infinity" : "infinity").utf8) }
+    var out: [UInt8] = []
+    append(value, as: type, in: zone, style: style, forJSON: forJSON, to: &out)
+    return out
+  }
+
+  /// Like `format`.
+  static func append(
+    _ value: Int64, as type: SQLType, in zone: SQLTimeZone, style: DateStyle = DateStyle(), forJSON: Bool = false,
+    to out: inout [UInt8]
+  ) {
+    guard style.format != .iso, !value.isInfiniteTime else {
+      return out.appendFields(bytesMax: isoBytesMax) { writeISO(value, as: type, in: zone, forJSON: forJSON, to: &$0) }
+    }
     let (date, time) =
       type == .date ? (CivilDate(days: value), 0) : DateTimeValue.split(type == .timestamp ? value : zone.local(value))
-    var out: [UInt8] = []
     if type == .date {
       append(date, style: style, to: &out)
     } else if style.format == .postgres {
       appendInWords(date, time: time, order: style.order, to: &out)
     } else {
       append(date, style: style, to: &out)
-      out.append(forJSON ? "T" : " ")
+      out.append(" ")
       appendTime(UInt64(time), to: &out)
     }
-    if type == .timestamptz, style.format == .iso {
-      appendOffset(seconds: zone.offset(at: value), forcingMinutes: forJSON, to: &out)
-    } else if type == .timestamptz {
-      out.append(" \(zone.type(at: value).abbreviation.truncated(toBytes: 10))")
-    }
+    if type == .timestamptz { out.append(" \(zone.type(at: value).abbreviation.truncated(toBytes: 10))") }
     if date.year <= 0 { out.append(" BC") }
-    return out
   }
 
+  /// The space that `writeISO` needs.
+  static var isoBytesMax: Int { 56 }
+
+  static func writeISO(
+    _ value: Int64, as type: SQLType, in zone: SQLTimeZone, forJSON: Bool = false, to fields: inout FieldWriter
+  ) {
+    guard !value.isInfiniteTime else { return fields.writeBytes(value < 0 ? "-infinity" : "infinity") }
+    let offset = type == .timestamptz ? zone.offset(at: value) : 0
+    let (date, time) =
+      type == .date ? (CivilDate(days: value), 0) : DateTimeValue.split(value + Int64(offset) * Microseconds.second)
+    fields.writeDecimal(UInt64(date.displayYear), width: 4)
+    write("-", date.month, to: &fields)
+    write("-", date.day, to: &fields)
+    if type != .date {
+      let seconds = Int(time / 1_000_000)
+      write(forJSON ? "T" : " ", seconds / 3_600, to: &fields)
+      write(":", seconds / 60 % 60, to: &fields)
+      write(":", seconds % 60, to: &fields)
+      var fraction = time % 1_000_000
+      if fraction > 0 { fields.write(UInt8(ascii: ".")) }
+      while fraction > 0 {
+        fields.write(UInt8(0x30 + fraction / 100_000))
+        fraction = fraction % 100_000 * 10
+      }
+    }
+    if type == .timestamptz { writeOffset(seconds: offset, forcingMinutes: forJSON, to: &fields) }
+    if date.year <= 0 { fields.writeBytes(" BC") }
+  }
+
+  /// Writes a separator and two digits.
+  @inline(__always) private static func write(_ separator: Unicode.Scalar, _ number: Int, to fields: inout FieldWriter)
+  {
+    fields.write(UInt8(ascii: separator))
+    fields.write(UInt16(truncatingIfNeeded: 0x3030 &+ number / 10 &+ (number % 10) << 8))
+  }
+
+  /// Appends a date in a style other than ISO.
   private static func append(_ date: CivilDate, style: DateStyle, to out: inout [UInt8]) {
     let separator = UInt8(ascii: style.format == .sql ? "/" : style.format == .german ? "." : "-")
-    let isISO = style.format == .iso
-    let isDayFirst = style.format == .german || !isISO && style.order == .dayFirst
-    if isISO {
-      out.append(number: date.displayYear, width: 4)
-      out.append(separator)
-    }
+    let isDayFirst = style.format == .german || style.order == .dayFirst
     out.append(number: isDayFirst ? date.day : date.month, width: 2)
     out.append(separator)
     out.append(number: isDayFirst ? date.month : date.day, width: 2)
-    if !isISO {
-      out.append(separator)
-      out.append(number: date.displayYear, width: 4)
-    }
+    out.append(separator)
+    out.append(number: date.displayYear, width: 4)
   }
 
   /// Appends `Tue Mar 05 07:08:09 2024`.
@@ -76,13 +114,13 @@ package enum DateTimeText {
 
   /// Appends `+hh`, with minutes and seconds if necessary.
   static func appendOffset(seconds: Int, forcingMinutes: Bool = false, to out: inout [UInt8]) {
-    out.append(seconds < 0 ? "-" : "+")
-    out.append(number: abs(seconds) / 3600, width: 2)
-    guard forcingMinutes || seconds % 3600 != 0 else { return }
-    out.append(":")
-    out.append(number: abs(seconds) / 60 % 60, width: 2)
-    guard seconds % 60 != 0 else { return }
-    out.append(":")
-    out.append(number: abs(seconds) % 60, width: 2)
+    out.appendFields(bytesMax: isoBytesMax) { writeOffset(seconds: seconds, forcingMinutes: forcingMinutes, to: &$0) }
+  }
+
+  private static func writeOffset(seconds: Int, forcingMinutes: Bool, to fields: inout FieldWriter) {
+    fields.write(UInt8(ascii: seconds < 0 ? "-" : "+"))
+    fields.writeDecimal(UInt64(abs(seconds) / 3_600), width: 2)
+    if forcingMinutes || seconds % 3_600 != 0 { write(":", abs(seconds) / 60 % 60, to: &fields) }
+    if seconds % 60 != 0 { write(":", abs(seconds) % 60, to: &fields) }
   }
 }

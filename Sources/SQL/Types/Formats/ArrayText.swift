@@ -1,3 +1,5 @@
+import FSEncoding
+
 /// The text forms of arrays and records.
 enum ArrayText {
   static func parse(_ text: [UInt8], of type: SQLType, element: ([UInt8]) throws -> Datum) throws -> SQLArray {
@@ -137,31 +139,43 @@ enum ArrayText {
 
   private static func isNullWord(_ text: [UInt8]) -> Bool { text.lazy.map(\.lowercased).elementsEqual("null".utf8) }
 
-  static func format(_ items: [[UInt8]?], dimensions: [SQLArray.Dimension]) -> [UInt8] {
-    var out: [UInt8] = []
-    if dimensions.contains(where: { $0.lowerBound != 1 }) { out.append(dimensions.map { $0.text }.joined() + "=") }
-    let depth = max(dimensions.count, 1)
-    out += repeatElement(UInt8(ascii: "{"), count: depth)
-    for (position, item) in items.enumerated() {
+  /// `element` appends the text of an element that is not null. Throws 54000 as soon as the array's text is too long.
+  static func append(_ array: SQLArray, to out: inout [UInt8], element: (Datum, inout [UInt8]) throws -> Void) throws {
+    let first = out.count
+    if array.lowerBound != 1 || !array.inner.isEmpty, array.dimensions.contains(where: { $0.lowerBound != 1 }) {
+      out.append(array.dimensions.map { $0.text }.joined() + "=")
+    }
+    for _ in 0...array.inner.count { out.append(UInt8(ascii: "{")) }
+    for (position, value) in array.elements.enumerated() {
       if position > 0 {
         // The list of a dimension ends after each multiple of the number of elements within it.
         var size = 1
-        let ended = dimensions.reversed().count { dimension in
+        let ended = array.inner.reversed().count { dimension in
           size *= dimension.count
           return position % size == 0
         }
-        out += repeatElement(UInt8(ascii: "}"), count: ended)
-        out.append(",")
-        out += repeatElement(UInt8(ascii: "{"), count: ended)
+        for _ in 0..<ended { out.append(UInt8(ascii: "}")) }
+        out.append(UInt8(ascii: ","))
+        for _ in 0..<ended { out.append(UInt8(ascii: "{")) }
       }
-      guard let item else {
+      guard !value.isNull else {
         out.append("NULL")
         continue
       }
-      let needsQuotes = item.isEmpty || isNullWord(item) || item.contains { $0.isSpace || "{},\"\\".utf8.contains($0) }
-      out += needsQuotes ? quoted(item) { _ in 0x5C } : item
+      let start = out.count
+      try element(value, &out)
+      if out.withBytes({ needsQuotes(element: $0.rest(start)) }) {
+        let text = quoted(Array(out[start...])) { _ in 0x5C }
+        out.replaceSubrange(start..., with: text)
+      }
+      try SQLLimits.checkLength(out.count - first)
     }
-    return out + repeatElement(UInt8(ascii: "}"), count: depth)
+    for _ in 0...array.inner.count { out.append(UInt8(ascii: "}")) }
+  }
+
+  private static func needsQuotes(element text: UnsafeRawBufferPointer) -> Bool {
+    if text.isEmpty || text.count == 4 && text[0].lowercased.is("n") && isNullWord(Array(text)) { return true }
+    return text.contains { $0.isSpace || $0.is("{") || $0.is("}") || $0.is(",") || $0.is("\"") || $0.is("\\") }
   }
 
   static func formatRecord(_ items: [[UInt8]?]) throws -> [UInt8] {

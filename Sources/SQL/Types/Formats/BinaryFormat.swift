@@ -31,7 +31,7 @@ package enum BinaryFormat {
       out.appendBigEndian(interval.months)
     case .jsonb(let json):
       out.append(1)
-      json.append(to: &out, indent: nil)
+      json.appendText(to: &out)
     case .array(let array):
       appendHeader(of: array, element: (type.element ?? array.elementType).oid, to: &out)
       for element in array.elements { try appendSized(element, as: array.elementType, to: &out) }
@@ -66,6 +66,7 @@ package enum BinaryFormat {
   }
 
   private static func append(_ number: Numeric, to out: inout [UInt8]) {
+    if let small = number.small { return append(coefficient: small.coefficient, scale: number.scale, to: &out) }
     var text = number.magnitude.shifted(by: (4 - number.scale % 4) % 4).digits
     text.insert(contentsOf: repeatElement(0x30, count: (4 - text.count % 4) % 4), at: 0)
     var digits = stride(from: 0, to: text.count, by: 4).map { text[$0..<$0 + 4].reduce(0) { $0 * 10 + Int($1 - 0x30) } }
@@ -78,14 +79,58 @@ package enum BinaryFormat {
     }
   }
 
-  /// Like the other `parse`, but an integer needs no copy.
+  /// The common case of a `numeric`. Its at most six digits in base 10 000 are stacked in a word, 16 bits for each.
+  private static func append(coefficient: Int64, scale: Int, to out: inout [UInt8]) {
+    var rest = UInt128(coefficient.magnitude) * Magnitude.powersOfTen[(4 - scale % 4) % 4]
+    var weight = coefficient == 0 ? 0 : -1 - (scale + 3) / 4
+    var digits: UInt128 = 0
+    var count = 0
+    while rest > 0 {
+      digits = digits << 16 | rest % 10_000
+      // Trailing zeros are left out.
+      if digits != 0 { count += 1 }
+      rest /= 10_000
+      weight += 1
+    }
+    out.appendFields(bytesMax: 8 + 2 * count) { fields in
+      fields.write(Int16(count).byteSwapped)
+      fields.write(Int16(weight).byteSwapped)
+      fields.write(Int16(coefficient < 0 ? 0x4000 : 0).byteSwapped)
+      fields.write(Int16(scale).byteSwapped)
+      for position in 0..<count { fields.write(UInt16(truncatingIfNeeded: digits >> (16 * position)).byteSwapped) }
+    }
+  }
+
+  /// Like the other `parse`, but the most common types are read in place.
   package static func parse(untrusted bytes: UnsafeRawBufferPointer, as type: SQLType) throws -> Datum {
     switch type {
     case .int4 where bytes.count == 4: .integer(bytes.bigEndian(0, as: Int32.self))
     case .int8 where bytes.count == 8: .int(bytes.bigEndian(0))
     case .int2 where bytes.count == 2: .integer(bytes.bigEndian(0, as: Int16.self))
-    default: try parse(Array(bytes), as: type)
+    case .text where bytes.isValidText, .varchar where bytes.isValidText, .bytea: .bytes([UInt8](copying: bytes))
+    case .tsvector: try TSVector.datum(ifNormalized: bytes) ?? parse([UInt8](copying: bytes), as: type)
+    default: try list(bytes, as: type) ?? parse([UInt8](copying: bytes), as: type)
     }
+  }
+
+  /// Returns nil unless the bytes are a short, well-formed array of strings or integers, with one dimension that starts at 1.
+  private static func list(_ bytes: UnsafeRawBufferPointer, as type: SQLType) throws -> Datum? {
+    func field(at offset: Int) -> Int { Int(bytes.bigEndian(offset, as: Int32.self)) }
+    var offset = 20
+    guard (offset..<64 << 10).contains(bytes.count), field(at: 0) == 1, field(at: 16) == 1, let element = type.element,
+      element.isInteger || element == .text || element == .varchar || element == .uuid, field(at: 8) == element.oid,
+      case let count = field(at: 12), (1...bytes.count / 4).contains(count)
+    else { return nil }
+    var elements: [Datum] = []
+    elements.reserveCapacity(count)
+    for _ in 0..<count {
+      guard offset + 4 <= bytes.count, case let length = field(at: offset), length >= -1,
+        length <= bytes.count - offset - 4
+      else { return nil }
+      elements.append(length < 0 ? .null : try parse(untrusted: bytes.part(offset + 4, length), as: element))
+      offset += 4 + max(length, 0)
+    }
+    return offset == bytes.count ? .list(elements, of: element) : nil
   }
 
   /// Parses untrusted bytes. Throws 22P03, or the error of a value that is out of range.
@@ -99,9 +144,9 @@ package enum BinaryFormat {
     case .bytea: return .bytes(bytes)
     case .uuid where bytes.count == 16: return .bytes(bytes)
     case .json:
-      _ = try JSONDocument(bytes.validatedText(), decodesStrings: false)
+      try JSONText.validate(bytes.validatedText())
       return .bytes(bytes)
-    case .jsonb where bytes.first == 1: return .jsonb(try JSONB(text: Array(bytes.dropFirst()).validatedText()))
+    case .jsonb where bytes.first == 1: return .jsonb(try bytes.withUnsafeBytes { try JSONB(text: $0.rest(1)) })
     default:
       if let enumeration = type.enumeration { return try enumeration.value(of: bytes) }
       if type.hasRanges { return try RangeFormat(type).parse(binary: bytes) { try parse($0, as: $1) } }

@@ -46,7 +46,7 @@ package enum KeyCodec {
     case .padded(let bytes): append(bytes.withoutPadding, to: &out)
     case .numeric(let number): append(number, to: &out)
     case .interval(let interval): out.appendBigEndian(UInt128(truncatingIfNeeded: interval.span) ^ 1 << 127)
-    case .jsonb(let json): append(json, rank: json.documentRank, to: &out)
+    case .jsonb(let json): json.withView { append($0, rank: $0.documentRank, to: &out) }
     case .array(let array):
       for element in array.elements { append(element, to: &out) }
       out.append(0x01)
@@ -104,21 +104,18 @@ package enum KeyCodec {
     if number.isNegative { invert(&out, from: start) }
   }
 
-  private static func append(_ json: JSONB, rank: Int, to out: inout [UInt8]) {
+  private static func append(_ json: JSONBView, rank: Int, to out: inout [UInt8]) {
     out.append(UInt8(rank + 2))
-    switch json {
+    switch json.kind {
     case .null: break
-    case .bool(let value): out.append(value ? 2 : 1)
-    case .number(let number): append(number, to: &out)
-    case .string(let text): append(text, to: &out)
-    case .array(let elements):
-      append(Int64(elements.count), to: &out)
-      for element in elements { append(element, rank: element.rank, to: &out) }
-    case .object(let members):
-      append(Int64(members.count), to: &out)
-      for member in members {
-        append(member.key, to: &out)
-        append(member.value, rank: member.value.rank, to: &out)
+    case .boolean: out.append(json.isTrue ? 2 : 1)
+    case .number: append(json.number, to: &out)
+    case .string: append([UInt8](copying: json.payload), to: &out)
+    case .array, .object:
+      append(Int64(json.count), to: &out)
+      for position in 0..<json.count {
+        if json.kind == .object { append([UInt8](copying: json.key(at: position)), to: &out) }
+        append(json[position], rank: json[position].rank, to: &out)
       }
     }
   }

@@ -10,6 +10,8 @@ package enum TextFormat {
     case .text, .varchar, .unknown, .refcursor: return .bytes(text)
     case .int4, .int8, .int2: return .int(try integer(text, as: type))
     case .bpchar: return .padded(text)
+    case .bool where text.withBytes({ $0.equals("true") || $0.equals("t") }): return .bool(true)
+    case .bool where text.withBytes({ $0.equals("false") || $0.equals("f") }): return .bool(false)
     case .bool:
       guard let value = boolean(String(utf8: text.trimmed)) else { throw SQLError.invalidText(type, text) }
       return .bool(value)
@@ -26,7 +28,7 @@ package enum TextFormat {
           text, modifier: max(modifier, type.baseModifier), style: context.dateTimeStyle.intervals))
     case .json:
       context.charge(work: text.count / 4)
-      _ = try JSONDocument(text, decodesStrings: false)
+      try JSONText.validate(text)
       return .bytes(text)
     case .jsonb:
       context.charge(work: text.count / 4)
@@ -85,7 +87,7 @@ package enum TextFormat {
   }
 
   /// Returns nil unless the type is an integer type, and the text is a value of it without spaces or a plus sign.
-  private static func plainInteger(_ text: UnsafeRawBufferPointer, as type: SQLType) -> Int64? {
+  package static func plainInteger(_ text: UnsafeRawBufferPointer, as type: SQLType) -> Int64? {
     guard type.isInteger, let value = Int64(decimal: text) else { return nil }
     return type == .int8 || (type == .int4 ? Int32(exactly: value) != nil : Int16(exactly: value) != nil) ? value : nil
   }
@@ -100,6 +102,14 @@ package enum TextFormat {
     case .bytes(let bytes) where type == .bytea && !context.escapesBytes: appendHexadecimal(bytes, to: &out)
     case .numeric(let number): number.appendText(to: &out)
     case .bool(let isTrue): out.append(UInt8(ascii: isTrue ? "t" : "f"))
+    case .int(let time) where type.hasCalendarDate:
+      DateTimeText.append(time, as: type, in: context.timeZone, style: context.dateTimeStyle.dates, to: &out)
+    case .bytes(let bytes) where type == .uuid:
+      bytes.withBytes { uuid in out.appendFields(bytesMax: FieldWriter.uuidBytes) { $0.write(uuid: uuid) } }
+    case .jsonb(let json): json.appendText(to: &out)
+    case .array(let array) where type != .int2vector && type != .oidvector:
+      try StackGuard.check()
+      try ArrayText.append(array, to: &out) { try append($0, as: array.elementType, to: &$1, context) }
     default: try format(value, as: type, context).withBytes { out.appendBytes($0) }
     }
   }
@@ -121,17 +131,18 @@ package enum TextFormat {
     case .bytes where type == .tsvector: return TSVector(value).text
     case .bytes where type == .tsquery: return try TSQuery.decode(value)?.text() ?? []
     case .bytes(let bytes) where type == .byte: return SingleByte.text(bytes.first ?? 0)
-    case .bytes(let bytes) where type == .uuid:
-      return Array([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { Hex.encode(bytes[$0]) }.joined(separator: "-").utf8)
+    case .array(let array) where type == .int2vector || type == .oidvector:
+      return Array(try formatElements(of: array, context).compactMap(\.self).joined(separator: [0x20]))
+    case .bytes where type == .uuid, .array:
+      var out: [UInt8] = []
+      out.reserveCapacity(FieldWriter.uuidBytes)
+      try append(value, as: type, to: &out, context)
+      return out
     case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): return bytes
     case .collated(let original, _): return try format(original, as: .text, context)
     case .numeric(let number): return number.text
     case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
     case .jsonb(let json): return json.text
-    case .array(let array):
-      let texts = try formatElements(of: array, context)
-      if type == .int2vector || type == .oidvector { return Array(texts.compactMap(\.self).joined(separator: [0x20])) }
-      return ArrayText.format(texts, dimensions: array.dimensions)
     case .ranges(let list): return try RangeFormat(type).text(of: list, context)
     case .record(let record):
       return try ArrayText.formatRecord(formatAll(record.values, as: record.fields.map(\.type), context))
@@ -209,6 +220,7 @@ package enum TextFormat {
   private static func uuid(_ text: [UInt8]) throws -> [UInt8] {
     var scanner = TextScanner(text)
     var bytes = [UInt8]()
+    bytes.reserveCapacity(16)
     let hasBraces = scanner.take("{")
     while bytes.count < 16, let high = Hex.value(scanner.next), let low = Hex.value(scanner.peek(1)) {
       bytes.append(high << 4 | low)

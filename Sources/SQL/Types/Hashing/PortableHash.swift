@@ -37,7 +37,7 @@ package struct PortableHash {
     case .caseless(let bytes): return hash(bytes: bytes.lowercasedText)
     case .numeric(let number): return hash(number: number)
     case .interval(let interval): return hash(integer: Int64(truncatingIfNeeded: interval.span))
-    case .jsonb(let json): return hash(document: json)
+    case .jsonb(let json): return json.withView(hash(document:))
     case .array(let array):
       var result: UInt64 = 1
       for element in array.elements { result = result &* 31 &+ hash(element, of: array.elementType) }
@@ -85,14 +85,10 @@ package struct PortableHash {
   }
 
   /// Visits the values in document order. A lone scalar counts as an array with one element.
-  private func hash(document: JSONB) -> UInt64 {
-    var waiting: [JSONB] = [document]
-    switch document {
-    case .array(let elements): if elements.isEmpty { return seed }
-    case .object(let members): if members.isEmpty { return seed }
-    default: waiting = [.array([document])]
-    }
-    var result: UInt64 = 0
+  private func hash(document: JSONBView) -> UInt64 {
+    guard document.kind.isScalar || document.count > 0 else { return seed }
+    let arrayMark: UInt64 = 0x4000_0000_4000_0000
+    var result = document.kind.isScalar ? arrayMark : 0
     func add(scalar: UInt64) {
       // Each half is rotated by one bit.
       let lowestBits: UInt64 = 0x1_0000_0001
@@ -100,20 +96,21 @@ package struct PortableHash {
       let shifted: UInt64 = (result << 1) & ~lowestBits
       result = (shifted | carried) ^ scalar
     }
-    while let value = waiting.popLast() {
-      switch value {
+    func visit(_ value: JSONBView) {
+      switch value.kind {
       case .null: add(scalar: seed &+ 1)
-      case .bool(let isTrue): add(scalar: hash(integer: isTrue ? 1 : 0))
-      case .number(let number): add(scalar: hash(number: number))
-      case .string(let text): add(scalar: hash(bytes: text))
-      case .array(let elements):
-        result ^= 0x4000_0000_4000_0000
-        waiting.append(contentsOf: elements.reversed())
-      case .object(let members):
-        result ^= 0x2000_0000_2000_0000
-        for member in members.reversed() { waiting.append(contentsOf: [member.value, JSONB.string(member.key)]) }
+      case .boolean: add(scalar: hash(integer: value.isTrue ? 1 : 0))
+      case .number: add(scalar: hash(number: value.number))
+      case .string: add(scalar: hash(bytes: [UInt8](copying: value.payload)))
+      case .array: result ^= arrayMark
+      case .object: result ^= 0x2000_0000_2000_0000
+      }
+      for position in 0..<value.count {
+        if value.kind == .object { add(scalar: hash(bytes: [UInt8](copying: value.key(at: position)))) }
+        visit(value[position])
       }
     }
+    visit(document)
     return result
   }
 

@@ -1,207 +1,121 @@
-/// A `jsonb` value.
-@usableFromInline package enum JSONB: Sendable {
-  @usableFromInline package typealias Member = (key: [UInt8], value: JSONB)
+import FSEncoding
 
-  case null
-  case bool(Bool)
-  indirect case number(Numeric)
-  case string([UInt8])
-  case array([JSONB])
-  /// The keys are distinct, and sorted by length and then by bytes. Use `init(members:)`.
-  case object([Member])
+/// A `jsonb` value, in a binary form that is read in place (Docs/Decisions/0183).
+///
+/// `JSONBView` describes the form and reads it, and `JSONBBuilder` writes it.
+///
+/// Invariant: the bytes are a valid encoding. Only `init(validating:)` accepts bytes from outside this module.
+@usableFromInline package struct JSONB: Sendable {
+  /// The first byte of a value. Values of different kinds sort in this order.
+  package enum Kind: UInt8, Sendable {
+    case null, string, number, boolean, array, object
 
-  /// Of several members with the same key, the last one counts.
-  package init(members: [Member]) {
-    var distinct: [Member] = []
-    for member in members.sorted(by: { Self.compareKeys($0.key, $1.key) < 0 }) {
-      if distinct.last?.key == member.key { distinct.removeLast() }
-      distinct.append(member)
-    }
-    self = .object(distinct)
-  }
+    package var isScalar: Bool { rawValue < Kind.array.rawValue }
 
-  init(text: [UInt8]) throws {
-    var budget = SQLLimits.valueBytesMax
-    try self.init(JSONDocument(text), budget: &budget)
-  }
-
-  /// The budget limits the digits that exponents expand to.
-  private init(_ document: JSONDocument, budget: inout Int) throws {
-    try StackGuard.check()
-    switch document.content {
-    case .null: self = .null
-    case .bool(let value): self = .bool(value)
-    case .number:
-      let number = try Numeric(text: Array(document.text))
-      budget -= number.magnitude.digitCount + number.scale
-      if budget < 0 { try SQLLimits.checkLength(.max) }
-      self = .number(number)
-    case .string(let text): self = .string(text)
-    case .array(let elements): self = .array(try elements.map { try JSONB($0, budget: &budget) })
-    case .object(let members): self.init(members: try members.map { ($0.key, try JSONB($0.value, budget: &budget)) })
-    }
-  }
-
-  static func compareKeys(_ a: [UInt8], _ b: [UInt8]) -> Int { (a.count - b.count).or(a.compare(b)) }
-
-  /// Returns the value as a datum. Throws if it is too large or too deeply nested, which a recursive query can cause.
-  package func checked() throws -> Datum {
-    guard depth <= SQLLimits.depthMax else { throw SQLError.tooComplex }
-    try SQLLimits.checkMemory(byteCount)
-    return .jsonb(self)
-  }
-
-  package var depth: Int {
-    switch self {
-    case .array(let elements): 1 + elements.reduce(0) { max($0, $1.depth) }
-    case .object(let members): 1 + members.reduce(0) { max($0, $1.value.depth) }
-    default: 0
-    }
-  }
-
-  package var byteCount: Int {
-    switch self {
-    case .null, .bool: 16
-    case .number(let number): 96 + 4 * number.magnitude.limbs.count + number.scale
-    case .string(let text): 48 + text.count
-    case .array(let elements): elements.reduce(48) { $0 + $1.byteCount }
-    case .object(let members): members.reduce(48) { $0 + 40 + $1.key.count + $1.value.byteCount }
-    }
-  }
-
-  package var typeName: String { ["null", "string", "number", "boolean", "array", "object"][rank] }
-  package var isScalar: Bool { rank < 4 }
-  package var isEmptyContainer: Bool {
-    switch self {
-    case .array(let elements): elements.isEmpty
-    case .object(let members): members.isEmpty
-    default: false
-    }
-  }
-
-  /// Values of different types are sorted by this.
-  package var rank: Int {
-    switch self {
-    case .null: 0
-    case .string: 1
-    case .number: 2
-    case .bool: 3
-    case .array: 4
-    case .object: 5
-    }
-  }
-
-  package subscript(key key: [UInt8]) -> JSONB? {
-    if case .object(let members) = self { members.first { $0.key == key }?.value } else { nil }
-  }
-
-  /// A negative index counts from the end. A scalar is treated as an array of one element.
-  package subscript(index index: Int) -> JSONB? {
-    if case .array(let elements) = self {
-      elements.element(wrapping: index)
-    } else {
-      isScalar ? [self].element(wrapping: index) : nil
-    }
-  }
-
-  /// The result of `->>`: a string without its quotes, or null for JSON's null.
-  package var unquoted: Datum {
-    switch self {
-    case .null: .null
-    case .string(let string): .bytes(string)
-    default: .bytes(text)
-    }
-  }
-
-  // MARK: Output
-
-  package var text: [UInt8] {
-    var out: [UInt8] = []
-    append(to: &out, indent: nil)
-    return out
-  }
-
-  /// With an indentation level, writes one element per line.
-  package func append(to out: inout [UInt8], indent: Int?) {
-    func appendList<Item>(
-      _ items: [Item], _ brackets: String, _ out: inout [UInt8], _ append: (Item, inout [UInt8]) -> Void
-    ) {
-      out += brackets.utf8.prefix(1)
-      for (position, item) in items.enumerated() {
-        if position > 0 { out.append(indent == nil ? ", " : ",") }
-        if let indent { out.append("\n" + String(repeating: "    ", count: indent + 1)) }
-        append(item, &out)
-      }
-      if let indent { out.append("\n" + String(repeating: "    ", count: indent)) }
-      out += brackets.utf8.suffix(1)
-    }
-    switch self {
-    case .null: out.append("null")
-    case .bool(let value): out.append(value ? "true" : "false")
-    case .number(let number): out += number.text
-    case .string(let text): out.append(jsonString: text)
-    case .array(let elements): appendList(elements, "[]", &out) { $0.append(to: &$1, indent: indent.map { $0 + 1 }) }
-    case .object(let members):
-      appendList(members, "{}", &out) { member, out in
-        out.append(jsonString: member.key)
-        out.append(": ")
-        member.value.append(to: &out, indent: indent.map { $0 + 1 })
+    /// The result of `jsonb_typeof`.
+    package var name: String {
+      switch self {
+      case .null: "null"
+      case .string: "string"
+      case .number: "number"
+      case .boolean: "boolean"
+      case .array: "array"
+      case .object: "object"
       }
     }
   }
 
-  // MARK: Comparison
+  @usableFromInline package let bytes: [UInt8]
 
-  /// The rank of a whole value. In PostgreSQL, an empty array sorts before all scalars, but only at the top level.
-  var documentRank: Int { if case .array(let elements) = self, elements.isEmpty { -1 } else { rank } }
+  init(encoded bytes: [UInt8]) { self.bytes = bytes }
 
-  func compareDocuments(_ other: JSONB) -> Int { (documentRank - other.documentRank).or(compare(other)) }
+  /// Copies a document, or a part of one.
+  package init(_ view: JSONBView) { bytes = [UInt8](copying: view.bytes) }
 
-  private func compare(_ other: JSONB) -> Int {
-    switch (self, other) {
-    case (.bool(let a), .bool(let b)): (a ? 1 : 0) - (b ? 1 : 0)
-    case (.number(let a), .number(let b)): a.compare(b)
-    case (.string(let a), .string(let b)): a.compare(b)
-    case (.array(let a), .array(let b)):
-      zip(a, b).reduce(a.count - b.count) { order, pair in order.or(pair.0.compare(pair.1)) }
-    case (.object(let a), .object(let b)):
-      zip(a, b).reduce(a.count - b.count) { order, pair in
-        order.or(pair.0.key.compare(pair.1.key)).or(pair.0.value.compare(pair.1.value))
-      }
-    default: rank - other.rank
-    }
+  /// Copies untrusted bytes. Throws 22P03, or 54001 if the value is nested too deeply.
+  package init(validating bytes: UnsafeRawBufferPointer) throws { self.init(try JSONBView(validating: bytes)) }
+
+  /// Parses UTF-8. Throws 22P02, 22P05, 22003, or the error of a limit.
+  package init(text: UnsafeRawBufferPointer) throws {
+    var builder = JSONBBuilder(capacity: text.count + 8)
+    try builder.append(json: text)
+    self = builder.finish()
   }
 
-  func hash(into hasher: inout Hasher) {
-    switch self {
-    case .null: hasher.combine(0)
-    case .bool(let value): hasher.combine(value)
-    case .number(let number): Datum.numeric(number).hash(into: &hasher)
-    case .string(let text): hasher.combine(text)
-    case .array(let elements): for element in elements { element.hash(into: &hasher) }
-    case .object(let members):
-      for member in members {
-        hasher.combine(member.key)
-        member.value.hash(into: &hasher)
-      }
-    }
+  package init(text: [UInt8]) throws { self = try text.withUnsafeBytes { try JSONB(text: $0) } }
+
+  package static let null = JSONB(encoded: [Kind.null.rawValue])
+  package static let emptyObject = JSONB(encoded: [Kind.object.rawValue, 0])
+  package static func bool(_ isTrue: Bool) -> JSONB { JSONB(encoded: [Kind.boolean.rawValue, isTrue ? 1 : 0]) }
+  package static func string(_ text: [UInt8]) -> JSONB { JSONB(encoded: [Kind.string.rawValue] + text) }
+
+  package static func number(_ number: Numeric) -> JSONB {
+    precondition(number.isFinite, "the numbers of JSON are finite")
+    var bytes = [Kind.number.rawValue]
+    number.appendText(to: &bytes)
+    return JSONB(encoded: bytes)
   }
 
-  /// The operator `@>`. `step` is called for each comparison, and can end a long search by throwing.
-  package func contains(_ other: JSONB, isTopLevel: Bool = true, step: () throws -> Void) rethrows -> Bool {
-    try step()
-    switch (self, other) {
-    case (.object, .object(let members)):
-      return try members.allSatisfy {
-        try self[key: $0.key]?.contains($0.value, isTopLevel: false, step: step) ?? false
-      }
-    case (.array(let elements), .array(let wanted)):
-      return try wanted.allSatisfy { item in
-        try elements.contains { try $0.contains(item, isTopLevel: false, step: step) }
-      }
-    case (.array(let elements), _) where isTopLevel && other.isScalar:
-      return elements.contains { $0.compare(other) == 0 }
-    default: return isScalar && compare(other) == 0
-    }
+  /// Returns the one value that `body` appends. Throws if it is too large or too deeply nested, which a recursive query can cause.
+  package static func build(capacity: Int = 224, _ body: (inout JSONBBuilder) throws -> Void) throws -> JSONB {
+    var builder = JSONBBuilder(capacity: capacity)
+    try body(&builder)
+    let result = builder.finish()
+    guard result.withView({ $0.hasLevels(atMost: SQLLimits.depthMax) }) else { throw SQLError.tooComplex }
+    return result
   }
+
+  /// The view and its parts are valid only during the call.
+  @inlinable @inline(__always) package func withView<Result>(_ body: (JSONBView) throws -> Result) rethrows -> Result {
+    try bytes.withUnsafeBytes { try body(JSONBView(trusted: $0)) }
+  }
+
+  package var kind: Kind { withView { $0.kind } }
+  package var isScalar: Bool { kind.isScalar }
+
+  // Each of these is nil for a value of another kind.
+  package var bool: Bool? { withView { $0.kind == .boolean ? $0.isTrue : nil } }
+  package var number: Numeric? { withView { $0.kind == .number ? $0.number : nil } }
+  package var string: [UInt8]? { withView { $0.kind == .string ? [UInt8](copying: $0.payload) : nil } }
+
+  package var text: [UInt8] { withView { $0.text } }
+  package func appendText(to out: inout [UInt8]) { withView { $0.appendText(to: &out) } }
+
+  func compare(_ other: JSONB) -> Int {
+    withView { a in other.withView { b in (a.documentRank - b.documentRank).or(a.compare(b)) } }
+  }
+}
+
+/// A part of a document that keeps the document alive, for code that cannot stay within `JSONB.withView`.
+package struct JSONBSlice {
+  private let document: JSONB
+  private let range: Range<Int>
+
+  package init(_ document: JSONB) { self.init(document, document.bytes.indices) }
+
+  private init(_ document: JSONB, _ range: Range<Int>) {
+    self.document = document
+    self.range = range
+  }
+
+  @inline(__always) private func withView<Result>(_ body: (JSONBView) -> Result) -> Result {
+    document.bytes.withUnsafeBytes { body(JSONBView(trusted: $0.part(range.lowerBound, range.count))) }
+  }
+
+  // These mean the same as in `JSONBView`.
+  package var kind: JSONB.Kind { withView { $0.kind } }
+  package var count: Int { withView { $0.count } }
+  package func key(at position: Int) -> [UInt8] { withView { [UInt8](copying: $0.key(at: position)) } }
+  package func position(ofKey key: [UInt8]) -> Int? { withView { view in key.withBytes { view.position(ofKey: $0) } } }
+  package func compare(_ other: JSONBSlice) -> Int { withView { a in other.withView { a.compare($0) } } }
+
+  package subscript(position: Int) -> JSONBSlice {
+    let part = withView { $0.range(ofValue: position) }
+    return JSONBSlice(document, range.lowerBound + part.lowerBound..<range.lowerBound + part.upperBound)
+  }
+
+  package var byteCount: Int { range.count }
+
+  /// The part as a document of its own.
+  package var copy: JSONB { range.count == document.bytes.count ? document : withView { JSONB($0) } }
 }

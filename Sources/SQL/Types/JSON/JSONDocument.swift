@@ -15,6 +15,9 @@ package struct JSONDocument {
   package let content: Content
   package let text: ArraySlice<UInt8>
 
+  static let unsupportedNUL = SQLError(
+    .untranslatableCharacter, "unsupported Unicode escape sequence", detail: "\\u0000 cannot be converted to text.")
+
   private init(_ content: Content, _ text: ArraySlice<UInt8>) {
     self.content = content
     self.text = text
@@ -86,7 +89,7 @@ package struct JSONDocument {
     let decodesStrings: Bool
     var count = 0
 
-    /// An estimate of the memory of each value in the document, together with its `jsonb` form.
+    /// An estimate of the memory of each value in the document.
     private static var valueBytes: Int { 256 }
     private static var valuesBetweenChecks: Int { 4_096 }
 
@@ -185,11 +188,7 @@ package struct JSONDocument {
       {
         code = 0x10000 + (code - 0xD800) << 10 + (low - 0xDC00)
       }
-      guard code != 0 else {
-        throw SQLError(
-          .untranslatableCharacter, "unsupported Unicode escape sequence",
-          detail: "\\u0000 cannot be converted to text.")
-      }
+      guard code != 0 else { throw JSONDocument.unsupportedNUL }
       guard let scalar = Unicode.Scalar(code) else { throw error("a pair of surrogates") }
       return [UInt8](scalars: [scalar])
     }

@@ -103,7 +103,8 @@ private struct Printer {
     case .predicate(let predicate): try append(predicate, within: outer)
     case .path(let start, let steps):
       switch start {
-      case .literal(.number), .signed, .arithmetic, .predicate: try group { try $0.append(start) }
+      case .literal(let value) where value.kind == .number: try group { try $0.append(start) }
+      case .signed, .arithmetic, .predicate: try group { try $0.append(start) }
       default: try append(start)
       }
       for step in steps { try append(step) }

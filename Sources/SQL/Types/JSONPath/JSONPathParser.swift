@@ -101,7 +101,9 @@ struct JSONPathParser {
     let isNegative = scanner.take("-")
     guard isNegative || scanner.take("+") else { return try accessors() }
     let operand = try value(signed())
-    guard case .literal(.number(let number)) = operand else { return .signed(operand, isNegative: isNegative) }
+    guard case .literal(let value) = operand, let number = value.number else {
+      return .signed(operand, isNegative: isNegative)
+    }
     return .literal(.number(isNegative ? -number : number))
   }
 

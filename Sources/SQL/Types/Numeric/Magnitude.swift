@@ -1,41 +1,42 @@
 /// A non-negative integer of any size, in base 10^9, which makes decimal scaling and printing cheap.
-package struct Magnitude: Equatable, Sendable {
-  /// The value if it is below 10^18, which needs no allocation. Otherwise 0.
-  private let word: UInt64
+package struct Magnitude: Hashable, Sendable {
+  /// The value if it is below 10^36, which needs no allocation. Otherwise 0.
+  private let word: UInt128
   /// The limbs of a larger value. Otherwise empty.
   private let large: [UInt32]
 
   private static let base: UInt64 = 1_000_000_000
-  private static let wordLimit = base * base
+  private static var wordDigits: Int { 36 }
+  private static var wordLimit: UInt128 { 1_000_000_000_000_000_000_000_000_000_000_000_000 }
   /// Multiplying or dividing by a number of up to this many limbs is too quick to check for interrupts.
   private static let uncheckedLimbsMax = 64
-  private static let powersOfTen: [UInt32] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000]
+  /// All that fit in 128 bits.
+  static let powersOfTen: [UInt128] = (0...38).map { (0..<$0).reduce(1) { power, _ in 10 * power } }
 
   /// The least significant limb comes first. The last limb is not zero.
-  var limbs: [UInt32] {
-    word == 0 ? large : word < Self.base ? [UInt32(word)] : [UInt32(word % Self.base), UInt32(word / Self.base)]
+  var limbs: [UInt32] { word == 0 ? large : Self.limbs(of: word) }
+
+  private static func limbs(of value: UInt128) -> [UInt32] {
+    var limbs = [UInt32]()
+    var rest = value
+    while rest > 0 {
+      limbs.append(UInt32(rest % UInt128(base)))
+      rest /= UInt128(base)
+    }
+    return limbs
   }
 
   private init(limbs: [UInt32]) {
     var limbs = limbs
     while limbs.last == 0 { limbs.removeLast() }
-    (word, large) = limbs.count > 2 ? (0, limbs) : (limbs.reversed().reduce(0) { $0 * Self.base + UInt64($1) }, [])
+    let isLarge = 9 * limbs.count > Self.wordDigits
+    word = isLarge ? 0 : limbs.reversed().reduce(0) { $0 * UInt128(Self.base) + UInt128($1) }
+    large = isLarge ? limbs : []
   }
 
-  init(_ value: UInt128) {
-    guard value >= Self.wordLimit else {
-      word = UInt64(value)
-      large = []
-      return
-    }
-    var limbs = [UInt32]()
-    var rest = value
-    while rest > 0 {
-      limbs.append(UInt32(rest % UInt128(Self.base)))
-      rest /= UInt128(Self.base)
-    }
-    word = 0
-    large = limbs
+  @inline(__always) init(_ value: UInt128) {
+    word = value < Self.wordLimit ? value : 0
+    large = value < Self.wordLimit ? [] : Self.limbs(of: value)
   }
 
   /// Reads ASCII digits.
@@ -49,14 +50,14 @@ package struct Magnitude: Equatable, Sendable {
   var isZero: Bool { word == 0 && large.isEmpty }
   /// The memory of the limbs, in bytes.
   var byteCount: Int { 4 * large.count }
-  var isOdd: Bool { (limbs.first ?? 0) % 2 == 1 }
+  var isOdd: Bool { (large.first ?? UInt32(truncatingIfNeeded: word)) % 2 == 1 }
 
   /// The number of decimal digits; 0 for zero.
   var digitCount: Int {
-    var count = 9 * max(large.count - 1, 0)
-    var rest = large.last.map(UInt64.init) ?? word
-    while rest > 0 { (count, rest) = (count + 1, rest / 10) }
-    return count
+    let leading = large.last.map { UInt128($0) } ?? word
+    // 1233 / 4096 is just below log10(2), so the estimate is exact or one too small (Hacker's Delight, 11-4).
+    let estimate = ((128 - leading.leadingZeroBitCount) * 1233) >> 12
+    return 9 * max(large.count - 1, 0) + estimate + (leading >= Self.powersOfTen[estimate] ? 1 : 0)
   }
 
   /// The ASCII digits; none for zero.
@@ -69,7 +70,9 @@ package struct Magnitude: Equatable, Sendable {
   /// Appends the digits, with leading zeros if there are fewer than `width`.
   func appendDigits(width: Int, to out: inout [UInt8]) {
     guard let leading = large.last else {
-      if word > 0 || width > 0 { out.append(number: word, width: width) }
+      let (upper, lower) = word.quotientAndRemainder(dividingBy: Self.powersOfTen[18])
+      if upper > 0 { out.append(digitsOf: UInt64(upper), width: width - 18) }
+      if word > 0 || width > 0 { out.append(digitsOf: UInt64(lower), width: upper > 0 ? 18 : width) }
       return
     }
     out.append(number: leading, width: width - 9 * (large.count - 1))
@@ -78,15 +81,18 @@ package struct Magnitude: Equatable, Sendable {
 
   /// The number of zeros at the end of the digits.
   var trailingZeros: Int {
-    guard let index = limbs.firstIndex(where: { $0 != 0 }) else { return 0 }
-    return 9 * index + Self.powersOfTen.count { limbs[index] % $0 == 0 } - 1
+    let index = large.firstIndex { $0 != 0 }
+    var rest = index.map { UInt128(large[$0]) } ?? word
+    var count = 9 * (index ?? 0)
+    while rest != 0, rest % 10 == 0 {
+      rest /= 10
+      count += 1
+    }
+    return count
   }
 
   /// Nil if the value has more than 36 digits.
-  var small: UInt128? {
-    large.isEmpty
-      ? UInt128(word) : large.count > 4 ? nil : large.reversed().reduce(0) { $0 * UInt128(Self.base) + UInt128($1) }
-  }
+  var small: UInt128? { large.isEmpty ? word : nil }
 
   func compare(_ other: Magnitude) -> Int {
     guard large.count == other.large.count else { return large.count - other.large.count }
@@ -98,10 +104,10 @@ package struct Magnitude: Equatable, Sendable {
   }
 
   static func + (a: Magnitude, b: Magnitude) -> Magnitude {
-    if a.large.isEmpty, b.large.isEmpty { return Magnitude(UInt128(a.word + b.word)) }
-    var sum = a.limbs.count >= b.limbs.count ? a.limbs : b.limbs
+    if a.large.isEmpty, b.large.isEmpty { return Magnitude(a.word + b.word) }
+    var sum = a.large.count >= b.large.count ? a.limbs : b.limbs
     var carry = UInt32(0)
-    let other = a.limbs.count >= b.limbs.count ? b.limbs : a.limbs
+    let other = a.large.count >= b.large.count ? b.limbs : a.limbs
     for index in sum.indices {
       let digit = sum[index] + carry + (index < other.count ? other[index] : 0)
       carry = digit >= base ? 1 : 0
@@ -113,11 +119,12 @@ package struct Magnitude: Equatable, Sendable {
 
   /// `a` must not be less than `b`.
   static func - (a: Magnitude, b: Magnitude) -> Magnitude {
-    if a.large.isEmpty { return Magnitude(UInt128(a.word - b.word)) }
+    if a.large.isEmpty { return Magnitude(a.word - b.word) }
     var difference = a.limbs
+    let other = b.limbs
     var borrow = UInt32(0)
     for index in difference.indices {
-      let taken = borrow + (index < b.limbs.count ? b.limbs[index] : 0)
+      let taken = borrow + (index < other.count ? other[index] : 0)
       borrow = difference[index] < taken ? 1 : 0
       difference[index] = difference[index] + borrow * UInt32(base) - taken
     }
@@ -130,7 +137,10 @@ package struct Magnitude: Equatable, Sendable {
 
   /// Long multiplication, which takes quadratic time.
   func multiplied(by other: Magnitude, _ checkInterrupt: InterruptCheck) rethrows -> Magnitude {
-    if large.isEmpty, other.large.isEmpty { return Magnitude(UInt128(word) * UInt128(other.word)) }
+    if large.isEmpty, other.large.isEmpty, case (let product, false) = word.multipliedReportingOverflow(by: other.word)
+    {
+      return Magnitude(product)
+    }
     let base = Self.base
     let first = limbs
     let second = other.limbs
@@ -150,16 +160,28 @@ package struct Magnitude: Equatable, Sendable {
   /// Multiplies by 10^places. A negative count divides and truncates.
   func shifted(by places: Int) -> Magnitude {
     guard places != 0, !isZero else { return self }
-    guard places > 0 else {
-      return Magnitude(limbs: Array(limbs.dropFirst(-places / 9))).divided(bySmall: Self.powersOfTen[-places % 9])
-        .quotient
+    if large.isEmpty, abs(places) < Self.wordDigits {
+      let power = Self.powersOfTen[abs(places)]
+      return places > 0 ? self * Magnitude(power) : Magnitude(word / power)
     }
-    let scaled = self * Magnitude(UInt128(Self.powersOfTen[places % 9]))
+    guard places > 0 else {
+      return Magnitude(limbs: Array(limbs.dropFirst(-places / 9))).divided(
+        bySmall: UInt32(Self.powersOfTen[-places % 9])
+      )
+      .quotient
+    }
+    let scaled = self * Magnitude(Self.powersOfTen[places % 9])
     return places < 9 ? scaled : Magnitude(limbs: repeatElement(0, count: places / 9) + scaled.limbs)
   }
 
   /// Divides by 10^places, and rounds half up.
-  func rounded(dropping places: Int) -> Magnitude { (shifted(by: 1 - places) + Magnitude(5)).shifted(by: -1) }
+  func rounded(dropping places: Int) -> Magnitude {
+    guard large.isEmpty, (1...Self.wordDigits).contains(places) else {
+      return (shifted(by: 1 - places) + Magnitude(5)).shifted(by: -1)
+    }
+    let power = Self.powersOfTen[places]
+    return Magnitude((word + power / 2) / power)
+  }
 
   func divided(bySmall divisor: UInt32) -> (quotient: Magnitude, remainder: UInt32) {
     var quotient = limbs
@@ -171,11 +193,22 @@ package struct Magnitude: Equatable, Sendable {
     return (Magnitude(limbs: quotient), UInt32(remainder))
   }
 
+  /// Returns self × 10^shift / divisor, rounded half up or truncated. Returns nil unless one division of 128 bits is enough.
+  func smallQuotient(by divisor: Magnitude, shift: Int, truncating: Bool) -> Magnitude? {
+    guard large.isEmpty, divisor.word != 0, (0...Self.wordDigits).contains(shift), word < Self.powersOfTen[38 - shift]
+    else { return nil }
+    return Magnitude((word * Self.powersOfTen[shift] + (truncating ? 0 : divisor.word / 2)) / divisor.word)
+  }
+
   /// Long division (Knuth, The Art of Computer Programming, 4.3.1, algorithm D). The divisor must not be zero.
   func divided(by divisor: Magnitude, _ checkInterrupt: InterruptCheck) rethrows -> (
     quotient: Magnitude, remainder: Magnitude
   ) {
     guard compare(divisor) >= 0 else { return (Magnitude(0), self) }
+    guard !large.isEmpty else {
+      let quotient = word / divisor.word
+      return (Magnitude(quotient), Magnitude(word - quotient * divisor.word))
+    }
     let n = divisor.limbs.count
     guard n > 1 else {
       let (quotient, remainder) = divided(bySmall: divisor.limbs[0])
@@ -227,7 +260,7 @@ package struct Magnitude: Equatable, Sendable {
 
 extension SignedInteger {
   /// Divides by a positive number so that the remainder is not negative.
-  package func floorDivided(by divisor: Self) -> (quotient: Self, remainder: Self) {
+  @inlinable package func floorDivided(by divisor: Self) -> (quotient: Self, remainder: Self) {
     let (quotient, remainder) = quotientAndRemainder(dividingBy: divisor)
     return remainder < 0 ? (quotient - 1, remainder + divisor) : (quotient, remainder)
   }

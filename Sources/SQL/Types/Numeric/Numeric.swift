@@ -1,3 +1,5 @@
+import FSEncoding
+
 /// A decimal number of arbitrary precision: ±magnitude × 10^-scale, an infinity, or NaN.
 ///
 /// The scale is the number of digits that are printed after the point. Operations choose it as PostgreSQL 15 does.
@@ -41,6 +43,10 @@
 
   /// Parses the text form. Throws 22P02, or 22003 if the number is too large.
   package init(text: [UInt8]) throws {
+    if let number = text.withBytes({ Numeric(canonical: $0) }) {
+      self = number
+      return
+    }
     var scanner = TextScanner(Array(text.trimmed))
     let isNegative = scanner.takeSign()
     if scanner.next.isLetter {
@@ -79,6 +85,11 @@
     case .infinity: out.append("Infinity")
     case .negativeInfinity: out.append("-Infinity")
     case .finite:
+      if let coefficient = small?.coefficient {
+        return out.appendFields(bytesMax: FieldWriter.bytesMax(scale: scale)) {
+          $0.write(coefficient: coefficient, scale: scale)
+        }
+      }
       if isNegative { out.append(UInt8(ascii: "-")) }
       magnitude.appendDigits(width: scale + 1, to: &out)
       if scale > 0 { out.insert(UInt8(ascii: "."), at: out.count - scale) }
@@ -94,8 +105,14 @@
   /// The number of digits before the point. It is negative if zeros follow the point.
   package var integerDigits: Int { magnitude.digitCount - scale }
   /// The nearest double, which is infinite or zero if the value is out of range.
-  package var double: Double { Double(String(utf8: text)) ?? .nan }
+  package var double: Double { quickDouble ?? Double(String(utf8: text)) ?? .nan }
   package var absolute: Numeric { sign < 0 ? -self : self }
+
+  /// Nil unless the digits and the power of ten are exact doubles, whose quotient is rounded correctly (Clinger, 1990).
+  var quickDouble: Double? {
+    guard let coefficient = small?.coefficient, coefficient.magnitude <= 1 << 53, scale <= 19 else { return nil }
+    return Double(coefficient) / Double(UInt64(Magnitude.powersOfTen[scale]))
+  }
 
   /// The same value without trailing zeros after the point.
   package var normalized: Numeric {
@@ -179,6 +196,9 @@
 
   package static func + (a: Numeric, b: Numeric) -> Numeric {
     guard a.isFinite, b.isFinite else { return a.isFinite ? b : b.isFinite || a.kind == b.kind ? a : .nan }
+    if a.scale == b.scale, a.isNegative == b.isNegative {
+      return Numeric(a.magnitude + b.magnitude, isNegative: a.isNegative, scale: a.scale)
+    }
     let (x, y, scale) = a.aligned(with: b)
     guard a.isNegative != b.isNegative else { return Numeric(x + y, isNegative: a.isNegative, scale: scale) }
     return x.compare(y) >= 0
@@ -217,6 +237,11 @@
     guard isFinite else { return divisor.isFinite ? .infinity(sign: sign * divisor.sign) : .nan }
     guard divisor.isFinite else { return .zero }
     let places = places ?? divisionScale(divisor)
+    if let quotient = magnitude.smallQuotient(
+      by: divisor.magnitude, shift: places + divisor.scale - scale, truncating: truncating)
+    {
+      return Numeric(quotient, isNegative: isNegative != divisor.isNegative, scale: places)
+    }
     let dividend = magnitude.shifted(by: places + 1 + divisor.scale - scale)
     let quotient = try dividend.divided(by: divisor.magnitude, checkInterrupt).quotient
     let result = Numeric(quotient, isNegative: isNegative != divisor.isNegative, scale: places + 1)

@@ -13,7 +13,7 @@ package struct HStore {
 
   /// Of several pairs with the same key, the first one counts.
   package init(pairs unsorted: [Pair]) {
-    for pair in unsorted.sorted(by: { JSONB.compareKeys($0.key, $1.key) < 0 }) where pair.key != pairs.last?.key {
+    for pair in unsorted.sorted(by: { Self.compareKeys($0.key, $1.key) < 0 }) where pair.key != pairs.last?.key {
       pairs.append(pair)
     }
   }
@@ -41,7 +41,7 @@ package struct HStore {
     var candidates = pairs.indices
     while !candidates.isEmpty {
       let middle = candidates.lowerBound + candidates.count / 2
-      let order = JSONB.compareKeys(wanted, pairs[middle].key)
+      let order = Self.compareKeys(wanted, pairs[middle].key)
       if order == 0 { return pairs[middle].value }
       candidates = order < 0 ? candidates.lowerBound..<middle : middle + 1..<candidates.upperBound
     }
@@ -55,8 +55,20 @@ package struct HStore {
   }
 
   package var json: JSONB {
-    .object(
-      pairs.map { (pair: Pair) -> JSONB.Member in (pair.key, pair.value.isNull ? .null : .string(pair.value.bytes)) })
+    get throws {
+      try JSONB.build { builder in
+        let object = builder.begin(.object)
+        for pair in pairs {
+          builder.append(key: pair.key)
+          builder.append(pair.value.isNull ? JSONB.null : .string(pair.value.bytes))
+        }
+        try builder.end(object)
+      }
+    }
+  }
+
+  private static func compareKeys(_ a: [UInt8], _ b: [UInt8]) -> Int {
+    (a.count - b.count).or(a.compare(b))
   }
 
   // MARK: Binary form

@@ -140,7 +140,7 @@ package enum SpecialScalars {
     case .int4, .int8: return .int(try BitString.integer(value.bytes, as: target))
     case .hstore: return try HStore(alternating: value.array).datum()
     case .json: return .bytes(try HStore(value).json.text)
-    case .jsonb: return try HStore(value).json.checked()
+    case .jsonb: return .jsonb(try HStore(value).json)
     default: return try TextFormat.parse(Array(IPAddress(value).text(forcingPrefix: true).utf8), as: target, context)
     }
   }

@@ -50,13 +50,21 @@ package struct Collation: Codable, Hashable, Sendable {
 package enum Letters: CaseIterable, Sendable {
   case ascii, unicode
 
-  package func lowercased(_ text: [UInt8]) -> [UInt8] { self == .ascii ? text.map(\.lowercased) : text.lowercasedText }
+  package func lowercased(_ text: [UInt8]) -> [UInt8] { self == .ascii ? text.lowercasedASCII : text.lowercasedText }
 
-  package func uppercased(_ text: [UInt8]) -> [UInt8] { [UInt8](scalars: text.scalars.map(uppercased)) }
+  package func uppercased(_ text: [UInt8]) -> [UInt8] {
+    text.isPlainASCII ? text.mappingBytes { $0.uppercased } : [UInt8](scalars: text.scalars.map(uppercased))
+  }
 
   /// Gives each run of letters and digits an initial capital, and changes its other letters to lower case.
   package func capitalized(_ text: [UInt8]) -> [UInt8] {
     var isInWord = false
+    guard !text.isPlainASCII else {
+      return text.mappingBytes { byte in
+        defer { isInWord = byte.isLetter || byte.isDigit }
+        return isInWord ? byte.lowercased : byte.uppercased
+      }
+    }
     let scalars = text.scalars.map { scalar in
       defer { isInWord = covers(scalar) && scalar.properties.isAlphabetic || ("0"..."9").contains(scalar) }
       return isInWord ? lowercased(scalar) : uppercased(scalar)

@@ -57,16 +57,7 @@ extension Array where Element == UInt8 {
   }
 
   @usableFromInline mutating func append(digitsOf number: UInt64, width: Int) {
-    var zeros = width - 1
-    var rest = number / 10
-    while zeros > 0, rest > 0 {
-      zeros -= 1
-      rest /= 10
-    }
-    appendFields(bytesMax: Swift.max(zeros, 0) + FieldWriter.decimalBytesMax) { fields in
-      for _ in 0..<Swift.max(zeros, 0) { fields.write(UInt8(ascii: "0")) }
-      fields.writeDecimal(number)
-    }
+    appendFields(bytesMax: Swift.max(width, 0) + FieldWriter.decimalBytesMax) { $0.writeDecimal(number, width: width) }
   }
 
   package var withoutPadding: [UInt8] {
@@ -103,6 +94,7 @@ extension Array where Element == UInt8 {
   package func find(_ needle: [UInt8], from start: Int = 0) -> Int? {
     guard start + needle.count <= count else { return nil }
     guard !needle.isEmpty else { return start }
+    guard needle.count > 16 else { return FSEncoding.withBytes(self, needle) { $0.find(short: $1, from: start) } }
     // Knuth, Morris and Pratt (1977), so that no input takes quadratic time.
     var fallback = [Int](repeating: 0, count: needle.count)
     var matched = 0
@@ -129,7 +121,7 @@ extension Array where Element == UInt8 {
 
   /// Returns the bytes if they are UTF-8 without NUL. Throws 22021 otherwise.
   package func validatedText() throws -> [UInt8] {
-    if allSatisfy({ $0 &- 1 < 0x7F }) || !contains(0) && String(validating: self, as: UTF8.self) != nil { return self }
+    if withBytes({ $0.isValidText }) { return self }
     let repaired = Array(String(verbatim: self).utf8)
     var offset = indices.first { self[$0] == 0 || self[$0] != repaired[$0] } ?? count - 1
     // A broken sequence can start like the replacement character.
@@ -197,7 +189,22 @@ package struct TextScanner {
 
 extension Array where Element == UInt8 {
   package var lowercasedText: [UInt8] {
-    allSatisfy { $0 < 0x80 } ? map(\.lowercased) : [UInt8](scalars: scalars.map(\.lowercased))
+    isPlainASCII ? lowercasedASCII : [UInt8](scalars: scalars.map(\.lowercased))
+  }
+
+  package var isPlainASCII: Bool { withBytes { $0.isPlainASCII } }
+  var lowercasedASCII: [UInt8] { contains { $0 != $0.lowercased } ? mappingBytes { $0.lowercased } : self }
+
+  /// Like `map`, which checks the capacity for each byte.
+  @inline(__always) func mappingBytes(_ transform: (UInt8) -> UInt8) -> [UInt8] {
+    var result = self
+    result.withUnsafeMutableBufferPointer { for index in $0.indices { $0[index] = transform($0[index]) } }
+    return result
+  }
+
+  /// Like `Array(self[range])`, without the slice.
+  package func copy(_ range: Range<Int>) -> [UInt8] {
+    withBytes { [UInt8](copying: $0.part(range.lowerBound, range.count)) }
   }
 }
 
@@ -210,4 +217,61 @@ extension Unicode.Scalar {
   }
 }
 
-/// The names of character encodings.
+extension Array where Element == UInt8 {
+  /// Like `Array(bytes)`, but by a single copy. `init(unsafeUninitializedCapacity:)` would look up type metadata each time.
+  @inlinable @inline(__always) package init(copying bytes: UnsafeRawBufferPointer) {
+    self.init(bytes.assumingMemoryBound(to: UInt8.self))
+  }
+}
+
+extension UnsafeRawBufferPointer {
+  /// Whether the bytes are UTF-8 without NUL.
+  package var isValidText: Bool { @inline(__always) get { Self.isASCIIWithoutNUL(self) || isOtherText } }
+  private var isOtherText: Bool { @inline(never) get { !containsByte(0) && isUTF8(self) } }
+
+  /// Compares the needle, which is not empty, wherever its first byte occurs.
+  fileprivate func find(short needle: UnsafeRawBufferPointer, from start: Int) -> Int? {
+    var candidate = offset(of: needle[0], from: start)
+    while candidate + needle.count <= count {
+      if part(candidate, needle.count).equals(needle) { return candidate }
+      candidate = offset(of: needle[0], from: candidate + 1)
+    }
+    return nil
+  }
+
+  /// Whether all bytes are ASCII characters other than NUL.
+  package var isPlainASCII: Bool { Self.isASCIIWithoutNUL(self) }
+
+  /// Tests eight bytes at a time. A byte outside 1 to 127 has its highest bit set, either before or after 1 is subtracted from it.
+  /// Only a zero borrows from the next byte, and the result is then false in any case.
+  @inline(__always) private static func isASCIIWithoutNUL(_ text: UnsafeRawBufferPointer) -> Bool {
+    guard text.count >= 8, let start = text.baseAddress else { return text.allSatisfy { $0 &- 1 < 0x7F } }
+    func flags(at offset: Int) -> UInt64 {
+      let word = start.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+      return word | (word &- 0x0101_0101_0101_0101)
+    }
+    // The last word may overlap the one before it.
+    let last = text.count &- 8
+    var found = flags(at: last)
+    var offset = 0
+    while offset < last {
+      found |= flags(at: offset)
+      offset &+= 8
+    }
+    return found & 0x8080_8080_8080_8080 == 0
+  }
+}
+
+extension FieldWriter {
+  /// Writes a number with leading zeros. There must be space for `width + decimalBytesMax` bytes.
+  mutating func writeDecimal(_ number: UInt64, width: Int) {
+    var zeros = width - 1
+    var rest = number / 10
+    while zeros > 0, rest > 0 {
+      zeros -= 1
+      rest /= 10
+    }
+    for _ in 0..<max(zeros, 0) { write(UInt8(ascii: "0")) }
+    writeDecimal(number)
+  }
+}

@@ -16,7 +16,7 @@ package final class TSQuery {
 
     package init(_ lexeme: [UInt8]) { self.lexeme = lexeme }
 
-    @inline(__always) package func matches(_ other: some Collection<UInt8>) -> Bool {
+    @inline(__always) package func matches(_ other: [UInt8]) -> Bool {
       (isPrefix || other.count == lexeme.count) && other.starts(with: lexeme)
     }
 

@@ -48,6 +48,12 @@ package struct TSVector {
       }
     }
     for index in entries.indices where entries[index].positions.count > 1 {
+      let given = entries[index].positions
+      if given.count <= Self.positionsPerLexemeMax,
+        (1..<given.count).allSatisfy({ given[$0 - 1].number < given[$0].number })
+      {
+        continue
+      }
       let sorted = entries[index].positions.sorted { ($0.number, $1.weight) < ($1.number, $0.weight) }
       var distinct: [Position] = []
       for position in sorted where position.number != distinct.last?.number { distinct.append(position) }
@@ -74,22 +80,29 @@ package struct TSVector {
   // MARK: - Datums
 
   /// Decodes the entries whose lexemes are wanted.
-  package init(_ value: Datum, where isWanted: (ArraySlice<UInt8>) -> Bool = { _ in true }) {
-    let bytes = value.bytes
-    func field(at offset: Int) -> Int { Int(~bytes[offset]) << 8 | Int(~bytes[offset + 1]) }
-    var start = 8
-    while start < bytes.count {
-      var end = start + 1
-      while bytes[end] != 0 { end += 1 }
-      let lexeme = bytes[start + 1..<end]
-      start = end + 3 + 2 * field(at: end + 1)
-      guard isWanted(lexeme) else { continue }
-      let positions = stride(from: end + 3, to: start, by: 2).map { (offset: Int) -> Position in
-        Position(field(at: offset) >> 2, weight: UInt8(field(at: offset) & 3))
+  package init(_ value: Datum, where isWanted: (UnsafeRawBufferPointer) -> Bool = { _ in true }) {
+    entries = value.bytes.withBytes { bytes in
+      func field(at offset: Int) -> Int { Int(~bytes.bigEndian(offset, as: UInt16.self)) }
+      var entries: [Entry] = []
+      var start = 8
+      while start < bytes.count {
+        let end = bytes.offset(of: 0, from: start + 1)
+        let lexeme = bytes.part(start + 1, end - start - 1)
+        let count = field(at: end + 1)
+        start = end + 3 + 2 * count
+        guard isWanted(lexeme) else { continue }
+        let positions = (0..<count).map { (index: Int) -> Position in
+          let bits = field(at: end + 3 + 2 * index)
+          return Position(bits >> 2, weight: UInt8(bits & 3))
+        }
+        entries.append(Entry([UInt8](copying: lexeme), positions))
       }
-      entries.append(Entry(Array(lexeme), positions))
+      return entries
     }
   }
+
+  /// Returns the number of entries without decoding them.
+  package static func count(of value: Datum) -> Int { value.bytes.withBytes { Int($0.bigEndian(4, as: UInt32.self)) } }
 
   /// Throws 54000 if a lexeme is too long, or if the lexemes and positions exceed `limit` bytes.
   package func datum(limit: Int = TSVector.bytesMax) throws -> Datum {
@@ -171,6 +184,58 @@ package struct TSVector {
   }
 
   // MARK: - The binary form
+
+  /// Converts the binary form in one pass. Returns nil unless it is valid and sorted, as that of a stored value is.
+  static func datum(ifNormalized bytes: UnsafeRawBufferPointer) -> Datum? {
+    // A small vector cannot exceed `bytesMax`.
+    guard (4...bytesMax / 2).contains(bytes.count), case let count = Int(bytes.bigEndian(0, as: UInt32.self)),
+      count <= bytes.count
+    else { return nil }
+    var out: [UInt8] = []
+    var isValid = false
+    out.appendFields(bytesMax: 4 + bytes.count + count) { fields in
+      var header = fields
+      fields.write(UInt64(0))
+      guard let size = convert(entries: bytes.rest(4), count: count, to: &fields) else { return }
+      header.write(UInt32(size + 4 * count).byteSwapped)
+      header.write(UInt32(count).byteSwapped)
+      isValid = true
+    }
+    return isValid ? .bytes(out) : nil
+  }
+
+  /// Returns the size of the lexemes and positions, as `datum` computes it.
+  private static func convert(entries bytes: UnsafeRawBufferPointer, count: Int, to fields: inout FieldWriter) -> Int? {
+    var previous = bytes.part(0, 0)
+    var offset = 0
+    var size = 0
+    for _ in 0..<count {
+      let end = bytes.offset(of: 0, from: offset)
+      guard end + 3 <= bytes.count else { return nil }
+      let lexeme = bytes.part(offset, end - offset)
+      let positions = Int(bytes.bigEndian(end + 1, as: UInt16.self))
+      offset = end + 3 + 2 * positions
+      guard offset <= bytes.count, positions <= positionsPerLexemeMax, lexeme.count <= lexemeBytesMax,
+        lexeme.isValidText,
+        previous.order(lexeme) < 0
+      else { return nil }
+      previous = lexeme
+      size += lexeme.count
+      if positions > 0 { size += size % 2 + 2 * (positions + 1) }
+      fields.write(UInt8(positions == 0 ? 1 : 0))
+      fields.writeBytes(lexeme)
+      fields.write(UInt8(0))
+      fields.write(~UInt16(positions).byteSwapped)
+      var last: UInt16 = 0
+      for index in 0..<positions {
+        let field = bytes.bigEndian(end + 3 + 2 * index, as: UInt16.self)
+        guard field & 0x3FFF > last else { return nil }
+        last = field & 0x3FFF
+        fields.write(~(last << 2 | field >> 14).byteSwapped)
+      }
+    }
+    return offset == bytes.count ? size : nil
+  }
 
   init(from reader: inout BinaryReader) throws {
     var entries: [Entry] = []

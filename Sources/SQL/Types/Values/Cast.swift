@@ -160,6 +160,7 @@ package enum Cast {
 
   package static func convert(_ number: Numeric, to target: SQLType) throws -> Datum {
     if target == .numeric { return .numeric(number) }
+    if target == .float8, let double = number.quickDouble { return .float(double) }
     if target.isFloat { return .float(try FloatText.parse(number.text, as: target)) }
     guard number.isFinite else {
       throw SQLError(
@@ -170,14 +171,11 @@ package enum Cast {
   }
 
   private static func convert(_ json: JSONB, to target: SQLType) throws -> Datum {
-    switch json {
-    case _ where target == .json: return .bytes(json.text)
-    case .bool(let value) where target == .bool: return .bool(value)
-    case .number(let number) where target != .bool: return try convert(number, to: target)
-    default:
-      let name = json.typeName == "number" ? "numeric" : json.typeName
-      throw SQLError(.invalidParameterValue, "cannot cast jsonb \(name) to type \(target.displayName)")
-    }
+    if target == .json { return .bytes(json.text) }
+    if target == .bool, let value = json.bool { return .bool(value) }
+    if target != .bool, let number = json.number { return try convert(number, to: target) }
+    let name = json.kind == .number ? "numeric" : json.kind.name
+    throw SQLError(.invalidParameterValue, "cannot cast jsonb \(name) to type \(target.displayName)")
   }
 
   private static func convertTime(_ value: Int64, from source: SQLType, to target: SQLType, _ zone: SQLTimeZone) throws

@@ -20,7 +20,7 @@ import FSEncoding
   case caseless([UInt8])
   indirect case numeric(Numeric)
   indirect case interval(Interval)
-  indirect case jsonb(JSONB)
+  case jsonb(JSONB)
   indirect case array(SQLArray)
   indirect case record(Record)
   /// A value that is compared by its collation key. It exists only between the operators of a plan (`CollationRewriter`).
@@ -50,7 +50,7 @@ import FSEncoding
   @inlinable package var float: Double { if case .float(let value) = self { value } else { mismatch() } }
   package var numeric: Numeric { if case .numeric(let value) = self { value } else { mismatch() } }
   package var interval: Interval { if case .interval(let value) = self { value } else { mismatch() } }
-  package var jsonb: JSONB { if case .jsonb(let value) = self { value } else { mismatch() } }
+  @inlinable package var jsonb: JSONB { if case .jsonb(let value) = self { value } else { mismatch() } }
   package var array: SQLArray { if case .array(let value) = self { value } else { mismatch() } }
   package var record: Record { if case .record(let value) = self { value } else { mismatch() } }
   package var ranges: RangeList { if case .ranges(let value) = self { value } else { mismatch() } }
@@ -71,7 +71,7 @@ import FSEncoding
     case .bytes(let bytes), .padded(let bytes), .caseless(let bytes): 48 + bytes.count
     case .numeric(let number): 64 + number.magnitude.byteCount
     case .interval: 48
-    case .jsonb(let json): 48 + json.byteCount
+    case .jsonb(let json): 48 + json.bytes.count
     case .array(let array): array.elements.reduce(96) { $0 + $1.byteCount }
     case .record(let record): record.byteCount
     case .collated(let value, let key): 48 + value.byteCount + key.byteCount
@@ -94,7 +94,7 @@ import FSEncoding
     case (.caseless(let a), .caseless(let b)): a.lowercasedText.compare(b.lowercasedText)
     case (.numeric(let a), .numeric(let b)): a.compare(b)
     case (.interval(let a), .interval(let b)): a.span < b.span ? -1 : a.span == b.span ? 0 : 1
-    case (.jsonb(let a), .jsonb(let b)): a.compareDocuments(b)
+    case (.jsonb(let a), .jsonb(let b)): a.compare(b)
     case (.array(let a), .array(let b)): Datum.compare(a.elements, b.elements).or(a.compareDimensions(b))
     case (.record(let a), .record(let b)): Datum.compare(a.values, b.values)
     case (.ranges(let a), .ranges(let b)): a.compare(b)
@@ -138,7 +138,7 @@ import FSEncoding
     case (.padded(let a), .padded(let b)), (.caseless(let a), .caseless(let b)): a == b
     case (.numeric(let a), .numeric(let b)): a.compare(b) == 0 && a.scale == b.scale
     case (.interval(let a), .interval(let b)): a == b
-    case (.jsonb(let a), .jsonb(let b)): a.text == b.text
+    case (.jsonb(let a), .jsonb(let b)): a.bytes.hasSameBytes(as: b.bytes)
     case (.array(let a), .array(let b)):
       self == other && a.elements.elementsEqual(b.elements) { $0.isIdentical(to: $1) }
     case (.record(let a), .record(let b)): a.values.elementsEqual(b.values) { $0.isIdentical(to: $1) }
@@ -165,10 +165,10 @@ extension Datum: Hashable, Comparable {
     case .padded(let bytes): bytes.withoutPadding.withUnsafeBytes { hasher.combine(bytes: $0) }
     case .numeric(let number):
       let normalized = number.normalized
-      hasher.combine(normalized.magnitude.limbs)
+      hasher.combine(normalized.magnitude)
       hasher.combine(normalized.scale)
     case .interval(let value): hasher.combine(value.span)
-    case .jsonb(let json): json.hash(into: &hasher)
+    case .jsonb(let json): json.withView { $0.hash(into: &hasher) }
     case .array(let array): hasher.combine(array.elements)
     case .record(let record): hasher.combine(record.values)
     case .collated(_, let key): hasher.combine(key)
@@ -222,6 +222,7 @@ package struct Field: Hashable, Sendable {
   /// Builds a record from the value for each position, and applies the fields' modifiers.
   package init(fitting fields: [Field], _ value: (Int) throws -> Datum) throws {
     var values: [Datum] = []
+    values.reserveCapacity(fields.count)
     var bytes = 0
     for (position, field) in fields.enumerated() {
       values.append(try TypeModifier.apply(field.modifier, to: value(position), of: field.type, isExplicit: false))

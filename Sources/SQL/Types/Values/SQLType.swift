@@ -297,6 +297,7 @@
   }
   @inlinable package var isInteger: Bool { self == .int4 || self == .int8 || self == .int2 }
   @inlinable package var isFloat: Bool { self == .float8 || self == .float4 }
+  @inlinable package var hasCalendarDate: Bool { self == .timestamptz || self == .timestamp || self == .date }
   package var isNumber: Bool { isInteger || isFloat || self == .numeric }
 
   /// Whether this is `oid` or one of its aliases, which are written as names.

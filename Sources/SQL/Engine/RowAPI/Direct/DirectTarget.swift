@@ -61,15 +61,18 @@ final class DirectTarget {
     storedID = layout.stored.id
     builder = TupleBuilder(layout)
     usage = statement.usage(of: descriptor.oid)
+    let documents = layout.documents
     defaults = descriptor.columns.enumerated().compactMap { position, column in
-      do { return try Self.defaultValue(of: column, statement).map { (position, $0) } } catch {
+      do { return try Self.defaultValue(of: column, documents, statement).map { (position, $0) } } catch {
         return (position, .computed)
       }
     }
   }
 
   /// Returns nil for null.
-  private static func defaultValue(of column: ColumnDescriptor, _ statement: StatementContext) throws -> Default? {
+  private static func defaultValue(
+    of column: ColumnDescriptor, _ documents: DocumentFormat, _ statement: StatementContext
+  ) throws -> Default? {
     guard column.defaultValue != nil else { return nil }
     guard column.identity == nil else { return .computed }
     let binder = Binder(statement, names: statement.cachedNames)
@@ -84,7 +87,7 @@ final class DirectTarget {
     let value = try Evaluator(context).compile(expression).value()
     guard !value.isNull else { return nil }
     var cell: [UInt8] = []
-    try RowCodec.append(value, as: column.type, to: &cell)
+    try RowCodec.append(value, as: column.type, documents: documents, to: &cell)
     return cell.count <= DirectLimits.rowBytesMax ? .cell(cell) : .computed
   }
 

@@ -9,9 +9,24 @@ import FSVectors
 struct CellParser {
   private var unescaped: [UInt8] = []
   private var names = NameSet()
-  private var documents = JSONBText()
+  private var builder = JSONBBuilder()
+  private let documents: DocumentFormat
 
   private static var paddingBytesMax: Int { 1_024 }
+  private static var documentLevelsMax: Int { 17 }
+
+  init(documents: DocumentFormat) { self.documents = documents }
+
+  /// Declines a document with an exponent or a repeated name.
+  private mutating func appendDocument(_ scanner: inout JSONScanner, to out: inout [UInt8]) -> Bool {
+    defer { builder.reset() }
+    var digitsLeft = 0
+    do { try builder.append(from: &scanner, levels: Self.documentLevelsMax, digitsLeft: &digitsLeft) } catch {
+      return false
+    }
+    builder.withView { [documents] in documents.append($0, to: &out) }
+    return !builder.hasRepeatedKey
+  }
 
   /// Consumes a value that is not null.
   mutating func append(_ scanner: inout JSONScanner, as form: CellForm, to out: inout [UInt8]) -> Bool {
@@ -35,7 +50,7 @@ struct CellParser {
     case .json:
       names.reset()
       return (try? scanner.minify(to: &out, names: &names)) != nil
-    case .jsonb: return documents.appendCell(&scanner, to: &out)
+    case .jsonb: return appendDocument(&scanner, to: &out)
     case .decimal, .fixedDecimal, .text, .paddedText, .bytes, .uuid, .date, .timestamp:
       guard let string = try? scanner.string() else { return false }
       guard string.hasEscapes else { return Self.append(text: scanner.slice(string), as: form, to: &out) }
@@ -49,7 +64,7 @@ struct CellParser {
   static func append(keyText text: UnsafeRawBufferPointer, as form: CellForm, to out: inout [UInt8]) -> Bool {
     switch form {
     case .integer, .uuid, .date: append(text: text, as: form, to: &out)
-    case .text, .paddedText: RowCodec.isValid(text: text) && append(text: text, as: form, to: &out)
+    case .text, .paddedText: text.isValidText && append(text: text, as: form, to: &out)
     case .timestamp:
       text.last == UInt8(ascii: "Z") && text[0] != UInt8(ascii: "0") && append(text: text, as: form, to: &out)
     default: false

@@ -29,7 +29,7 @@ final class TupleBuilder {
   private let lastColumn: UInt64
   private let layout: TableLayout
   private let oldCells: TupleCells
-  private var parser = CellParser()
+  private var parser: CellParser
   private var bytes: [UInt8] = []
   private var tuple: [UInt8] = []
   private var keyValues: [Datum] = []
@@ -39,6 +39,7 @@ final class TupleBuilder {
   init(_ layout: TableLayout) {
     let table = layout.table
     self.layout = layout
+    parser = CellParser(documents: layout.documents)
     columns = table.columns.map { Column(id: UInt64($0.id), form: CellForm($0), isNotNull: $0.isNotNull) }
     types = table.columns.map(\.type)
     lastColumn = UInt64(table.lastColumn)
@@ -96,7 +97,7 @@ final class TupleBuilder {
   func assign(_ value: Datum, at position: Int) throws {
     guard !value.isNull else { return columns[position].cell = .null }
     var cell: [UInt8] = []
-    try RowCodec.append(value, as: types[position], to: &cell)
+    try RowCodec.append(value, as: types[position], documents: layout.documents, to: &cell)
     try cell.withBytes { try assign(cell: $0, at: position) }
   }
 

@@ -104,7 +104,7 @@ final class TuplePrinter {
       withUnsafeBytes(of: word.littleEndian) { emit(type, $0) }
     }
     switch form {
-    case .text, .paddedText: return RowCodec.isValid(text: cell) && emit(.text, cell)
+    case .text, .paddedText: return cell.isValidText && emit(.text, cell)
     case .integer(let max):
       guard let value = StoredCell.integer(cell), value <= max, value >= ~max else { return false }
       return emit(.int64, word: value)
@@ -120,7 +120,7 @@ final class TuplePrinter {
     case .decimal, .fixedDecimal: return withDecimal(cell) { emit(.decimal, $0) }
     case .date: return withDate(cell) { emit(.text, $0) }
     case .json: return append(json: cell, hasDistinctNames: false, to: &out)
-    case .jsonb: return cell.first == JSONBText.version && append(json: cell.rest(1), hasDistinctNames: true, to: &out)
+    case .jsonb: return append(document: cell, to: &out)
     case .other: return false
     }
   }
@@ -163,11 +163,21 @@ final class TuplePrinter {
     return withUnsafeBytes(of: text, body)
   }
 
+  private static func append(document cell: UnsafeRawBufferPointer, to out: inout [UInt8]) -> Bool {
+    guard let format = cell.first.flatMap(DocumentFormat.init(rawValue:)) else { return false }
+    guard format == .binary else { return append(json: cell.rest(1), hasDistinctNames: true, to: &out) }
+    guard let document = try? JSONBView(validating: cell.rest(1)), document.hasLevels(atMost: jsonDepthMax - 1) else {
+      return false
+    }
+    document.appendText(isCompact: true, to: &out)
+    return true
+  }
+
   /// A document keeps its white space if the row API's `json` cannot hold it, for example because it repeats a name.
   private static func append(json text: UnsafeRawBufferPointer, hasDistinctNames: Bool, to out: inout [UInt8]) -> Bool {
-    guard !text.isEmpty, RowCodec.isValid(text: text) else { return false }
+    guard !text.isEmpty, text.isValidText else { return false }
     let start = out.count
-    if JSONBText.appendCompact(text, to: &out), hasDistinctNames || out.count - start == text.count { return true }
+    if CompactJSON.append(text, to: &out), hasDistinctNames || out.count - start == text.count { return true }
     out.removeLast(out.count - start)
     return false
   }

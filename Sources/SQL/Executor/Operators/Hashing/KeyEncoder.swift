@@ -61,7 +61,7 @@ final class KeyEncoder {
       begin(.interval)
       keys.append(integer: Int64(truncatingIfNeeded: interval.span >> 64))
       keys.append(integer: Int64(truncatingIfNeeded: interval.span))
-    case .jsonb(let json): append(json)
+    case .jsonb(let json): json.withView { append($0) }
     case .array(let array):
       begin(.array)
       keys.append(integer: Int64(array.lowerBound))
@@ -107,28 +107,24 @@ final class KeyEncoder {
     }
   }
 
-  private func append(_ json: JSONB) {
-    switch json {
+  private func append(_ json: JSONBView) {
+    switch json.kind {
     case .null: begin(.jsonNull)
-    case .bool(let truth):
+    case .boolean:
       begin(.bool)
-      keys.append(integer: truth ? 1 : 0)
-    case .number(let number):
+      keys.append(integer: json.isTrue ? 1 : 0)
+    case .number:
       begin(.numeric)
-      append(number)
-    case .string(let text):
+      append(json.number)
+    case .string:
       begin(.bytes)
-      text.withUnsafeBytes { keys.append(bytes: $0) }
-    case .array(let elements):
-      begin(.jsonArray)
-      keys.append(integer: Int64(elements.count))
-      for element in elements { append(element) }
-    case .object(let members):
-      begin(.jsonObject)
-      keys.append(integer: Int64(members.count))
-      for member in members {
-        member.key.withUnsafeBytes { keys.append(bytes: $0) }
-        append(member.value)
+      keys.append(bytes: json.payload)
+    case .array, .object:
+      begin(json.kind == .array ? .jsonArray : .jsonObject)
+      keys.append(integer: Int64(json.count))
+      for position in 0..<json.count {
+        if json.kind == .object { keys.append(bytes: json.key(at: position)) }
+        append(json[position])
       }
     }
   }

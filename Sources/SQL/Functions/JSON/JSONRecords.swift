@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSQLTypes
 
 /// The functions that turn JSON objects into rows. A member is converted by the type of the field that has its name.
@@ -22,11 +23,22 @@ package enum JSONRecords {
     guard returnsSet else {
       return .scalar { call in
         let fields = try fields(of: call, declared)
+        if case .jsonb(let json)? = call.values.last {
+          return try json.withView { try row(record($0, fields, call), call) }
+        }
         return try document(of: call).map { try row($0, fields, call) } ?? call[0]
       }
     }
     return .rows(fields: []) { call in
       let fields = try fields(of: call, declared)
+      if case .jsonb(let json)? = call.values.last, json.kind == .array {
+        var positions = 0..<json.withView { $0.count }
+        return {
+          try positions.popFirst().map { position in
+            try json.withView { [try row(record($0[position], fields, call), call)] }
+          }
+        }
+      }
       guard case .array(let items) = try document(of: call)?.content ?? .array([]) else {
         throw SQLError.invalidParameter("a set of records needs a JSON array of objects")
       }
@@ -54,8 +66,33 @@ package enum JSONRecords {
 
   private static func row(_ document: JSONDocument, _ fields: [Field], _ call: Call) throws -> Datum {
     let base = call.values.count == 2 ? call[0] : .null
-    let row = try record(document, fields, base: base, call.context)
+    return try row(record(document, fields, base: base, call.context), call)
+  }
+
+  /// Like the other `record`. Only a member that becomes a record or an array goes through its text.
+  private static func record(_ object: JSONBView, _ fields: [Field], _ call: Call) throws -> Record {
+    guard object.kind == .object else { throw SQLError.invalidParameter("a record needs a JSON object") }
+    let defaults = call.values.count == 2 && !call[0].isNull ? try call[0].record.values(for: fields) : nil
+    return try Record(fitting: fields) { position in
+      try call.context.checkInterruptOccasionally()
+      let base = defaults?[position] ?? .null
+      guard let found = withText(fields[position].name, { object.position(ofKey: $0) }) else { return base }
+      let member = object[found]
+      let type = fields[position].type
+      guard member.kind != .null else { return .null }
+      guard type != .jsonb else { return member.datum }
+      guard type != .json, type.fields == nil, type.element == nil else {
+        return try value(JSONDocument(member.text), as: type, base: base, call.context)
+      }
+      return try TextFormat.parse(member.unquoted.bytes, as: type, call.context)
+    }
+  }
+
+  /// Applies the constraints of domains.
+  private static func row(_ row: Record, _ call: Call) throws -> Datum {
+    let fields = row.fields
     guard call.resultType == .record else { return try call.context.conform(.record(row), to: call.resultType) }
+    guard fields.contains(where: { $0.type.hasDomains }) else { return .record(row) }
     return .record(try Record(fitting: fields) { try call.context.conform(row.values[$0], to: fields[$0].type) })
   }
 
