@@ -80,10 +80,33 @@ package struct Trigrams {
   /// Returns the number of shared trigrams, divided by the number of all. It never exceeds the share of these trigrams that the other
   /// text has, which is what an index tests.
   package func similarity(to other: Trigrams, _ measure: Measure, _ context: any FunctionContext) throws -> Float {
+    if measure == .whole, !sequence.isEmpty, sequence.count + other.sequence.count <= Self.tableSlots / 2 {
+      return similarity(toShort: other)
+    }
     let own = Set(sequence)
     guard !own.isEmpty else { return 0 }
     guard measure == .whole else { return try other.bestRun(for: own, ofWords: measure == .strictWord, context) }
     return Float(own.intersection(other.sequence).count) / Float(own.union(other.sequence).count)
+  }
+
+  private static var tableSlots: Int { 256 }
+
+  /// Counts the trigrams in a small hash table. A slot has a trigram, and above it one bit for each text that has the trigram.
+  private func similarity(toShort other: Trigrams) -> Float {
+    withUnsafeTemporaryAllocation(of: UInt32.self, capacity: Self.tableSlots) { table in
+      table.initialize(repeating: 0)
+      var shared = 0
+      var all = 0
+      func insert(_ trigram: UInt32, bit: UInt32) {
+        var slot = Int((trigram &* 0x9E37_79B1) >> 24)
+        while table[slot] != 0, table[slot] & 0xFF_FFFF != trigram { slot = (slot + 1) % Self.tableSlots }
+        if table[slot] == 0 { all += 1 } else if table[slot] & bit == 0 { shared += 1 }
+        table[slot] |= trigram | bit
+      }
+      for trigram in sequence { insert(trigram, bit: 1 << 24) }
+      for trigram in other.sequence { insert(trigram, bit: 1 << 25) }
+      return Float(shared) / Float(all)
+    }
   }
 
   /// A greedy search: for each possible end of the run, its start moves forward to where the similarity is highest.
