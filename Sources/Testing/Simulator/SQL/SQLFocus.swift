@@ -36,14 +36,17 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case storage
   /// Schema changes of typed storage beside the node's own path for the row API.
   case fences
+  /// Serializable transactions that read unions, intersections and small parts of indexes.
+  case paths
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
-  /// A quarter of the seeds are mixed.
+  /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    let choices = Self.allCases.filter { $0 != .mixed && $0 != .planned }
-    self = position % 4 == 0 ? .mixed : choices[(position - position / 4) % choices.count]
+    let choices = Self.allCases.filter { $0 != .mixed && $0 != .paths && $0 != .planned }
+    let fourth: Self = position < 80 ? .mixed : .paths
+    self = position % 4 == 0 ? fourth : choices[(position - position / 4) % choices.count]
   }
 
   /// The tables whose leaders matter. Empty means all of SQL's.
@@ -59,6 +62,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .exclusion: ExclusionWorkload.tables + ExclusionWorkload.indexes
     case .slots: SlotWorkload.tables
     case .storage: StorageWorkload.tables
+    case .paths: [PathWorkload.table] + PathWorkload.indexes
     case .fences: FencedTable.names
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access: []

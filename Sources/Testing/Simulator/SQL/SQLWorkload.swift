@@ -42,6 +42,7 @@ final class SQLWorkload {
   private lazy var exclusion = ExclusionWorkload(clients)
   private lazy var partitions = PartitionWorkload(clients)
   private lazy var slots = SlotWorkload(clients)
+  private lazy var paths = PathWorkload(clients)
   private lazy var storage = StorageWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
@@ -84,6 +85,7 @@ final class SQLWorkload {
     if clients.focus == .exclusion { try exclusion.createSchema(connection) }
     if clients.focus == .partitions { try connection.query(PartitionWorkload.schema) }
     if clients.focus == .slots { try slots.createSchema(connection) }
+    if clients.focus == .paths { try paths.createSchema(connection) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
@@ -108,6 +110,7 @@ final class SQLWorkload {
     case .exclusion: try exclusion.act(connection)
     case .partitions: try partitions.act(connection)
     case .slots: try slots.act(connection)
+    case .paths: try paths.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
     case .planned: planned.act(connection)
@@ -385,12 +388,13 @@ final class SQLWorkload {
     let partitionTables = clients.focus == .partitions ? PartitionWorkload.tables.count : 0
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count : 0
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
+    let pathTables = clients.focus == .paths ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
       + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
-      + log.finalConversions.count + slotTables + storageTables
+      + log.finalConversions.count + slotTables + storageTables + pathTables
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
