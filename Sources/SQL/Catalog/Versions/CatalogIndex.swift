@@ -42,8 +42,9 @@ struct CatalogIndex: Sendable {
     }
   }
 
-  func hasMembers(_ group: ObjectGroup) -> Bool {
-    !memberships.values(from: Membership(group: group.id, member: 0), limit: 1, while: { $0.group == group.id }).isEmpty
+  func hasMembers(_ group: ObjectGroup, atLeast count: Int = 1) -> Bool {
+    let first = Membership(group: group.id, member: 0)
+    return memberships.values(from: first, limit: count, while: { $0.group == group.id }).count == count
   }
 
   /// Adds, replaces or removes an object.

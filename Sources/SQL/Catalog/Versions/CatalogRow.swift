@@ -67,10 +67,10 @@ package final class CatalogRow: Sendable {
   private static let containerBytes = 128
   private static let elementBytes = 8
 
-  /// Throws XX001.
-  package init(_ row: [UInt8], at key: CatalogKey, meter: CatalogMeter? = nil) throws {
+  /// `source` is the entry from which the row was encoded, if that is known. Throws XX001.
+  package init(_ row: [UInt8], at key: CatalogKey, source: CatalogEntry? = nil, meter: CatalogMeter? = nil) throws {
     let json = Array(KeyValueTable.value(in: row))
-    entry = try CatalogEntry(json: json)
+    entry = if let source, source.equalsDecodedForm { source } else { try CatalogEntry(json: json) }
     guard entry.key == key else { throw SQLError.invalidCatalog }
     let isLarge = json.count >= Self.largeBytes
     let isDropped = isLarge && KeyValueTable.row(entry.json) == row
@@ -118,6 +118,20 @@ package final class CatalogRow: Sendable {
     switch form {
     case .kept(let bytes): bytes == row
     case .dropped(let digest, let count): count == row.count && digest == Digest.sha256(row)
+    }
+  }
+}
+
+extension CatalogEntry {
+  /// Whether decoding the entry's row is certain to succeed, and to reproduce it. A type of the catalog loses its definition that way,
+  /// so nothing that can contain one qualifies.
+  fileprivate var equalsDecodedForm: Bool {
+    switch self {
+    case .sequence(let sequence): sequence.increment != 0 && sequence.type.definition == nil
+    case .table(let table):
+      table.columns.allSatisfy { $0.type.definition == nil } && !table.isPartitioned && table.partitionOf == nil
+        && table.materialized == nil && table.rowSecurity.isUnused && table.isConsistent
+    default: false
     }
   }
 }

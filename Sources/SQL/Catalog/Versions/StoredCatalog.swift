@@ -181,6 +181,16 @@ package final class StoredCatalog: Sendable {
     }
   }
 
+  /// Whether changing an entry takes bounded work: it is new or small, and concerns few other objects.
+  package func isCheapToChange(_ key: CatalogKey) -> Bool {
+    guard case .object(let oid) = key, let object = index[oid] else { return true }
+    return (object.table?.isPartitioned == false || object.sequence != nil) && isSmall(key)
+      && !index.hasMembers(.users(ofType: oid)) && !index.hasMembers(.dependents(of: oid), atLeast: 256)
+  }
+
+  /// Whether an entry can be encoded in about a millisecond.
+  package func isSmall(_ key: CatalogKey) -> Bool { byteCount(of: key) <= 48 << 10 }
+
   package func statistics(of table: OID) -> TableStatistics? {
     if case .statistics(let statistics)? = statisticsByTable[table]?.entry { statistics } else { nil }
   }

@@ -205,7 +205,9 @@ struct ConstraintEditor {
     try parentEditor.updateTable(parent) { table in
       if !refers { table.referencedBy.removeAll { $0 == oid } }
       if refers, !table.referencedBy.contains(oid) { table.referencedBy.append(oid) }
+      table.revision &+= 1
     }
+    guard editor.names.catalog.table(parent)?.isPartitioned == true else { return try editor.refresh() }
     try PartitionEditor(parentEditor).fenceWriters(below: parent)
   }
 

@@ -262,8 +262,11 @@ struct SchemaEditor {
     Syntax.Name(schema: names.catalog.schema(relation.identity.schema)?.name, name: relation.identity.name)
   }
 
+  /// Writes an entry without the checks of `save`.
+  func write(_ entry: CatalogEntry) throws { try write(entry.key, entry.json, source: entry) }
+
   /// Unless it `waits`, throws 55P03 if another transaction has locked the row.
-  func write(_ key: CatalogKey, _ value: [UInt8]?, waits: Bool = true) throws {
+  func write(_ key: CatalogKey, _ value: [UInt8]?, source: CatalogEntry? = nil, waits: Bool = true) throws {
     // Statistics are only estimates, so replacing newer ones is no conflict.
     let ignoresSnapshot = if case .statistics = key { true } else { false }
     var lock = SessionLock(.update, waits: waits, ignoresSnapshot: ignoresSnapshot)
@@ -272,7 +275,7 @@ struct SchemaEditor {
       if let mode = schemaLock.commitMode { transaction.locks.upgradeAtCommit(oid, to: mode) }
     }
     try transaction.lockCatalogRows([transaction.catalogTable().key(key)], lock)
-    try DefinitionWriter(transaction).write(key, value)
+    try DefinitionWriter(transaction).write(key, value, source: source)
   }
 
   func save(_ entry: CatalogEntry) throws {
@@ -284,7 +287,7 @@ struct SchemaEditor {
       try DefinitionWriter(transaction).noteWrite(of: table)
     case .view(let view): try TypeUsers(of: view.oid, self).save(entry, columns: view.columns)
     case .type(let type): try TypeUsers(of: type.oid, self).save(entry, columns: type.columns)
-    default: try write(entry.key, entry.json)
+    default: try write(entry)
     }
   }
 

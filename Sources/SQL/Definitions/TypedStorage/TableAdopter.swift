@@ -153,7 +153,7 @@ struct TableAdopter {
     table.owner = try editor.access.currentPolicy().owner(of: editor.access.securable(.table(table)))
     let entry = CatalogEntry.table(table)
     _ = try transaction.storage.lock([transaction.catalogTable().key(entry.key)], SessionLock(.update))
-    try DefinitionWriter(transaction).write(entry.key, entry.json)
+    try DefinitionWriter(transaction).write(entry.key, entry.json, source: entry)
   }
 }
 

@@ -58,12 +58,12 @@ struct TypeUsers {
     let fields = columns.map { $0.field }
     try checkConstants(becoming: columns)
     guard let old = catalog.stored.userType(object), !Self.areSame(old.kind.parts, fields), !users.isEmpty else {
-      return try editor.write(entry.key, entry.json)
+      return try editor.write(entry)
     }
     let tables = try excludeWriters()
     let affected = users
     try checkStoredValues(of: old, becoming: columns, in: tables)
-    try editor.write(entry.key, entry.json)
+    try editor.write(entry)
     try editor.refresh()
     let dropsField = old.kind.parts.contains { field in !fields.contains { $0.id == field.id } }
     for oid in affected {

@@ -24,7 +24,9 @@ struct CatalogCommit {
   }
 
   /// `keys` are those that the transaction has written. Throws 40001 or 53200, or 3D000 if the database has been dropped.
-  func writeVersion(changing keys: [CatalogKey], growth: CatalogGrowth?) throws {
+  func writeVersion(changing keys: [CatalogKey], growth: CatalogGrowth?) throws -> (
+    replaced: [UInt8]?, written: [UInt8]
+  ) {
     let entries = keys.distinctEntries
     // At read committed, each change has taken a new snapshot after its locks, and so has missed nothing.
     let needsValidation = storage.isolation != .readCommitted
@@ -44,7 +46,9 @@ struct CatalogCommit {
       _ = try storage.lock([key], Self.lock)
       try storage.write([(key, KeyValueTable.row(entry.json))])
     }
-    try storage.write([(table.key(.version), KeyValueTable.row(Array(version.text.utf8)))])
+    let written = KeyValueTable.row(Array(version.text.utf8))
+    try storage.write([(table.key(.version), written)])
+    return (row, written)
   }
 
   /// Called after the commit. A statement that seems to call only built-in functions never checks the lane's catalog, so that is
@@ -57,7 +61,7 @@ struct CatalogCommit {
       let database = transaction.database
       let latest = try? node.autonomously { try CatalogReader(table, in: $0, node).loadCommitted(database) }
       if let latest, latest.version != DatabaseOccupancy.sealedVersion {
-        _ = node.engine.publish(latest, of: database)
+        _ = node.publish(latest, of: database)
       }
       return
     }

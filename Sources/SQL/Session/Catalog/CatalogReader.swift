@@ -21,6 +21,8 @@ package struct CatalogReader {
   private static let keysPerRequest = 256
   /// A load reads this many objects at a time, each of which can be large.
   private static let objectsPerStep = 32
+  /// The work of decoding a byte of JSON (`WorkCounter`).
+  private static let workPerByte = 2
   private static let loadPollInterval = Nanoseconds.milliseconds(2)
   /// How long a session waits for the load of another, which may be stuck.
   private static let loadWaitMax = Nanoseconds.seconds(30)
@@ -36,7 +38,7 @@ package struct CatalogReader {
   package func loadCommitted(_ database: DatabaseDescriptor) throws -> StoredCatalog {
     let loaded = try loadShared(database, from: node.engine.catalog(of: database))
     // Each new connection needs the list of databases, also if no session uses the default one.
-    return database == .standard && !loaded.isProvisional ? node.engine.publish(loaded, of: database) : loaded
+    return database == .standard && !loaded.isProvisional ? node.publish(loaded, of: database) : loaded
   }
 
   /// Like `load`, for a transaction that has not written to this catalog.
@@ -83,7 +85,6 @@ package struct CatalogReader {
   }
 
   private func difference(from known: StoredCatalog, ownKeys: [CatalogKey] = []) throws -> Difference {
-    node.leaveLane()
     let isRestoring = node.directory.table(named: StorageName.restoreMarker) != nil
     var difference = Difference(base: known, version: try rows([.version])[0], isRestoring: isRestoring)
     if !isRestoring, !known.isProvisional,
@@ -92,6 +93,7 @@ package struct CatalogReader {
     {
       difference.keys = (logged + ownKeys).distinctEntries
     }
+    if difference.isLarge || difference.keys?.allSatisfy(known.isCheapToChange) != true { node.leaveLane() }
     return difference
   }
 
@@ -104,6 +106,7 @@ package struct CatalogReader {
       for update in updates {
         try revision.apply(update) { row in
           hasDecoded = true
+          node.charge(work: Self.workPerByte * row.count)
           return try memory.decode(row, at: update.key)
         }
       }
@@ -120,9 +123,11 @@ package struct CatalogReader {
     guard let first = old.number, let last = new.number, (1...CatalogLogEntry.ringSize).contains(last - first) else {
       return nil
     }
+    if last - first > Self.objectsPerStep { node.leaveLane() }
     var keys: [CatalogKey] = []
     var reached = old.text
     for row in try rows((first + 1...last).map(CatalogLogEntry.key)) {
+      node.charge(work: Self.workPerByte * (row?.count ?? 0))
       guard let row, let entry = try? CatalogLogEntry(json: Array(KeyValueTable.value(in: row))), entry.from == reached
       else { return nil }
       keys += entry.keys

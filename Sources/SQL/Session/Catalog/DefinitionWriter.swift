@@ -16,7 +16,9 @@ package struct DefinitionWriter {
   package init(_ transaction: SQLTransaction) { self.transaction = transaction }
 
   /// Writes rows of the catalog that are locked. They become visible with the next snapshot.
-  package func write(_ key: CatalogKey, _ value: [UInt8]?) throws {
+  ///
+  /// `source` is the entry that the value encodes. It saves decoding the value again.
+  package func write(_ key: CatalogKey, _ value: [UInt8]?, source: CatalogEntry? = nil) throws {
     let session = transaction.session
     guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
       throw SQLError(.programLimitExceeded, "the definition is too large")
@@ -31,8 +33,9 @@ package struct DefinitionWriter {
         of: key, value, position: changes.writes.keys.count, to: transaction.stored.withoutLayers, node,
         session.statement)
     }
-    definitions.noteWrite(of: key, isDeletion: value == nil)
-    try transaction.storage.write([(try transaction.catalogTable().key(key), value.map(KeyValueTable.row))])
+    let row = value.map(KeyValueTable.row)
+    definitions.note(WrittenEntry(key: key, row: row, source: source))
+    try transaction.storage.write([(try transaction.catalogTable().key(key), row)])
   }
 
   /// Must follow each write of a table's descriptor, so that the commit establishes its fence.
@@ -62,7 +65,7 @@ package struct DefinitionWriter {
     if changes.policy.isRestrictive { try FreedNames(transaction).record(changes.sealedStorage) }
     if transaction.changesPolicy { try changes.policy.write(transaction.session.access, transaction) }
     if definitions.isChanged {
-      try CatalogCommit(transaction.catalogTable(), in: transaction).writeVersion(
+      changes.writes.versions = try CatalogCommit(transaction.catalogTable(), in: transaction).writeVersion(
         changing: changes.writes.keys, growth: changes.writes.growth)
       try changes.writes.copies.write(in: transaction)
     }

@@ -77,6 +77,7 @@ package final class CatalogBudget: Sendable {
   /// databases of its owner. Definitions are rejected earlier than loads, so that their author gets the error and readers do not.
   func admit(_ demand: Demand, of memory: DatabaseMemory, in node: NodeClient) throws {
     guard byteCount > limit else { return }
+    node.leaveLane()
     evictUnused()
     guard byteCount > limit, !node.memory.isSuperuser() || demand.isDefinition else { return }
     var versionBytes = max(definitionBytesMax + statisticsBytesMax, memory.largestVersionBytes)

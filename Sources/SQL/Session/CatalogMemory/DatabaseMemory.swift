@@ -42,8 +42,8 @@ final class DatabaseMemory: Sendable {
   }
 
   /// Throws XX001.
-  func decode(_ row: [UInt8], at key: CatalogKey) throws -> CatalogRow {
-    guard row.count >= CatalogRow.largeBytes else { return try CatalogRow(row, at: key, meter: meter) }
+  func decode(_ row: [UInt8], at key: CatalogKey, source: CatalogEntry? = nil) throws -> CatalogRow {
+    guard row.count >= CatalogRow.largeBytes else { return try CatalogRow(row, at: key, source: source, meter: meter) }
     let digest = Digest.sha256(row)
     if let shared = state.withLock({ $0.largeRows[digest]?.row }), shared.key == key { return shared }
     let decoded = try CatalogRow(row, at: key, meter: meter)

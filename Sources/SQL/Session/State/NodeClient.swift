@@ -63,6 +63,12 @@ package final class NodeClient: StorageSession {
   func catalog(of database: DatabaseDescriptor) -> StoredCatalog { shared.catalog(of: database, in: engine) }
   package var isStandby: Bool { shared.isStandby(in: engine) }
 
+  /// Like `SQLEngine.publish`. It counts the work of freeing the plans of the previous version.
+  func publish(_ catalog: StoredCatalog, of database: DatabaseDescriptor) -> StoredCatalog {
+    if catalog.version != engine.catalog(of: database).version { charge(work: engine.planCacheStatistics.bytes / 64) }
+    return engine.publish(catalog, of: database)
+  }
+
   /// Passes the node's tables to the engine if they have changed. A request does that too, but a direct call does not.
   package func updateDirectory() {
     if let directory = host.local?.takeNewDirectory() { engine.note(directory) }

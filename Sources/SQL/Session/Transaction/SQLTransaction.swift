@@ -260,7 +260,7 @@ package final class SQLTransaction {
     statements.current.readMode = .snapshot
     storage.beginStatement()
     if definitions.needsReload {
-      try node.timer.onWorker { try definitions.load(with: session.temporary.schema) }
+      try node.timer.onWorker { try definitions.reload(with: session.temporary.schema) }
     } else if !definitions.isChecked, !definitions.isChanged {
       definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     }
@@ -555,6 +555,7 @@ package final class SQLTransaction {
     try end(storage)
     assert(storage.beginTimestamp == nil, "the commit has ended the node's transaction")
     if definitions.isChanged {
+      definitions.publishCommitted()
       try? CatalogCommit(catalogTable(), in: self).publishOverloads(among: changes.writes.keys)
     }
     finish(with: session.settings.committed, hasCommitted: true)

@@ -12,18 +12,27 @@ import FSTables
 ///         ▲                                                 own write ───────────┘                      │
 ///         └─────────────────────────────── a new snapshot ──────────────────────────────────────────────┘
 ///
+/// If it only lacks a few of its own writes, they are applied in memory, which is no check.
+///
 /// `stored` has up to three layers: the catalog at the snapshot, the `AdoptedDefinitions`, and the session's temporary objects.
 ///
 /// Invariants:
 ///
-/// 1. A catalog with the transaction's own writes is never published to the lane, and never replaced by the lane's.
+/// 1. A catalog with the transaction's uncommitted writes is never published to the lane, and never replaced by the lane's.
 /// 2. A transaction either adopts definitions or changes permanent objects, never both.
 package final class TransactionCatalog {
+  /// What `stored` is known to lack.
+  private enum Lack {
+    case nothing
+    case ownWrites
+    case unknown
+  }
+
   private struct State {
     var isChecked = false
     var hasCheckedVersion = false
     var isChanged = false
-    var needsReload = false
+    var lack = Lack.nothing
     var readsDroppedDatabase = false
   }
 
@@ -59,7 +68,7 @@ package final class TransactionCatalog {
   /// Whether the transaction has written to the permanent catalog, even if it has rolled that back to a savepoint.
   var isChanged: Bool { state.isChanged }
   /// Whether `stored` is stale, or lacks writes of the transaction.
-  var needsReload: Bool { state.needsReload }
+  var needsReload: Bool { state.lack != .nothing }
   var hidesStorage: Bool { changes?.hidesStorage ?? false }
 
   /// Prepares the object for the session's next transaction.
@@ -101,8 +110,51 @@ package final class TransactionCatalog {
   /// Makes `load` read the catalog even if the database has been dropped, as change feeds require.
   func allowDroppedDatabase() { state.readsDroppedDatabase = true }
 
-  /// Reads the catalog at the snapshot, with the transaction's writes. Throws 3D000.
-  func load(with temporary: TemporarySchema?) throws {
+  /// Ends `needsReload`. Throws 3D000 or 53200.
+  func reload(with temporary: TemporarySchema?) throws {
+    guard let own = try withOwnWrites(as: stored.version) else { return try load(with: temporary) }
+    stored = own
+    addLayers(temporary)
+    changes?.writes.noteLoaded()
+    state.lack = .nothing
+  }
+
+  /// Returns the permanent catalog with all writes of the transaction, or nil if that has to be read from the node.
+  private func withOwnWrites(as version: [UInt8]?) throws -> StoredCatalog? {
+    let base = stored.withoutLayers
+    guard state.lack != .unknown, !base.isProvisional, adopted == nil else { return nil }
+    guard let changes else { return base }
+    guard let entries = changes.writes.unloadedEntries else { return nil }
+    guard !entries.isEmpty || version != base.version else { return base }
+    let budget = node.engine.catalogBudget
+    let memory = budget.memory(of: database)
+    var revision = StoredCatalog.Revision(of: base)
+    for entry in entries {
+      if !base.isCheapToChange(entry.key) { node.leaveLane() }
+      node.charge(work: (entry.row?.count ?? 0) / 4)
+      try revision.apply((entry.key, entry.row)) { try memory.decode($0, at: entry.key, source: entry.source) }
+    }
+    if entries.contains(where: { $0.row != nil }) {
+      try budget.admit(.load(bytes: revision.size.total), of: memory, in: node)
+    }
+    let result = revision.finish(version: version, isProvisional: false)
+    memory.noteLoaded(result)
+    return result
+  }
+
+  /// Called after a commit. If no other change has come between, the transaction's catalog is the new version, and the lane need not
+  /// load that.
+  func publishCommitted() {
+    guard let versions = changes?.writes.versions, versions.replaced == stored.version,
+      versions.replaced == node.catalog(of: database).version,
+      node.directory.table(named: StorageName.restoreMarker) == nil,
+      let committed = try? withOwnWrites(as: versions.written)
+    else { return }
+    _ = node.publish(committed, of: database)
+  }
+
+  /// Reads the catalog at the snapshot, with the transaction's writes.
+  private func load(with temporary: TemporarySchema?) throws {
     let loader = try node.catalogLocation(of: database).map { CatalogReader($0.table, in: storage, node) }
     let known = stored.withoutLayers
     let loaded =
@@ -115,11 +167,11 @@ package final class TransactionCatalog {
     guard !isSealed || state.readsDroppedDatabase else { throw SQLError.dropped(database) }
     // Other sessions would take a sealed catalog in the cache for a current one.
     let isPublished = try !isChanged && !isSealed && mayBeLatest(loaded)
-    stored = isPublished ? node.engine.publish(loaded, of: database) : loaded
+    stored = isPublished ? node.publish(loaded, of: database) : loaded
     addLayers(temporary)
     changes?.writes.noteLoaded()
     state.isChecked = true
-    state.needsReload = false
+    state.lack = .nothing
   }
 
   /// Returns false if the transaction's snapshot is so old that its catalog would displace a newer one, and all plans with it.
@@ -145,7 +197,7 @@ package final class TransactionCatalog {
   /// Called when the snapshot changes, or a check that was arranged is dropped.
   func forgetCheck() { state.isChecked = false }
   /// Called after a check has failed.
-  func noteStale() { state.needsReload = true }
+  func noteStale() { state.lack = .unknown }
   /// Called if the statement's locks confirm all descriptors that it uses.
   func noteCheckedByLocks() { state.isChecked = true }
 
@@ -203,11 +255,11 @@ package final class TransactionCatalog {
     return opened
   }
 
-  func noteWrite(of key: CatalogKey, isDeletion: Bool) {
-    state.needsReload = true
-    guard !key.isTemporary else { return }
+  func note(_ write: WrittenEntry) {
+    if state.lack == .nothing { state.lack = .ownWrites }
+    guard !write.key.isTemporary else { return }
     state.isChanged = true
-    openChanges().writes.add(key, isDeletion: isDeletion)
+    openChanges().writes.add(write)
   }
 
   /// Returns the account of what the transaction adds to the catalog, which it creates if necessary.
@@ -227,7 +279,7 @@ package final class TransactionCatalog {
 
   func rollBack(to mark: DefinitionChanges.Mark, with temporary: TemporarySchema?) {
     precondition(isChanged || mark.writeCount == 0, "a transaction with catalog writes is marked as changed")
-    state.needsReload = isChanged || temporary?.changesCatalog == true
+    state.lack = isChanged || temporary?.changesCatalog == true ? .unknown : .nothing
     if isChanged { changes?.writes.rollBack(toCount: mark.writeCount) }
     changes?.restore(mark)
   }
