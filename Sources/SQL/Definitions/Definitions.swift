@@ -10,7 +10,7 @@ package struct Definitions: DefinitionCommands {
   package func run(_ definition: Syntax.Definition, preparedQuery: PreparedQueryLookup?, _ session: SessionState) throws
     -> CommandTag
   {
-    var editor = SchemaEditor(session)
+    var editor = SchemaEditor(session, hasShortSteps: definition.hasShortSteps)
     editor.preparedQuery = preparedQuery
     return try editor.run(definition)
   }
@@ -51,11 +51,11 @@ package struct Definitions: DefinitionCommands {
   }
 
   package func claim(_ name: Syntax.Name, _ session: SessionState) throws {
-    _ = try SchemaEditor(session).claim(name)
+    _ = try SchemaEditor(session, hasShortSteps: true).claim(name)
   }
 
   package func adopt(created storage: Table, isRepeated: Bool, _ session: SessionState) throws {
-    let adopter = TableAdopter(SchemaEditor(session))
+    let adopter = TableAdopter(SchemaEditor(session, hasShortSteps: true))
     try isRepeated ? adopter.resumeCreation(of: storage) : adopter.adopt(created: storage)
   }
 }

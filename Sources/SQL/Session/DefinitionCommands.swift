@@ -37,3 +37,16 @@ package protocol DefinitionCommands: Sendable {
   /// recorded the owner has failed.
   func adopt(created storage: Table, isRepeated: Bool, _ session: SessionState) throws
 }
+
+extension Syntax.Definition {
+  /// Whether the change consists of short steps, and so can run on the lane (Docs/Decisions/0184). Its editor leaves the lane if it
+  /// meets a large object, or rows.
+  package var hasShortSteps: Bool {
+    switch self {
+    case .createTable, .alterTable, .truncate, .createSequence, .alterSequence, .comment: true
+    case .createIndex: !isConcurrent
+    case .drop(let kind, _, _, let cascades, _): (kind == .table || kind == .index) && !cascades
+    default: false
+    }
+  }
+}

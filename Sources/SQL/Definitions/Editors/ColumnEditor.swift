@@ -119,7 +119,7 @@ struct ColumnEditor {
       try addSequence(to: position, of: &table, identity: column.identity)
     }
     guard columns.contains(where: { $0.defaultValue != nil }) else { return }
-    try editor.refresh()
+    try editor.refreshNames()
     for (position, column) in added where column.defaultValue != nil {
       try setDefault(column.defaultValue, of: &table.columns[position])
     }

@@ -207,7 +207,7 @@ struct ConstraintEditor {
       if refers, !table.referencedBy.contains(oid) { table.referencedBy.append(oid) }
       table.revision &+= 1
     }
-    guard editor.names.catalog.table(parent)?.isPartitioned == true else { return try editor.refresh() }
+    guard editor.names.catalog.table(parent)?.isPartitioned == true else { return try editor.refreshNames() }
     try PartitionEditor(parentEditor).fenceWriters(below: parent)
   }
 

@@ -23,9 +23,16 @@ struct SchemaEditor {
   var createsUnloggedTable = false
   /// The parameters in WITH of the table that is being created. Its sharding is needed before it gets storage.
   var tableParameters: [Syntax.StorageParameter] = []
+  /// See `Syntax.Definition.hasShortSteps`. Such a change also takes no snapshot after a lock, until it reads rows.
+  private let hasShortSteps: Bool
 
   /// The OIDs that one autonomous transaction reserves.
   private static let oidsPerReservation = 16
+  /// The limits of a step on the lane: the rows that it locks, and the size of the access policy, which a change copies.
+  private static let laneKeysMax = 16
+  private static let lanePolicyBytesMax = 1 << 20
+  /// The work that is counted for a lock or a write, and for whatever the editor does until the next one (`WorkCounter`).
+  private static let stepWork = 384
 
   var node: NodeClient { session.node }
   var identity: SessionIdentity { session.identity }
@@ -38,7 +45,10 @@ struct SchemaEditor {
   var objectAccess: ObjectAccess { ObjectAccess(access, transaction) }
   var rebuilder: TableRebuilder { TableRebuilder(session) }
 
-  init(_ session: SessionState) { self.session = session }
+  init(_ session: SessionState, hasShortSteps: Bool = false) {
+    self.session = session
+    self.hasShortSteps = hasShortSteps
+  }
 
   /// Returns an editor that locks relations in another way.
   func locking(_ lock: SchemaLock) -> SchemaEditor {
@@ -129,8 +139,21 @@ struct SchemaEditor {
     let table = try transaction.catalogTable()
     // A literal can have any OID, but the node has no temporary keys.
     let keys = keys.filter { !$0.isTemporary || session.temporary.schema != nil }
-    try transaction.lockCatalogRows((keys.compactMap(nameOfImplicitTable) + keys).map(table.key), mode)
-    try refresh()
+    let rows = (keys.compactMap(nameOfImplicitTable) + keys).map(table.key)
+    beginStep()
+    if keys.count > Self.laneKeysMax || node.engine.policyBytes > Self.lanePolicyBytesMax { node.leaveLane() }
+    if !transaction.locks.holdsCatalogRows(rows, mode.mode) { try transaction.lockCatalogRows(rows, mode) }
+    try refreshNames()
+    let stored = transaction.stored
+    let isChanged = !LockMode.share.covers(mode.mode)
+    if !keys.allSatisfy({ isChanged ? stored.isCheapToChange($0) : stored.isSmall($0) }) { node.leaveLane() }
+  }
+
+  /// Lets other sessions run from time to time, and returns to the lane after a step that has exceeded its slice.
+  private func beginStep(afterEncoding bytes: Int = 0) {
+    node.charge(work: Self.stepWork + bytes / 2)
+    if bytes >= CatalogRow.largeBytes { node.leaveLane() }
+    if hasShortSteps { node.host.beginShortStep() }
   }
 
   /// The transaction that is creating a table has locked only its name.
@@ -152,6 +175,16 @@ struct SchemaEditor {
   func refresh() throws {
     try transaction.renewSnapshot()
     try transaction.confirmCatalog()
+  }
+
+  /// Like `refresh`, but it may leave the new snapshot to the next read of rows, which `confirmCatalogAtSnapshot` then has to precede.
+  /// Comparing the latest version usually takes no request.
+  func refreshNames() throws {
+    let storage = transaction.storage
+    guard hasShortSteps, storage.isolation == .readCommitted, storage.outer == nil else { return try refresh() }
+    node.updateDirectory()
+    try transaction.renewSnapshot()
+    try transaction.confirmLatestCatalog()
   }
 
   /// The right to a relation that a schema change requires.
@@ -267,6 +300,7 @@ struct SchemaEditor {
 
   /// Unless it `waits`, throws 55P03 if another transaction has locked the row.
   func write(_ key: CatalogKey, _ value: [UInt8]?, source: CatalogEntry? = nil, waits: Bool = true) throws {
+    beginStep(afterEncoding: value?.count ?? 0)
     // Statistics are only estimates, so replacing newer ones is no conflict.
     let ignoresSnapshot = if case .statistics = key { true } else { false }
     var lock = SessionLock(.update, waits: waits, ignoresSnapshot: ignoresSnapshot)
@@ -359,7 +393,7 @@ struct SchemaEditor {
 
   /// Reserves the given name, or else a generated one, for an index or a sequence of a table.
   func claimName(_ given: String?, of table: TableDescriptor, _ columns: [String], _ label: String) throws -> String {
-    try refresh()
+    try refreshNames()
     // As in PostgreSQL, a repeated part gets a number: `t_lower_lower1_idx`.
     var parts: [String] = []
     for column in columns {

@@ -118,6 +118,7 @@ struct TableEditor {
   private func run(_ modification: Syntax.Modification, newTable: OID? = nil, arguments: SchemaEditor.Arguments? = nil)
     throws -> Int
   {
+    try editor.transaction.confirmCatalogAtSnapshot()
     var names = editor.names
     names.unlisted = newTable
     let binder = Binder(editor.statement, names: names, parameterTypes: arguments?.types)

@@ -18,11 +18,16 @@ struct TableRebuilder {
     try Binder(session.statement, names: session.cachedNames).rules(for: table)
   }
 
+  func copier(from table: TableDescriptor) throws -> TableCopier {
+    try session.transaction.confirmCatalogAtSnapshot()
+    return try TableCopier(from: table, session.statement)
+  }
+
   /// Checks NOT NULL, and the checks with these names.
   func validate(_ table: TableDescriptor, checks names: [String]) throws {
     var checked = table
     checked.checks.removeAll { !names.contains($0.name) }
-    try TableCopier(from: table, session.statement).check(rules(for: checked))
+    try copier(from: table).check(rules(for: checked))
   }
 
   /// The caller has also locked the referenced table.
@@ -42,7 +47,7 @@ struct TableRebuilder {
       own.columns = try leaf.columnIDs(key.columns, of: table)
       let reference = try Reference(own, of: leaf, session)
       let positions = own.columns.map(leaf.position(ofColumn:))
-      try TableCopier(from: leaf, session.statement).forEachBatch(positions: positions) { rows in
+      try copier(from: leaf).forEachBatch(positions: positions) { rows in
         let values = try rows.compactMap { try own.values(in: $0, of: leaf, session) }
         // At read committed, writers may run meanwhile, and only the snapshot shows both tables at one time.
         let storage = session.transaction.storage
@@ -64,7 +69,7 @@ struct TableRebuilder {
 
   func fill(_ index: IndexDescriptor, of table: TableDescriptor) throws {
     try translatingErrors(from: table, to: table) {
-      try TableCopier(from: table, session.statement).fillIndex(rules(for: index, of: table)) { body in
+      try copier(from: table).fillIndex(rules(for: index, of: table)) { body in
         try session.access.acting(asOwnerOf: table, body)
       }
       try checkConflicts(in: index, of: table)
@@ -129,7 +134,7 @@ struct TableRebuilder {
     }.map { new.columns[$0].id }
     checked.checks.removeAll { !$0.isValidated || !$0.expression.columns.contains(where: changed.contains) }
     try translatingErrors(from: old, to: new) {
-      try TableCopier(from: old, session.statement).copy(to: rules(for: checked), computed: computed) { body in
+      try copier(from: old).copy(to: rules(for: checked), computed: computed) { body in
         try session.access.acting(asOwnerOf: new, body)
       }
       for index in new.indexes { try checkConflicts(in: index, of: new) }

@@ -38,7 +38,7 @@ struct PartitionValidator {
         child = ancestor.oid
       }
       let positions: [Int] = read.map { leaf.position(ofColumn: $0) }
-      try TableCopier(from: leaf, editor.statement).forEachBatch(positions: positions, skipsRepeats: false) { rows in
+      try editor.rebuilder.copier(from: leaf).forEachBatch(positions: positions, skipsRepeats: false) { rows in
         let batch = Batch(columns: ids, rows: rows)
         guard try levels.reversed().allSatisfy({ try accepts(batch, $0) }) else {
           throw SQLError(.checkViolation, "\(constraint) \"\(leaf.name)\" is violated by some row").naming(

@@ -8,6 +8,7 @@ import FSSQLTypes
 extension SchemaEditor {
   /// Calls `truncate` between the BEFORE and the AFTER triggers of some locked tables.
   func firingTruncateTriggers(of oids: [OID], _ truncate: () throws -> Void) throws {
+    try transaction.confirmCatalogAtSnapshot()
     let context = ExecutionContext(statement, parameters: [])
     defer { context.end() }
     var seen: Set<OID> = []

@@ -13,11 +13,15 @@ struct TableDefinitions {
   private let call: RowCall
   private var session: SessionState { call.session }
 
+  /// A typed table with a description up to this size is created on the lane.
+  private static let laneBodyBytesMax = 4 << 10
+
   init(_ call: RowCall) { self.call = call }
 
   func run() throws -> Reply {
     try session.node.perform(.refreshDirectory)
     if let name = try newTypedTable(), let reply = try TypedTableCreation(call, name: name).run() { return reply }
+    session.leaveLane()
     let reply = try committing { try run(call.request.operation) }
     if case .dropTable(let name) = call.request.operation,
       session.node.directory.retained.contains(where: { $0.name == name })
@@ -41,9 +45,9 @@ struct TableDefinitions {
 
   /// Returns the name of the table that the call creates, unless that needs the key-value format.
   private func newTypedTable() throws -> String? {
-    guard case .createTable(let body) = call.request.operation, call.isInDefaultSchema,
-      !DefinitionStatements.asksForSQL(try JSONValue.parse(body).withBoundedMarks)
-    else { return nil }
+    guard case .createTable(let body) = call.request.operation, call.isInDefaultSchema else { return nil }
+    if body.count > Self.laneBodyBytesMax { session.leaveLane() }
+    guard !DefinitionStatements.asksForSQL(try JSONValue.parse(body).withBoundedMarks) else { return nil }
     return try TableDescription.parse(body).name
   }
 

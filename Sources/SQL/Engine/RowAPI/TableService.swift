@@ -102,7 +102,6 @@ package final class TableService {
   private func reply(to call: RowCall) throws -> Reply {
     switch call.request.operation {
     case .listTables, .describeTable, .createTable, .alterTable, .dropTable:
-      session.leaveLane()
       return try TableDefinitions(call).run()
     case .feed(let feed):
       session.leaveLane()

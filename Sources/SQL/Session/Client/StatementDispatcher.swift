@@ -235,6 +235,7 @@ final class StatementDispatcher {
   }
 
   private func define(_ definition: Syntax.Definition, of statement: PreparedStatement) throws -> CommandTag {
+    if statement.hasLongText { session.leaveLane() }
     let preparedQuery: PreparedQueryLookup = { [self] name, arguments in
       let prepared = try self.statement(named: name)
       guard prepared.kind == .query, case .query(let query) = try prepared.parsed(session) else { return nil }
@@ -483,6 +484,7 @@ extension Syntax.Statement {
   fileprivate var isBounded: Bool {
     switch self {
     case .call, .anonymousBlock: true
+    case .definition(let definition): definition.hasShortSteps
     case .set, .show, .prepare, .execute, .deallocate(.some), .notification, .unsupported: true
     default: false
     }

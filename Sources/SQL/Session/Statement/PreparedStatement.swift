@@ -257,9 +257,11 @@ package final class PreparedStatement {
   /// Returns the whole text of this statement without its constants and comments, so that it can be logged.
   package func normalizedText() -> String { String(utf8: StatementNormalizer.normalize(text[range])) }
 
+  var hasLongText: Bool { range.count > Self.laneTextBytesMax }
+
   package func summary(_ node: NodeClient) -> StatementSummary {
     if let cachedSummary { return cachedSummary }
-    if range.count > Self.laneTextBytesMax { node.leaveLane() }
+    if hasLongText { node.leaveLane() }
     let summary = engine.monitor.normalizer.summary(of: text[range])
     cachedSummary = summary
     return summary

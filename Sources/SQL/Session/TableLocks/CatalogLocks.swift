@@ -33,6 +33,9 @@ final class CatalogLocks {
   /// Makes the next lock on a descriptor take all steps. Those of a lock on a row that did not exist yet have found no table.
   func forgetLock(on key: [UInt8]) { completed[key] = nil }
 
+  /// Whether all steps are done for these descriptors. A write needs `lock` all the same, because the node may have stored an earlier one.
+  func holds(_ keys: [[UInt8]], _ mode: LockMode) -> Bool { keys.allSatisfy { completed[$0]?.covers(mode) == true } }
+
   func transactionEnded() {
     assert(isUsed || completed.isEmpty, "no lock is remembered after its transaction")
     guard isUsed else { return }

@@ -362,6 +362,12 @@ package final class SQLTransaction {
     try confirmCatalog()
   }
 
+  /// Like `confirmCatalog`, for a statement that may have called `confirmLatestCatalog`, and now needs a snapshot after all.
+  package func confirmCatalogAtSnapshot() throws {
+    if storage.statementSnapshot == nil { definitions.forgetCheck() }
+    try confirmCatalog()
+  }
+
   /// Throws `StaleCatalog` unless `catalog` is current. It is for a statement that is only prepared, and so needs no snapshot.
   func requireCurrentCatalog() throws {
     let known = stored

@@ -46,6 +46,9 @@ package final class TransactionLocks {
       }
   }
 
+  /// Whether a schema change or `LOCK TABLE` has locked these descriptors.
+  package func holdsCatalogRows(_ keys: [[UInt8]], _ mode: LockMode) -> Bool { catalogRows.holds(keys, mode) }
+
   /// Notes that the arranged locks have been taken, or cancels them if no request has succeeded since.
   func settlePending() { descriptors.settlePending(areTaken: !storage.hasPreconditions) }
 

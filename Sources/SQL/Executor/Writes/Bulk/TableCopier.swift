@@ -75,13 +75,17 @@ package struct TableCopier {
     let reader = try makeReader(positions: positions, wantsKeys: true)
     guard let keys = reader.keys else { preconditionFailure("the reader has the keys that it was asked for") }
     let columns = allPositions.map { positions.firstIndex(of: $0).map { reader.vectors[$0] } }
+    // The change of an empty table stays on the lane, which a writer would leave.
+    var batch = try reader.next()
+    guard batch != nil else { return }
     let writer = try BulkWriter(rules, columns: columns, writesRows: false, checksForeignKeys: false, context)
     var total = 0
-    while !writer.hasDuplicate, let count = try reader.next() {
+    while !writer.hasDuplicate, let count = batch {
       var failure: RowFailure?
       try asOwner { failure = try writer.write(count: count, ordinals: Array(total..<total + count), keys: keys) }
       if let failure { throw FailedRow(values: try values(ofRow: keys[failure.row].bytes), error: failure.error) }
       total += count
+      batch = try reader.next()
     }
     try Self.finish(writer)
   }
