@@ -178,7 +178,9 @@ final class NodeSession: LocalSession {
       statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
     ) { [self] in current === run }
     if case .advisory(let call) = call { return execute(call, of: run, limits) }
-    if run.results.count + 1 < run.request.calls.count, call.groupedAccess != nil, proceedTogether(run, slot, limits) {
+    if run.results.count + 1 < run.request.calls.count, call.groupedAccess != nil || call.newTable != nil,
+      proceedTogether(run, slot, limits)
+    {
       return
     }
     let commits = call.commits
@@ -234,7 +236,7 @@ final class NodeSession: LocalSession {
     return true
   }
 
-  /// Starts the next calls as one request to their shard. Returns false if they cannot be combined.
+  /// Starts the next calls together. Returns false if they cannot be combined.
   private func proceedTogether(_ run: Run, _ slot: TransactionSlot, _ limits: SessionCalls.Limits) -> Bool {
     components.calls.executeTogether(run.request.calls[run.results.count...], in: slot, limits) {
       [self] results, failure in

@@ -82,10 +82,7 @@ final class SessionCalls {
       slot.releaseSnapshot()
       finish(nil)
     case .getLatest(let keys): getLatest(keys, until: min(deadline, limits.statement), then: done)
-    case .createTable(let description):
-      var json: [UInt8] = []
-      description.appendJSON(to: &json)
-      changeTables(.createTable(body: json), allowing: .tableExists, until: deadline, then: finish)
+    case .createTable(let description): create(description, then: finish)
     case .dropTable(let name): changeTables(.dropTable(name), allowing: .tableNotFound, until: deadline, then: finish)
     case .lowerFence(let table, let level, let since):
       let changer = FenceChanger(lane: lane, client: client, transaction: nil, limits: limits)
@@ -408,11 +405,19 @@ final class SessionCalls {
     }
   }
 
-  /// Executes the first calls with one request if they form a `LockGroup`. Otherwise returns false, and does not call `done`.
+  /// Executes the first calls with one request if they form a `LockGroup`, or concurrently if they create tables.
+  /// Otherwise returns false, and does not call `done`.
   func executeTogether(
     _ calls: ArraySlice<SessionCall>, in slot: TransactionSlot, _ limits: Limits,
     then done: @escaping ([SessionResult], SessionFailure?) -> Void
   ) -> Bool {
+    if calls.first?.newTable != nil {
+      let tables = calls.prefix { $0.newTable != nil }.compactMap(\.newTable)
+      client.forEach(tables, create) { problem in
+        done(problem == nil ? tables.map { _ in .done } : [], problem.map(SessionFailure.problem))
+      }
+      return true
+    }
     guard !coordinator.isOverMemory, let transaction = slot.transaction,
       let group = LockGroup(calls, in: transaction, client)
     else { return false }
@@ -571,6 +576,12 @@ final class SessionCalls {
     }
   }
 
+  private func create(_ description: TableDescription, then done: @escaping ShardClient.Completion) {
+    var json: [UInt8] = []
+    description.appendJSON(to: &json)
+    changeTables(.createTable(body: json), allowing: .tableExists, until: deadline, then: done)
+  }
+
   /// Repeats an operation whose outcome is unknown, which is safe because its repetition fails with `allowed`.
   private func changeTables(
     _ operation: Operation, allowing allowed: ErrorCode, until deadline: Instant,
@@ -588,4 +599,8 @@ final class SessionCalls {
       }
     }
   }
+}
+
+extension SessionCall {
+  var newTable: TableDescription? { if case .createTable(let description) = self { description } else { nil } }
 }

@@ -278,14 +278,20 @@ final class ShardClient {
   func refreshCatalog(until deadline: Instant, then done: @escaping Completion) {
     call(.latestVersion, until: deadline) { [self] reply in
       guard let version = reply.snapshot else { return done(reply.problem ?? .noQuorum) }
-      awaitCatalog(version, until: deadline, then: done)
+      awaitCatalog(version, pause: .microseconds(250), until: deadline, then: done)
     }
   }
 
-  func awaitCatalog(_ version: Timestamp, until deadline: Instant, then done: @escaping Completion) {
+  private static let catalogPauseMax = Nanoseconds.milliseconds(5)
+
+  func awaitCatalog(
+    _ version: Timestamp, pause: Nanoseconds = catalogPauseMax, until deadline: Instant, then done: @escaping Completion
+  ) {
     guard lane.system.latestVersion < version else { return done(nil) }
     guard lane.now < deadline else { return done(.deadlinePassed(executed: false)) }
-    lane.resume(at: lane.now + .milliseconds(5)) { self.awaitCatalog(version, until: deadline, then: done) }
+    lane.resume(at: lane.now + pause) {
+      self.awaitCatalog(version, pause: min(pause + pause, Self.catalogPauseMax), until: deadline, then: done)
+    }
   }
 
   /// Turns a read of the latest version into a read at a new timestamp. It then sees each transaction entirely or not

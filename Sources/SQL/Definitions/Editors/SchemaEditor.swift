@@ -25,9 +25,11 @@ struct SchemaEditor {
   var tableParameters: [Syntax.StorageParameter] = []
   /// See `Syntax.Definition.hasShortSteps`. Such a change also takes no snapshot after a lock, until it reads rows.
   private let hasShortSteps: Bool
+  /// Set within `batchingStorage`.
+  private(set) var storageBatch: StorageBatch?
 
-  /// The OIDs that one autonomous transaction reserves.
-  private static let oidsPerReservation = 16
+  /// The OIDs that one autonomous transaction reserves. The number doubles while no other session takes any.
+  private static let oidsPerReservation = 16...256
   /// The limits of a step on the lane: the rows that it locks, and the size of the access policy, which a change copies.
   private static let laneKeysMax = 16
   private static let lanePolicyBytesMax = 1 << 20
@@ -71,7 +73,11 @@ struct SchemaEditor {
     let tables = TableEditor(self)
     switch definition {
     case .createTable(let name, let columns, let likes, let constraints, let partitioning, let ifNotExists):
-      try tables.create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)
+      func create(_ editor: SchemaEditor) throws {
+        try TableEditor(editor).create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)
+      }
+      // Copied and inherited constraints can be validated, which reads the table.
+      try likes.isEmpty && partitioning.parent == nil ? batchingStorage(create) : create(self)
     case .createTypedTable(let name, let type, let columns, let constraints, let partitioning, let ifNotExists):
       try tables.create(
         name, columns, [], constraints, partitioning, of: TypedTables(self).lockType(type), ifNotExists: ifNotExists)
@@ -415,13 +421,24 @@ struct SchemaEditor {
   /// temporary.
   func allocateOID(count: Int = 1, in container: OID? = nil) throws -> OID {
     if container?.isTemporary == true { return try session.temporary.allocateOID(count: count) }
-    if transaction.changes.reserved.oids.count < count {
-      transaction.changes.reserved = try node.autonomously {
-        try reserveOIDs(count: max(count, Self.oidsPerReservation), in: $0)
-      }
+    if let oid = transaction.changes.reserved?.take(count) { return oid }
+    let key = try transaction.catalogTable().key(.allocator)
+    var size = Self.oidsPerReservation.lowerBound
+    if let last = session.lastReservation, try last.isLatest(at: key, node) {
+      transaction.changes.reserved = last
+      if let oid = last.take(count) { return oid }
+      size = min(2 * last.size, Self.oidsPerReservation.upperBound)
     }
-    defer { transaction.changes.reserved.oids.removeFirst(count) }
-    return transaction.changes.reserved.oids.lowerBound
+    let (taken, storage) = try node.autonomously { (try reserveOIDs(count: max(count, size), in: $0), $0) }
+    session.lastReservation = OIDReservation(taken.oids, token: taken.token, key: key, version: storage.commitTimestamp)
+    transaction.changes.reserved = session.lastReservation
+    return try allocateOID(count: count)
+  }
+
+  /// The database's part of the names of its stored tables.
+  var storageToken: String {
+    guard let reserved = transaction.changes.reserved else { preconditionFailure("an OID has been allocated") }
+    return reserved.token
   }
 
   /// Advances the allocator, and also returns the database's token. All other allocations wait until `storage` has ended.
@@ -447,6 +464,14 @@ struct SchemaEditor {
     return id
   }
 
+  /// Runs a change whose editor has a `storageBatch`, and then creates that storage.
+  func batchingStorage(_ change: (SchemaEditor) throws -> Void) throws {
+    var editor = self
+    editor.storageBatch = StorageBatch(node)
+    try change(editor)
+    try editor.storageBatch?.flush()
+  }
+
   /// Gives a table empty key-value storage with the sharding that it has now.
   func createStorage(for table: inout TableDescriptor) throws {
     let sharding = table.sharding
@@ -463,15 +488,19 @@ struct SchemaEditor {
   func createStorage(for name: String, in container: OID? = nil, _ sharding: Sharding = Sharding()) throws -> String {
     let id = try allocateStorageID(in: container)
     if id.isTemporary { return StorageName.make(token: TemporarySchema.storageToken, id: id, nonce: "0", name: name) }
-    let storage = StorageName.make(token: transaction.changes.reserved.token, id: id, nonce: randomToken(), name: name)
+    let storage = StorageName.make(token: storageToken, id: id, nonce: randomToken(), name: name)
     let description = KeyValueTable.description(name: storage, sharding, in: transaction.database.colocationGroup)
+    transaction.storage.preferAnchor(try transaction.catalogTable().key(.claim(id)))
+    if let storageBatch, let container, storageBatch.tables.contains(container), sharding.isDefault {
+      try storageBatch.add(description)
+      return storage
+    }
     do { try node.perform(.createTable(description)) } catch let error as SQLError {
       guard error.cause?.code == .invalidArgument, let group = sharding.colocation else { throw error }
       throw SQLError(
         .invalidParameterValue, "the tables of colocation group \"\(group)\" do not have \(sharding.replicas) replicas",
         hint: "Set replicas to the number that fs_table_sharding shows for them, or use another group.")
     }
-    transaction.storage.preferAnchor(try transaction.catalogTable().key(.claim(id)))
     return storage
   }
 

@@ -1,11 +1,14 @@
+import FSAPI
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLOptimizer
 import FSSQLPlanner
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
+import FSTables
 
 /// CREATE TABLE, ALTER TABLE and TRUNCATE.
 ///
@@ -74,11 +77,13 @@ struct TableEditor {
     guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
     let sharding = try ShardingEditor(editor).applying(
       [editor.tableParameters], to: parent?.sharding ?? Sharding(), in: schema.oid)
+    let oid = try editor.allocateOID(in: schema.oid)
+    editor.storageBatch?.tables.insert(oid)
     var table = TableDescriptor(
-      oid: try editor.allocateOID(in: schema.oid), schema: schema.oid, name: name.name, owner: editor.identity.user,
+      oid: oid, schema: schema.oid, name: name.name, owner: editor.identity.user,
       columns: columns,
       lastColumn: columns.last?.id ?? 0,
-      storage: try editor.createStorage(for: name.name, in: schema.oid, hasRows ? sharding : Sharding()))
+      storage: try editor.createStorage(for: name.name, in: oid, hasRows ? sharding : Sharding()))
     table.sharding = sharding
     try editor.add(.table(table), as: .table(table))
     if let action = name.commitAction { editor.session.temporary.schema?.setCommitAction(action, of: table.oid) }
@@ -243,25 +248,66 @@ struct TableEditor {
     var options: TruncateOptions = cascades ? .cascade : []
     if restartsIdentity { options.insert(.restartIdentity) }
     try editor.firingTruncateTriggers(of: oids) {
-      for oid in oids { try empty(oid, options) }
+      try editor.refreshNames()
+      let unchanged = try emptyTables(among: oids)
+      try editor.batchingStorage { editor in
+        for oid in oids {
+          try editor.session.nested.checkIsUnused(oid)
+          if !unchanged.contains(oid) { try TableEditor(editor).empty(oid, options) }
+          if restartsIdentity { try TableEditor(editor).restartSequences(of: oid) }
+        }
+      }
     }
+  }
+
+  /// Returns those locked tables that TRUNCATE can leave as they are. A test suite truncates many tables, most of which are empty.
+  private func emptyTables(among oids: [OID]) throws -> Set<OID> {
+    let transaction = editor.transaction
+    // An older snapshot does not show the latest rows.
+    guard transaction.storage.isolation == .readCommitted else { return [] }
+    var empty: Set<OID> = []
+    for table in oids.compactMap(editor.names.catalog.table(_:)) {
+      // A subscriber may have other rows. New storage also repairs a lost shard, and keys of an outdated collator.
+      guard !isPublished(table), table.partitionOf == nil, !table.isPartitioned, !table.hasNamedStorage,
+        let stored = table.storedTable(in: editor.node.directory),
+        !transaction.storage.hasWritten(to: stored.id), table.sharding.isDefault,
+        ([table.storage] + table.indexes.compactMap(\.storage)).allSatisfy(isBesideCatalog),
+        table.allIndexes.allSatisfy({ $0.columns.allSatisfy { $0.collator == nil } })
+      else { continue }
+      let range = try transaction.layout(of: table).wholeRange
+      let page = try transaction.storage.execute([.scan(range, limit: 1, .never)])[0].page
+      if page.rows.isEmpty, page.rest == nil { empty.insert(table.oid) }
+    }
+    return empty
+  }
+
+  private func isBesideCatalog(_ storage: String) -> Bool {
+    let directory = editor.node.directory
+    return directory.table(named: storage)?.description.colocation != nil
+      && directory.detachedTable(named: storage) == nil
+  }
+
+  private func isPublished(_ table: TableDescriptor) -> Bool {
+    let stored = editor.transaction.stored
+    return stored.publications.contains { $0.route(of: table, in: stored) != nil }
   }
 
   private func empty(_ oid: OID, _ options: TruncateOptions) throws {
     try editor.updateTable(oid) { table in
       // A slot recognizes a truncation only by the new storage.
-      let stored = editor.names.catalog.stored
-      if table.hasNamedStorage, table.partitionOf == nil,
-        !stored.publications.contains(where: { $0.route(of: table, in: stored) != nil })
-      {
+      if table.hasNamedStorage, table.partitionOf == nil, !isPublished(table) {
         try NamedStorageEditor(editor).deleteRows(of: table)
         for index in table.indexes { try editor.releaseStorage(index.storage) }
         return try createIndexStorage(of: &table)
       }
+      if !table.hasNamedStorage { editor.storageBatch?.tables.insert(oid) }
       try replaceStorage(of: &table, retiring: table)
       editor.transaction.changes.noteTruncation(of: table, options)
     }
-    for sequence in editor.names.catalog.sequences(ownedBy: oid) where options.contains(.restartIdentity) {
+  }
+
+  private func restartSequences(of oid: OID) throws {
+    for sequence in editor.names.catalog.sequences(ownedBy: oid) {
       try editor.alterSequence(
         editor.qualifiedName(.sequence(sequence)), [Syntax.Option(name: "restart", values: [], location: -1)],
         ifExists: false)

@@ -92,7 +92,7 @@ package final class NestedStatements {
   }
 
   /// Throws 55006 if an enclosing statement uses this table.
-  func checkIsUnused(_ table: OID) throws {
+  package func checkIsUnused(_ table: OID) throws {
     var next = innermost
     while let frame = next {
       if frame.trigger?.relation == table || frame.context.tablesInUse?.contains(table) == true {

@@ -30,6 +30,8 @@ package final class SessionState: CatalogContext {
   package var sequences = Sequences()
   package private(set) lazy var nested = NestedStatements(self)
   package private(set) lazy var routines = RoutineRunner(self)
+  /// Later schema changes may use its rest.
+  package var lastReservation: OIDReservation?
   /// The foreign keys that have been checked.
   var references = CatalogCache<Reference>()
   /// The statements that check foreign keys, by their text. Never iterated.

@@ -23,8 +23,8 @@ package final class DefinitionChanges {
   /// The named storage that has a table lock, and that the commit therefore drops.
   package var sealedStorage: [Table] = []
   var policy = PolicyChange()
-  /// The OIDs that have been reserved for new objects, and the database's token. They outlast a rollback to a savepoint.
-  package var reserved: (oids: Range<OID>, token: String) = (0..<0, "")
+  /// The OIDs that have been reserved for new objects. They outlast a rollback to a savepoint.
+  package var reserved: OIDReservation?
 
   var hidesStorage: Bool { !droppedStorage.isEmpty || !sealedStorage.isEmpty }
   /// The named storage that the transaction no longer sees.
