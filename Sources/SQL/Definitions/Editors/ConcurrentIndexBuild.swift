@@ -2,6 +2,7 @@ import FSAPI
 import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
@@ -10,16 +11,24 @@ import FSTables
 /// CREATE INDEX CONCURRENTLY and REINDEX CONCURRENTLY, in short transactions that let writers continue.
 ///
 /// 1. The index is added as invalid. That commit waits for the table's older writers, and all later ones maintain the index.
-/// 2. Each step locks some rows for share, and writes the entries of their latest versions.
+/// 2. Each step writes the entries of some rows, which must not change before it commits.
 /// 3. The index becomes valid. A rebuilt one takes the place of the original.
+///
+/// A step ensures that in one of two ways, between which `BackfillPace` chooses (Docs/Decisions/0184):
+///
+/// - A *load* reads the rows at a snapshot, and stores their entries as sorted runs. Its commit validates the range, and so fails if
+///   a writer has committed first. A later writer locks the entries that it changes, and so waits for them.
+/// - The other way locks the rows for share, and reads their latest versions. It is much slower, but only its errors are final.
 ///
 /// A build that fails removes its index. If it cannot, `StorageSweeper` does.
 struct ConcurrentIndexBuild {
   private let session: SessionState
   private let database: DatabaseDescriptor
 
-  /// A step's locks and entries fit in one command, so that it can commit in one phase. Writers wait while it is applied.
-  private static let rowsPerStep = 100
+  private typealias Position = (storage: String, rest: KeyRange?)
+
+  /// How long a load waits for a writer. Deadlock detection ignores such a short wait, and so never aborts the writer because of it.
+  private static let loadLockTimeout = "20ms"
   private static let removed = SQLError(.objectNotInPrerequisiteState, "the index was dropped while it was being built")
 
   init(_ session: SessionState, database: DatabaseDescriptor) {
@@ -101,15 +110,8 @@ struct ConcurrentIndexBuild {
 
   private func complete(_ oid: OID, of table: OID, replacing original: OID?) throws {
     do {
-      var progress = IndexBuildProgress(table: table, processID: session.identity.processID, isRebuild: original != nil)
-      var position: (storage: String, rest: KeyRange?)?
-      var count = Self.rowsPerStep
-      while position.map({ $0.rest != nil }) ?? true {
-        do {
-          (position, progress) = try change { _ in try step(oid, from: position, count: count, progress) }
-          count = min(2 * count, Self.rowsPerStep)
-        } catch let error as SQLError where error.state == .lockNotAvailable && count > 1 { count = max(1, count / 4) }
-      }
+      try backfill(
+        oid, IndexBuildProgress(table: table, processID: session.identity.processID, isRebuild: original != nil))
       try change(removesStorage: original != nil) { editor in
         try editor.updateTable(table) { try publish(oid, in: &$0, replacing: original, editor) }
         try report(nil, oid)
@@ -136,24 +138,64 @@ struct ConcurrentIndexBuild {
     try editor.releaseStorage(exchange(&table.indexes[place].storage, with: copy.storage))
   }
 
+  private func backfill(_ oid: OID, _ initial: IndexBuildProgress) throws {
+    var progress = initial
+    var position: Position?
+    var pace = try change { _ in try initialPace(for: oid) }
+    while position.map({ $0.rest != nil }) ?? true {
+      let start = session.node.host.now
+      var isRepeated = false
+      do {
+        (position, progress) = try change { _ in
+          if exchange(&isRepeated, with: true), case .load = pace.next { pace.noteFailure() }
+          return try run(pace.next, of: oid, from: position, progress)
+        }
+        pace.noteSuccess(after: session.node.host.now - start)
+      } catch let error as SQLError {
+        if case .lock(let rows) = pace.next, error.state != .lockNotAvailable || rows == 1 { throw error }
+        try session.checkInterrupt()
+        pace.noteFailure()
+      }
+    }
+  }
+
+  /// A load commits in two phases, which does not pay for a small table. A row has many entries in an inverted index.
+  private func initialPace(for oid: OID) throws -> BackfillPace {
+    let transaction = session.transaction
+    guard case .index(let index, let table)? = transaction.catalog.relation(oid) else { throw Self.removed }
+    let least = min(session.statement.loadSettings.rowsMin, LoadSettings().rowsMin)
+    let range = try transaction.layout(of: table).wholeRange
+    let isSmall = try transaction.storage.execute([.scan(range, limit: 3 * least, .never)])[0].page.rest == nil
+    return BackfillPace(loadSizes: least...(index.method.isInverted ? 4 : 32) * least, onlyLocks: isSmall)
+  }
+
   /// Writes the entries of the next rows. If the table was rewritten in the meantime, the build starts again.
-  private func step(
-    _ oid: OID, from position: (storage: String, rest: KeyRange?)?, count: Int, _ earlier: IndexBuildProgress
-  ) throws
-    -> ((storage: String, rest: KeyRange?), IndexBuildProgress)
+  private func run(_ step: BackfillPace.Step, of oid: OID, from position: Position?, _ earlier: IndexBuildProgress)
+    throws -> (Position, IndexBuildProgress)
   {
     let transaction = session.transaction
     try transaction.lockDescriptors([earlier.table])
     guard case .index(let index, let table)? = transaction.catalog.relation(oid) else { throw Self.removed }
     let layout = try transaction.layout(of: table)
     let range = position.flatMap { $0.storage == table.storage ? $0.rest : nil } ?? layout.wholeRange
-    let page = try transaction.storage.execute([.scan(range, limit: count, .never)])[0].page
-    let rows = try lock(page.rows)
-    try TableRebuilder(session).addEntries(to: index, of: table, for: rows)
+    let done: (rows: Int, rest: KeyRange?)
+    switch step {
+    case .load(let count):
+      let timeout = try session.show("lock_timeout").value
+      try session.set("lock_timeout", to: Self.loadLockTimeout, isLocal: true)
+      done = try TableRebuilder(session).fill(index, of: table, in: range, rowsMax: count)
+      try session.set("lock_timeout", to: timeout, isLocal: true)
+    case .lock(let count):
+      let page = try transaction.storage.execute([.scan(range, limit: count, .never)])[0].page
+      let rows = try lock(page.rows)
+      try TableRebuilder(session).addEntries(to: index, of: table, for: rows)
+      done = (rows.count, page.rest)
+    }
     var progress = earlier
-    (progress.rows, progress.steps) = (progress.rows + rows.count, progress.steps + 1)
+    progress.rows += done.rows
+    progress.steps += 1
     try report(progress, oid)
-    return ((table.storage, page.rest), progress)
+    return ((table.storage, done.rest), progress)
   }
 
   /// Returns the latest versions of those rows that still exist. It waits only for a single row, so that the build holds no lock

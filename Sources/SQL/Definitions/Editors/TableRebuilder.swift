@@ -76,6 +76,17 @@ struct TableRebuilder {
     }
   }
 
+  /// Writes the entries of the first rows of a range without locking them, for a concurrent build.
+  func fill(_ index: IndexDescriptor, of table: TableDescriptor, in range: KeyRange, rowsMax: Int) throws -> (
+    rows: Int, rest: KeyRange?
+  ) {
+    try translatingErrors(from: table, to: table) {
+      try copier(from: table).fillIndex(rules(for: index, of: table), in: range, rowsMax: rowsMax) { body in
+        try session.access.acting(asOwnerOf: table, body)
+      }
+    }
+  }
+
   private func checkConflicts(in index: IndexDescriptor, of table: TableDescriptor) throws {
     guard index.conflicts != nil else { return }
     let finder = try ConflictFinder(rules(for: index, of: table), session.statement)
@@ -143,9 +154,11 @@ struct TableRebuilder {
 
   // MARK: - Errors
 
-  private func translatingErrors(from old: TableDescriptor, to new: TableDescriptor, _ body: () throws -> Void) throws {
+  private func translatingErrors<Result>(
+    from old: TableDescriptor, to new: TableDescriptor, _ body: () throws -> Result
+  ) throws -> Result {
     do {
-      try body()
+      return try body()
     } catch let failure as TableCopier.FailedRow {
       throw try naming(failure.values, of: old, in: failure.error)
     } catch let key as TableCopier.DuplicateKey {

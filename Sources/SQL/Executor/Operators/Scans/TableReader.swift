@@ -19,7 +19,7 @@ final class TableReader {
 
   /// The positions of the columns in the table are in ascending order.
   init(
-    _ layout: TableLayout, positions: [Int], wantsKeys: Bool, validation: ReadValidation,
+    _ layout: TableLayout, range: KeyRange? = nil, positions: [Int], wantsKeys: Bool, validation: ReadValidation,
     _ environment: any ExecutionEnvironment
   ) throws {
     self.layout = layout
@@ -28,24 +28,25 @@ final class TableReader {
     keys = wantsKeys ? Vector() : nil
     output = ScanOutput(vectors + (keys.map { [$0] } ?? []))
     scan = RangeScan(try BlockDecoder(ScanColumns(layout: layout, positions: positions, returnsKey: wantsKeys)))
-    var ranges = [layout.wholeRange]
+    var ranges = [range ?? layout.wholeRange]
     scan.begin(&ranges, program: nil, validation, environment)
   }
 
-  /// Returns the number of rows in the next batch, or nil at the end.
-  func next() throws -> Int? {
+  /// Returns the number of rows in the next batch, or nil at the end. There can be more than are `wanted`.
+  func next(wanted: Int = Batch.sizeMax) throws -> Int? {
     while output.isHolding || !scan.isFinished {
       try environment.checkInterrupt()
       output.vectors.removeValues()
-      let count = try output.isHolding ? output.nextHeld(wanted: Batch.sizeMax, environment) : read()
+      let count =
+        try output.isHolding ? output.nextHeld(wanted: Batch.sizeMax, environment) : read(min(wanted, Batch.sizeMax))
       environment.charge(work: count * output.vectors.count)
       if count > 0 { return count }
     }
     return nil
   }
 
-  private func read() throws -> Int {
-    guard case .rows(let rows) = try scan.next(rowsMax: Batch.sizeMax, into: output.vectors, environment) else {
+  private func read(_ wanted: Int) throws -> Int {
+    guard case .rows(let rows) = try scan.next(rowsMax: wanted, into: output.vectors, environment) else {
       preconditionFailure("a scan without a program returns rows")
     }
     return output.accept(rows, of: layout, environment)

@@ -1,8 +1,10 @@
 import FSAPI
+import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 import FSVectors
 
 /// Reads all rows of a table for a schema change: to check them, to fill an index, or to write them to new storage. No other
@@ -33,11 +35,11 @@ package struct TableCopier {
 
   private var allPositions: [Int] { Array(layout.table.columns.indices) }
 
-  private func makeReader(positions: [Int], wantsKeys: Bool = false) throws -> TableReader {
-    let environment = context.environment
-    // Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
-    let validation: ReadValidation = environment.storage.isolation == .readCommitted ? .never : .always
-    return try TableReader(layout, positions: positions, wantsKeys: wantsKeys, validation: validation, environment)
+  /// Above read committed, the snapshot is older than the lock, and the commit must fail if the table has changed since.
+  private var validation: ReadValidation { context.environment.storage.isolation == .readCommitted ? .never : .always }
+
+  private func makeReader(positions: [Int]) throws -> TableReader {
+    try TableReader(layout, positions: positions, wantsKeys: false, validation: validation, context.environment)
   }
 
   /// Throws the first violation of a NOT NULL or CHECK constraint of the rules.
@@ -70,14 +72,34 @@ package struct TableCopier {
 
   /// Fills the only index of the rules, which must be empty. Throws `FailedRow` or `DuplicateKey`.
   package func fillIndex(_ rules: TableRules, asOwner: OwnerScope) throws {
+    _ = try addEntries(rules, in: layout.wholeRange, rowsMax: .max, validation, asOwner: asOwner)
+  }
+
+  /// Like `fillIndex`, for about `rowsMax` rows at the start of a range. Other transactions may change them, but the commit then fails.
+  /// An entry that a unique index already has counts as a duplicate.
+  package func fillIndex(_ rules: TableRules, in range: KeyRange, rowsMax: Int, asOwner: OwnerScope) throws -> (
+    rows: Int, rest: KeyRange?
+  ) {
+    #if PLANTED_BUGS
+      if PlantedBug.backfillWithoutLocks.isPlanted {
+        return try addEntries(rules, in: range, rowsMax: rowsMax, .never, asOwner: asOwner)
+      }
+    #endif
+    return try addEntries(rules, in: range, rowsMax: rowsMax, .always, asOwner: asOwner)
+  }
+
+  private func addEntries(
+    _ rules: TableRules, in range: KeyRange, rowsMax: Int, _ validation: ReadValidation, asOwner: OwnerScope
+  ) throws -> (rows: Int, rest: KeyRange?) {
     precondition(rules.indexes.count == 1, "one index is filled at a time")
     let positions = BulkWriter.positions(for: rules.indexes[0].index, of: rules.table)
-    let reader = try makeReader(positions: positions, wantsKeys: true)
+    let reader = try TableReader(
+      layout, range: range, positions: positions, wantsKeys: true, validation: validation, context.environment)
     guard let keys = reader.keys else { preconditionFailure("the reader has the keys that it was asked for") }
     let columns = allPositions.map { positions.firstIndex(of: $0).map { reader.vectors[$0] } }
     // The change of an empty table stays on the lane, which a writer would leave.
-    var batch = try reader.next()
-    guard batch != nil else { return }
+    var batch = try reader.next(wanted: rowsMax)
+    guard batch != nil else { return (0, nil) }
     let writer = try BulkWriter(rules, columns: columns, writesRows: false, checksForeignKeys: false, context)
     var total = 0
     while !writer.hasDuplicate, let count = batch {
@@ -85,9 +107,11 @@ package struct TableCopier {
       try asOwner { failure = try writer.write(count: count, ordinals: Array(total..<total + count), keys: keys) }
       if let failure { throw FailedRow(values: try values(ofRow: keys[failure.row].bytes), error: failure.error) }
       total += count
-      batch = try reader.next()
+      guard total < rowsMax else { break }
+      batch = try reader.next(wanted: rowsMax - total)
     }
     try Self.finish(writer)
+    return (total, batch.flatMap { range.rest(after: range.through(keys[$0 - 1].bytes)) })
   }
 
   private func values(ofRow key: [UInt8]) throws -> [Datum] {

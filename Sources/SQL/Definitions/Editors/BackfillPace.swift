@@ -1,0 +1,56 @@
+import FSPrimitives
+
+/// Chooses the method and the size of each step of a `ConcurrentIndexBuild`.
+///
+/// A step doubles after a success, and shrinks to a quarter after a failure. If the smallest load fails, the next rows are locked
+/// instead, and twice as many each time that this repeats. The build therefore advances however busy the table is.
+struct BackfillPace {
+  enum Step: Equatable {
+    case load(rows: Int)
+    case lock(rows: Int)
+  }
+
+  private let loadSizes: ClosedRange<Int>
+  private var loadedRows: Int
+  private var lockedRows = lockedRowsMax
+  /// The rows that have to be locked before the next load, and after the next failure of the smallest one.
+  private var rowsUntilLoad: Int
+  private var penalty: Int
+
+  /// The locks and entries fit in one command, so that the step can commit in one phase. Writers wait while it is applied.
+  private static let lockedRowsMax = 100
+  private static let penaltyMax = 16 << 10
+  /// A load that takes longer shrinks, because a writer of one of its entries waits for it.
+  private static let loadTime = Nanoseconds.milliseconds(100)
+
+  init(loadSizes: ClosedRange<Int>, onlyLocks: Bool) {
+    self.loadSizes = loadSizes
+    loadedRows = loadSizes.lowerBound
+    rowsUntilLoad = onlyLocks ? .max : 0
+    penalty = loadSizes.lowerBound
+  }
+
+  var next: Step { rowsUntilLoad > 0 ? .lock(rows: lockedRows) : .load(rows: loadedRows) }
+
+  mutating func noteSuccess(after duration: Nanoseconds) {
+    switch next {
+    case .lock(let rows):
+      rowsUntilLoad -= rows
+      lockedRows = min(2 * rows, Self.lockedRowsMax)
+    case .load(let rows):
+      loadedRows =
+        duration < Self.loadTime ? min(2 * rows, loadSizes.upperBound) : max(rows * 3 / 4, loadSizes.lowerBound)
+      penalty = loadSizes.lowerBound
+    }
+  }
+
+  mutating func noteFailure() {
+    switch next {
+    case .lock(let rows): lockedRows = max(rows / 4, 1)
+    case .load(loadSizes.lowerBound):
+      rowsUntilLoad = penalty
+      penalty = min(2 * penalty, Self.penaltyMax)
+    case .load(let rows): loadedRows = max(rows / 4, loadSizes.lowerBound)
+    }
+  }
+}
