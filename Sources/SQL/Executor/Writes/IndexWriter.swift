@@ -108,6 +108,23 @@ package final class IndexWriter {
     return entries
   }
 
+  /// Adds a row's entries in an inverted index to a load, which drops those that are repeated.
+  func loadTerms(of original: [Datum], rowKey: [UInt8], ordinal: Int, into entries: EntryBuffer) throws {
+    guard let terms else { preconditionFailure("the index is inverted") }
+    let row = try normalizer?.apply(to: original) ?? original
+    defer { values.recycle() }
+    guard try computeValues(of: row) else { return }
+    let layout = layout
+    let value = try layout.entry(for: row, rowKey: rowKey, buffer: &buffer)
+    var key: [UInt8] = []
+    func add(_ code: [UInt8]) throws {
+      try layout.makeKey(code: code, rowKey: rowKey, in: &key)
+      try entries.append(ordinal: ordinal, key: key, row: value, note: [])
+    }
+    if let code = ConflictGroup(values, in: layout)?.code { try add(code) }
+    for (column, indexed) in zip(terms, values) { try column.forEachCode(of: indexed, context.environment, visit: add) }
+  }
+
   func appendEntries(of row: [Datum], rowKey: [UInt8], to entries: inout [Entry]) throws {
     guard let normalizer else { return try appendEntries(ofStored: row, rowKey: rowKey, to: &entries) }
     try appendEntries(ofStored: normalizer.apply(to: row), rowKey: rowKey, to: &entries)

@@ -27,9 +27,16 @@ package struct Trigrams {
   private var sequence: [UInt32] = []
   private var endsWord: [Bool] = []
 
+  private static let uninterruptedBytesMax = 64 << 10
+
   /// For a pattern of LIKE, these are the trigrams that every matching text has.
   package init(_ text: [UInt8], isPattern: Bool = false, _ context: any FunctionContext) throws {
     try SQLLimits.checkMemory(16 * text.count)
+    if !isPattern, text.count <= Self.uninterruptedBytesMax, text.allSatisfy({ $0 < 0x80 }) {
+      context.charge(work: text.count)
+      add(ascii: text)
+      return
+    }
     let letters = context.letters
     var word: [Unicode.Scalar] = [" ", " "]
     var isEscaped = false
@@ -47,6 +54,32 @@ package struct Trigrams {
       }
     }
     add(word, isComplete: true)
+  }
+
+  /// Moves a window of three bytes over each word.
+  private mutating func add(ascii text: [UInt8]) {
+    let blanks: UInt32 = 0x20_2020
+    var window = blanks
+    sequence.reserveCapacity(text.count + 1)
+    endsWord.reserveCapacity(text.count + 1)
+    for position in 0...text.count {
+      let isInWord = position < text.count && (text[position].isLetter || text[position].isDigit)
+      guard isInWord || window != blanks else { continue }
+      // This bit makes a letter lowercase. Digits and the blank already have it.
+      window = (window << 8 | UInt32(isInWord ? text[position] : 0) | 0x20) & 0xFF_FFFF
+      sequence.append(window)
+      endsWord.append(!isInWord)
+      if !isInWord { window = blanks }
+    }
+  }
+
+  /// Visits the three bytes of each trigram. A small table of recent ones suppresses most repetitions.
+  package func visit(_ body: (UnsafeRawBufferPointer) throws -> Void) rethrows {
+    var recent = [UInt32](repeating: .max, count: 512)
+    for trigram in sequence {
+      guard exchange(&recent[Int((trigram &* 0x9E37_79B1) >> 23)], with: trigram) != trigram else { continue }
+      try withUnsafeBytes(of: trigram.bigEndian) { try body(UnsafeRawBufferPointer(rebasing: $0[1...])) }
+    }
   }
 
   private mutating func add(_ word: [Unicode.Scalar], isComplete: Bool) {

@@ -59,6 +59,7 @@ package final class BulkLoad {
 
   /// The load gives memory back if the node has less left than it holds, but it may always hold this much.
   private static var bufferBytesMin: Int { 1 << 20 }
+  private static var prefetchDistance: Int { 12 }
 
   /// `areUnique` has one element for each stored table.
   package init(areUnique: [Bool], _ environment: any StorageEnvironment, _ context: any WriteContext) {
@@ -138,7 +139,11 @@ package final class BulkLoad {
     if let spill = target.spill {
       try spill.merge(with: buffer) { try sender.add($0) }
     } else {
-      for position in 0..<buffer.count { try sender.add(buffer[position]) }
+      for position in 0..<buffer.count {
+        // Sorting has not moved the entries, so each one would miss the processor's cache.
+        prefetch(buffer[min(position + Self.prefetchDistance, buffer.count - 1)].start, bytes: 128)
+        try sender.add(buffer[position])
+      }
     }
     try sender.flush()
     if target.isInOrder { target.lastKey = [UInt8](copying: buffer[buffer.count - 1].key) }

@@ -127,7 +127,8 @@ package final class EntrySender {
 
   // MARK: - Duplicates
 
-  /// The entries of an index that is not unique repeat only if their rows have the same key, which is reported for the table.
+  /// The entries of an index that is not unique repeat only if a value repeats a term, or if their rows have the same key, which is
+  /// reported for the table.
   @inline(never) private func noteRepeated(_ entry: LoadEntry) {
     #if PLANTED_BUGS
       if PlantedBug.bulkLoadMissesDuplicate.isPlanted { return }

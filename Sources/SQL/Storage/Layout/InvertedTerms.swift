@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLTypes
@@ -51,6 +52,20 @@ package struct InvertedTerms {
   /// Some codes may be repeated.
   package func codes(of value: Datum, _ context: any FunctionContext) throws -> [[UInt8]] {
     try value.isNull ? [] : terms(of: value, context).map(code)
+  }
+
+  /// Like `codes`, but it allocates nothing for each trigram.
+  package func forEachCode(of value: Datum, _ context: any FunctionContext, visit: ([UInt8]) throws -> Void) throws {
+    guard scheme == .trigrams, !value.isNull else {
+      for code in try codes(of: value, context) { try visit(code) }
+      return
+    }
+    var code = start + [UInt8](repeating: 0, count: MemoryLayout<UInt64>.size)
+    try Trigrams(value.bytes, context).visit { term in
+      let hash = stableHash(term).bigEndian
+      code.withUnsafeMutableBytes { $0.storeBytes(of: hash, toByteOffset: start.count, as: UInt64.self) }
+      try visit(code)
+    }
   }
 
   private func terms(of value: Datum, _ context: any FunctionContext) throws -> [[UInt8]] {

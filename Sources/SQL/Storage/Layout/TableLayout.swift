@@ -247,11 +247,16 @@ package final class TableLayout: Sendable {
 
   package func key(code: [UInt8], rowKey: [UInt8]) throws -> [UInt8] {
     var key = makeKeyBuffer(for: [], extraBytes: code.count + rowKey.count)
+    try makeKey(code: code, rowKey: rowKey, in: &key)
+    return key
+  }
+
+  /// Like `key(code:rowKey:)`, in a buffer whose contents it replaces.
+  package func makeKey(code: [UInt8], rowKey: [UInt8], in key: inout [UInt8]) throws {
     startKey(in: &key)
     KeyValueTable.appendKeyPart(code, to: &key)
     finish(&key, with: rowKey)
     guard key.count <= StateKey.bytesMax else { throw keyTooLong }
-    return key
   }
 
   /// Turns the `keyPrefix` of a term into the key of a row's entry. Returns false if there cannot be such a key.

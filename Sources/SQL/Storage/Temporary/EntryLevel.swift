@@ -50,15 +50,10 @@ struct MemoryLevel: EntryLevel {
 
   /// Adds or replaces an entry.
   mutating func set(_ entry: LevelEntry) {
-    if blocks.isEmpty {
-      blocks = [[]]
-      lastKeys = [entry.key]
-    }
-    let number = min(blockNumber(for: entry.key), blocks.count - 1)
+    guard let last = lastKeys.last, entry.key.compare(last) <= 0 else { return append(entry) }
+    let number = blockNumber(for: entry.key)
     let position = blocks[number].position(of: entry.key)
-    if position == blocks[number].count {
-      lastKeys[number] = entry.key
-    } else if blocks[number][position].key.compare(entry.key) == 0 {
+    if blocks[number][position].key.compare(entry.key) == 0 {
       byteCount -= blocks[number].remove(at: position).byteCount
     }
     blocks[number].insert(entry, at: position)
@@ -68,6 +63,18 @@ struct MemoryLevel: EntryLevel {
     let full = blocks[number]
     blocks.replaceSubrange(number...number, with: [Array(full[..<half]), Array(full[half...])])
     lastKeys.insert(full[half - 1].key, at: number)
+  }
+
+  /// A load, and a table without a primary key, add their entries in key order.
+  private mutating func append(_ entry: LevelEntry) {
+    byteCount += entry.byteCount
+    if let last = blocks.indices.last, blocks[last].count < Self.blockEntriesMax {
+      blocks[last].append(entry)
+      lastKeys[last] = entry.key
+    } else {
+      blocks.append([entry])
+      lastKeys.append(entry.key)
+    }
   }
 
   /// Removes the entry of a key, if there is one.

@@ -195,7 +195,11 @@ final class BulkWriter {
       try entries.append(ordinal: ordinal, key: key, row: stored, note: note)
       return key.withBytes { if let newKeys { newKeys.append(bytes: $0) } }
     }
-    for entry in try index.entries(of: values, rowKey: [UInt8](copying: rowKeys.view.bytes(at: row))) {
+    let rowKey = [UInt8](copying: rowKeys.view.bytes(at: row))
+    guard !index.descriptor.method.isInverted else {
+      return try index.loadTerms(of: values, rowKey: rowKey, ordinal: ordinal, into: entries)
+    }
+    for entry in try index.entries(of: values, rowKey: rowKey) {
       let hasExpressions = target.layout.keyPositions.count < target.keyTypes.count
       let note = hasExpressions ? try Self.note(entry.uniqueValues ?? [], target) : []
       try entries.append(ordinal: ordinal, key: entry.key, row: entry.value, note: note)
