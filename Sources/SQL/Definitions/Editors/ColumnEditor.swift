@@ -193,9 +193,8 @@ struct ColumnEditor {
       try RowCodec.append(missing, as: value.type, to: &cell)
       table.columns[position].missingValue = cell
     }
-    if table.columns[positions].contains(where: { $0.isNotNull && $0.missingValue == nil }) {
-      try editor.rebuilder.validate(table, checks: [])
-    }
+    let unfilled = table.columns[positions].filter { $0.isNotNull && $0.missingValue == nil }
+    try editor.rebuilder.validate(table, notNull: unfilled.map(\.id))
   }
 
   /// Whether a type is a domain that can reject a value.
@@ -245,7 +244,7 @@ struct ColumnEditor {
       let old = table
       table.columns[position].isNotNull = isNotNull
       if !table.fitsStorage { try TableEditor(editor).rewrite(old, as: &table) }
-      if isNotNull, !column.isNotNull { try editor.rebuilder.validate(table, checks: []) }
+      if isNotNull, !column.isNotNull { try editor.rebuilder.validate(table, notNull: [column.id]) }
     case .addIdentity(let identity):
       // `addSequence` reports a wrong type, which takes precedence.
       guard !column.type.isInteger || column.isNotNull && column.defaultValue == nil && column.generation == nil else {
@@ -405,9 +404,14 @@ struct ColumnEditor {
       keepsValues(source, of: column)
     else { return false }
     guard value.modifier >= 0 else { return true }
-    guard source.modifier >= 0, source.type == value.type else { return false }
+    guard source.type == value.type else { return false }
+    if [.time, .timetz, .timestamp, .timestamptz].contains(value.type) {
+      return value.modifier >= (source.modifier < 0 ? 6 : source.modifier)
+    }
+    guard source.modifier >= 0 else { return false }
     guard value.type == .numeric else {
-      return value.type == .varchar ? source.modifier <= value.modifier : source.modifier == value.modifier
+      let isLimit = value.type == .varchar || value.type == .varbit
+      return isLimit ? source.modifier <= value.modifier : source.modifier == value.modifier
     }
     let old = TypeModifier.numeric(source.modifier)
     let new = TypeModifier.numeric(value.modifier)

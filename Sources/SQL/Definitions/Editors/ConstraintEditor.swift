@@ -123,7 +123,7 @@ struct ConstraintEditor {
     index.constraint = try editor.allocateOID(in: table.oid)
     table.setPrimaryKey(index)
     guard !index.isDeferrable else {
-      if !isEmpty { try editor.rebuilder.validate(table, checks: []) }
+      if !isEmpty { try editor.rebuilder.validate(table, notNull: index.columns.map(\.id)) }
       return try IndexEditor(editor).add(index, to: &table, fills: !isEmpty)
     }
     if !isEmpty { try TableEditor(editor).rewrite(old, as: &table) }

@@ -55,7 +55,7 @@ struct IndexPromotion {
     if syntax.isPrimaryKey {
       try ConstraintEditor.checkHasNoPrimaryKey(old, at: -1)
       table.setPrimaryKey(index)
-      try editor.rebuilder.validate(table, checks: [])
+      try editor.rebuilder.validate(table, notNull: table.columns.filter(\.isNotNull).map(\.id))
     }
     try editor.save(.table(table))
     try IndexEditor(editor).rebuild(index.oid, of: table.oid)

@@ -23,11 +23,28 @@ struct TableRebuilder {
     return try TableCopier(from: table, session.statement)
   }
 
-  /// Checks NOT NULL, and the checks with these names.
-  func validate(_ table: TableDescriptor, checks names: [String]) throws {
+  /// Validates the checks with these names, and NOT NULL on the columns with these ids.
+  func validate(_ table: TableDescriptor, checks names: [String] = [], notNull columns: [UInt16] = []) throws {
+    let unproven = try Set(columns).subtracting(columns.isEmpty ? [] : columnsCheckedForNull(in: table))
+    guard !names.isEmpty || !unproven.isEmpty else { return }
     var checked = table
     checked.checks.removeAll { !names.contains($0.name) }
+    for position in checked.columns.indices {
+      checked.columns[position].isNotNull = unproven.contains(table.columns[position].id)
+    }
     try copier(from: table).check(rules(for: checked))
+  }
+
+  /// Returns the columns for which a validated check says IS NOT NULL. Migrations add one beside the writers, so that SET NOT NULL need
+  /// not read the table.
+  private func columnsCheckedForNull(in table: TableDescriptor) throws -> [UInt16] {
+    var validated = table
+    validated.checks.removeAll { !$0.isValidated }
+    let rules = try rules(for: validated)
+    return rules.checks.flatMap { $0.operation == .and ? $0.arguments : [$0] }.compactMap { condition in
+      guard condition.operation == .isNull(isNegated: true) else { return nil }
+      return condition.arguments[0].column.flatMap(rules.columns.firstIndex).map { table.columns[$0].id }
+    }
   }
 
   /// The caller has also locked the referenced table.

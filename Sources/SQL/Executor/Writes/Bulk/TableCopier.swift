@@ -44,13 +44,30 @@ package struct TableCopier {
 
   /// Throws the first violation of a NOT NULL or CHECK constraint of the rules.
   package func check(_ rules: TableRules) throws {
-    let reader = try makeReader(positions: allPositions)
+    let used = Set(rules.checks.flatMap(\.freeColumns))
+    let positions = allPositions.filter { rules.table.columns[$0].isNotNull || used.contains(rules.columns[$0]) }
+    let needsWholeRows = positions.isEmpty || rules.partition != nil || rules.checks.contains(where: \.isVolatile)
+    // An error shows the whole row, so a violation is searched for a second time.
+    guard try needsWholeRows || firstViolation(of: rules, reading: positions) != nil else { return }
+    if let error = try firstViolation(of: rules, reading: allPositions) { throw error }
+  }
+
+  /// All other columns count as null.
+  private func firstViolation(of rules: TableRules, reading positions: [Int]) throws -> SQLError? {
+    let reader = try makeReader(positions: positions)
+    let sources = allPositions.map { positions.firstIndex(of: $0).map { reader.vectors[$0] } }
     let rows = VectorSet(rules.columns)
     let checker = try BatchChecker(rules, rows: rows, isExisting: true, context)
     while let count = try reader.next() {
-      Self.share(reader.vectors, count: count, with: rows)
-      if let failure = try checker.firstFailure(count: count) { throw failure.error }
+      for (vector, source) in zip(rows.vectors, sources) {
+        vector.removeAll()
+        if let source { vector.gather(Rows(count: count), of: source) } else { vector.append(Datum.null, count: count) }
+      }
+      guard let error = try checker.firstFailure(count: count)?.error else { continue }
+      if error.requiresRollback { throw error }
+      return error
     }
+    return nil
   }
 
   /// Visits batches of rows in which only some columns are filled. A repeat is a row that equals the one before it in these.
