@@ -71,6 +71,8 @@ package final class SQLEngine: Sendable {
   let loads: LoadSettings
   let resultCache: ResultCache
   let plans: PlanCache
+  /// It has a quarter of the memory for plans.
+  package let systemRows: SystemRowCache
   package let catalogBudget: CatalogBudget
   let catalogs: LaneCatalogs
   package let staleStatistics: StaleStatistics
@@ -115,7 +117,8 @@ package final class SQLEngine: Sendable {
     self.nonce = Int64(nonce)
     memory = budget.memory
     resultCache = ResultCache(capacity: resultCacheBytes)
-    plans = PlanCache(capacity: planCacheBytes)
+    plans = PlanCache(capacity: planCacheBytes - planCacheBytes / 4)
+    systemRows = SystemRowCache(capacity: planCacheBytes / 4)
     self.catalogBudget = catalogBudget
     catalogs = LaneCatalogs(catalogBudget, plans: plans)
   }

@@ -37,6 +37,14 @@ package final class SystemTable: Sendable {
   /// Never iterated.
   private static let byOID = Dictionary(uniqueKeysWithValues: all.map { ($0.descriptor.oid, $0) })
 
+  /// The tables that `SystemRowCache` may hold. `pg_description` also has the comments on subscriptions, which are stored elsewhere.
+  /// Never iterated.
+  private static let cacheable = Set(
+    (relationTables + typeTables + informationSchema).map(\.descriptor).filter { $0.name != "pg_description" }.map(
+      \.oid))
+  /// The rows for fewer values of a key are computed about as fast as they would be found.
+  private static let cachedValuesMin = 32
+
   /// The owner of the built-in objects.
   static let owner = SystemView.roleOID(Role.administratorName)
 
@@ -90,7 +98,22 @@ package final class SystemTable: Sendable {
     if descriptor.isRestricted {
       try session.access.require("permission denied for table \(descriptor.name)") { $0.isSuperuser }
     }
-    var view = SystemView(session: session, names: try session.names())
+    let view = SystemView(session: session, names: try session.names())
+    let isLarge = keys?.contains { $0.values.count >= Self.cachedValuesMin || self.keys[$0.position]?.reach == .many }
+    guard isLarge ?? true, Self.cacheable.contains(descriptor.oid) else {
+      return try compute(positions, keys: keys, view)
+    }
+    return try view.node.engine.systemRows.rows(
+      of: descriptor.oid, positions: positions, keys: keys, in: view.transaction
+    ) {
+      try compute(positions, keys: keys, SystemView(session: session, names: session.cachedNames))
+    }
+  }
+
+  private func compute(_ positions: [Int], keys: [SystemTableDescriptor.KeyValues]?, _ whole: SystemView) throws
+    -> SystemRowCache.Rows
+  {
+    var view = whole
     let builtIn = try loadBuiltInRows(view)
     view.wantedColumns = positions.map { columns[$0].name }
     let wanted = keys?.map { $0.withoutDuplicates }
