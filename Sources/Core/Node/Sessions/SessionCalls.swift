@@ -45,6 +45,7 @@ final class SessionCalls {
   }
 
   private var deadline: Instant { lane.now + Self.callTime }
+  private var tableChanger: TableChanger { TableChanger(lane: lane, client: client, callTime: Self.callTime) }
 
   func execute(_ call: SessionCall, in slot: TransactionSlot, _ limits: Limits, then done: @escaping Completion) {
     func finish(_ problem: Problem?) { done(problem.map { .failure(.problem($0)) } ?? .success(.done)) }
@@ -82,8 +83,8 @@ final class SessionCalls {
       slot.releaseSnapshot()
       finish(nil)
     case .getLatest(let keys): getLatest(keys, until: min(deadline, limits.statement), then: done)
-    case .createTable(let description): create(description, then: finish)
-    case .dropTable(let name): changeTables(.dropTable(name), allowing: .tableNotFound, until: deadline, then: finish)
+    case .createTable(let description): tableChanger.create(description, then: finish)
+    case .dropTable(let name): tableChanger.drop(name, then: finish)
     case .lowerFence(let table, let level, let since):
       let changer = FenceChanger(lane: lane, client: client, transaction: nil, limits: limits)
       changer.apply(.lower(to: level, unlessRaisedSince: since), to: table, then: Self.reporting(to: done))
@@ -413,7 +414,7 @@ final class SessionCalls {
   ) -> Bool {
     if calls.first?.newTable != nil {
       let tables = calls.prefix { $0.newTable != nil }.compactMap(\.newTable)
-      client.forEach(tables, create) { problem in
+      client.forEach(tables, tableChanger.create) { problem in
         done(problem == nil ? tables.map { _ in .done } : [], problem.map(SessionFailure.problem))
       }
       return true
@@ -575,32 +576,4 @@ final class SessionCalls {
       }
     }
   }
-
-  private func create(_ description: TableDescription, then done: @escaping ShardClient.Completion) {
-    var json: [UInt8] = []
-    description.appendJSON(to: &json)
-    changeTables(.createTable(body: json), allowing: .tableExists, until: deadline, then: done)
-  }
-
-  /// Repeats an operation whose outcome is unknown, which is safe because its repetition fails with `allowed`.
-  private func changeTables(
-    _ operation: Operation, allowing allowed: ErrorCode, until deadline: Instant,
-    then done: @escaping ShardClient.Completion
-  ) {
-    client.call(operation, until: deadline) { [self] reply in
-      guard let problem = reply.problem, problem.code != allowed else {
-        return client.refreshCatalog(until: self.deadline, then: done)
-      }
-      guard problem.retry == .unknown, lane.now + .milliseconds(50) < deadline else {
-        return done(problem.retry == .unknown ? .noQuorum : problem)
-      }
-      lane.resume(at: lane.now + .milliseconds(50)) {
-        self.changeTables(operation, allowing: allowed, until: deadline, then: done)
-      }
-    }
-  }
-}
-
-extension SessionCall {
-  var newTable: TableDescription? { if case .createTable(let description) = self { description } else { nil } }
 }

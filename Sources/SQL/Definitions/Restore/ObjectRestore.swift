@@ -111,7 +111,7 @@ struct ObjectRestore {
   private func begin(_ call: RestoreCall) throws -> RestoreCall.Response {
     let definitions = try editor.createStorage(for: "restore")
     var record = Record(
-      marker: call.marker, token: SchemaEditor(session).storageToken,
+      marker: call.marker, token: editor.storageToken,
       nonce: StorageName.restoredNonce + editor.randomToken())
     record.response.definitions = definitions
     if call.target.schema == nil {
