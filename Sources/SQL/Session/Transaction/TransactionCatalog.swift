@@ -145,7 +145,8 @@ package final class TransactionCatalog {
   /// Called after a commit. If no other change has come between, the transaction's catalog is the new version, and the lane need not
   /// load that.
   func publishCommitted() {
-    guard let versions = changes?.writes.versions, versions.replaced == stored.version,
+    // Without a timestamp, the transaction is part of another one, or has only repeated an idempotent write.
+    guard storage.commitTimestamp != nil, let versions = changes?.writes.versions, versions.replaced == stored.version,
       versions.replaced == node.catalog(of: database).version,
       node.directory.table(named: StorageName.restoreMarker) == nil,
       let committed = try? withOwnWrites(as: versions.written)
