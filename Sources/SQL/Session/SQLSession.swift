@@ -40,7 +40,7 @@
 // - Transaction/: the transaction, with its catalog, its table locks and its savepoints.
 // - AdvisoryLocks/: the advisory locks of a session and of its transaction.
 // - Catalog/: loading a catalog, committing changes of it, and what they leave for the sweeper. `InheritedRecords` has the
-//   idempotency records of a converted table.
+//   idempotency records of a converted table, and `SystemRowCache` the recent reads of system tables.
 // - CatalogMemory/: the budget of the catalogs and of the access policy, and the lane's cache of catalogs.
 // - Snapshots/: what a transaction that keeps one snapshot does about the schema changes since then.
 // - Statement/: prepared statements, portals, contexts and the timer.

@@ -27,6 +27,7 @@ import Testing
   @Test(arguments: [
     "select name from t where id = 7", "select name from t where id between 1 and 100 order by name",
     "update t set name = upper(name) where id = 7", "insert into t values (0, now()::text)", "begin",
+    "alter table t add n int",
   ])
   func aShortStatementStays(statement: String) { #expect(!leavesLane(statement)) }
 
@@ -38,6 +39,11 @@ import Testing
     "select count(*) from pg_namespace", "create index on t (name)", "declare c cursor with hold for select 1",
   ])
   func aLongOrUnboundedStatementLeaves(statement: String) { #expect(leavesLane(statement)) }
+
+  @Test func aChangeOfALargeDefinitionLeaves() {
+    node.run(["create table wide (\((1...300).map { "c\($0) int" }.joined(separator: ", ")))"])
+    #expect(leavesLane("alter table wide drop column if exists missing"))
+  }
 
   @Test func aSessionThatHoldsMuchMemoryLeavesBeforeItCanFreeIt() {
     let hold = "declare c cursor with hold for select repeat(g::text, 1000000) from generate_series(10, 19) g"

@@ -129,6 +129,24 @@ import Testing
     #expect(loaded.engine.reservedBytes == 0 && built.engine.reservedBytes == 0)
   }
 
+  @Test(arguments: Route.allCases)
+  func aConcurrentBuildWritesTheSameEntries(route: Route) {
+    let table = "create table t (k int primary key, v text)"
+    let rows =
+      "insert into t select g, 'Aa aa-' || g * 7 % 90 || case when g % 9 = 0 then 'é' else '' end from generate_series(1, 90) g"
+    let indexes = [
+      "unique index concurrently on t (v)", "index concurrently on t (lower(v)) where k > 80",
+      "index concurrently on t using gin (v gin_trgm_ops)",
+    ].map { "create " + $0 }
+    let reference = MemoryNode(loads: LoadSettings(rowsMin: .max, runBytes: .max))
+    reference.run(["create extension pg_trgm", table] + indexes + [rows])
+    let built = route.makeNode()
+    #expect(built.run(["create extension pg_trgm", table, rows] + indexes).last == ["CREATE INDEX"])
+    #expect(contents(of: built) == contents(of: reference))
+    #expect(
+      built.run(["create unique index concurrently on t ((k % 80))", "show lock_timeout"]) == [["ERROR 23505"], ["0"]])
+  }
+
   // MARK: - Errors
 
   @Test(arguments: Route.allCases)
