@@ -14,18 +14,26 @@ package enum Optimizer {
       statement: statement, columns: StatementColumns(statement.columns),
       rules: RuleLog(disabled: context.disabledRules),
       folder: ConstantFolder(context, charging: memory), literals: literals, context: context)
+    try ParameterConditions.apply(environment)
     TrapSite.planner.reach()
     let parts = try ColumnPruner.prune(environment)
     try LogicalRules.apply(to: parts, environment)
 
     let planner = PhysicalPlanner(environment)
+    // The readers of a common table need its estimates, but derive their facts from its logical plan.
+    let commonTables = parts.commonTables.sorted { $0.height < $1.height }
+    let commonPlans: [Plan] = try commonTables.map { table in
+      let plan = try planner.finish(table.plan)
+      table.estimatedRows = plan.estimatedRows
+      return plan
+    }
     let goal = isCursor ? try GoalPlanner(planner: planner).goal(ofCursor: statement.plan) : PlanGoal()
     statement.plan = try planner.finish(statement.plan, goal)
     for subquery in parts.subqueries {
       let goal = PlanGoal(rows: subquery.kind == .exists ? 1 : nil)
       subquery.plan = try planner.finish(subquery.plan, goal, callerColumns: subquery.outerColumns)
     }
-    for table in parts.commonTables { table.plan = try planner.finish(table.plan) }
+    for (table, plan) in zip(commonTables, commonPlans) { table.plan = plan }
 
     statement.columns = environment.columns.all
     statement.appliedRules.formUnion(environment.rules.applied)

@@ -9,3 +9,4 @@
 //
 // - Rules/, Physical/, Access/, Ordering/, Estimates/, Joins/, Subqueries/ and Pushdown/: the steps above.
 // - SystemTables/: finds the rows of system tables by their keys.
+// - Parameters/: the rules that use the values of parameters.

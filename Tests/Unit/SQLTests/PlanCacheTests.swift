@@ -116,7 +116,7 @@ import Testing
   }
 
   @Test func theCacheStaysWithinItsCapacity() {
-    node.run((0..<300).map { "select 1 as a\($0) /* \(String(repeating: "x", count: 8_000)) */" })
+    node.run((0..<300).map { "select 1 as a\($0) \(String(repeating: " ", count: 8_000))" })
     #expect((2 << 20...4 << 20).contains(node.engine.planCacheStatistics.bytes))
   }
 }

@@ -118,7 +118,8 @@ class Migrate(unittest.TestCase):
         self.create("odd")
         self.source("""
             create role outsider; create unlogged table cache (k int primary key); create table deferred (k int primary key deferrable);
-            create rule quiet as on delete to items do instead (select 1; select 2); create statistics both_columns on id, name from items;
+            create rule quiet as on delete to items do instead (select 1; select 2);
+            create statistics both_columns on id, (name || current_user) from items;
             select lo_create(77)""")
 
         def state():

@@ -1,8 +1,8 @@
 import FSSQLSyntax
 import FSSQLTypes
 
-/// An installed extension, a collation, an operator, a cast, or a configuration or a dictionary of text search. Exactly one of
-/// `version`, `collation`, `operation`, `mappings` and `dictionary` is set.
+/// An installed extension, a collation, an operator, a cast, a statistics object, or a configuration or a dictionary of text search.
+/// Exactly one of `version`, `statistics`, `collation`, `operation`, `mappings` and `dictionary` is set.
 ///
 /// It is stored as JSON, so renaming a property changes the format.
 package struct AddOnDescriptor: Codable, Sendable {
@@ -21,6 +21,7 @@ package struct AddOnDescriptor: Codable, Sendable {
   /// Set for an operator or a cast.
   package var operation: OperatorDescriptor?
   package var collation: CollationDefinition?
+  package var statistics: StatisticsDefinition?
 
   package static let tokenTypeCount = 23
 
@@ -33,13 +34,15 @@ package struct AddOnDescriptor: Codable, Sendable {
 
   package var kind: AddOnKind {
     if let operation { return operation.castContext == nil ? .operator : .cast }
+    if statistics != nil { return .statistics }
     return collation != nil
       ? .collation : mappings != nil ? .configuration : dictionary != nil ? .dictionary : .extension
   }
 
-  /// The distinct OIDs of the add-ons that this one uses, without the built-in ones.
+  /// The distinct OIDs of the objects that this one uses, without the built-in ones.
   package var dependencies: [OID] {
     if let operation { return operation.dependencies }
+    if let statistics { return [statistics.table] + statistics.usedObjects }
     if let provider = dictionary?.template.provider { return [provider.oid] }
     return Set((mappings ?? []).joined()).filter { $0 >= 16_384 }.sorted()
   }
@@ -58,7 +61,13 @@ package struct AddOnDescriptor: Codable, Sendable {
   }
 
   var isConsistent: Bool {
-    [version != nil, operation != nil, collation != nil, mappings != nil, dictionary != nil].count { $0 } == 1
+    if let statistics, statistics.columns.count + statistics.expressions.count > StatisticsDefinition.keysMax {
+      return false
+    }
+    let parts: [Bool] = [
+      version != nil, operation != nil, collation != nil, mappings != nil, dictionary != nil, statistics != nil,
+    ]
+    return parts.count { $0 } == 1
       && mappings?.count ?? Self.tokenTypeCount == Self.tokenTypeCount
       && (kind == .cast ? 2...2 : 1...2).contains(operation?.types.count ?? 1)
   }

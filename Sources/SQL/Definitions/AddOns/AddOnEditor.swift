@@ -21,6 +21,10 @@ struct AddOnEditor {
       } else {
         try TextSearchEditor(editor).create(definition.kind, name, options)
       }
+    case .createStatistics(let statistics): try StatisticsEditor(editor).create(statistics)
+    case .alter(let name, .statisticsTarget(_, ifExists: true))
+    where (try? editor.names.addOn(.statistics, name)) == nil:
+      editor.notices.add("statistics object \"\(name.description)\" does not exist, skipping")
     case .alter(let name, .setLanguageOwner(let role)):
       try confirmOwner(role.name(in: editor.identity), ofLanguage: name.name)
     case .alter(let name, let change):
@@ -119,6 +123,7 @@ struct AddOnEditor {
     case .comment(let text): addOn.comment = text
     case .setLanguageOwner: preconditionFailure("a language is not stored")
     case .refreshVersion: try CollationEditor(editor).refreshVersion(of: &addOn)
+    case .statisticsTarget(let target, _): try StatisticsEditor(editor).setTarget(target, of: &addOn)
     case .rename(let name):
       addOn.name = name
       _ = try editor.creationSchema(for: Syntax.Name(schema: catalog.schema(old.schema)?.name, name: name))
@@ -148,10 +153,15 @@ extension AddOnDescriptor: RestorableObject {
   var entry: CatalogEntry { .addOn(self) }
   var noun: String { kind.rawValue }
   var asDependency: AddOnDescriptor? { self }
+  var owningTable: OID? { statistics?.table }
 
   mutating func mapOIDs(_ map: (OID) -> OID) {
     oid = map(oid)
     mappings = mappings?.map { $0.map(map) }
+    if let old = statistics {
+      statistics?.table = map(old.table)
+      for position in old.expressions.indices { statistics?.expressions[position].mapOIDs(map) }
+    }
     if let old = operation {
       operation?.types = old.types.map { $0.mappingOIDs(map) }
       if let function = old.function { operation?.function?.oid = map(function.oid) }

@@ -372,6 +372,7 @@ struct ColumnEditor {
     -> Expression
   {
     try check([column])
+    try StatisticsEditor(editor).checkCanChangeType(ofColumn: column.id, of: table)
     for (policy, _) in editor.names.catalog.policies(using: table) where policy.uses(column: column.id, of: table) {
       throw SQLError(.featureNotSupported, "cannot alter type of a column used by policy \"\(policy.name)\"")
     }

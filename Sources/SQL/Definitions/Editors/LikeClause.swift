@@ -89,9 +89,14 @@ struct LikeClause {
     return values.map { Syntax.Option(name: $0, values: [$1.description], location: -1) }
   }
 
-  /// Adds checks and indexes. Foreign keys and triggers are never copied.
+  /// Adds checks, indexes and statistics objects. Foreign keys and triggers are never copied.
   func addConstraints(to oid: OID) throws {
-    let copier = self.copier(to: try editor.lockTable(oid))
+    let table = try editor.lockTable(oid)
+    let copier = self.copier(to: table)
+    if syntax.includes(.statistics) {
+      try StatisticsEditor(editor).copy(
+        from: source, to: table, positions: Array(positions), withComments: syntax.includes(.comments))
+    }
     for var check in source.checks where syntax.includes(.constraints) {
       check.isValidated = true
       check.comment = comment(check.comment)

@@ -87,6 +87,7 @@ struct ObjectDropper {
         try cascade(to: describe(table.oid), from: describe(oid))
         oids.append(table.oid)
       }
+      oids += catalog.statisticsObjects(of: oid).map { $0.object.oid }.filter { dropped.insert($0).inserted }
       oids += catalog.members(ofExtension: oid).filter { dropped.insert($0).inserted }
       oids += catalog.parts(ofType: oid).filter { dropped.insert($0).inserted }
       if let whole = catalog.owningType(of: oid), dropped.insert(whole).inserted {
@@ -293,6 +294,9 @@ struct ObjectDropper {
     let others = catalog.routines(usingColumn: id, of: oid).map { $0.oid }
     for other in others { try cascade(to: describe(other), from: "column \(name) of table \(table.name)") }
     if !others.isEmpty { try remove(others) }
+    for (object, definition) in catalog.statisticsObjects(of: oid) where definition.usedColumns.contains(id) {
+      try remove([object.oid])
+    }
     for key in table.foreignKeys where key.columns.contains(id) { try dropForeignKey(key.oid, of: oid) }
     for index in table.indexes + (table.primaryKey.map { [$0] } ?? []) where index.usedColumns.contains(id) {
       if index.isExclusion, !index.columns.contains(where: { $0.id == id }), !index.included.contains(id) {

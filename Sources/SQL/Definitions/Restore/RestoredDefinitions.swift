@@ -225,6 +225,9 @@ final class RestoredDefinitions {
     entries.append(object.entry)
     if var statistics = backup.statistics[source.oid] {
       statistics.table = object.oid
+      for (position, group) in (statistics.groups ?? []).enumerated() {
+        statistics.groups?[position].object = created[group.object] ?? 0
+      }
       entries.append(.statistics(statistics))
     }
   }

@@ -11,19 +11,10 @@ import FSTables
 
 /// ANALYZE: counts a table's rows, summarizes a random sample of them, and stores the result in the catalog.
 struct TableAnalyzer {
-  private typealias Sample = (start: [UInt8], hash: [UInt8])?
-
-  /// Most rows that enter the sample of a large table are replaced again, so a row is decoded only at the end, unless it is large.
-  private enum SampledRow {
-    /// `leaf` is the position of the table that stores the row.
-    case stored(KeyedRow, leaf: Int)
-    case decoded([Sample])
-  }
-
   private let editor: SchemaEditor
 
-  private static let sampleRowsMax = 10_000
-  private static let sampleValuesMax = 160_000
+  /// The statistics of a table are one row of the catalog.
+  private static let bytesMax = 768 << 10
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
@@ -69,10 +60,10 @@ struct TableAnalyzer {
     try editor.lock([.object(oid)], SessionLock(waits ? .shareUpdateExclusive : .accessShare))
     guard editor.names.catalog.table(oid) != nil else { return }
     var json = CatalogEntry.statistics(statistics).json
-    if !editor.transaction.definitions.hasSpace(forStatistics: json, of: oid) {
+    if json.count > Self.bytesMax || !editor.transaction.definitions.hasSpace(forStatistics: json, of: oid) {
       json = CatalogEntry.statistics(statistics.summary).json
       editor.notices.add(
-        "the statistics of \"\(table.name)\" have no histograms, because the setting catalog-memory is too low",
+        "the statistics of \"\(table.name)\" have no histograms, because they are too large or the setting catalog-memory is too low",
         .warning, severity: .warning)
     }
     try editor.write(.statistics(oid), json, waits: waits)
@@ -80,65 +71,25 @@ struct TableAnalyzer {
     try editor.refresh()
   }
 
-  /// As in PostgreSQL, a large value is not read, and is assumed to differ from all others.
-  private func samples(of row: KeyedRow, in table: TableDescriptor, _ layout: TableLayout) throws -> [Sample] {
-    var samples = try layout.decodeInline(key: row.key, row: row.row).map { value -> Sample in
-      value.isNull ? nil : (ColumnStatistics.sample(value), KeyCodec.hash(KeyCodec.encode(value)))
-    }
-    for pointer in try layout.pointers(in: row.row) {
-      guard let position = table.columns.firstIndex(where: { $0.id == pointer.column }) else { continue }
-      samples[position] = ([], KeyCodec.hash(row.key))
-    }
-    return samples
-  }
-
-  /// The sample of a partitioned table is drawn from the rows of all partitions.
   private func statistics(of table: TableDescriptor) throws -> TableStatistics {
-    let leaves = editor.names.catalog.stored.leaves(of: table)
-    let layouts: [TableLayout] = try leaves.map { try editor.transaction.layout(of: $0.ignoringCollatorVersions) }
-    let orders: [[Int]] = try leaves.map { try $0.positions(ofColumnsOf: table) }
-    func decode(_ row: KeyedRow, _ leaf: Int) throws -> [Sample] {
-      let own = try samples(of: row, in: leaves[leaf], layouts[leaf])
-      return orders[leaf].map { own[$0] }
-    }
-    let memory = MemoryReservation(editor.node.memory)
-    let width = max(1, table.columns.count)
-    let size = min(
-      Self.sampleRowsMax, Self.sampleValuesMax / width, editor.node.engine.memory.limit / (1_024 * width) + 1)
-    let rowBytes = 128 * width
-    var reservoir: [SampledRow] = []
-    var count = 0
-    var random = SeededRandom(seed: editor.node.host.random())
-    for (leaf, layout) in layouts.enumerated() {
-      try editor.transaction.storage.scanBlocks(layout.wholeRange, .never) { block in
-        for index in 0..<block.count {
-          // Reservoir sampling (Vitter's algorithm R).
-          count += 1
-          let place = count <= size ? count - 1 : Int(random.next() % UInt64(count))
-          guard place < size else { continue }
-          let row = KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
-          let sampled: SampledRow =
-            row.key.count + row.row.count <= rowBytes ? .stored(row, leaf: leaf) : .decoded(try decode(row, leaf))
-          if count <= size { try memory.add(rowBytes) }
-          if count <= size { reservoir.append(sampled) } else { reservoir[place] = sampled }
-        }
-      }
-    }
-    var sample: [[Sample]] = []
-    while let sampled = reservoir.popLast() {
+    let sample = try TableSample(of: table, editor)
+    var result = TableStatistics(table: table.oid, rows: Double(sample.tableRows), columns: [])
+    if !sample.expressions.isEmpty { result.expressions = sample.expressions.map { $0.text } }
+    let ids = table.columns.map { $0.id } + sample.expressions.indices.map { TableStatistics.id(ofExpressionAt: $0) }
+    for case (let id, let values?) in zip(ids, sample.values) {
       try editor.node.checkInterrupt()
-      switch sampled {
-      case .stored(let row, let leaf): sample.append(try decode(row, leaf))
-      case .decoded(let values): sample.append(values)
-      }
+      let detail = max(1, min(50, 1_600 / ids.count))
+      result.columns.append(ColumnStatistics(id: id, sample: values, tableRows: result.rows, detail: detail))
     }
-    sample.reverse()
-    let columns = try table.columns.enumerated().map { position, column in
-      try editor.node.checkInterrupt()
-      return ColumnStatistics(
-        id: column.id, values: sample.compactMap { $0[position] }, sampleRows: sample.count, tableRows: Double(count),
-        detail: max(1, min(50, 1_600 / width)))
+    for (object, definition) in editor.names.catalog.statisticsObjects(of: table.oid) where definition.target != 0 {
+      let keys = definition.columns + definition.expressions.compactMap { result.id(ofExpression: $0.text) }
+      let values: [[SampledValue]] = keys.compactMap { key in ids.firstIndex(of: key).flatMap { sample.values[$0] } }
+      guard values.count > 1, values.count == keys.count, sample.tableRows > 0 else { continue }
+      let group = try GroupStatistics(
+        object.oid, definition, keys: keys, sample: values, tableRows: result.rows,
+        checkInterrupt: editor.node.checkInterrupt)
+      result.groups = (result.groups ?? []) + [group]
     }
-    return TableStatistics(table: table.oid, rows: Double(count), columns: columns)
+    return result
   }
 }

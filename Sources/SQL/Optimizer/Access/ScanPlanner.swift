@@ -7,15 +7,15 @@ import FSSQLTypes
 struct ScanPlanner {
   let planner: any InputPlanner
 
-  func plan(_ original: Scan, _ conditions: [Expression], _ goal: PlanGoal) throws -> Plan {
+  func plan(_ original: Scan, _ given: [Expression], _ goal: PlanGoal) throws -> Plan {
     var scan = original
     let folder = planner.environment.folder
     planner.estimator.add(Plan(.scan(scan)))
     try scan.table.checkIsPopulated()
-    if let current = conditions.first(where: { $0.arguments.first?.column == scan.keyColumn }) {
+    if let current = given.first(where: { $0.arguments.first?.column == scan.keyColumn }) {
       scan.access.storedKey = current.arguments[1]
       scan.access.isPoint = true
-      return Plan(.scan(scan)).filtered(by: conditions.cheapestFirst)
+      return Plan(.scan(scan)).filtered(by: given.cheapestFirst)
     }
     for position in scan.indexes.indices where scan.indexes[position].isComputed {
       scan.indexes[position].keys = try scan.indexes[position].keys.map(folder.fold)
@@ -23,6 +23,7 @@ struct ScanPlanner {
         try folder.fold($0).conjuncts
       }
     }
+    let conditions = ParameterIndexes.rewrite(given, for: scan, planner.environment)
     let choice = AccessChooser(scan, conditions: conditions, planner.estimator).choose(goal)
     var plan = Plan(.scan(choice.scan))
     plan.cost = choice.cost

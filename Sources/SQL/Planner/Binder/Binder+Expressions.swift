@@ -133,7 +133,9 @@ extension Binder {
   }
 
   private func parameter(_ number: Int, at location: Int) throws -> Expression {
-    guard var types = parameterTypes, (1...SQLLimits.parametersMax).contains(number) else {
+    guard var types = parameterTypes, (1...SQLLimits.parametersMax).contains(number),
+      acceptsNewParameters || number <= types.count
+    else {
       throw SQLError(.undefinedParameter, "there is no parameter $\(number)")
     }
     if number > types.count {

@@ -160,7 +160,7 @@ extension Binder {
       keyColumn: newColumn("key", type: .bytea, depth: scope.depth),
       rowColumn: newColumn("row", type: .bytea, depth: scope.depth))
     scan.indexes = try table.allIndexes.filter(\.isValid).map { try rule(for: $0, of: table, columns: scan.columns) }
-    scan.statistics = names.catalog.stored.statistics(of: table.oid)
+    scan.addStatistics(self)
     if table.isPartitioned {
       scan.partitions = try PartitionTree(table, columns: scan.columns, alias: name, depth: scope.depth, self)
     }

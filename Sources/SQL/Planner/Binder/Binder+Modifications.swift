@@ -331,8 +331,11 @@ extension Binder {
     scope.add(target)
     // Equal constants can be spelled differently here and in the catalog.
     let folder = ConstantFolder(context, charging: MemoryReservation(context.memory))
-    let wanted = try syntax.columns.map { try folder.fold(bind($0.value, in: scope, clause: .index)) }
-    let given = try bindCondition(syntax.predicate, in: scope, clause: .index).flatMap { try folder.fold($0).conjuncts }
+    func folded(_ value: Expression) throws -> Expression {
+      try folder.fold(literals?.pinningParameters(in: value) ?? value)
+    }
+    let wanted = try syntax.columns.map { try folded(bind($0.value, in: scope, clause: .index)) }
+    let given = try bindCondition(syntax.predicate, in: scope, clause: .index).flatMap { try folded($0).conjuncts }
     let matches = try scan.indexes.filter { rule in
       guard rule.index.isDeclaredUnique else { return false }
       let keys = try rule.keys.map(folder.fold)

@@ -66,7 +66,8 @@ extension Binder {
       view = outerView
     }
     context.charge(work: Parser.work(bytes: stored.text.utf8.count))
-    do { return try bind(Parser.expression(text: stored.text), in: scope, clause: .check) } catch var error as SQLError
+    do { return try bind(ParsedExpressions.syntax(of: stored.text), in: scope, clause: .check) } catch var error
+      as SQLError
     {
       error.location = nil
       throw error

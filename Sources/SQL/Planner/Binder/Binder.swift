@@ -57,6 +57,8 @@ package final class Binder {
   /// Whether some index must match the target of ON CONFLICT. False while the body of a new routine is checked, because a dump
   /// adds the keys after the routines. Such a plan must not be run.
   package var requiresArbiter = true
+  /// Whether a parameter beyond `parameterTypes` extends that list.
+  package var acceptsNewParameters = true
   var volatileCalls = VolatileCalls()
   var routineCalls = RoutineCalls()
   package var inlining = Inlining()

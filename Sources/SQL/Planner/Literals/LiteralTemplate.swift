@@ -8,7 +8,7 @@ import FSSQLTypes
 ///
 /// It is immutable, and may be used by several threads.
 package final class LiteralTemplate {
-  /// What the planner did with the literals. Each step but `check` computes the next parameter, which is never null.
+  /// What the planner did with the literals. Each step but the last two computes the next parameter, which is never null.
   enum Step {
     /// The number with this position among the literals. Its value must have this type.
     case number(Int, isNegated: Bool, SQLType)
@@ -17,10 +17,11 @@ package final class LiteralTemplate {
     /// A parameter with the contents of a string, read as a value of a type.
     case parsed(Int, SQLType, modifier: Int32)
     /// An immutable operation whose arguments are constants and parameters.
-    indirect case folded(Expression)
+    case folded(FixedValue)
     case element(Int, position: Int)
     /// A condition on the parameters so far.
     case check(([Datum]) -> Bool)
+    indirect case assumption(PlanAssumption)
   }
 
   /// The number of the statement's own parameters, which precede those for literals.
@@ -57,6 +58,10 @@ package final class LiteralTemplate {
         guard holds(values) else { return nil }
         continue
       }
+      if case .assumption(let assumption) = step {
+        guard assumption.holds(FixedValue.Inputs(parameters: [], literals: values, context)) else { return nil }
+        continue
+      }
       guard let value = try? compute(step, from: values, text, literals, context), !value.isNull else { return nil }
       let size = value.byteCount
       if size > SQLLimits.smallValueBytes { context.noteValue(bytes: size) }
@@ -89,26 +94,10 @@ package final class LiteralTemplate {
       let contents = values[source].bytes
       guard !Self.mayNameTime(contents, as: type) else { return nil }
       return try TextFormat.parse(contents, as: type, modifier: modifier, context)
-    case .folded(let operation): return try Self.fold(operation, values, context)
+    case .folded(let operation):
+      return try operation.value(FixedValue.Inputs(parameters: [], literals: values, context))
     case .element(let array, let position): return values[array].array.elements[position]
-    case .check: preconditionFailure("a check has no value")
-    }
-  }
-
-  /// Most values of an INSERT are cast, and IN makes an array. Compiling these two operations would cost far more than they do.
-  private static func fold(_ operation: Expression, _ values: [Datum], _ context: any PlanningContext) throws -> Datum {
-    func value(of argument: Expression) -> Datum {
-      argument.literalParameter.map { values[$0] } ?? argument.constant ?? .null
-    }
-    switch operation.operation {
-    case .cast(let isExplicit) where operation.type.element == nil:
-      let argument = operation.arguments[0]
-      let converted = try Cast.convert(
-        value(of: argument), from: argument.type, to: operation.type, modifier: operation.modifier, context)
-      return try TypeModifier.apply(operation.modifier, to: converted, of: operation.type, isExplicit: isExplicit)
-    case .array where !operation.stacksArrays:
-      return .list(operation.arguments.map(value), of: operation.type.element ?? .text)
-    default: return try context.makeConstantEvaluator()(operation.substituting(values))
+    case .check, .assumption: preconditionFailure("a check has no value")
     }
   }
 

@@ -12,24 +12,20 @@ import FSSQLTypes
 ///
 /// - Giving a string its type, and folding constants, compute a further parameter.
 /// - Comparing two expressions requires that the values stay equal, or stay different.
-/// - An estimate must keep its result, if the optimizer had any choice to make.
+/// - A decision must keep its outcome. An estimate must stay similar, if the optimizer had any choice to make.
 /// - Any other use *pins* the value, which must then stay the same.
 ///
-/// If another statement's literals pass all steps, planning it would take the same course and give the same plan. Code that does not
-/// ask for a value sees an ordinary parameter, so it can miss an optimization but cannot make a plan wrong.
+/// If another statement's literals pass all steps, the plan is correct for it. Code that does not ask for a value sees an ordinary
+/// parameter, so it can miss an optimization but cannot make a plan wrong.
+///
+/// The statement's own parameters are visible only to decisions and estimates, which are then checked before each execution.
 ///
 /// Invariant: a parameter for a literal is neither null nor a Boolean, so tests for those constants need not ask.
 package final class LiteralTracker {
-  private struct Estimate {
-    /// The parameters that it has read.
-    let parameters: [Int]
-    let result: Double
-    let compute: ([Datum]) -> Double
-  }
-
   private struct Progress {
     let text: [UInt8]
     let literals: [Literal]
+    let context: any PlanningContext
     /// One for each parameter. The statement's own are null.
     var values: [Datum]
     var steps: [LiteralTemplate.Step] = []
@@ -41,42 +37,58 @@ package final class LiteralTracker {
     var pinned: Set<Int> = []
     var pinnedLengths: Set<Int> = []
     var comparisonCount = 0
-    var estimates: [Estimate] = []
-    /// The parameters that the current estimate has read.
-    var estimated: [Int] = []
-    var estimatesMatter = false
+    var log = AssumptionLog()
+    /// Returns the values of the statement's own parameters, if they are known.
+    var ownValues: () -> [Datum]? = { nil }
     /// The memory of the values, and of what the steps retain, in bytes.
     var valueBytes = 0
     var retainedBytes = 0
   }
 
+  package let mode: PlanCacheMode
   private let firstParameter: Int
   /// Nil after `finish`. The plan still refers to this object, which from then on neither changes nor knows any value.
   private var progress: Progress?
 
-  /// Beyond these counts, pinning is cheaper than checking.
+  /// Beyond this count, pinning is cheaper than checking.
   private static let comparisonsMax = 64
-  private static let estimatesMax = 16
   /// An estimate of what a check retains.
   private static let checkBytes = 128
-  private static let estimateBytes = 2 << 10
 
   /// `parameterCount` is the number of the statement's own parameters, whose types must be known.
-  package init(text: [UInt8], literals: [Literal], parameterCount: Int) {
+  package init(
+    text: [UInt8], literals: [Literal], parameterCount: Int, mode: PlanCacheMode, _ context: any PlanningContext
+  ) {
+    self.mode = mode
     firstParameter = parameterCount
-    progress = Progress(text: text, literals: literals, values: Array(repeating: .null, count: parameterCount))
+    progress = Progress(
+      text: text, literals: literals, context: context, values: Array(repeating: .null, count: parameterCount))
   }
 
-  /// Returns the template, and what its `parameters` would return for this statement. Must be called, also if planning has failed.
-  @discardableResult package func finish() -> (template: LiteralTemplate, parameters: [Datum]) {
-    if let progress, progress.estimatesMatter { requireEstimates(progress.estimates) }
-    guard let progress = progress.take() else { preconditionFailure("a tracker is finished once") }
+  /// Shows the statement's own parameters to the planner. A routine's variables become parameters only as they are bound.
+  package func provideParameters(_ values: @escaping () -> [Datum]?) {
+    if mode != .generic { progress?.ownValues = values }
+  }
+
+  package var knowsParameters: Bool { progress?.ownValues()?.isEmpty == false }
+
+  /// Returns the template, what its `parameters` would return for this statement, and the assumptions about the statement's own
+  /// parameters. Must be called, also if planning has failed.
+  @discardableResult package func finish() -> (
+    template: LiteralTemplate, parameters: [Datum], assumptions: [PlanAssumption]
+  ) {
+    guard var progress = progress.take() else { preconditionFailure("a tracker is finished once") }
+    let assumptions = progress.log.assumptions
+    for assumption in assumptions {
+      if !assumption.usesOwnParameters { progress.steps.append(.assumption(assumption)) }
+      progress.retainedBytes += assumption.byteCount
+    }
     let fixed = progress.literals.indices.filter { progress.bound[$0] == nil }.map {
       (position: $0, text: Array(progress.text[progress.literals[$0].range]))
     }
     let template = LiteralTemplate(
       firstParameter: firstParameter, fixed: fixed, steps: progress.steps, retainedBytes: progress.retainedBytes)
-    return (template, progress.steps.isEmpty ? [] : progress.values)
+    return (template, progress.steps.isEmpty ? [] : progress.values, assumptions.filter { $0.usesOwnParameters })
   }
 
   // MARK: - Making parameters
@@ -143,11 +155,13 @@ package final class LiteralTracker {
       return reference(known.parameter, like: operation)
     }
     let result = try evaluate(operation.substituting(progress?.values ?? []))
+    // A test such as `'x' IS NULL` has the same result for many values.
+    if result.type == .bool, decide(on: [operation], { $0[0] }) != nil { return result }
     guard let value = result.constant, canBeParameter(value, of: result.type) else {
       parameters.forEach(pin)
       return result
     }
-    let number = add(.folded(operation), value)
+    let number = add(.folded(FixedValue(operation)), value)
     progress?.folded[first, default: []].append((operation, number))
     progress?.retainedBytes += operation.arguments.reduce(0) {
       $0 + 2 * MemoryLayout<Expression>.stride + ($1.constant?.byteCount ?? 0)
@@ -213,7 +227,7 @@ package final class LiteralTracker {
   }
 
   /// Requires that an array keeps its numbers of elements and of nulls.
-  package func pinLength(of list: Expression) {
+  private func pinLength(of list: Expression) {
     guard let number = list.literalParameter, case .array(let array)? = uncheckedValue(of: list),
       progress?.pinnedLengths.insert(number).inserted == true
     else { return }
@@ -245,32 +259,61 @@ package final class LiteralTracker {
     progress?.retainedBytes += Self.checkBytes + bytes
   }
 
-  // MARK: - Estimates
+  // MARK: - Decisions and estimates
 
-  /// Notes that the current estimate depends on the value of a literal.
-  package func noteEstimated(_ expression: Expression) {
-    if let number = expression.literalParameter { progress?.estimated.append(number) }
+  /// Returns a conclusion from the values of expressions. The plan is then valid only for values that give the same one.
+  ///
+  /// Returns nil if a value is not known before the statement runs, or if computing it fails. A question is recorded only once if
+  /// it has a topic; `outcome` must then depend only on that topic, the values and `others`. It may be called on any thread.
+  package func decide<Outcome: Equatable>(
+    _ topic: String? = nil, on operands: [Expression], with others: [Expression] = [],
+    _ outcome: @escaping ([Datum]) -> Outcome
+  ) -> Outcome? {
+    guard operands.allSatisfy({ $0.isFixedValue }), let inputs = inputs(for: operands) else { return nil }
+    let result = (try? operands.map { try FixedValue($0).value(inputs) }).map(outcome)
+    guard Self.canVary(operands) else { return result }
+    progress?.log.addDecision(topic, about: operands + others) {
+      PlanAssumption(about: operands) { $0.map(outcome) == result }
+    }
+    return result
   }
 
-  /// Ends an estimate. `compute` repeats it for other values of the parameters.
-  package func finishEstimate(_ result: Double, compute: @escaping ([Datum]) -> Double) {
-    guard let parameters = progress?.estimated, !parameters.isEmpty else { return }
-    progress?.estimated = []
-    guard progress?.estimates.contains(where: { $0.parameters == parameters && $0.result == result }) == false else {
-      return
+  /// Like `decide`, for a number of rows that only has to stay similar. The operands may depend on the clock.
+  package func estimate(on operands: [Expression], rows: @escaping ([Datum]) -> Double) -> Double? {
+    guard operands.allSatisfy({ $0.isEstimable }), let inputs = inputs(for: operands) else { return nil }
+    let result = (try? operands.map { try FixedValue($0).value(inputs) }).map(rows)
+    guard Self.canVary(operands) else { return result }
+    progress?.log.addEstimate(result, of: operands) { [mode] in
+      PlanAssumption(about: operands) { values in
+        guard let values, let result else { return values == nil }
+        return mode.areSimilar(rows(values), result)
+      }
     }
-    progress?.estimates.append(Estimate(parameters: parameters, result: result, compute: compute))
+    return result
   }
 
   /// Notes that other estimates could have led to another plan.
-  package func noteChoice() { progress?.estimatesMatter = true }
+  package func noteChoice() { progress?.log.estimatesMatter = true }
 
-  private func requireEstimates(_ estimates: [Estimate]) {
-    guard estimates.count <= Self.estimatesMax else { return estimates.flatMap(\.parameters).forEach(pin) }
-    for estimate in estimates {
-      // The share between two bounds is a difference, whose rounding depends on where they lie.
-      require(retaining: Self.estimateBytes) { abs(estimate.compute($0) - estimate.result) <= 1e-9 * estimate.result }
+  /// Returns the expression with the values of the statement's own parameters, which must then stay the same.
+  func pinningParameters(in expression: Expression) -> Expression {
+    expression.replacing { node in
+      guard case .parameter = node.operation, node.literals == nil else { return nil }
+      let constant = decide(on: [node]) { Expression($0[0], type: node.type) }
+      progress?.retainedBytes += constant?.constant?.byteCount ?? 0
+      return constant
     }
+  }
+
+  private func inputs(for operands: [Expression]) -> FixedValue.Inputs? {
+    guard let context = progress?.context, let literals = progress?.values,
+      let own = operands.contains(where: { $0.hasOwnParameter }) ? progress?.ownValues() : []
+    else { return nil }
+    return FixedValue.Inputs(parameters: own, literals: literals, context)
+  }
+
+  private static func canVary(_ operands: [Expression]) -> Bool {
+    operands.contains { $0.contains { if case .parameter = $0.operation { true } else { false } } }
   }
 }
 

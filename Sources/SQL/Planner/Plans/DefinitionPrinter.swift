@@ -34,15 +34,22 @@ package struct DefinitionPrinter {
       guard let stored = key.expression else {
         return (Quoting.identifier(table.column(key.id).name), table.column(key.id).type)
       }
-      let (expression, deparser) = try bind(stored, in: table, isPretty: isPretty)
-      let isCall =
-        switch expression.operation {
-        case .call(let function): !function.isOperator
-        case .coalesce, .nullIf, .extremum: true
-        default: false
-        }
-      return (try isCall ? deparser.text(expression) : "(\(deparser.text(expression)))", expression.type)
+      return try self.key(stored, in: table, isPretty: isPretty)
     }
+  }
+
+  /// Returns an expression of an index or a statistics object. It has parentheses unless it looks like a call.
+  package func key(_ stored: StoredExpression, in table: TableDescriptor, isPretty: Bool) throws -> (
+    text: String, type: SQLType
+  ) {
+    let (expression, deparser) = try bind(stored, in: table, isPretty: isPretty)
+    let isCall =
+      switch expression.operation {
+      case .call(let function): !function.isOperator
+      case .coalesce, .nullIf, .extremum: true
+      default: false
+      }
+    return (try isCall ? deparser.text(expression) : "(\(deparser.text(expression)))", expression.type)
   }
 
   /// Returns the bound expression, and a deparser that knows its columns.

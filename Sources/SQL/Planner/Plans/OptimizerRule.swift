@@ -68,6 +68,9 @@ package enum OptimizerRule: String, CaseIterable, Sendable {
   case nearestFirst = "nearest_first"
 
   // MARK: Parameters and estimates
+
+  case parameterConditions = "parameter_conditions"
+  case parameterIndexes = "parameter_indexes"
 }
 
 /// A set of rules, with one bit for each.

@@ -309,8 +309,10 @@ package final class CommonTable {
   package let columns: [ColumnID]
   package internal(set) var outerColumns: [ColumnID]
   /// The height of the plan as it was bound.
-  let height: Int32
+  package let height: Int32
   package var references = 0
+  /// Set by the optimizer.
+  package var estimatedRows: Double?
   /// Whether it has the keyword MATERIALIZED.
   package internal(set) var isMaterialized = false
 

@@ -16,6 +16,8 @@ package struct Scan {
   /// The indexes that can be read, starting with the primary key.
   package var indexes: [IndexRule] = []
   package var statistics: TableStatistics?
+  /// The expressions of the table's statistics objects.
+  package var measuredExpressions: [MeasuredExpression] = []
   package var access = Access()
   /// Whether the entries of the index have all the columns that are read.
   package var isIndexOnly = false

@@ -62,6 +62,8 @@ package final class StatementPlan {
   package var scannedTables: ScannedTables?
   /// The rules that have shaped the plan.
   package var appliedRules: RuleSet = []
+  /// What must hold for the values of the parameters before the plan may run.
+  package var assumptions: [PlanAssumption] = []
   package internal(set) var routineCalls = RoutineCalls()
   /// One for each table with row-level security, and each role that uses it.
   package internal(set) var policySelections: [PolicySelection] = []

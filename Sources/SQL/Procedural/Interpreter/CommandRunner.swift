@@ -48,8 +48,7 @@ struct CommandRunner {
 
   /// The text can have several statements, of which the last gives the result.
   private func execute(_ text: EmbeddedSQL, using parameters: [EmbeddedSQL], into: Statement.Into?) throws -> Int {
-    let statements = try parse(text)
-    let values = try parameters.map { try $0.evaluate(frame) }
+    let (statements, values) = try parse(text, using: parameters)
     var last: (row: [Datum]?, result: NestedResult)?
     for statement in statements { last = try firstRow(of: statement, Self.arguments(values), rowsMax: .max) }
     if let into {
@@ -60,11 +59,15 @@ struct CommandRunner {
     return last?.result.count ?? 0
   }
 
-  private func parse(_ text: EmbeddedSQL) throws -> [NestedStatement] {
+  private func parse(_ text: EmbeddedSQL, using parameters: [EmbeddedSQL], isForCursor: Bool = false) throws -> (
+    statements: [NestedStatement], values: [TypedDatum]
+  ) {
     guard let text = try text.string(frame) else {
       throw SQLError(.nullValueNotAllowed, "query string argument of EXECUTE is null")
     }
-    return try nested.parse(text)
+    let values = try parameters.map { try $0.evaluate(frame) }
+    guard !isForCursor else { return (try nested.parse(text), values) }
+    return (try nested.parse(text, arguments: values.map { $0.value }, types: values.map { $0.type }), values)
   }
 
   private static func arguments(_ values: [TypedDatum]) -> PositionalArguments {
@@ -106,13 +109,15 @@ struct CommandRunner {
 
   // MARK: - Queries
 
-  private func prepare(_ query: Statement.Command) throws -> (NestedStatement, any VariableSource) {
+  private func prepare(_ query: Statement.Command, isForCursor: Bool = false) throws -> (
+    NestedStatement, any VariableSource
+  ) {
     switch query {
     case .fixed(let sql): return (try sql.statement(nested), VisibleVariables(sql.names, frame))
     case .dynamic(let text, let parameters):
-      let statements = try parse(text)
+      let (statements, values) = try parse(text, using: parameters, isForCursor: isForCursor)
       guard statements.count == 1 else { throw SQLError(.invalidCursorDefinition, "expected exactly one query") }
-      return (statements[0], Self.arguments(try parameters.map { try $0.evaluate(frame) }))
+      return (statements[0], Self.arguments(values))
     }
   }
 
@@ -180,7 +185,7 @@ struct CommandRunner {
     let given = frame[cursor.slot].isNull ? nil : frame[cursor.slot].string
     if given == nil { try cursor.checkIsAssignable() }
     for (parameter, value) in opening.arguments { try assigner.assign(value.evaluate(frame), to: parameter) }
-    let (statement, variables) = try prepare(opening.command)
+    let (statement, variables) = try prepare(opening.command, isForCursor: true)
     let name = try nested.openCursor(named: given, statement, variables, scrolling: opening.scrolling)
     try frame.store(.text(name), in: cursor)
     return name

@@ -288,7 +288,7 @@ final class StatementDispatcher {
   private func execute(_ statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int?) throws
     -> StatementResult
   {
-    var plan = try statement.plan(session)
+    var plan = try statement.plan(session, for: parameters)
     if rowsWanted == nil { plan = plan.atSnapshot() }
     try session.access.authorize(plan, of: statement)
     let transaction = session.transaction
@@ -336,7 +336,7 @@ final class StatementDispatcher {
     let options = try ExplainOptions(options)
     try session.transaction.confirmCatalog()
     let start = session.node.host.now
-    var plan = try statement.plan(session)
+    var plan = try statement.plan(session, for: parameters)
     let planningTime = session.node.host.now - start
     let values = statement.addingLiterals(
       to: plan.variables.isEmpty ? parameters : try session.nested.parameters(of: plan))

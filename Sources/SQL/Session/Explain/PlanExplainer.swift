@@ -154,10 +154,12 @@ struct PlanExplainer {
     if options.showsBuffers { node.addBuffers(actual.traffic, as: options.format) }
   }
 
-  /// In bytes. The guess for a type of variable length is PostgreSQL's.
+  /// In bytes. The guess for a type of variable length without statistics is PostgreSQL's.
   private func width(of id: ColumnID) -> Int {
     let column = statement.columns[id]
-    return column.type.length > 0 ? Int(column.type.length) : 32
+    guard column.type.length <= 0 else { return Int(column.type.length) }
+    return column.origin.flatMap { context.catalog.stored.statistics(of: $0.table)?.column($0.column)?.averageBytes }
+      ?? 32
   }
 }
 

@@ -17,7 +17,7 @@ package enum TuningParameters {
     jit_tuple_deforming=on join_collapse_limit=8 logical_decoding_work_mem=64MB maintenance_io_concurrency=10
     maintenance_work_mem=64MB max_parallel_maintenance_workers=0 max_stack_depth=2MB min_parallel_index_scan_size=512kB
     min_parallel_table_scan_size=8MB parallel_leader_participation=on parallel_setup_cost=1000 parallel_tuple_cost=0.1
-    plan_cache_mode=auto random_page_cost=4 recursive_worktable_factor=10 seq_page_cost=1 stats_fetch_consistency=none
+    random_page_cost=4 recursive_worktable_factor=10 seq_page_cost=1 stats_fetch_consistency=none
     synchronize_seqscans=on synchronous_commit=on tcp_keepalives_count=0 tcp_keepalives_idle=0 tcp_keepalives_interval=0
     tcp_user_timeout=0 temp_buffers=8MB update_process_title=off vacuum_cost_delay=0 vacuum_cost_limit=200
     vacuum_cost_page_dirty=20 vacuum_cost_page_hit=1 vacuum_cost_page_miss=2 vacuum_failsafe_age=1600000000

@@ -54,7 +54,7 @@ final class SharedPlan: @unchecked Sendable {
 /// The statements that the sessions of a lane have run recently, and their plans (Docs/Decisions/0094).
 ///
 ///     StatementShape ─► Entry ─► SharedPlan, one for each scope, list of parameter types, ─► idle PlanInstances
-///                                and choice of the literals on which a plan depends
+///                                and choice of the values on which a plan depends
 ///
 /// The cache only saves work: a statement that finds nothing suitable parses and plans its own text. Entries are evicted by the
 /// clock algorithm.
@@ -65,10 +65,10 @@ final class PlanCache: Sendable {
   /// What is known about the texts of one shape, each of which is a single statement.
   final class Entry: @unchecked Sendable {
     let kind: PreparedStatement.Kind
-    /// Set for a statement without a plan. It applies only to this very text.
+    /// Set for a statement without a plan. If the shape has literals, it applies only to this very text.
     let utility: (text: [UInt8], syntax: Syntax.Statement)?
     let summary: StatementSummary
-    /// The bytes before and after the statement. They contain no literals.
+    /// The bytes before and after the statement. They contain no literals, and each comment counts as one byte.
     let margins: (leading: Int, trailing: Int)
 
     fileprivate let shape: [UInt8]
@@ -133,7 +133,7 @@ final class PlanCache: Sendable {
 
   /// The plans of one entry: in all, and for one scope.
   private static let plansMax = 128
-  private static let variantsMax = 8
+  private static let variantsMax = 16
   private static let idleInstancesMax = 64
 
   init(capacity: Int) { self.capacity = capacity }

@@ -53,7 +53,7 @@ final class PlanningScope {
     bytes += transaction.stored.version ?? []
     let texts = [
       transaction.database.token ?? "", names.database, settings.timeZone.name, styles.dates.name,
-      styles.intervals.rawValue,
+      styles.intervals.rawValue, settings.planCacheMode.rawValue,
     ]
     Self.append(texts + names.catalog.hidden, to: &bytes)
     key = Key(

@@ -5,8 +5,11 @@ import FSSQLTypes
 
 /// A statement of a routine. It keeps its plan for as long as that is valid, and may run inside itself.
 package final class NestedStatement {
+  /// Nil for a statement that shares its plan, which may never be parsed.
   package let syntax: Syntax.Statement?
   let prepared: PreparedStatement
+  /// For such a statement: the values of its parameters.
+  private(set) var arguments: [Datum] = []
   /// The query as a cursor runs it.
   var cursorQuery: PreparedStatement?
   /// Set for a statement of a body in SQL.
@@ -15,6 +18,12 @@ package final class NestedStatement {
   init(_ prepared: PreparedStatement, _ syntax: Syntax.Statement) {
     self.prepared = prepared
     self.syntax = syntax
+  }
+
+  init(_ prepared: PreparedStatement, arguments: [Datum]) {
+    self.prepared = prepared
+    self.arguments = arguments
+    syntax = nil
   }
 
   package var kind: PreparedStatement.Kind { prepared.kind }

@@ -90,8 +90,9 @@ extension NestedStatements {
   private func attempt(_ statement: PreparedStatement, in frame: RoutineFrame, _ transaction: SQLTransaction) throws
     -> StatementResult
   {
-    var plan = try statement.plan(session)
-    let known = try currentValues(of: plan.variables)
+    let arguments = frame.running?.statement.arguments ?? []
+    var plan = try statement.plan(session, for: arguments)
+    let known = plan.variables.isEmpty ? arguments : try currentValues(of: plan.variables)
     if known == nil {
       statement.releasePlan()
       plan = try statement.plan(session)
@@ -200,6 +201,7 @@ extension NestedStatements {
     named name: String?, _ statement: NestedStatement, _ variables: any VariableSource,
     scrolling: Syntax.CursorCommand.Scrolling
   ) throws -> String {
+    precondition(statement.syntax != nil, "a cursor has a plan of its own")
     let name = name ?? session.cursors.makeName()
     try session.cursors.checkIsFree(name)
     if statement.cursorQuery == nil, case .query(let query)? = statement.syntax {

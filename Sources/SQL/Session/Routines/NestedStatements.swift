@@ -112,6 +112,20 @@ package final class NestedStatements {
     }
   }
 
+  /// Parses the text of EXECUTE. Its statements must run once, with these values as their `PositionalArguments`.
+  package func parse(_ text: [UInt8], arguments: [Datum], types: [SQLType]) throws -> [NestedStatement] {
+    // The key of a shared plan has neither transition tables nor the fields of records.
+    guard innermost?.trigger?.transitionTables.isEmpty != false, !types.contains(where: { ($0.element ?? $0).isRow })
+    else { return try parse(text) }
+    for bytes in arguments.lazy.map({ $0.byteCount }) where bytes > SQLLimits.smallValueBytes {
+      session.noteValue(bytes: bytes)
+    }
+    do {
+      return try PreparedStatement.parseDynamic(
+        text, arguments: arguments, types: types.map { $0 == .unknown ? .text : $0 }, session)
+    } catch let error as SQLError { throw error.withoutPosition }
+  }
+
   /// `text` is for messages and the audit log. Throws 53200.
   package func prepare(_ syntax: Syntax.Statement, text: [UInt8]) throws -> NestedStatement {
     let memory = try MemoryReservation(session.memory, bytes: 512 + text.count * PreparedStatement.retainedBytesPerByte)

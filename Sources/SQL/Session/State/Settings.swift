@@ -49,6 +49,7 @@ package final class Settings {
   package private(set) var transcoder: Transcoder?
   private(set) var disabledMethods: PlanMethods = []
   private(set) var disabledRules: RuleSet = []
+  private(set) var planCacheMode = PlanCacheMode.auto
   package private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
   private(set) var lockTimeout: Nanoseconds?
@@ -84,6 +85,7 @@ package final class Settings {
     transcoder = other.transcoder
     disabledMethods = other.disabledMethods
     disabledRules = other.disabledRules
+    planCacheMode = other.planCacheMode
     searchPath = other.searchPath
     statementTimeout = other.statementTimeout
     lockTimeout = other.lockTimeout
@@ -151,6 +153,7 @@ package final class Settings {
     Definition("lock_timeout", "0", duration),
     Definition("max_parallel_workers", "8", workerCount),
     Definition("max_parallel_workers_per_gather", "2", workerCount),
+    Definition("plan_cache_mode", "auto") { PlanCacheMode(rawValue: $0.asciiLowercased)?.rawValue },
     Definition("plpgsql.check_asserts", "on", boolean),
     Definition("plpgsql.extra_errors", "none") { ProceduralCheck.parse($0) == nil ? nil : $0 },
     Definition("plpgsql.extra_warnings", "none") { ProceduralCheck.parse($0) == nil ? nil : $0 },
@@ -384,6 +387,7 @@ package final class Settings {
     case "session_replication_role": isReplica = canonical == "replica"
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "filestore.disabled_rules": disabledRules = try RuleSet(setting: canonical)
+    case "plan_cache_mode": planCacheMode = PlanCacheMode(rawValue: canonical) ?? .auto
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? sessionUser : canonical
     case "row_security": allowsRowSecurity = canonical == "on"

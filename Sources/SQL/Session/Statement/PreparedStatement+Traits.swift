@@ -1,4 +1,5 @@
 import FSSQLSyntax
+import FSSQLTypes
 
 extension PreparedStatement {
   package var endsTransaction: Bool {
@@ -53,5 +54,58 @@ extension PreparedStatement {
     case .execute: "EXECUTE"
     default: "statement"
     }
+  }
+}
+
+extension PreparedStatement.Kind {
+  init(_ syntax: Syntax.Statement) {
+    switch syntax {
+    case .query: self = .query
+    case .modification(let modification):
+      switch modification.action {
+      case .insert: self = .insert
+      case .update: self = .update
+      case .delete: self = .delete
+      case .merge: self = .merge
+      }
+    default: self = .utility
+    }
+  }
+}
+
+extension Syntax.Statement {
+  /// The query or the modification in EXPLAIN or DECLARE. Any other statement stands for itself.
+  var plannedPart: Syntax.Statement {
+    switch self {
+    case .explain(let inner, _): inner
+    case .cursor(.declare(_, let query, _, _, _)): .query(query)
+    default: self
+    }
+  }
+
+  /// Whether this is a modification, or a query with a locking clause at its top level.
+  var locksRows: Bool {
+    switch self {
+    case .modification: true
+    case .query(let query): !query.locking.isEmpty
+    default: false
+    }
+  }
+
+  /// Whether this is a statement without a plan that clients repeat. Those that can contain a password are not.
+  var isSharedWithoutPlan: Bool {
+    switch self {
+    case .transaction, .set, .show, .discard, .deallocate, .setConstraints, .notification(.unlisten): true
+    default: false
+    }
+  }
+}
+
+extension SQLError {
+  /// Whether the statement might succeed with a newer catalog.
+  package var mayStemFromOldCatalog: Bool {
+    guard cause == nil else { return false }
+    return state == .objectNotInPrerequisiteState
+      || ["0A", "22", "23", "3F", "42", "44"].contains(state.code.prefix(2))
   }
 }

@@ -8,7 +8,7 @@ import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 
-/// A session's statement, with its most recent plan.
+/// A session's statement, with its recent plans.
 ///
 /// A query or a modification that the `PlanCache` knows is not parsed until it needs a plan of its own, which it may never do. It
 /// always keeps its own text, so every error comes from parsing and planning that text.
@@ -28,25 +28,6 @@ package final class PreparedStatement {
     case routine
     /// See `Binder.forInternalText`.
     case server
-  }
-
-  /// A plan, and the scope in which it is valid.
-  private struct Planned {
-    var scope: PlanningScope
-    let instance: PlanInstance
-    /// Set if the plan was found in the cache, or added to it.
-    let shared: SharedPlan?
-    /// Whether the plan is too large to run on the lane.
-    let isLarge: Bool
-    let needsPreparation: Bool
-
-    init(scope: PlanningScope, instance: PlanInstance, shared: SharedPlan?, isLarge: Bool) {
-      self.scope = scope
-      self.instance = instance
-      self.shared = shared
-      self.isLarge = isLarge
-      needsPreparation = isLarge || !instance.plan.policySelections.isEmpty
-    }
   }
 
   package let text: [UInt8]
@@ -76,7 +57,8 @@ package final class PreparedStatement {
   /// See `Binder.returnsRowKeys`.
   package var returnsRowKeys = false
 
-  private var planned: Planned?
+  private var planned: KeptPlan?
+  private var variants = PlanVariants()
   /// The parameters of the most recent plan if it has any for literals, with nulls in place of the statement's own.
   private var literalValues: [Datum] = []
   /// The engine whose cache has the plan. The session may have moved to another lane since.
@@ -149,15 +131,17 @@ package final class PreparedStatement {
   {
     guard let (entry, plans) = engine.plans.find(shape) else { return nil }
     if let utility = entry.utility {
-      guard utility.text.hasSameBytes(as: text) else { return nil }
+      guard utility.text.hasSameBytes(as: text) || shape.literals.isEmpty && (try? text.validatedText()) != nil else {
+        return nil
+      }
     } else {
       guard plans.contains(where: { $0.template.hasFixedLiterals(text, shape.literals) }),
-        !shape.literals.contains(where: \.isString) || (try? text.validatedText()) != nil
+        shape.comments.isEmpty && !shape.literals.contains(where: \.isString) || (try? text.validatedText()) != nil
       else { return nil }
     }
     let statement = PreparedStatement(
       entry.kind, syntax: entry.utility?.syntax, text: text,
-      range: entry.margins.leading..<(text.count - entry.margins.trailing), shape: shape, memory, engine)
+      range: shape.range(within: entry.margins, textBytes: text.count), shape: shape, memory, engine)
     statement.cachedSummary = entry.summary
     return statement
   }
@@ -187,7 +171,7 @@ package final class PreparedStatement {
   private func entry(for shape: StatementShape, _ session: SessionState) -> PlanCache.Entry {
     PlanCache.Entry(
       shape, kind: kind, utility: utility.map { (text, $0) }, summary: summary(session.node),
-      margins: (range.lowerBound, text.count - range.upperBound))
+      margins: shape.margins(around: range, textBytes: text.count))
   }
 
   /// Returns a statement that is part of this one, as in PREPARE.
@@ -203,6 +187,19 @@ package final class PreparedStatement {
       session.memory, bytes: 1_024 + size.other * retainedBytesPerByte + 2 * size.longStrings)
     return try parseText(text, size, session).map {
       nested($0.statement, in: text, range: $0.source.indices, memory, session)
+    }
+  }
+
+  /// Returns the statements of a text that a routine has built. A query or a modification shares its plan as a client's does.
+  static func parseDynamic(_ text: [UInt8], arguments: [Datum], types: [SQLType], _ session: SessionState) throws
+    -> [NestedStatement]
+  {
+    try parse(text, session).filter { $0.kind != .empty }.map { statement in
+      if let syntax = statement.utility {
+        return nested(syntax, in: text, range: statement.range, statement.memory, session)
+      }
+      statement.parameterTypes = types.isEmpty ? nil : types
+      return NestedStatement(statement, arguments: arguments)
     }
   }
 
@@ -281,12 +278,15 @@ package final class PreparedStatement {
     let types = parameterTypes ?? []
     if let (shared, values) = findShared(in: scope, session, where: { types.isIdentical(to: $0.declaredTypes) }) {
       if shared.plan.usesCatalog { try session.transaction.requireCurrentCatalog() }
+      releasePlan()
       try adopt(shared, values, in: scope, session)
       parameterTypes = shared.parameterTypes
       declared = (types, scope)
       return shared.plan.result
     }
     return try binding(session) { binder, syntax in
+      // The arbiter of ON CONFLICT can depend on the values of parameters.
+      binder.requiresArbiter = false
       let bound = try binder.bind(syntax)
       if binder.usesCatalog { try session.transaction.requireCurrentCatalog() }
       parameterTypes = binder.parameterTypes
@@ -296,24 +296,52 @@ package final class PreparedStatement {
   }
 
   /// Returns the plan of the query or the modification that this statement is or contains. The catalog is not yet checked.
-  package func plan(_ session: SessionState) throws -> StatementPlan {
+  ///
+  /// The plan may be valid only for these parameters, or in a routine for the current values of the variables.
+  package func plan(_ session: SessionState, for parameters: [Datum] = []) throws -> StatementPlan {
     let scope = session.planningScope()
     if planned?.scope !== scope { try replan(in: scope, session) }
-    guard let plan = planned?.instance.plan else { return try makePlan(in: scope, session) }
-    if planned?.needsPreparation == true { return try prepare(plan, in: scope, session) }
+    guard let plan = planned?.instance.plan else { return try makePlan(in: scope, parameters, session) }
+    if planned?.needsPreparation == true { return try prepare(plan, in: scope, parameters, session) }
     return plan
   }
 
-  /// Leaves the lane for a large plan, and replaces one that has the policies of another role.
-  @inline(never) private func prepare(_ kept: StatementPlan, in scope: PlanningScope, _ session: SessionState) throws
+  /// Leaves the lane for a large plan, and replaces one that was made for other values or has the policies of another role.
+  @inline(never) private func prepare(
+    _ kept: StatementPlan, in scope: PlanningScope, _ parameters: [Datum], _ session: SessionState
+  ) throws
     -> StatementPlan
   {
-    if !PolicySelector(session.access, session.settings, session.statement).allows(kept) {
-      releasePlan()
-      try replan(in: scope, session)
+    func serves(_ plan: StatementPlan, _ literals: [Datum]) -> Bool {
+      guard Self.hasCurrentPolicies(plan, session) else { return false }
+      guard !plan.assumptions.isEmpty else { return true }
+      guard let own = ownValues(parameters, or: plan.variables, session) else { return false }
+      let inputs = FixedValue.Inputs(parameters: own, literals: literals, session.statement)
+      return plan.assumptions.allSatisfy { $0.holds(inputs) }
+    }
+    if !serves(kept, literalValues), let old = planned.take() {
+      let found = variants.position(where: serves).map { variants.remove(at: $0) }
+      variants.add((old, literalValues), evictingTo: engine.plans)
+      if let found {
+        planned = found.kept
+        planned?.scope = scope
+        literalValues = found.literals
+      } else {
+        try adoptShared(in: scope, session, if: serves)
+      }
     }
     if planned?.isLarge == true { session.leaveLane() }
-    return try planned?.instance.plan ?? makePlan(in: scope, session)
+    return try planned?.instance.plan ?? makePlan(in: scope, parameters, session)
+  }
+
+  private static func hasCurrentPolicies(_ plan: StatementPlan, _ session: SessionState) -> Bool {
+    plan.policySelections.isEmpty || PolicySelector(session.access, session.settings, session.statement).allows(plan)
+  }
+
+  /// Returns nil if the caller has not given the parameters, or if a variable has no value of its type.
+  private func ownValues(_ parameters: [Datum], or variables: [Variable], _ session: SessionState) -> [Datum]? {
+    guard origin != .routine else { return try? session.nested.currentValues(of: variables) }
+    return parameters.count == parameterTypes?.count ? parameters : nil
   }
 
   /// Keeps the plan if it is valid in a new scope, and otherwise looks for a shared one.
@@ -324,10 +352,16 @@ package final class PreparedStatement {
     }
     releasePlan()
     engine = session.node.engine
+    try adoptShared(in: scope, session) { _, _ in true }
+  }
+
+  private func adoptShared(
+    in scope: PlanningScope, _ session: SessionState, if serves: (StatementPlan, [Datum]) -> Bool
+  ) throws {
     let types = parameterTypes ?? []
     // A plan that Parse cannot find is made again.
     let declaredTypes = parameterTypes == nil ? nil : declaredTypes(in: scope)
-    let found = findShared(in: scope, session) { shared in
+    let found = findShared(in: scope, session, serving: serves) { shared in
       types.isIdentical(to: shared.parameterTypes) && (declaredTypes == nil || shared.declaredTypes == declaredTypes)
     }
     if let (shared, values) = found { try adopt(shared, values, in: scope, session) }
@@ -340,16 +374,18 @@ package final class PreparedStatement {
   }
 
   /// Returns a plan that serves this statement's literals, and their values.
-  private func findShared(in scope: PlanningScope, _ session: SessionState, where fits: (SharedPlan) -> Bool) -> (
+  private func findShared(
+    in scope: PlanningScope, _ session: SessionState,
+    serving serves: (StatementPlan, [Datum]) -> Bool = { _, _ in true }, where fits: (SharedPlan) -> Bool
+  ) -> (
     plan: SharedPlan, values: [Datum]
   )? {
     guard let shape, let (_, plans) = engine.plans.find(shape) else { return nil }
-    for shared in plans where shared.isValid(in: scope) && fits(shared) {
-      guard
-        shared.plan.policySelections.isEmpty
-          || PolicySelector(session.access, session.settings, session.statement).allows(shared.plan)
-      else { continue }
-      if let values = shared.template.parameters(for: text, literals: shape.literals, session.statement) {
+    for shared in plans where shared.isValid(in: scope) && fits(shared) && Self.hasCurrentPolicies(shared.plan, session)
+    {
+      if let values = shared.template.parameters(for: text, literals: shape.literals, session.statement),
+        serves(shared.plan, values)
+      {
         return (shared, values)
       }
     }
@@ -357,41 +393,46 @@ package final class PreparedStatement {
   }
 
   private func adopt(_ shared: SharedPlan, _ values: [Datum], in scope: PlanningScope, _ session: SessionState) throws {
-    releasePlan()
     literalValues = values
-    planned = Planned(
+    planned = KeptPlan(
       scope: scope, instance: engine.plans.takeInstance(of: shared), shared: shared,
       isLarge: shared.byteCount > Self.lanePlanBytesMax)
     try chargePlan(session)
   }
 
-  @inline(never) private func makePlan(in scope: PlanningScope, _ session: SessionState) throws -> StatementPlan {
+  @inline(never) private func makePlan(in scope: PlanningScope, _ parameters: [Datum], _ session: SessionState) throws
+    -> StatementPlan
+  {
     engine.plans.countMiss()
-    let tracker = shape.map {
-      LiteralTracker(text: text, literals: $0.literals, parameterCount: parameterTypes?.count ?? 0)
-    }
+    let tracker = LiteralTracker(
+      text: text, literals: shape?.literals ?? [], parameterCount: parameterTypes?.count ?? 0,
+      mode: session.settings.current.planCacheMode, session.statement)
     let plan: StatementPlan
     do {
       plan = try binding(session, literals: tracker) { binder, syntax in
         if origin != .server { binder.inlining.enable() }
+        binder.acceptsNewParameters = false
+        tracker.provideParameters { self.ownValues(parameters, or: binder.variables, session) }
         return try Optimizer.optimize(
           binder.bind(syntax), literals: tracker, isCursor: returnsRowKeys, session.statement)
       }
     } catch {
-      tracker?.finish()
+      tracker.finish()
       throw error
     }
-    let literals = tracker?.finish()
-    literalValues = literals?.parameters ?? []
-    let bytes = (plan.memory?.bytes ?? 0) + (literals?.template.byteCount ?? 0)
+    let literals = tracker.finish()
+    literalValues = literals.parameters
+    plan.assumptions = literals.assumptions
+    try plan.memory?.add(literals.template.byteCount)
+    let bytes = plan.memory?.bytes ?? 0
     if bytes > Self.lanePlanBytesMax { session.leaveLane() }
     // Another thread may have brought a newer directory since the scope was determined.
     let isKept =
       !plan.hasTransientValues && bytes <= Self.keptPlanBytes.base + Self.keptPlanBytes.perByte * range.count
       && session.planningScope().key.matches(scope.key)
     if isKept {
-      let shared = literals.flatMap { share(plan, $0.template, bytes: bytes, in: scope, session) }
-      planned = Planned(
+      let shared = share(plan, literals.template, bytes: bytes, in: scope, session)
+      planned = KeptPlan(
         scope: scope, instance: PlanInstance(plan), shared: shared, isLarge: bytes > Self.lanePlanBytesMax)
     }
     try chargePlan(session)
@@ -468,7 +509,7 @@ package final class PreparedStatement {
 
   /// Throws 53200.
   private func chargePlan(_ session: SessionState) throws {
-    var bytes = (planned?.shared?.byteCount ?? 0) + (planned?.instance.byteCount ?? 0)
+    var bytes = (planned?.byteCount ?? 0) + variants.byteCount
     for value in literalValues { bytes += value.byteCount }
     let reservation = planMemory ?? MemoryReservation(session.memory)
     planMemory = reservation
@@ -476,8 +517,8 @@ package final class PreparedStatement {
   }
 
   func releasePlan() {
-    guard let old = planned.take(), let shared = old.shared else { return }
-    engine.plans.keep(old.instance, of: shared)
+    planned.take()?.release(to: engine.plans)
+    variants.release(to: engine.plans)
   }
 
   // MARK: - Running
@@ -524,58 +565,5 @@ package final class PreparedStatement {
     var error = SQLError(.featureNotSupported, "cached plan must not change result type")
     error.routine = "RevalidateCachedQuery"
     throw error
-  }
-}
-
-extension PreparedStatement.Kind {
-  fileprivate init(_ syntax: Syntax.Statement) {
-    switch syntax {
-    case .query: self = .query
-    case .modification(let modification):
-      switch modification.action {
-      case .insert: self = .insert
-      case .update: self = .update
-      case .delete: self = .delete
-      case .merge: self = .merge
-      }
-    default: self = .utility
-    }
-  }
-}
-
-extension Syntax.Statement {
-  /// The query or the modification in EXPLAIN or DECLARE. Any other statement stands for itself.
-  fileprivate var plannedPart: Syntax.Statement {
-    switch self {
-    case .explain(let inner, _): inner
-    case .cursor(.declare(_, let query, _, _, _)): .query(query)
-    default: self
-    }
-  }
-
-  /// Whether this is a modification, or a query with a locking clause at its top level.
-  fileprivate var locksRows: Bool {
-    switch self {
-    case .modification: true
-    case .query(let query): !query.locking.isEmpty
-    default: false
-    }
-  }
-
-  /// Whether this is a statement without a plan that clients repeat. Those that can contain a password are not.
-  fileprivate var isSharedWithoutPlan: Bool {
-    switch self {
-    case .transaction, .set, .show, .discard, .deallocate, .setConstraints, .notification(.unlisten): true
-    default: false
-    }
-  }
-}
-
-extension SQLError {
-  /// Whether the statement might succeed with a newer catalog.
-  package var mayStemFromOldCatalog: Bool {
-    guard cause == nil else { return false }
-    return state == .objectNotInPrerequisiteState
-      || ["0A", "22", "23", "3F", "42", "44"].contains(state.code.prefix(2))
   }
 }

@@ -2,7 +2,7 @@ import FSCPgQuery
 import FSSQLTypes
 
 extension Parser {
-  /// Returns nil unless the statement is about extensions, or about configurations or dictionaries of text search.
+  /// Returns nil unless the statement is about add-ons other than operators and casts.
   static func addOnDefinition(_ pointer: Node) throws -> Syntax.AddOnDefinition? {
     let node = pointer.pointee
     switch node.node_case {
@@ -32,6 +32,13 @@ extension Parser {
       return .init(kind: .dictionary, action: .alter(try name(words(alter.n_dictname, alter.dictname)), .options(list)))
     case PG_QUERY__NODE__NODE_ALTER_TSCONFIGURATION_STMT:
       return .init(kind: .configuration, action: try alterMapping(node.alter_tsconfiguration_stmt.pointee))
+    case PG_QUERY__NODE__NODE_CREATE_STATS_STMT:
+      return .init(kind: .statistics, action: .createStatistics(try statistics(node.create_stats_stmt.pointee)))
+    case PG_QUERY__NODE__NODE_ALTER_STATS_STMT:
+      let alter = node.alter_stats_stmt.pointee
+      let target = try items(alter.stxstattarget).first.flatMap { Int(try word($0)) } ?? -1
+      let change = Syntax.AddOnChange.statisticsTarget(target, ifExists: alter.missing_ok != 0)
+      return .init(kind: .statistics, action: .alter(try name(words(alter.n_defnames, alter.defnames)), change))
     case PG_QUERY__NODE__NODE_DROP_STMT:
       let drop = node.drop_stmt.pointee
       guard let kind = addOnKind(drop.remove_type) else { return nil }
@@ -40,6 +47,22 @@ extension Parser {
       return .init(kind: kind, action: .drop(names, ifExists: drop.missing_ok != 0, cascades: cascades))
     default: return try alterAddOn(node)
     }
+  }
+
+  private static func statistics(_ create: PgQuery__CreateStatsStmt) throws -> Syntax.Statistics {
+    let relations = nodes(create.n_relations, create.relations)
+    guard relations.count == 1, relations[0].pointee.node_case == PG_QUERY__NODE__NODE_RANGE_VAR else {
+      throw unsupported("CREATE STATISTICS on anything but a single table")
+    }
+    let keys = try nodes(create.n_exprs, create.exprs).map { (node: Node) -> Syntax.Expression in
+      let key = node.pointee.stats_elem.pointee
+      guard let value = key.expr else { return Syntax.Expression(.column([string(key.name) ?? ""])) }
+      return try expression(value)
+    }
+    return Syntax.Statistics(
+      name: try name(words(create.n_defnames, create.defnames)),
+      kinds: try words(create.n_stat_types, create.stat_types),
+      keys: keys, table: try name(relations[0].pointee.range_var), ifNotExists: create.if_not_exists != 0)
   }
 
   private static func alterAddOn(_ node: PgQuery__Node) throws -> Syntax.AddOnDefinition? {
@@ -87,6 +110,7 @@ extension Parser {
     switch type {
     case PG_QUERY__OBJECT_TYPE__OBJECT_EXTENSION: .extension
     case PG_QUERY__OBJECT_TYPE__OBJECT_COLLATION: .collation
+    case PG_QUERY__OBJECT_TYPE__OBJECT_STATISTIC_EXT: .statistics
     case PG_QUERY__OBJECT_TYPE__OBJECT_TSCONFIGURATION: .configuration
     case PG_QUERY__OBJECT_TYPE__OBJECT_TSDICTIONARY: .dictionary
     default: nil

@@ -24,16 +24,17 @@ package struct Literal: Sendable {
   }
 }
 
-/// The text of a statement without its literals.
+/// The text of a statement without its literals and comments.
 ///
 /// Two texts with the same shape consist of the same tokens, except that each literal can be any other literal of its kind. The
 /// scanner follows PostgreSQL's `scan.l`, but knows only plain numbers and strings. If it meets a form for which it cannot be sure
 /// where a token ends, such as an exponent, `E'…'` or `$$…$$`, the shape is the whole text and has no literals.
 package struct StatementShape: Sendable {
-  /// The text, with a zero and one more byte in place of each literal. No text contains a zero.
+  /// The text, with a zero and one more byte in place of each literal and comment. No text contains a zero.
   package let bytes: [UInt8]
   /// In the order of the text.
   package let literals: [Literal]
+  package let comments: [Range<Int>]
   /// False if `bytes` may still contain literals.
   package let isScanned: Bool
 
@@ -43,29 +44,58 @@ package struct StatementShape: Sendable {
   /// Returns nil if the text is too long, or contains a zero. It need not be valid UTF-8, or valid SQL.
   package init?(_ text: [UInt8]) {
     guard text.count <= Self.textBytesMax, !text.contains(0) else { return nil }
-    let scanned = text.withBytes { bytes -> [Literal]? in
+    let scanned = text.withBytes { bytes -> ([Literal], [Range<Int>])? in
       var scanner = LiteralScanner(text: bytes)
-      return scanner.scan() && scanner.literals.count <= Self.literalsMax ? scanner.literals : nil
+      return scanner.scan() && scanner.literals.count <= Self.literalsMax ? (scanner.literals, scanner.comments) : nil
     }
-    let found = scanned ?? []
+    let (literals, comments) = scanned ?? ([], [])
     isScanned = scanned != nil
-    literals = found
-    bytes = found.isEmpty ? text : text.withBytes { Self.removing(found, from: $0) }
+    self.literals = literals
+    self.comments = comments
+    bytes = literals.isEmpty && comments.isEmpty ? text : text.withBytes { Self.removing(literals, comments, from: $0) }
   }
 
-  private static func removing(_ literals: [Literal], from text: UnsafeRawBufferPointer) -> [UInt8] {
+  private static func removing(_ literals: [Literal], _ comments: [Range<Int>], from text: UnsafeRawBufferPointer)
+    -> [UInt8]
+  {
     var shape: [UInt8] = []
     shape.appendFields(bytesMax: text.count + literals.count) { fields in
       var start = 0
-      for literal in literals {
-        fields.writeBytes(UnsafeRawBufferPointer(rebasing: text[start..<literal.range.lowerBound]))
+      var literal = 0
+      var comment = 0
+      while literal < literals.count || comment < comments.count {
+        let isComment =
+          comment < comments.count
+          && (literal == literals.count || comments[comment].lowerBound < literals[literal].range.lowerBound)
+        let range = isComment ? comments[comment] : literals[literal].range
+        fields.writeBytes(UnsafeRawBufferPointer(rebasing: text[start..<range.lowerBound]))
         fields.write(UInt8(0))
-        fields.write(UInt8(ascii: literal.isString ? "s" : "n"))
-        start = literal.range.upperBound
+        fields.write(UInt8(ascii: isComment ? "c" : literals[literal].isString ? "s" : "n"))
+        start = range.upperBound
+        if isComment { comment += 1 } else { literal += 1 }
       }
       fields.writeBytes(UnsafeRawBufferPointer(rebasing: text[start...]))
     }
     return shape
+  }
+
+  /// Returns the bytes before and after a statement. Each comment counts as one, so all texts of the shape have the same margins.
+  package func margins(around range: Range<Int>, textBytes: Int) -> (leading: Int, trailing: Int) {
+    var margins = (leading: range.lowerBound, trailing: textBytes - range.upperBound)
+    for comment in comments {
+      if comment.upperBound <= range.lowerBound { margins.leading -= comment.count - 1 }
+      if comment.lowerBound >= range.upperBound { margins.trailing -= comment.count - 1 }
+    }
+    return margins
+  }
+
+  /// The inverse of `margins`.
+  package func range(within margins: (leading: Int, trailing: Int), textBytes: Int) -> Range<Int> {
+    var start = margins.leading
+    var end = textBytes - margins.trailing
+    for comment in comments where comment.lowerBound < start { start += comment.count - 1 }
+    for comment in comments.reversed() where comment.upperBound > end { end -= comment.count - 1 }
+    return start..<end
   }
 }
 
@@ -73,6 +103,7 @@ package struct StatementShape: Sendable {
 private struct LiteralScanner {
   let text: UnsafeRawBufferPointer
   private(set) var literals: [Literal] = []
+  private(set) var comments: [Range<Int>] = []
   private var offset = 0
 
   init(text: UnsafeRawBufferPointer) { self.text = text }
@@ -85,13 +116,16 @@ private struct LiteralScanner {
     // Two strings with only white space and comments between them can be one token.
     var followsString = false
     while offset < text.count {
+      let start = offset
       let byte = text[offset]
       if byte.isSpace {
         offset += 1
       } else if byte.is("-"), self.byte(at: offset + 1).is("-") {
         while next != 0, !next.is("\n"), !next.is("\r") { offset += 1 }
+        comments.append(start..<offset)
       } else if byte.is("/"), self.byte(at: offset + 1).is("*") {
         guard skipComment() else { return false }
+        comments.append(start..<offset)
       } else if byte.is("'") {
         guard !followsString, takeString() else { return false }
         followsString = true

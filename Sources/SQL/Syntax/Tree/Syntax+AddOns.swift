@@ -1,10 +1,14 @@
-/// The kinds of *add-ons*: extensions, collations, operators, casts and the objects of text search. The raw values are their keywords.
+/// The kinds of *add-ons*: extensions, collations, operators, casts, statistics objects and the objects of text search. The raw
+/// values are their names in messages.
 package enum AddOnKind: String, Sendable {
   case `extension`
   case collation
   case configuration = "text search configuration"
   case dictionary = "text search dictionary"
   case `operator`, cast
+  case statistics = "statistics object"
+
+  fileprivate var keywords: String { self == .statistics ? "STATISTICS" : rawValue.uppercased() }
 }
 
 extension Syntax {
@@ -12,6 +16,7 @@ extension Syntax {
   package struct AddOnDefinition: Sendable {
     package enum Action: Sendable {
       case create(Name, [Option], ifNotExists: Bool)
+      case createStatistics(Statistics)
       case alter(Name, AddOnChange)
       case drop([Name], ifExists: Bool, cascades: Bool)
     }
@@ -21,13 +26,21 @@ extension Syntax {
 
     var tag: String {
       switch action {
-      case .create: "CREATE " + kind.rawValue.uppercased()
+      case .create, .createStatistics: "CREATE " + kind.keywords
       case .alter(_, .comment): "COMMENT"
       case .alter(_, .setLanguageOwner): "ALTER LANGUAGE"
-      case .alter: "ALTER " + kind.rawValue.uppercased()
-      case .drop: "DROP " + kind.rawValue.uppercased()
+      case .alter: "ALTER " + kind.keywords
+      case .drop: "DROP " + kind.keywords
       }
     }
+  }
+
+  package struct Statistics: Sendable {
+    package let name: Name
+    package let kinds: [String]
+    package let keys: [Expression]
+    package let table: Name
+    package let ifNotExists: Bool
   }
 
   package enum AddOnChange: Sendable {
@@ -36,6 +49,7 @@ extension Syntax {
     case setOwner(RoleName)
     case comment(String?)
     case refreshVersion
+    case statisticsTarget(Int, ifExists: Bool)
     /// For the language that an extension of the same name provides.
     case setLanguageOwner(RoleName)
     /// The new version of an extension, or options of a dictionary.

@@ -87,7 +87,7 @@ extension Syntax {
 
   /// LIKE in CREATE TABLE.
   package struct Like: Sendable {
-    /// The raw values are the grammar's. There are no extended statistics to copy.
+    /// The raw values are the grammar's.
     package enum Part: UInt32, Sendable {
       case comments = 1
       case compression = 2
@@ -96,6 +96,7 @@ extension Syntax {
       case generated = 16
       case identity = 32
       case indexes = 64
+      case statistics = 128
       case storage = 256
     }
 

@@ -108,8 +108,7 @@ extension FunctionTable {
     }
     PartitionFunctions.add(to: &self)
     PublicationListing.addFunctions(to: &self)
-    // There are no extended statistics.
-    add("pg_get_statisticsobjdef pg_get_statisticsobjdef_columns", [.oid], .text, .stable) { _ in .null }
+    StatisticsListing.addFunctions(to: &self)
   }
 
   /// All objects of these kinds are in `pg_catalog`, so they are visible if they exist.
@@ -118,7 +117,6 @@ extension FunctionTable {
       ("opclass", { OperatorClass.all.map(\.oid) }),
       ("opfamily", { OperatorClass.all.map(\.oid) }), ("ts_parser", { [BuiltInAddOns.parser] }),
       ("ts_template", { DictionaryDefinition.Template.allCases.map(\.oid) }), ("conversion", { [] }),
-      ("statistics_obj", { [] }),
     ]
     for kind in kinds {
       add("pg_\(kind.name)_is_visible", [.oid], .bool, .stable) { kind.oids().contains($0.oid) ? .bool(true) : .null }

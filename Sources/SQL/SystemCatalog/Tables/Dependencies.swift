@@ -42,7 +42,7 @@ struct Dependencies {
   static let classes: [OID] = [
     AddOnKind.extension.list, AddOnKind.configuration.list, AddOnKind.dictionary.list, SystemOID.operatorClass,
     SystemOID.operatorFamily, AddOnKind.collation.list, SystemOID.template, AddOnKind.operator.list,
-    AddOnKind.cast.list,
+    AddOnKind.cast.list, AddOnKind.statistics.list,
     SystemOID.type, SystemOID.relation, SystemOID.defaultValue, SystemOID.constraint, SystemOID.namespace,
     SystemOID.rule, SystemOID.trigger, SystemOID.policy, SystemOID.routine,
     SystemOID.publication, SystemOID.publishedTable, SystemOID.publishedSchema,
@@ -107,6 +107,10 @@ struct Dependencies {
 
   private mutating func add(_ addOn: AddOnDescriptor) {
     if addOn.schema != SchemaDescriptor.system.oid { add(.addOn(addOn), on: .schema(addOn.schema)) }
+    if let statistics = addOn.statistics {
+      add(.addOn(addOn), onColumns: statistics.usedColumns, of: statistics.table, .automatic)
+      return add(.addOn(addOn), onObjects: statistics.usedObjects)
+    }
     add(.addOn(addOn), onObjects: addOn.dependencies.filter { $0 != addOn.extensionOID })
     add(member: .addOn(addOn), of: addOn.extensionOID)
     for object in ProvidedObject.all where object.provider?.oid == addOn.oid {

@@ -89,6 +89,7 @@ struct ParameterListing {
     "max_parallel_workers": "The number of helpers from which a scan starts no further one on its lane.",
     "max_parallel_workers_per_gather": "The most helpers that one scan may have. 0 turns parallel scans off.",
     "row_security": "If off, a statement that a policy would restrict is an error.",
+    "plan_cache_mode": "How closely a plan must fit the values of its parameters.",
     "plpgsql.check_asserts": "Whether ASSERT checks its condition.",
     "plpgsql.extra_errors": "The optional checks of PL/pgSQL that raise errors.",
     "plpgsql.extra_warnings": "The optional checks of PL/pgSQL that send warnings.",

@@ -105,6 +105,7 @@ extension AddOnKind {
     case .operator: 2_617
     case .cast: 2_605
     case .collation: 3_456
+    case .statistics: 3_381
     }
   }
 }

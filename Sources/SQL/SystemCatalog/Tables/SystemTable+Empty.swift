@@ -15,8 +15,8 @@ extension SystemTable {
       // Event triggers, and user-defined functions.
       "pg_event_trigger pg_stat_user_functions",
       "pg_stat_xact_user_functions",
-      // Large objects, extended statistics and prepared transactions.
-      "pg_largeobject pg_largeobject_metadata pg_statistic_ext pg_statistic_ext_data pg_stats_ext pg_stats_ext_exprs",
+      // Large objects and prepared transactions.
+      "pg_largeobject pg_largeobject_metadata",
       "pg_prepared_xacts",
       // Security labels, and privileges on parameters.
       "pg_seclabel pg_shseclabel pg_parameter_acl",

@@ -31,7 +31,7 @@ package final class SystemTable: Sendable {
     usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables,
     routineTables,
     RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables,
-    PublicationListing.tables, ShardingListing.tables,
+    PublicationListing.tables, ShardingListing.tables, StatisticsListing.tables,
   ].flatMap { $0 }
   static let descriptors = SystemTableSet(all.map(\.descriptor))
   /// Never iterated.

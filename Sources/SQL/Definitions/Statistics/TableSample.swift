@@ -1,0 +1,111 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// A random sample of a table's rows, with the values of their columns and of the expressions that have statistics. That of a
+/// partitioned table is drawn from all partitions.
+struct TableSample {
+  /// `leaf` is the position of the table that stores the row, and `place` its position in the sample.
+  private typealias StoredRow = (row: KeyedRow, leaf: Int, place: Int)
+
+  /// The number of all rows.
+  private(set) var tableRows = 0
+  /// The values of each column, and then of each expression. Those of an expression that has failed for a row are nil.
+  private(set) var values: [[SampledValue]?] = []
+  let expressions: [MeasuredExpression]
+
+  private let editor: SchemaEditor
+  private let columns: [ColumnID]
+  /// Each has the positions at which it stores the table's columns.
+  private let leaves: [(table: TableDescriptor, layout: TableLayout, positions: [Int])]
+  private let memory: MemoryReservation
+
+  private static let rowsMax = 10_000
+  private static let valuesMax = 160_000
+  private static let batchRows = 200
+
+  init(of table: TableDescriptor, _ editor: SchemaEditor) throws {
+    self.editor = editor
+    let binder = Binder(editor.statement, names: editor.names)
+    columns = binder.scope(for: table).columns
+    expressions =
+      editor.statement.clusterVersion < .third
+      ? [] : MeasuredExpression.all(of: table, columns: columns, includingIndexes: true, binder)
+    leaves = try editor.names.catalog.stored.leaves(of: table).map {
+      ($0, try editor.transaction.layout(of: $0.ignoringCollatorVersions), try $0.positions(ofColumnsOf: table))
+    }
+    memory = MemoryReservation(editor.node.memory)
+    values = Array(repeating: [], count: columns.count + expressions.count)
+    try draw()
+  }
+
+  /// Reservoir sampling (Vitter's algorithm R). Most rows that enter the sample of a large table are replaced again, so a row is
+  /// decoded only at the end, unless it is large.
+  private mutating func draw() throws {
+    let width = max(1, values.count)
+    let size = min(Self.rowsMax, Self.valuesMax / width, editor.node.engine.memory.limit / (1_024 * width) + 1)
+    let rowBytes = 128 * width
+    var reservoir: [StoredRow?] = []
+    var random = SeededRandom(seed: editor.node.host.random())
+    for leaf in leaves.indices {
+      try editor.transaction.storage.scanBlocks(leaves[leaf].layout.wholeRange, .never) { block in
+        for index in 0..<block.count {
+          tableRows += 1
+          let place = tableRows <= size ? tableRows - 1 : Int(random.next() % UInt64(tableRows))
+          guard place < size else { continue }
+          if tableRows <= size {
+            try memory.add(rowBytes + width * MemoryLayout<SampledValue>.stride)
+            reservoir.append(nil)
+          }
+          let row = KeyedRow(key: [UInt8](copying: block.key(at: index)), row: [UInt8](copying: block.row(at: index)))
+          let isSmall = row.key.count + row.row.count <= rowBytes
+          reservoir[place] = isSmall ? (row, leaf, place) : nil
+          if !isSmall { try decode([(row, leaf, place)]) }
+        }
+      }
+    }
+    for start in stride(from: 0, to: reservoir.count, by: Self.batchRows) {
+      try decode(reservoir[start...].prefix(Self.batchRows).compactMap { $0 })
+    }
+  }
+
+  private mutating func decode(_ stored: [StoredRow]) throws {
+    guard !stored.isEmpty else { return }
+    var buffer: [UInt8] = []
+    var rows: [[Datum]] = []
+    for (row, number, place) in stored {
+      let positions = leaves[number].positions
+      let own = try leaves[number].layout.decodeInline(key: row.key, row: row.row)
+      for column in columns.indices { set(column, at: place, SampledValue(own[positions[column]], using: &buffer)) }
+      for pointer in try leaves[number].layout.pointers(in: row.row) {
+        guard let column = positions.firstIndex(where: { leaves[number].table.columns[$0].id == pointer.column })
+        else { continue }
+        set(column, at: place, SampledValue(largeValueOfRow: row.key))
+      }
+      if !expressions.isEmpty { rows.append(positions.map { own[$0] }) }
+    }
+    for (column, expression) in zip(columns.count..., expressions) where values[column] != nil {
+      // The expression of a partial index need not be defined for all rows.
+      let evaluator = Evaluator(ExecutionContext(editor.statement, parameters: []))
+      guard let results = try? evaluator.vectors([expression.value], Batch(columns: columns, rows: rows))[0] else {
+        values[column] = nil
+        continue
+      }
+      for (row, result) in zip(stored, results) { set(column, at: row.place, SampledValue(result, using: &buffer)) }
+    }
+    try editor.node.checkInterrupt()
+  }
+
+  /// The places that this skips are set later.
+  private mutating func set(_ column: Int, at place: Int, _ value: SampledValue) {
+    while let count = values[column]?.count, count <= place { values[column]?.append(value) }
+    values[column]?[place] = value
+  }
+}
