@@ -52,7 +52,10 @@ struct PlanExplainer {
       totals.append(.time("Planning Time", planningTime))
       if let profile { totals.append(.time("Execution Time", profile.total.time)) }
     }
-    if options.showsRules { totals.append(.list("Rules", statement.appliedRules.rules.map { $0.rawValue })) }
+    if options.showsRules {
+      try PlanValidator.check(statement)
+      totals.append(.list("Rules", statement.appliedRules.rules.map { $0.rawValue }))
+    }
     return try ExplainRenderer.rows(of: top, totals: totals, as: options.format, context.memory)
   }
 
