@@ -336,12 +336,14 @@ class RestoredPolicies(RestoreCase):
         session = self.new_database("hidden", """
             create role tenant; create table shown as select 1 as n; create table pairs (a int primary key, b int);
             insert into pairs values (1, 1), (2, 2); grant select on shown to tenant; grant select (a) on pairs to tenant;
+            create statistics both_columns on a, b from pairs; analyze pairs;
             alter table pairs enable row level security; create policy listed on pairs to tenant using (b in (select n from shown))""")
         before = self.definitions("hidden")
         self.create()
         session.execute("drop table pairs")
         self.restore("--database hidden --table pairs")
         self.assertEqual(self.definitions("hidden"), before)
+        self.assertEqual(session.execute("select statistics_name, tablename from pg_stats_ext").fetchall(), [("both_columns", "pairs")])
         session.execute("set role tenant")
         self.assertEqual(session.execute("select a, has_column_privilege('pairs', 'b', 'select') from pairs").fetchall(), [(1, False)])
 

@@ -27,6 +27,9 @@ create function successor(n integer) returns integer language sql immutable retu
 comment on function doubled is 'Multiplies';
 
 create table owner (id serial primary key, name text collate "C" unique, mood mood default 'fine', home address) with (fillfactor = 70);
+create statistics owner_moods (mcv) on mood, lower(name), (id % 2) from owner;
+alter statistics owner_moods set statistics 20;
+comment on statistics owner_moods is 'Correlated';
 create table pet (
   id integer generated always as identity primary key,
   owner integer references owner,
