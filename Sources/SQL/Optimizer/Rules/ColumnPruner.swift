@@ -89,7 +89,8 @@ struct ColumnPruner {
     case .subquery(let subquery) where !parts.subqueries.contains(subquery):
       parts.subqueries.append(subquery)
       used.formUnion(subquery.columns + subquery.outerColumns)
-      subquery.plan = try prune(subquery.kind == .exists ? subquery.plan.existenceTest : subquery.plan)
+      subquery.plan = try prune(
+        subquery.kind == .exists ? subquery.plan.existenceTest(environment.literals) : subquery.plan)
     default: break
     }
   }
@@ -105,14 +106,16 @@ struct ColumnPruner {
 
 extension Plan {
   /// The plan without the last steps that cannot change whether it has a row. PostgreSQL omits the same steps.
-  fileprivate var existenceTest: Plan {
+  fileprivate func existenceTest(_ literals: LiteralTracker?) -> Plan {
     switch operation {
-    case .sort, .distinct: return inputs[0].existenceTest
+    case .sort, .distinct: return inputs[0].existenceTest(literals)
     case .project(let projections) where !projections.contains(where: \.value.isVolatile):
-      return inputs[0].existenceTest
+      return inputs[0].existenceTest(literals)
     case .limit(let count?, offset: nil, _):
-      guard case .int(let rows)? = count.withoutCasts.pinValue(), rows > 0 else { return self }
-      return inputs[0].existenceTest
+      func keepsRow(_ limit: Datum) -> Bool { limit.isNull || limit.int > 0 }
+      guard count.withoutCasts.constant.map(keepsRow) ?? literals?.decide(on: [count], { keepsRow($0[0]) }) == true
+      else { return self }
+      return inputs[0].existenceTest(literals)
     default: return self
     }
   }
