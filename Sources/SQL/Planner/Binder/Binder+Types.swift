@@ -110,9 +110,13 @@ extension Binder {
   private func noteTransience(of literal: [UInt8], as type: SQLType) {
     let base = type.element ?? type
     if (base.rangeSubtype ?? base).category == .dateTime || type.hasStoredLiterals {
-      // In an array, a backslash can precede any letter.
-      let text = String(utf8: literal.filter { !$0.is("\\") }).asciiLowercased
-      if ["now", "today", "tomorrow", "yesterday"].contains(where: { text.contains($0) }) { hasTransientValues = true }
+      if literal.contains(where: { $0.lowercased.is("w") || $0.lowercased.is("y") }) {
+        // In an array, a backslash can precede any letter.
+        let text = String(utf8: literal.filter { !$0.is("\\") }).asciiLowercased
+        if ["now", "today", "tomorrow", "yesterday"].contains(where: { text.contains($0) }) {
+          hasTransientValues = true
+        }
+      }
       // A time without an offset gets that of the current day.
       if base == .timetz, context.timeZone !== SQLTimeZone.utc, !isInDefinition { hasTransientValues = true }
     }

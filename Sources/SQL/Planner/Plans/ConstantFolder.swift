@@ -5,7 +5,7 @@ import FSSQLTypes
 /// Like PostgreSQL, it raises their errors even if the result would never be used, except in the branches of CASE, COALESCE,
 /// AND and OR that a constant rules out.
 package struct ConstantFolder {
-  private let evaluate: ConstantEvaluator
+  private let context: any PlanningContext
   /// Pays for the constants in the results.
   private let memory: MemoryReservation
   /// Pays for all large values while one expression is folded.
@@ -15,7 +15,7 @@ package struct ConstantFolder {
   private static let smallValueBytes = 256
 
   package init(_ context: any PlanningContext, charging memory: MemoryReservation) {
-    evaluate = context.makeConstantEvaluator()
+    self.context = context
     self.memory = memory
     intermediates = MemoryReservation(context.memory)
   }
@@ -67,6 +67,20 @@ package struct ConstantFolder {
     let value = try evaluate(operation)
     if case let bytes = value.byteCount, bytes > Self.smallValueBytes { try intermediates.add(bytes) }
     return constant(value, like: operation)
+  }
+
+  /// Long lists of values consist mostly of simple casts and arrays, which are not worth compiling.
+  private func evaluate(_ operation: Expression) throws -> Datum {
+    let isSimple: Bool =
+      switch operation.operation {
+      case .cast: operation.type.isNumber || operation.type == .varchar && operation.arguments[0].type == .varchar
+      case .array: operation.type.element?.length ?? 0 > 0
+      default: false
+      }
+    guard isSimple else { return try context.makeConstantEvaluator()(operation) }
+    context.charge(work: 8 * operation.size)
+    try context.checkInterrupt()
+    return try FixedValue(operation).value(FixedValue.Inputs(parameters: [], literals: [], context))
   }
 
   /// Compares a date column with midnight as dates, so that its index and its statistics apply.
