@@ -1,9 +1,9 @@
 // The work that schema changes and system tables skip, and the cases in which they must not (Docs/Decisions/0184).
 
 import FSPrimitives
+import FSSQLDefinitions
 import Testing
 
-@testable import FSSQLDefinitions
 @testable import TestSQL
 
 @Suite struct SchemaShortcutTests {

@@ -4,8 +4,8 @@ import FSPrimitives
 ///
 /// A step doubles after a success, and shrinks to a quarter after a failure. If the smallest load fails, the next rows are locked
 /// instead, and twice as many each time that this repeats. The build therefore advances however busy the table is.
-struct BackfillPace {
-  enum Step: Equatable {
+package struct BackfillPace {
+  package enum Step: Equatable {
     case load(rows: Int)
     case lock(rows: Int)
   }
@@ -23,16 +23,16 @@ struct BackfillPace {
   /// A load that takes longer shrinks, because a writer of one of its entries waits for it.
   private static let loadTime = Nanoseconds.milliseconds(100)
 
-  init(loadSizes: ClosedRange<Int>, onlyLocks: Bool) {
+  package init(loadSizes: ClosedRange<Int>, onlyLocks: Bool) {
     self.loadSizes = loadSizes
     loadedRows = loadSizes.lowerBound
     rowsUntilLoad = onlyLocks ? .max : 0
     penalty = loadSizes.lowerBound
   }
 
-  var next: Step { rowsUntilLoad > 0 ? .lock(rows: lockedRows) : .load(rows: loadedRows) }
+  package var next: Step { rowsUntilLoad > 0 ? .lock(rows: lockedRows) : .load(rows: loadedRows) }
 
-  mutating func noteSuccess(after duration: Nanoseconds) {
+  package mutating func noteSuccess(after duration: Nanoseconds) {
     switch next {
     case .lock(let rows):
       rowsUntilLoad -= rows
@@ -44,7 +44,7 @@ struct BackfillPace {
     }
   }
 
-  mutating func noteFailure() {
+  package mutating func noteFailure() {
     switch next {
     case .lock(let rows): lockedRows = max(rows / 4, 1)
     case .load(loadSizes.lowerBound):
