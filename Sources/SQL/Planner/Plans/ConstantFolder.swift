@@ -79,7 +79,7 @@ package struct ConstantFolder {
       }
     guard isSimple else { return try context.makeConstantEvaluator()(operation) }
     context.charge(work: 8 * operation.size)
-    try context.checkInterrupt()
+    try context.checkInterruptOccasionally()
     return try FixedValue(operation).value(FixedValue.Inputs(parameters: [], literals: [], context))
   }
 
