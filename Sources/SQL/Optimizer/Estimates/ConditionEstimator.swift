@@ -67,8 +67,10 @@ struct ConditionEstimator {
       let matching = share(ofAll: truth ? arguments : [Expression(.not, arguments, type: .bool)])
       return isNegated ? 1 - matching : matching
     case .isDistinct: return 1 - share(of: ValueTest(arguments[0], .comparison(.equal), arguments[1], sources))
-    case .call(let function) where function.name == "~~": return share(of: arguments[0], like: arguments[1])
     case .call(let function):
+      if let syntax = PatternPrefix.syntax(of: condition) {
+        return share(of: arguments[0], matching: arguments[1], syntax)
+      }
       if IndexMethod.invertedOperators.contains(function.name) || function.name == "<@" { return Guess.containment }
       return function.name.hasPrefix("!~")
         ? 1 - Guess.pattern : function.name.hasPrefix("~") ? Guess.pattern : Guess.other
@@ -77,11 +79,12 @@ struct ConditionEstimator {
     }
   }
 
-  private func share(of target: Expression, like pattern: Expression) -> Double {
+  private func share(of target: Expression, matching pattern: Expression, _ syntax: PatternPrefix.Syntax) -> Double {
     guard let source = sources.source(of: target), let statistics = source.statistics else { return Guess.pattern }
     let known = share(of: source.table, given: [pattern]) { values in
-      guard case let start = LikePrefix.prefix(of: values[0]), !start.isEmpty else { return Guess.pattern }
-      let between = statistics.share(below: .bytes(LikePrefix.end(of: start))) - statistics.share(below: .bytes(start))
+      guard case let start = PatternPrefix.prefix(of: values[0], syntax), !start.isEmpty else { return Guess.pattern }
+      let between =
+        statistics.share(below: .bytes(PatternPrefix.end(of: start))) - statistics.share(below: .bytes(start))
       return max(between, statistics.rareShare, Guess.unsampledRange)
     }
     return known ?? Guess.pattern

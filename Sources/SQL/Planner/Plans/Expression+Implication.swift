@@ -91,12 +91,14 @@ extension Expression {
 private struct ValueTest {
   enum Quantifier { case one, any, all }
 
+  let condition: Expression
   let operand: Expression
   let comparison: Comparison
   let quantifier: Quantifier
   let bound: Expression
 
   init?(_ condition: Expression) {
+    self.condition = condition
     let isNegated = condition.operation == .not
     let test = isNegated ? condition.arguments[0] : condition
     guard let written = test.appliedFunction?.comparison else { return nil }
@@ -117,8 +119,13 @@ private struct ValueTest {
 
   /// Both tests have the same operand.
   func implies(_ wanted: ValueTest, pairsMax: Int) -> Bool {
-    guard let own = bound.pinValue(), let other = wanted.bound.pinValue() else { return false }
-    return implies(wanted, bounds: [own, other], pairsMax: pairsMax)
+    let bounds = [bound, wanted.bound]
+    guard let literals = bound.literals ?? wanted.bound.literals else {
+      return implies(wanted, bounds: bounds.compactMap { $0.constant }, pairsMax: pairsMax)
+    }
+    return literals.decide("follows", on: bounds, with: [condition, wanted.condition]) {
+      implies(wanted, bounds: $0, pairsMax: pairsMax)
+    } == true
   }
 
   private func implies(_ wanted: ValueTest, bounds: [Datum], pairsMax: Int) -> Bool {
