@@ -252,6 +252,20 @@ package struct Expression: Equatable {
     return arguments[0].withoutCasts
   }
 
+  /// Whether the value is certain to be null if all the nodes that `isNull` selects are.
+  package func isNull(given isNull: (Expression) -> Bool) -> Bool {
+    if isNull(self) { return true }
+    switch operation {
+    case .call(let function):
+      return !function.traits.contains(.acceptsNull) && arguments.contains { $0.isNull(given: isNull) }
+    case .cast, .not, .field, .element, .slice, .nullIf, .rowComparison, .wholeRow:
+      return arguments[0].isNull(given: isNull)
+    case .and, .or, .coalesce: return arguments.allSatisfy { $0.isNull(given: isNull) }
+    case .arrayComparison: return arguments[1].isNull(given: isNull)
+    default: return false
+    }
+  }
+
   package var hasSubquery: Bool { contains { $0.subquery != nil } }
   var returnsSet: Bool { contains { $0.function?.returnsSet == true } }
 }
