@@ -17,6 +17,8 @@
 // A vector holds either `Datum`s or, for large batches of common types, the typed values of the module Vectors. Expressions and
 // operators use kernels on typed values, and fall back to `Datum`s with the same results (Docs/Decisions/0098).
 //
+// A limit also announces its count to the sorts below it (`Operator.expect`, Docs/Decisions/0180).
+//
 // An operator that keeps rows, such as a sort or a join, copies only the columns that are needed later (`ColumnDemand`), and reserves
 // their memory. Beyond `spillBytes`, it moves them to encrypted temporary files (Docs/Decisions/0100).
 //
