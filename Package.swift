@@ -320,7 +320,7 @@ let package = Package(
       ]),
     tests(
       "SQLTests", ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives", "TestSQL"],
-      exclude: ["Golden", "Scripts"]),
+      exclude: ["Golden", "Plans", "Scripts"]),
     tests("RingTests", ["FSRing", "FSFiber", "FSPrimitives"]),
     tests("VolumeTests", ["FSVolume", "FSRing", "FSPrimitives"]),
     tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),
