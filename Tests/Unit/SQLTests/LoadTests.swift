@@ -144,7 +144,9 @@ import Testing
     #expect(built.run(["create extension pg_trgm", table, rows] + indexes).last == ["CREATE INDEX"])
     #expect(contents(of: built) == contents(of: reference))
     #expect(
-      built.run(["create unique index concurrently on t ((k % 80))", "show lock_timeout"]) == [["ERROR 23505"], ["0"]])
+      built.run(["create unique index concurrently on t ((k % 80))", "select current_setting('lock_timeout')"]) == [
+        ["ERROR 23505"], ["0"],
+      ])
   }
 
   // MARK: - Errors
