@@ -18,7 +18,8 @@ import Testing
   @Test func aDisabledRuleChangesAPreparedPlan() {
     let results = node.run([
       "prepare p(int) as select from t where $1 is null or id = $1", "explain (rules, costs off) execute p(1)",
-      "set filestore.disabled_rules = decorrelate, parameter_conditions", "explain (rules, costs off) execute p(1)",
+      "set filestore.disabled_rules = parameter_indexes, parameter_conditions",
+      "explain (rules, costs off) execute p(1)",
       "set filestore.disabled_rules = nothing",
     ])
     #expect(results[1] == ["Seq Scan on t", "  Shard Filter: (id = 1)", "Rules: parameter_conditions", "EXPLAIN"])

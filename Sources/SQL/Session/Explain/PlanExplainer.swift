@@ -21,7 +21,12 @@ struct PlanExplainer {
   /// The subqueries and common tables that have been shown. Never iterated.
   private var explained: Set<ObjectIdentifier> = []
 
-  private var describer: OperationDescriber { OperationDescriber(deparser: deparser, isVerbose: options.isVerbose) }
+  private var describer: OperationDescriber {
+    var own = deparser
+    // As in PostgreSQL, VERBOSE qualifies the columns of a single table everywhere but in the outputs.
+    if options.isVerbose { own.qualifiesColumns = true }
+    return OperationDescriber(deparser: own, isVerbose: options.isVerbose)
+  }
 
   /// `parameters` has the values of all parameters of the plan, including those for literals.
   init(

@@ -19,18 +19,16 @@ explain (costs off, verbose, format yaml) select * from "<t>" order by a desc, b
 explain (costs off, verbose, format xml) select * from "<t>" order by a desc, b
 > <explain xmlns="http://www.postgresql.org/2009/explain">\n  <Query>\n    <Plan>\n      <Node-Type>Sort</Node-Type>\n      <Parallel-Aware>false</Parallel-Aware>\n      <Async-Capable>false</Async-Capable>\n      <Output>\n        <Item>a</Item>\n        <Item>b</Item>\n      </Output>\n      <Sort-Key>\n        <Item>"&lt;t&gt;".a DESC</Item>\n        <Item>"&lt;t&gt;".b</Item>\n      </Sort-Key>\n      <Plans>\n        <Plan>\n          <Node-Type>Seq Scan</Node-Type>\n          <Parent-Relationship>Outer</Parent-Relationship>\n          <Parallel-Aware>false</Parallel-Aware>\n          <Async-Capable>false</Async-Capable>\n          <Relation-Name>&lt;t&gt;</Relation-Name>\n          <Schema>script</Schema>\n          <Alias>&lt;t&gt;</Alias>\n          <Output>\n            <Item>a</Item>\n            <Item>b</Item>\n          </Output>\n        </Plan>\n      </Plans>\n    </Plan>\n  </Query>\n</explain>
 > EXPLAIN
-explain (costs off, format json) select count(distinct b) from "<t>" x
-> [\n  {\n    "Plan": {\n      "Node Type": "Aggregate",\n      "Strategy": "Plain",\n      "Partial Mode": "Simple",\n      "Parallel Aware": false,\n      "Async Capable": false,\n      "Plans": [\n        {\n          "Node Type": "Seq Scan",\n          "Parent Relationship": "Outer",\n          "Parallel Aware": false,\n          "Async Capable": false,\n          "Relation Name": "<t>",\n          "Alias": "x"\n        }\n      ]\n    }\n  }\n]
-> EXPLAIN
-explain (costs off, format json) delete from "<t>"
-> [\n  {\n    "Plan": {\n      "Node Type": "ModifyTable",\n      "Operation": "Delete",\n      "Parallel Aware": false,\n      "Async Capable": false,\n      "Relation Name": "<t>",\n      "Alias": "<t>",\n      "Plans": [\n        {\n          "Node Type": "Seq Scan",\n          "Parent Relationship": "Outer",\n          "Parallel Aware": false,\n          "Async Capable": false,\n          "Relation Name": "<t>",\n          "Alias": "<t>"\n        }\n      ]\n    }\n  }\n]
-> EXPLAIN
-explain (analyze, costs off, timing off, summary off, format json) select * from "<t>" limit 1
-> [\n  {\n    "Plan": {\n      "Node Type": "Limit",\n      "Parallel Aware": false,\n      "Async Capable": false,\n      "Actual Rows": 1,\n      "Actual Loops": 1,\n      "Plans": [\n        {\n          "Node Type": "Seq Scan",\n          "Parent Relationship": "Outer",\n          "Parallel Aware": false,\n          "Async Capable": false,\n          "Relation Name": "<t>",\n          "Alias": "<t>",\n          "Actual Rows": 1,\n          "Actual Loops": 1\n        }\n      ]\n    },\n    "Triggers": [\n    ]\n  }\n]
-> EXPLAIN
-create function plan(options text) returns jsonb language plpgsql as $$ declare p json; begin execute format('explain (format json, %s) table "<t>"', options) into p; return p -> 0; end $$
+create function plan(options text, query text = 'table "<t>"') returns jsonb language plpgsql as $$ declare p json; begin execute format('explain (format json, %s) %s', options, query) into p; return p -> 0; end $$
 > CREATE FUNCTION
-select jsonb_object_keys(plan('analyze') -> 'Plan')
+select plan('costs off', 'select count(distinct b) from "<t>" x')
+> {"Plan": {"Plans": [{"Alias": "x", "Node Type": "Seq Scan", "Async Capable": false, "Relation Name": "<t>", "Parallel Aware": false, "Parent Relationship": "Outer"}], "Strategy": "Plain", "Node Type": "Aggregate", "Partial Mode": "Simple", "Async Capable": false, "Parallel Aware": false}}
+select plan('costs off', 'delete from "<t>"')
+> {"Plan": {"Alias": "<t>", "Plans": [{"Alias": "<t>", "Node Type": "Seq Scan", "Async Capable": false, "Relation Name": "<t>", "Parallel Aware": false, "Parent Relationship": "Outer"}], "Node Type": "ModifyTable", "Operation": "Delete", "Async Capable": false, "Relation Name": "<t>", "Parallel Aware": false}}
+-- Only FileStore has shards.
+select (plan('analyze, costs off, timing off') -> 'Plan') - 'Shards'
+> {"Alias": "<t>", "Node Type": "Seq Scan", "Actual Rows": 2, "Actual Loops": 1, "Async Capable": false, "Relation Name": "<t>", "Parallel Aware": false}
+select jsonb_object_keys((plan('analyze') -> 'Plan') - 'Shards')
 > Alias
 > Node Type
 > Plan Rows

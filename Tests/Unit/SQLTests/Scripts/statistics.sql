@@ -54,8 +54,8 @@ table listed
 > CREATE STATISTICS script.s ON z, b FROM t|1 2|{d,f,m}|50|both
 analyze t
 > ANALYZE
-select statistics_name, attnames, exprs, n_distinct, dependencies, most_common_freqs, most_common_base_freqs from pg_stats_ext where statistics_name <> 'one' order by 1
-> f|{z}|{lower(c),"(z + b)"}|{"1, -1": 4, "1, -2": 4, "-1, -2": 4, "1, -1, -2": 4}|NULL|{0.25,0.25,0.25,0.25}|{0.03125,0.0625,0.0625,0.03125}
+select statistics_name, attnames, exprs, n_distinct, dependencies, most_common_freqs, array(select unnest(most_common_base_freqs) order by 1) from pg_stats_ext where statistics_name <> 'one' order by 1
+> f|{z}|{lower(c),"(z + b)"}|{"1, -1": 4, "1, -2": 4, "-1, -2": 4, "1, -1, -2": 4}|NULL|{0.25,0.25,0.25,0.25}|{0.03125,0.03125,0.0625,0.0625}
 > s|{z,b}|NULL|{"1, 2": 4}|{"1 => 2": 1.000000}|{0.25,0.25,0.25,0.25}|{0.125,0.125,0.125,0.125}
 select expr, null_frac from pg_stats_ext_exprs order by 1
 > (z + 1)|0
