@@ -13,7 +13,7 @@ import FSSQLTypes
 /// its row with nulls. On that side, the value is computed only if a marker column shows a match. Compare `pull_up_subqueries` in
 /// PostgreSQL's `prepjointree.c`.
 ///
-/// They must not apply to `a, random() r`, which has one value for all rows, or to a subquery with LIMIT or a security barrier.
+/// They must not apply to `a, random() r`, which has one value for all rows, and nothing is lifted over a LIMIT or a barrier.
 struct PullUp: LogicalRule {
   /// An input of a join in the form `project(filter(core))`.
   private struct Item {

@@ -16,6 +16,8 @@ struct Decorrelator: LogicalRule {
   private var rechecked: Set<ObjectIdentifier> = []
   private var visited: Set<ObjectIdentifier> = []
   private var joinCount = 0
+  /// The columns in the comparisons so far that cannot pass a barrier. Never iterated.
+  private var comparedAboveBarriers: Set<ColumnID> = []
 
   static func apply(to parts: StatementParts, _ environment: RuleEnvironment) throws {
     guard parts.subqueries.contains(where: { $0.kind == .any || !$0.outerColumns.isEmpty }) else { return }
@@ -44,6 +46,7 @@ struct Decorrelator: LogicalRule {
   private mutating func rewrite(_ original: Plan) throws -> Plan {
     try StackGuard.check()
     var plan = original
+    if environment.statement.hidesRows, mustRemainScan(plan) { return plan }
     let earlierJoins = joinCount
     plan.inputs = try plan.inputs.map { try rewrite($0) }
     if case .modify(var change) = plan.operation, change.source != nil, joinCount > earlierJoins {
@@ -69,6 +72,30 @@ struct Decorrelator: LogicalRule {
       let rewritten = projections.map { Projection(column: $0.column, value: joinAggregates(in: $0.value, to: &input)) }
       return input.projecting(rewritten)
     default: return plan
+    }
+  }
+
+  /// A condition that is not leakproof can choose an index only if its barrier covers a plain scan (`SecurityBarrier`). Returns
+  /// whether this node is such a barrier. The nodes must be passed from the top down.
+  private mutating func mustRemainScan(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .filter(let conditions):
+      for condition in conditions where condition.arguments.count == 2 && !condition.isLeakproof {
+        comparedAboveBarriers.formUnion(condition.freeColumns)
+      }
+    case .project(let projections): noteSources(of: projections)
+    case .barrier:
+      guard let (scan, _, projections) = plan.inputs[0].tableScan else { break }
+      for list in projections.reversed() { noteSources(of: list) }
+      return scan.indexes.contains { !$0.keys[0].freeColumns.isDisjoint(with: comparedAboveBarriers) }
+    default: break
+    }
+    return false
+  }
+
+  private mutating func noteSources(of projections: [Projection]) {
+    for projection in projections where comparedAboveBarriers.contains(projection.column) {
+      comparedAboveBarriers.formUnion(projection.value.freeColumns)
     }
   }
 

@@ -190,7 +190,7 @@ def scalar_function(chance):
 def set_function(chance):
     name = chance.pick("a_of", "s_of", "w_of", "s_as_owner", "strict_of", "first_of", "in_of")
     return chance.pick(
-        *[f"select t.id, t from {name}({chance.pick(chance.value('g'), chance.value('g'), 'null')}) t where id < 99 or {chance.condition('t')}"] * 2,
+        *[f"select t.id, t::text from {name}({chance.pick(chance.value('g'), chance.value('g'), 'null')}) t where id < 99 or {chance.condition('t')}"] * 2,
         f"select c.id, t.id from c {chance.maybe('left ')}join {name}(c.h) t on {chance.condition('t')} where c.id < 19",
         f"select id, (select count(*) from {name}(c.h)) from c", "select c.id, t.* from c, totals(c.g) t where c.id < 6",
         "select id from through_function")

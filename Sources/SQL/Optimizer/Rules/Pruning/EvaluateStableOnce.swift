@@ -14,7 +14,7 @@ enum EvaluateStableOnce {
   static func consider(_ call: Expression, _ environment: RuleEnvironment) {
     guard call.function?.definition != nil || call.dependsOnSession, !environment.statement.runsRowByRow,
       !environment.statement.routineCalls.includeVolatile, !call.contains(where: { $0.column != nil }),
-      !call.isVolatile, environment.rules.allows(.evaluateStableOnce)
+      !call.isVolatile, call.function?.returnsSet != true, environment.rules.allows(.evaluateStableOnce)
     else { return }
     environment.rules.record(.evaluateStableOnce)
   }
