@@ -12,7 +12,7 @@ import FSVectors
 ///                    ▼                   loadBatch
 ///     an index:  awaitingBatch ◄───────────────────────► batch
 ///                    │                   endBatch
-///                    ▼ the rows of a batch do not fit, or the source has raised an error
+///                    ▼ the rows of a batch are too many, or the source has raised an error
 ///                abandoned
 ///
 /// The table only saves work. The source computes rows that no run may need, so its errors are ignored. The direct plan then raises
@@ -44,6 +44,7 @@ final class HashedRowsOperator: Operator, ExecutionCache {
   private let table: JoinTable
   private let lists: KeyLists
   private let runsMin: Int
+  private let rowsPerKeyMax: Int?
   /// The output under the plan's own columns, and the corresponding vectors of the direct plan and of the table.
   private let rows: VectorSet
   private let directVectors: [Vector]
@@ -75,6 +76,7 @@ final class HashedRowsOperator: Operator, ExecutionCache {
     self.rows = rows
     lists = KeyLists(node.lookups, types: outerKeys.map { $0.type }, context)
     runsMin = node.runsMin
+    rowsPerKeyMax = node.rowsPerKeyMax
     directVectors = kept.map(direct.output.vector)
     tableVectors = kept.map(table.rows.vector)
     currentKeys = try ExpressionList(outerKeys, plans.expressions(for: VectorSet([])))
@@ -118,7 +120,8 @@ final class HashedRowsOperator: Operator, ExecutionCache {
       memory.releaseAll()
     }
     if lists.isEmpty { try batchKeys.insert(keys, count: count, memory) } else { lists.assign(keys, rows: 0..<count) }
-    contents = try load(onlyBatchKeys: lists.isEmpty) == .loaded ? .batch : .abandoned
+    let rowsMax = rowsPerKeyMax.map { $0 * count } ?? .max
+    contents = try load(onlyBatchKeys: lists.isEmpty, rowsMax: rowsMax) == .loaded ? .batch : .abandoned
   }
 
   func endBatch() {
@@ -147,10 +150,11 @@ final class HashedRowsOperator: Operator, ExecutionCache {
   // MARK: - Loading
 
   /// Fills the empty table. It stays empty unless the outcome is `loaded`.
-  private func load(onlyBatchKeys: Bool) throws -> Outcome {
+  private func load(onlyBatchKeys: Bool, rowsMax: Int = .max) throws -> Outcome {
     defer { source.close() }
     let outcome: Outcome
-    do { outcome = try readSource(onlyBatchKeys: onlyBatchKeys) } catch let error as SQLError where error.dependsOnRows
+    do { outcome = try readSource(onlyBatchKeys: onlyBatchKeys, rowsMax: rowsMax) } catch let error as SQLError
+      where error.dependsOnRows
     {
       outcome = error.state == .outOfMemory ? .tooLarge : .failed
     }
@@ -158,16 +162,16 @@ final class HashedRowsOperator: Operator, ExecutionCache {
     return outcome
   }
 
-  private func readSource(onlyBatchKeys: Bool) throws -> Outcome {
+  private func readSource(onlyBatchKeys: Bool, rowsMax: Int) throws -> Outcome {
     let environment = context.environment
     // The statement can do without the table, so most of the free memory is left to its other operators.
     let bytesMax = min(environment.spillBytes, environment.freeMemoryBytes / 4)
     try source.open()
-    while let read = try source.next() {
+    while let read = try source.next(min(rowsMax - table.count, Batch.sizeMax - 1) + 1) {
       let count = onlyBatchKeys ? try keepBatchKeys(count: read) : read
       guard count > 0 else { continue }
       let bytes = table.byteCount(adding: count)
-      guard table.reservedBytes + bytes <= bytesMax else { return .tooLarge }
+      guard table.reservedBytes + bytes <= bytesMax, table.count + count <= rowsMax else { return .tooLarge }
       try table.add(count: count, bytes: bytes)
     }
     return .loaded

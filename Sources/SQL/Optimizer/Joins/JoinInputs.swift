@@ -9,6 +9,8 @@ final class JoinInputs {
   struct Start {
     let input: Int
     var plan: Plan
+    /// If set, this input must be joined next, by this scan.
+    var second: (input: Int, scan: ParameterizedScan)?
   }
 
   let graph: JoinGraph
@@ -73,8 +75,10 @@ final class JoinInputs {
     return lookup
   }
 
+  func mayParameterize(_ input: Int) -> Bool { isRepeatable[input] && planner.rules.allows(.parameterizedScan) }
+
   func parameterizedScan(of input: Int, by links: [Int]) throws -> ParameterizedScan? {
-    guard isRepeatable[input], planner.rules.allows(.parameterizedScan) else { return nil }
+    guard mayParameterize(input) else { return nil }
     let name = links + [input]
     if let known = parameterized[name] { return known }
     let scan = try ParameterizedScan(of: input, by: links, self)

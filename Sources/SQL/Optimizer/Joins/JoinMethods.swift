@@ -43,6 +43,12 @@ struct JoinMethods {
     try offerParameterizedScan(to: &step, left)
   }
 
+  /// Sets a method that the caller requires.
+  func impose(_ scan: ParameterizedScan, on step: inout JoinStep, _ left: Side) {
+    step.method = .parameterized(scan)
+    step.cost = cost(of: scan, step, left)
+  }
+
   private func offer(_ method: JoinStep.Method, _ cost: PlanCost, to step: inout JoinStep) {
     guard cost.partial(share) < step.cost.partial(share) else { return }
     step.method = method
@@ -92,8 +98,11 @@ struct JoinMethods {
     guard !step.conditions.isEmpty || stopsEarly, couldWin(perRow: Cost.restart, step, left),
       let scan = try inputs.parameterizedScan(of: step.input, by: step.keys + step.conditions)
     else { return }
-    let cost = repeating(scan.plan.runCost, rows: scan.plan.rowCount, step, left)
-    offer(.parameterized(scan), cost.delayed(by: disabled.penalty(for: .indexJoin)), to: &step)
+    offer(.parameterized(scan), cost(of: scan, step, left), to: &step)
+  }
+
+  private func cost(of scan: ParameterizedScan, _ step: JoinStep, _ left: Side) -> PlanCost {
+    repeating(scan.plan.runCost, rows: scan.plan.rowCount, step, left).delayed(by: disabled.penalty(for: .indexJoin))
   }
 
   /// The cost of a join that runs a plan with these estimates for each left row.

@@ -81,7 +81,7 @@ struct JoinOrder {
       for (number, order) in orders.enumerated() {
         context.charge(work: 16 * (graph.inputs.count + graph.links.count))
         try context.checkInterrupt()
-        for step in try nextSteps(after: order, methods) {
+        for step in try nextSteps(after: order, from: starts[order.start], methods) {
           let members = order.members ^ Self.bit(step.input)
           // A larger result makes all later joins more expensive.
           let rank = step.cost.partial(share) + share * step.rows
@@ -121,7 +121,13 @@ struct JoinOrder {
   }
 
   /// Returns the steps that are worth trying, with their estimates and methods.
-  private func nextSteps(after order: Order, _ methods: JoinMethods) throws -> [JoinStep] {
+  private func nextSteps(after order: Order, from start: JoinInputs.Start, _ methods: JoinMethods) throws -> [JoinStep]
+  {
+    if order.steps.isEmpty, let (input, scan) = start.second, var step = step(adding: input, to: order) {
+      estimates.estimate(&step, leftRows: order.result.rows, rightRows: inputs.whole[input].rowCount)
+      methods.impose(scan, on: &step, order.result)
+      return [step]
+    }
     func isLinked(_ step: JoinStep) -> Bool { step.kind != .inner || !step.keys.isEmpty || !step.conditions.isEmpty }
     var steps = leading.compactMap { step(adding: $0, to: order) }
     if steps.contains(where: isLinked) { steps.removeAll { !isLinked($0) } }

@@ -6,6 +6,7 @@ import FSSQLTypes
 ///     orders JOIN customers ORDER BY orders.at LIMIT 25     join all, sort   ─►   read the index on `at`, look up 25 customers
 ///
 /// These are the interesting orders of System R. Without an index, the first input is sorted if that saves enough work in the joins.
+/// One row, such as the tenant with a given name, may precede that input and select a part of its index.
 ///
 /// It is valid because each join returns all rows for one left row before those for the next (`Join.keepsOrder`). It must not apply
 /// to `a LEFT JOIN b ORDER BY b.x`, where `b` cannot come first, or to a full join, which returns the unmatched right rows last.
@@ -30,14 +31,40 @@ struct OrderedJoin {
     var plans: [Plan] = []
     for input in inputs.graph.inputs.indices where inputs.canStart(input) {
       let order = PlanGoal.prefix(of: goal.order, using: inputs.graph.inputs[input].columns, equalities)
-      guard !order.isEmpty, let first = try plan(input, in: order, share: share) else { continue }
-      let match = first.match(order)
-      let run = match.count < goal.order.count ? PlanGoal.shareOfRun(match, planner.estimator) : 0
-      let start = JoinInputs.Start(input: input, plan: first)
-      plans.append(
-        try search.bestPlan(from: [start], share: min(1, share + run), keepsOrder: true).marked(.orderedJoin))
+      guard !order.isEmpty else { continue }
+      let starts = [
+        try plan(input, in: order, share: share).map { JoinInputs.Start(input: input, plan: $0) },
+        share < 1 ? try startWithOneRow(before: input, PlanGoal(order: order, rows: goal.rows)) : nil,
+      ]
+      for case let start? in starts {
+        let match = (start.second?.scan.plan ?? start.plan).match(order)
+        let run = match.count < goal.order.count ? PlanGoal.shareOfRun(match, planner.estimator) : 0
+        plans.append(try search.bestPlan(from: [start], share: min(1, share + run), keepsOrder: true))
+      }
     }
-    return plans
+    return plans.map { $0.marked(.orderedJoin) }
+  }
+
+  private func startWithOneRow(before input: Int, _ goal: PlanGoal) throws -> JoinInputs.Start? {
+    guard inputs.mayParameterize(input) else { return nil }
+    let graph = inputs.graph
+    for first in graph.inputs.indices where first != input && inputs.canStart(first) && inputs.whole[first].readsOneRow
+    {
+      let links = graph.links.indices.filter { graph.links[$0].inputs == [min(first, input), max(first, input)] }
+      if let scan = try ParameterizedScan(of: input, by: links, inputs, goal), scan.plan.match(goal.order).count > 0 {
+        return JoinInputs.Start(input: first, plan: inputs.whole[first], second: (input, scan))
+      }
+    }
+    return nil
+  }
+
+  /// Whether the other inputs have nothing that suggests that they remove rows. If they did, a sort might be paid for in vain.
+  private func keepsRows(of input: Int) -> Bool {
+    inputs.graph.inputs.enumerated().allSatisfy { (position: Int, other: JoinGraph.Input) -> Bool in
+      guard position != input, other.kind != .left else { return true }
+      return other.kind == .inner && other.conditions.isEmpty
+        && (other.isLateral || other.plan.tableScan?.conditions.isEmpty == true)
+    }
   }
 
   /// Returns a plan for an input that has at least the first key of an order.
@@ -45,7 +72,7 @@ struct OrderedJoin {
     let whole = inputs.whole[input]
     let goal = PlanGoal(order: order, rows: share < 1 ? max(1, share * whole.rowCount) : nil)
     if let ordered = try inputs.replan(input, goal), ordered.match(order).count > 0 { return ordered }
-    guard share < 1, order.allSatisfy({ $0.value == nil }) else { return nil }
+    guard share < 1, order.allSatisfy({ $0.value == nil }), keepsRows(of: input) else { return nil }
     var sorted = Plan(.sort(order), whole)
     let sorting = Self.fullSortFactor * Cost.sortedRow * whole.rowCount + planner.estimator.disabled.penalty(for: .sort)
     sorted.cost = PlanCost(blocking: whole.runCost.total + sorting)

@@ -16,15 +16,15 @@ struct ParameterizedScan {
   let links: [Int]
 
   /// Returns nil unless the links spare most of the work of reading the whole input.
-  init?(of input: Int, by candidates: [Int], _ inputs: JoinInputs) throws {
+  init?(of input: Int, by candidates: [Int], _ inputs: JoinInputs, _ goal: PlanGoal = PlanGoal()) throws {
     let graph = inputs.graph
     let links = candidates.filter { position in
       let condition = graph.links[position].condition
       return !condition.isVolatile && !condition.hasSubquery
         && !condition.freeColumns.isDisjoint(with: graph.inputs[input].columns)
     }
-    guard !links.isEmpty, let plan = try inputs.replan(input, adding: links.map { graph.links[$0].condition }),
-      2 * plan.runCost.total < inputs.whole[input].runCost.total
+    guard !links.isEmpty, let plan = try inputs.replan(input, adding: links.map { graph.links[$0].condition }, goal),
+      2 * plan.runCost.partial(goal.share(of: plan.rowCount)) < inputs.whole[input].runCost.total
     else { return nil }
     self.plan = plan
     self.links = links

@@ -6,6 +6,9 @@ extension Plan {
   /// Whether an optimized plan returns its rows in this order.
   func provides(_ order: [SortColumn]) -> Bool { match(order).count == order.count }
 
+  /// Whether an optimized plan only looks up one key of a unique index.
+  var readsOneRow: Bool { tableScan?.scan.access.readsOneRow == true }
+
   /// Returns how much of an order the rows of an optimized plan are certain to have.
   func match(_ order: [SortColumn]) -> OrderMatch {
     guard !order.isEmpty else { return OrderMatch() }
@@ -20,12 +23,16 @@ extension Plan {
     case .setOperation(_, _, let columns): return match(order, ifSortedBy: columns.order)
     case .aggregate(let keys, _):
       return inputs[0].match(PlanGoal.prefix(of: order, among: Array(keys[..<presortedKeys])))
+    case .hashedRows(let node): return match(order, ifSortedBy: node.order)
     case .join(let join):
+      if join.isLateral, join.kind == .inner, inputs[0].readsOneRow {
+        return inputs[1].match(PlanGoal.prefix(of: order, using: Set(inputs[1].outputColumns)))
+      }
       guard join.keepsOrder else { return OrderMatch() }
       let equalities = join.kind == .inner ? join.keys : []
       return inputs[0].match(PlanGoal.prefix(of: order, using: Set(inputs[0].outputColumns), equalities))
     // Hash tables reorder rows when they spill, and a locked row may have changed.
-    case .values, .catalogScan, .functions, .barrier, .hashedRows, .distinct(_, isSorted: false), .recursion,
+    case .values, .catalogScan, .functions, .barrier, .distinct(_, isSorted: false), .recursion,
       .workTable,
       .commonTable, .lock, .modify:
       return OrderMatch()

@@ -9,14 +9,20 @@ struct CorrelatedFilterPlanner {
   /// The outer columns of the subquery that is being planned. Empty for any other plan.
   let callerColumns: [ColumnID]
 
+  /// A direct run costs about as much as loading this many rows.
+  private static let rowsPerRun = 16.0
+
   /// Returns a `HashedRows` node, or only its direct plan if that is likely to be faster for any number of outer rows.
   func plan(_ filter: CorrelatedFilter, _ goal: PlanGoal) throws -> Plan {
     let direct = try planner.plan(filter.input, filter.conditions, goal)
     let indexed = filter.indexedKeys(in: direct)
-    let findsFirstInOrder = goal.isLimited && !goal.order.isEmpty && direct.provides(goal.order)
+    let isOrdered = !goal.order.isEmpty && direct.provides(goal.order)
+    let findsFirstInOrder = goal.isLimited && isOrdered
+    var rowsPerKeyMax = CorrelatedFilter.rowsPerKeyMax
+    if isOrdered, !indexed.isEmpty, let rows = goal.rows { rowsPerKeyMax = min(rowsPerKeyMax, rows + Self.rowsPerRun) }
     if findsFirstInOrder || filter.restrictsScan(in: direct) {
       let values = (indexed.isEmpty ? Array(filter.keys.indices) : indexed).map { filter.keys[$0].inner }
-      guard planner.estimator.rowsPerValue(of: values) <= CorrelatedFilter.rowsPerKeyMax else { return direct }
+      guard planner.estimator.rowsPerValue(of: values) <= rowsPerKeyMax else { return direct }
     }
     var node = filter.node(callerColumns: callerColumns, stopsEarly: goal.isLimited && goal.order.isEmpty)
     guard !indexed.isEmpty else {
@@ -37,7 +43,15 @@ struct CorrelatedFilterPlanner {
         Expression(
           .arrayComparison(key.equals, isAll: false), [key.inner, planner.columns.reference(list)], type: .bool))
     }
-    let source = try planner.plan(filter.input, conditions)
+    // The hash table keeps the order of the rows with one key.
+    let isBackward = direct.accesses.first?.isBackward == true
+    let key = SortColumn(column: batch, isDescending: isBackward, nullsFirst: isBackward)
+    let order = isOrdered ? indexed.map { key.sorting(by: filter.keys[$0].inner) } + goal.order : []
+    let source = try planner.plan(filter.input, conditions, PlanGoal(order: order))
+    if isOrdered, source.provides(order) {
+      node.order = goal.order
+      if goal.isLimited { node.rowsPerKeyMax = Int(max(1, rowsPerKeyMax)) }
+    }
     let usesIndex = source.keyValues.contains { planner.estimator.batchList($0)?.batch == batch }
     return usesIndex ? Plan(.hashedRows(node), direct, source).marked(.hashCorrelatedRows) : direct
   }

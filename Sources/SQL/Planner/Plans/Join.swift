@@ -60,6 +60,10 @@ package struct HashedRows {
   package var areKeysKnownToCaller: Bool
   /// The number of runs from which hashing all rows costs less than repeating the direct plan.
   package var runsMin: Int
+  /// The order that the rows of one key have in both inputs.
+  package var order: [SortColumn] = []
+  /// Set if the direct plan stops early. It then costs less than loading a batch that has more rows than this for each key.
+  package var rowsPerKeyMax: Int?
 
   package init(
     keys: [(inner: Expression, outer: Expression)], conditions: [Expression], lookups: [KeyLookup] = [],

@@ -109,6 +109,21 @@ def page(r):
 
 
 @form
+def page_of_one_parent(r):
+    parent = r.pick(f"x.u = {r.value('g')}", f"x.u = {r.value('g')}", "x.u is null", "x.id in (3, 4)", "x.k = 33")
+    return (f"select y.k, z.id from {r.pick('b', 'c')} x join {r.relation()} y on y.g = x.g left join c z on z.id = y.k"
+            f" where {parent} order by y.k{r.maybe(' desc')} limit 3")
+
+
+@form
+def first_of_each(r):
+    key, value = r.pick(("g", "k"), ("k", "id"), ("h", "u"))
+    rows = (f"select {value} from {r.relation()} y where y.{key} = x.{key}{r.maybe(' and ' + r.condition(r.choice('xy')))}"
+            f" order by {value}{r.maybe(' desc')}{r.pick('', ' limit 2', ' limit 25')}")
+    return r.pick(f"select x.id, array({rows}) from d x", f"select x.id, l.* from d x left join lateral ({rows}) l on true")
+
+
+@form
 def order_with_little_memory(r):
     settings = ("set local enable_sort = off", f"set local enable_{r.pick('hashjoin', 'nestloop')} = off")
     return Case(f"select x.id, y.doc from b x {r.maybe('left ')}join a y on y.id = x.u order by x.id{r.maybe(' desc')}",
