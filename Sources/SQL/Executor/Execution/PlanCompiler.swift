@@ -138,12 +138,11 @@ final class PlanCompiler {
   private func filter(_ plan: Plan, by conditions: [Expression]) throws -> Operator {
     let input = try compile(plan)
     var needed = conditions
-    var readsAhead = false
     if case .scan(let scan) = plan.operation {
       needed = scan.access.removingImplied(from: conditions)
-      readsAhead = !context.runsRowByRow && needed.allSatisfy { $0.cannotFail }
     }
     guard !needed.isEmpty else { return input }
+    let readsAhead = !context.runsRowByRow && plan.mayBeReadAhead && needed.allSatisfy { $0.cannotFail }
     return FilterOperator(input, try Conjunction(needed, expressions(for: input.output)), readsAhead: readsAhead)
   }
 
@@ -291,6 +290,17 @@ final class PlanCompiler {
       return try InsertOperator(input, modification, source: fields, self)
     }
     return try UpsertOperator(input, modification, conflict, self)
+  }
+}
+
+extension Plan {
+  /// Whether a statement cannot rely on this plan to compute only the rows that are asked for.
+  fileprivate var mayBeReadAhead: Bool {
+    switch operation {
+    case .scan, .sort, .aggregate, .window: true
+    case .project(let projections): projections.allSatisfy { $0.value.cannotFail } && inputs[0].mayBeReadAhead
+    default: false
+    }
   }
 }
 

@@ -33,8 +33,7 @@ struct GoalPlanner {
     case .distinct(_, isSorted: true):
       return try SortedGrouping(planner: planner).planDistinctOn(logical, conditions.pushed[0], goal)
     case .window(let window, let calls):
-      let limit = try LimitFromRank(planner: planner).limit(over: logical, conditions.kept)
-      return try limit.map { try LimitPlanner(planner: planner).plan($0, conditions.pushed[0], PlanGoal()) }
+      return try LimitFromRank(planner: planner).plan(logical, conditions)
         ?? planWindow(window, calls, over: logical.inputs[0], conditions.pushed[0], goal)
     case .projectSet: return try planInputs(for: goal.isLimited && !logical.isVolatile ? goal : PlanGoal())
     case .lock: return try planInputs(for: goal.ignoringOrder)

@@ -23,7 +23,7 @@ struct MergeAppend {
       return PlanGoal(order: columns.order, rows: goal.rows).below(renames)
     }
     let inputs: [Plan] = try logical.indices.map { try planner.plan(logical[$0], conditions[$0], goals[$0]) }
-    guard zip(inputs, goals).contains(where: { !$0.match($1.order).keys.isEmpty }) else {
+    guard zip(inputs, goals).contains(where: { $0.match($1.order).count > 0 }) else {
       return Plan(.setOperation(.union, isAll: true, original), inputs[0], inputs[1])
     }
     let sorted: [Plan] = zip(inputs, goals).map { SortPlanner(planner: planner).sorted($0, for: $1) }

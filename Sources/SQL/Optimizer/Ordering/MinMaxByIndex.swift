@@ -54,10 +54,17 @@ struct MinMaxByIndex {
     let isMaximum = call.function.name == "max"
     let goal = PlanGoal(order: [SortColumn(key, isDescending: isMaximum, nullsFirst: isMaximum)], rows: 1)
     let isPresent = Expression(.isNull(isNegated: true), [value.withoutCasts], type: .bool)
-    let rows = try planner.plan(withOwnScans(logical), [isPresent], goal)
+    let rows = try planner.plan(withOwnScans(logical), Self.isNeverNull(value, in: logical) ? [] : [isPresent], goal)
     guard !rows.match(goal.order).keys.isEmpty else { return nil }
     let first = Plan(.limit(count: Expression(.int(1), type: .int8), offset: nil, ties: []), rows)
     return planner.estimated(Plan(.aggregate(keys: [], [call]), first))
+  }
+
+  private static func isNeverNull(_ value: Expression, in plan: Plan) -> Bool {
+    guard let scan = plan.tableScan?.scan, let position = value.column.flatMap(scan.columns.firstIndex) else {
+      return false
+    }
+    return scan.table.columns[position].isNotNull
   }
 
   /// The executor keeps the rows of a small table under the key column of its scan. Each call needs them in its own order.

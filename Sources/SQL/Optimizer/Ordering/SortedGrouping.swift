@@ -43,9 +43,10 @@ struct SortedGrouping {
       input = try planner.plan(logical.inputs[0], conditions[0], inputGoal)
       hashed.inputs = [input]
     }
-    guard !order.isEmpty else { return try cheaper(planner.estimated(hashed), than: logical, conditions, goal) }
     let match = input.match(order)
-    guard !match.keys.isEmpty else { return hashed }
+    // An input that lacks the order was chosen for all its rows.
+    guard match.count > 0 || order.isEmpty else { return hashed }
+    guard !match.keys.isEmpty else { return try cheaper(planner.estimated(hashed), than: logical, conditions, goal) }
     return try cheaper(
       grouping(input, like: logical, inputGoal, match).marked(.sortedGrouping), than: logical, conditions, goal)
   }

@@ -299,6 +299,8 @@ package struct WindowDefinition {
   package var order: [SortColumn]
   package var frame: WindowFrame<FrameOffset>
   package var offsetColumn: ColumnID
+  /// Set by the optimizer if only this many groups of peers are needed. The filter above the window has the same bound.
+  package var groupsMax: Expression?
 }
 
 /// A query in a WITH clause. It is computed once, as far as its rows are needed.

@@ -29,6 +29,8 @@ final class DistinctOperator: UnaryOperator {
 /// DISTINCT ON: keeps the first row of each run of equal values in a sorted input. It needs no memory, and keeps the order.
 final class SortedDistinctOperator: UnaryOperator {
   private let changes: KeyChanges
+  /// Batches grow by this number, so that the last wanted run is not read one row at a time.
+  private var droppedRows = 0
 
   /// `keys` are vectors of the input.
   init(_ input: Operator, keys: [Vector]) {
@@ -37,14 +39,16 @@ final class SortedDistinctOperator: UnaryOperator {
   }
 
   override func produce(wanted: Int) throws -> Int? {
-    guard let count = try input.next(wanted) else { return nil }
+    guard let count = try input.next(min(wanted + droppedRows, Batch.sizeMax)) else { return nil }
     let firstRows = changes.find(count: count)
     if firstRows.count < count { output.keep(firstRows) }
+    droppedRows += count - firstRows.count
     return firstRows.count
   }
 
   override func release() {
     super.release()
     changes.reset()
+    droppedRows = 0
   }
 }

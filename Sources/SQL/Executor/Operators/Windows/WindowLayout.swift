@@ -54,6 +54,8 @@ final class WindowLayout {
     try store.append(count: count, from: entries)
   }
 
+  var groupCount: Int { firstRows.count }
+
   func firstRow(ofGroup group: Int) throws -> Int {
     group == firstRows.count ? rowCount : try firstRows.value(0, at: group).index
   }

@@ -22,6 +22,7 @@ final class WindowOperator: UnaryOperator {
   private let layout: WindowLayout
   private let extent: WindowLookahead.Extent
   private let distances: [ScalarExpression]
+  private let groupsMax: ScalarExpression?
   private var isLimited = false
   /// Both are set with the first batch of a run.
   private var evaluation: WindowEvaluation?
@@ -43,6 +44,7 @@ final class WindowOperator: UnaryOperator {
     let lookahead = WindowLookahead(definition, calls)
     extent = lookahead.extent
     distances = try lookahead.distances.map { try ScalarExpression($0, plans.expressions(for: VectorSet([]))) }
+    groupsMax = try definition.groupsMax.map { try ScalarExpression($0, plans.expressions(for: VectorSet([]))) }
     super.init(input, filling: copies.beside(computed))
   }
 
@@ -52,7 +54,14 @@ final class WindowOperator: UnaryOperator {
   }
 
   override func produce(wanted: Int) throws -> Int? {
-    if nextRow == settledRows { try readInput(wanted: wanted) }
+    if nextRow == settledRows {
+      var rows = wanted
+      if case .int(let groups)? = try groupsMax?.value() {
+        if groups < layout.groupCount, try nextRow >= layout.firstRow(ofGroup: Int(groups)) { return nil }
+        rows = min(wanted, Int(min(groups, Int64(Batch.sizeMax / 2))) + 1)
+      }
+      try readInput(wanted: rows)
+    }
     guard let evaluation, nextRow < settledRows else { return nil }
     let memory = context.reservation(&memory)
     memory.releaseAll()
@@ -66,8 +75,8 @@ final class WindowOperator: UnaryOperator {
 
   /// Settles further rows, unless there are none.
   private func readInput(wanted: Int) throws {
-    // The batches grow with the number of rows that are waiting.
-    while let count = try input.next(min(wanted + 4 * (store.count - nextRow), Batch.sizeMax)) {
+    // The batches grow with the number of rows so far.
+    while let count = try input.next(min(wanted + store.count, Batch.sizeMax)) {
       if evaluation == nil {
         offsets = try window.evaluateOffsets()
         evaluation = WindowEvaluation(window, offsets: offsets, store, layout, context)
