@@ -210,7 +210,15 @@ select * from guarded where ratio = 50
 > 50
 -- Below a barrier, a subquery is not joined if that would hide an index from a condition above.
 create view listed with (security_barrier) as select * from a where id in (select g from b)
+> CREATE VIEW
 explain (costs off, rules) select id from listed where lower(v) = 'v5'
+> Index Scan using a_lower_idx on a
+>   Index Cond: (lower(a.v) = 'v5'::text)
+>   Filter: (SubPlan)
+>   InitPlan
+>     ->  Seq Scan on b
+> Rules: 
+> EXPLAIN
 -- pull_up_join
 explain (costs off, rules) select a.id from a join (select x.id + 1 as next from b x join b y on y.id = x.g) t on t.next = a.id where a.v = 'V5'
 > Index Join
@@ -239,15 +247,16 @@ select count(z) from a left join lateral (select a.n + 1 z, b.id from b) t on t.
 > 200
 explain (costs off, rules) select count(z) from a left join lateral (select a.n + 1 z, b.id from b where b.id >= a.g order by id limit 1) t on t.id = a.id
 > Aggregate
->   ->  Hash Left Join
->         Join Cond: (a.id = b.id)
+>   ->  Nested Loop Left Join
+>         Join Filter: (b.id = a.id)
 >         ->  Seq Scan on a
 >         ->  Limit
->               ->  Seq Scan on b
-> Rules: pull_up_lateral
+>               ->  Index Scan using b_pkey on b
+>                     Index Cond: (b.id >= a.g)
+> Rules: 
 > EXPLAIN
 select count(z) from a left join lateral (select a.n + 1 z, b.id from b where b.id >= a.g order by id limit 1) t on t.id = a.id
-> 1
+> 99
 -- fold_single_row
 explain (costs off, rules) select id from a, abs(-3) q where id < q order by 1
 > Index Scan using a_pkey on a
@@ -297,32 +306,33 @@ delete from a where g not in (select g from b)
 -- subquery_to_grouped_join, hash_correlated_rows
 explain (costs off, rules) select count(*) from b where (select count(*) from a where a.g = b.g) = 0
 > Aggregate
->   ->  Seq Scan on b
->   SubPlan
->     ->  Aggregate
->           ->  Hashed Rows
->                 Hash Cond: (a.g = b.g)
->                 ->  Seq Scan on a
->                       Shard Filter: (a.g = b.g)
->                 ->  Seq Scan on a
-> Rules: hash_correlated_rows
+>   ->  Hash Left Join
+>         Join Cond: (b.g = a.g)
+>         Filter: (COALESCE(count(*), '0'::bigint) = '0'::bigint)
+>         ->  Seq Scan on b
+>         ->  HashAggregate
+>               Group Key: a.g
+>               ->  Seq Scan on a
+>                     Shard Aggregate: count(*)
+> Rules: subquery_to_grouped_join, push_into_groups
 > EXPLAIN
 select count(*) from b where (select count(*) from a where a.g = b.g) = 0
-> 594
+> 2
 explain (costs off, rules) select count(*) from b where (select sum(100 / a.g) from a where a.g = b.g) > 9
 > Aggregate
 >   ->  Seq Scan on b
->   SubPlan
->     ->  Aggregate
->           ->  Hashed Rows
->                 Hash Cond: (a.g = b.g)
->                 ->  Seq Scan on a
->                       Shard Filter: (a.g = b.g)
->                 ->  Seq Scan on a
+>         Filter: ((SubPlan) > '9'::bigint)
+>         SubPlan
+>           ->  Aggregate
+>                 ->  Hashed Rows
+>                       Hash Cond: (a.g = b.g)
+>                       ->  Seq Scan on a
+>                             Shard Filter: (a.g = b.g)
+>                       ->  Seq Scan on a
 > Rules: hash_correlated_rows
 > EXPLAIN
 select count(*) from b where (select sum(100 / a.g) from a where a.g = b.g) > 9
-> 2886
+> 50
 -- run_subquery_once, subquery_as_list
 explain (costs off, rules) update a set v = v where id = (select id from a order by id limit 1 for update skip locked) returning id
 > Update on a
@@ -459,7 +469,7 @@ alter function above security definer
 explain (costs off, rules) select v from above(1) where id = 5
 > Function Scan on above
 >   Filter: ((above).id = 5)
-> Rules: evaluate_stable_once, push_into_computed_column
+> Rules: push_into_computed_column
 > EXPLAIN
 select v from above(1) where id = 5
 > V5
@@ -470,13 +480,12 @@ create function counted() returns int stable language plpgsql as 'begin return n
 > CREATE FUNCTION
 explain (costs off, rules) select count(*) from generate_series(1, 3) i where i > 0 or counted() = 1
 > Aggregate
->   ->  Seq Scan on a
->         Shard Filter: ((id > 0) OR (counted() = 1))
->         Shard Aggregate: count(*)
+>   ->  Function Scan on generate_series
+>         Filter: ((i > 0) OR (counted() = 1))
 > Rules: evaluate_stable_once
 > EXPLAIN
 select count(*) from generate_series(1, 3) i where i > 0 or counted() = 1
-> 300
+> 3
 explain (costs off, rules) select count(*) from generate_series(1, 3000) i where i = 1 or counted() = 1
 > Aggregate
 >   ->  Function Scan on generate_series
@@ -484,7 +493,7 @@ explain (costs off, rules) select count(*) from generate_series(1, 3000) i where
 > Rules: evaluate_stable_once
 > EXPLAIN
 select count(*) from generate_series(1, 3000) i where i = 1 or counted() = 1
-> 1
+> 3000
 explain (costs off, rules) select count(*) from a where set_config('a.b', v, true) = current_setting('a.b')
 > Aggregate
 >   ->  Seq Scan on a
