@@ -17,7 +17,7 @@ import Testing
   @Test(arguments: [
     ("select * from t where a = 1 and b > 'x'", "Index Cond: ((a = 1) AND (b > 'x'::text))"),
     ("select * from t where c between 1 and 2", "using t_c"),
-    ("select * from u join t on t.a = u.a and b = 'x' where u.a = 3", "Index Join"),
+    ("select * from u join t on t.a = u.a and b = 'x' where u.a + 0 = 3", "Index Join"),
     ("select * from u x join u y on x.a = y.a", "Hash Join"),
     (
       "select b, count(*), rank() over (order by b) from t group by b union select 'x', 1, (select 1) order by 2 limit 1",

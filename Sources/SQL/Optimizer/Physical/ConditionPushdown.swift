@@ -8,6 +8,8 @@ struct ConditionPushdown {
   /// The conditions for each input.
   private(set) var pushed: [[Expression]]
   private(set) var kept: [Expression]
+  /// The rule that has pushed any conditions.
+  private(set) var rules: RuleSet = []
 
   /// Pushing conditions below a lock also adds them to its recheck, and so changes `plan`.
   init(_ conditions: [Expression], through plan: inout Plan, _ environment: RuleEnvironment) throws {
@@ -19,17 +21,18 @@ struct ConditionPushdown {
     case .window(let window, _): push(.pushIntoWindow, keys: window.partition, of: plan, environment)
     case .distinct(let keys, _): push(.pushIntoDistinct, keys: keys, of: plan, environment)
     case .projectSet(let calls):
-      push { PushIntoProjectSet.applies(to: $0, below: calls) && environment.rules.use(.pushIntoProjectSet) }
+      push(.pushIntoProjectSet, environment) { PushIntoProjectSet.applies(to: $0, below: calls) }
     case .setOperation(let kind, let isAll, let set):
       for condition in exchange(&kept, with: []) {
         guard !condition.isVolatile,
           let sides = PushIntoSetOperation.rewrite(condition, kind, isAll: isAll, set, environment.columns),
-          environment.rules.use(.pushIntoSetOperation)
+          environment.rules.allows(.pushIntoSetOperation)
         else {
           kept.append(condition)
           continue
         }
         for side in sides.indices { pushed[side].append(sides[side]) }
+        rules = RuleSet(.pushIntoSetOperation)
       }
     case .lock(let tables, let steps, let recheck):
       // Only the rows that the enclosing query wants are locked.
@@ -42,7 +45,13 @@ struct ConditionPushdown {
   }
 
   private mutating func push(_ rule: OptimizerRule, keys: [ColumnID], of plan: Plan, _ environment: RuleEnvironment) {
-    push { PushIntoGroups.applies(to: $0, keys: keys, of: plan, environment.columns) && environment.rules.use(rule) }
+    push(rule, environment) { PushIntoGroups.applies(to: $0, keys: keys, of: plan, environment.columns) }
+  }
+
+  private mutating func push(_ rule: OptimizerRule, _ environment: RuleEnvironment, if isSafe: (Expression) -> Bool) {
+    guard environment.rules.allows(rule) else { return }
+    push(if: isSafe)
+    if !pushed[0].isEmpty { rules = RuleSet(rule) }
   }
 
   private mutating func push(if isSafe: (Expression) -> Bool) {

@@ -84,7 +84,9 @@ final class PhysicalPlanner: InputPlanner {
       .recursion,
       .workTable, .commonTable, .lock:
       let pushdown = try ConditionPushdown(conditions, through: &node, environment)
-      return try GoalPlanner(planner: self).plan(node, pushdown, goal).filtered(by: pushdown.kept.cheapestFirst)
+      var planned = try GoalPlanner(planner: self).plan(node, pushdown, goal)
+      planned.rules.formUnion(pushdown.rules)
+      return planned.filtered(by: pushdown.kept.cheapestFirst)
     }
   }
 

@@ -12,14 +12,17 @@ struct ProjectionPlanner {
   ) throws -> Plan {
     var pushed = [Expression]()
     var kept = [Expression]()
+    var rules: RuleSet = []
     for condition in conditions {
       if let moved = try PushIntoComputedColumn.rewrite(condition, below: projections, planner.environment) {
-        pushed += moved
+        pushed += moved.conditions
+        rules.formUnion(moved.rules)
       } else {
         kept.append(condition)
       }
     }
-    let inner = try planner.plan(input, pushed, goal.below(projections))
+    var inner = try planner.plan(input, pushed, goal.below(projections))
+    inner.rules.formUnion(rules)
     return inner.projecting(projections).filtered(by: kept.cheapestFirst)
   }
 }

@@ -314,7 +314,7 @@ explain (costs off, rules) select count(*) from b where (select count(*) from a 
 >               Group Key: a.g
 >               ->  Seq Scan on a
 >                     Shard Aggregate: count(*)
-> Rules: subquery_to_grouped_join, push_into_groups
+> Rules: subquery_to_grouped_join
 > EXPLAIN
 select count(*) from b where (select count(*) from a where a.g = b.g) = 0
 > 2

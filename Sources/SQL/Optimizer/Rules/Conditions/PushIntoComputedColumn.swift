@@ -12,16 +12,15 @@ import FSSQLTypes
 enum PushIntoComputedColumn {
   /// Returns the conditions for the projections' input, or nil. A column that only renames another does not need the rule.
   static func rewrite(_ condition: Expression, below projections: [Projection], _ environment: RuleEnvironment) throws
-    -> [Expression]?
+    -> (conditions: [Expression], rules: RuleSet)?
   {
     let columns = condition.freeColumns
     let used = projections.filter { columns.contains($0.column) }
     guard !condition.isVolatile, used.allSatisfy({ canSubstitute($0, environment) }),
       let moved = condition.substituting(projections: used)
     else { return nil }
-    if used.allSatisfy({ $0.value.column != nil }) { return [moved] }
-    environment.rules.record(.pushIntoComputedColumn)
-    return try environment.folder.fold(moved).factoredConjuncts
+    if used.allSatisfy({ $0.value.column != nil }) { return ([moved], []) }
+    return (try environment.folder.fold(moved).factoredConjuncts, RuleSet(.pushIntoComputedColumn))
   }
 
   static func canSubstitute(_ projection: Projection, _ environment: RuleEnvironment) -> Bool {
