@@ -24,6 +24,9 @@ extension Expression {
     case .and: return arguments.contains { $0.rejectsNulls(of: columns) }
     case .or: return arguments.allSatisfy { $0.rejectsNulls(of: columns) }
     case .rowComparison, .isTruth(true?, isNegated: false): return arguments[0].rejectsNulls(of: columns)
+    case .subquery(let subquery) where subquery.kind == .exists:
+      guard case .filter(let conditions) = subquery.plan.operation else { return false }
+      return conditions.contains { $0.rejectsNulls(of: columns) }
     case .subquery(let subquery): return subquery.kind == .any && arguments[0].rejectsNulls(of: columns)
     case .isNull(isNegated: true), .isTruth(false?, isNegated: false), .isTruth(nil, isNegated: true):
       return isNull(arguments[0])

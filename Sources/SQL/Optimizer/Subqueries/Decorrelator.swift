@@ -71,8 +71,21 @@ struct Decorrelator: LogicalRule {
       var input = plan.inputs[0]
       let rewritten = projections.map { Projection(column: $0.column, value: joinAggregates(in: $0.value, to: &input)) }
       return input.projecting(rewritten)
+    case .join(let join) where join.kind == .inner || join.kind == .left: return joinTests(of: join, plan)
     default: return plan
     }
+  }
+
+  /// A test in ON that uses only one input is a filter of that input, unless the join keeps all of its rows.
+  private mutating func joinTests(of original: Join, _ originalPlan: Plan) -> Plan {
+    var join = original
+    var plan = originalPlan
+    for side in join.kind == .inner ? [0, 1] : [1] where !plan.inputs[side].isSorted {
+      let other = plan.inputs[1 - side].outputColumns
+      join.conditions.removeAll { $0.freeColumns.isDisjoint(with: other) && joinTest($0, to: &plan.inputs[side]) }
+    }
+    plan.operation = .join(join)
+    return plan
   }
 
   /// A condition that is not leakproof can choose an index only if its barrier covers a plain scan (`SecurityBarrier`). Returns

@@ -3,11 +3,11 @@ import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
 
-/// `subquery_to_semi_join`: turns IN, EXISTS or NOT EXISTS into a semi join or an anti join, if it has an equality.
+/// `subquery_to_semi_join`: turns IN, EXISTS or NOT EXISTS into a semi join or an anti join.
 ///
 ///     a WHERE EXISTS (SELECT FROM b WHERE b.g = a.g AND b.k = 5)   ─►   a SEMI JOIN (b WHERE b.k = 5) ON b.g = a.g
 ///
-/// It is valid for a whole condition of WHERE, which treats null like false.
+/// It is valid for a whole condition of WHERE or ON, which treat null like false.
 ///
 /// It must not apply to `g NOT IN (SELECT g FROM b)`, which no row satisfies if `b` has a null, or to a subquery under OR.
 enum SubqueryToSemiJoin {
@@ -21,7 +21,10 @@ enum SubqueryToSemiJoin {
     let tests = test.arguments.flatMap { ($0.operation == .rowComparison ? $0.arguments[0] : $0).conjuncts }
     let conditions = correlated + tests
     let inner = Set(plan.outputColumns)
-    guard conditions.contains(where: { Join.key($0, left: outer, right: inner) != nil }) else { return nil }
+    let hasKey = conditions.contains { Join.key($0, left: outer, right: inner) != nil }
+    // Without a key, the join still reads the subquery's rows only once, or finds them in an index.
+    let comparesRows = correlated.contains { !$0.hasSubquery && !$0.freeColumns.isDisjoint(with: inner) }
+    guard hasKey || comparesRows else { return nil }
     return Plan(.join(Join(kind: isNegated ? .anti : .semi, conditions: conditions)), input, plan)
   }
 }

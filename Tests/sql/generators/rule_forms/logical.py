@@ -57,6 +57,7 @@ def filtered_outer_joins(chance):
     condition = chance.pick(
         *[chance.condition(t)] * 5, f"{chance.condition(t)} or {chance.condition(other)}", f"{t}.g <> all ('{{}}')", f"not {t}.g = any ('{{}}')",
         f"{t}.k {chance.maybe('not ')}in (select k from {chance.choice('ce')})", f"not ({t}.g > 5 and {other}.h > 1)",
+        f"{chance.maybe('not ', 0.2)}exists (select {chance.maybe('count(*)', 0.2)} from c where c.g = {t}.g{chance.maybe(' or c.id = 1', 0.2)})",
         f"({other}.g, {t}.g) < (9, 9)", f"{t} is {chance.maybe('not ')}null", f"concat({t}.v) < 'B'", f"nullif({other}.h, {t}.h) = 1")
     return f"select count(*), sum(x.id), sum(y.h), sum(z.g) from {joins(chance, 'left', 'left', 'right', 'full', 'inner')} where {condition}"
 
@@ -167,6 +168,16 @@ def subquery_in_condition(chance):
         f"update {table} x set {change} where {test} returning id", f"delete from {table} x where {test} returning id",
         f"select id from {table} x where {test} order by id limit 9 for update", f"insert into d select * from {table} x where {test}",
         f"with gone as (delete from {table} x where {test} returning k) select id from c where k in (select k from gone)")
+
+
+@form
+def subquery_in_join(chance):
+    t, other = chance.choice("xy"), chance.choice("xy")
+    test = chance.pick(f"{t}.g in (select g from d)", f"exists (select from d where g = {t}.g and h <= {other}.h)",
+                       f"exists (select from {chance.relation()} where k < {t}.h and id < {other}.k)")
+    kind = chance.pick("inner", "inner", "left", "left", "full")
+    return (f"select x.id, y.id from c x {kind} join {item(chance)} y on {link(chance, 'x', 'y')} and {chance.maybe('not ', 0.3)}{test}"
+            + chance.maybe(" for update of x", 0.2 * (kind != "full")))
 
 
 @form
