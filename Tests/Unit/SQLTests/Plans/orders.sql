@@ -50,7 +50,6 @@ explain (costs off, rules) select min(id), max(g) from t
 >   ->  Aggregate
 >         ->  Limit
 >               ->  Seq Scan on t
->                     Shard Filter: (id IS NOT NULL)
 >   ->  Aggregate
 >         ->  Limit
 >               ->  Index Only Scan Backward using t_g_idx on t
@@ -64,7 +63,6 @@ explain (costs off, rules) select (select max(k) from t where h = x) from genera
 >           ->  Limit
 >                 ->  Index Only Scan Backward using t_h_k_idx on t
 >                       Index Cond: (t.h = x.x)
->                       Shard Filter: (t.k IS NOT NULL)
 > Rules: min_max_by_index
 > EXPLAIN
 explain (costs off, rules) select max(id), count(*) from t
@@ -205,6 +203,11 @@ explain (costs off, rules) select * from t where h in (0, 1) order by k limit 3 
 > EXPLAIN
 -- limit_from_rank
 explain (analyze, costs off, timing off, summary off, rules) select * from (select dense_rank() over (order by g) n from t) x where n <= 2
+> WindowAgg (actual rows=14 loops=1)
+>   Filter: (dense_rank() <= '2'::bigint)
+>   ->  Index Only Scan using t_g_idx on t (actual rows=16 loops=1)
+> Rules: limit_from_rank
+> EXPLAIN
 explain (analyze, costs off, timing off, summary off, rules) select * from (select v, row_number() over (order by id) n from t) x where n <= 3
 > Limit (actual rows=3 loops=1)
 >   Filter: (row_number() <= '3'::bigint)
