@@ -257,8 +257,9 @@ package final class TransactionCatalog {
   }
 
   func note(_ write: WrittenEntry) {
+    // A write reaches the `TemporaryStore` only with the next request.
+    guard !write.key.isTemporary else { return state.lack = .unknown }
     if state.lack == .nothing { state.lack = .ownWrites }
-    guard !write.key.isTemporary else { return }
     state.isChanged = true
     openChanges().writes.add(write)
   }
