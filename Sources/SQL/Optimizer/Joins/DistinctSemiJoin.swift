@@ -8,12 +8,16 @@ import FSSQLTypes
 ///
 /// It is valid if all conditions are equalities between the two sides. The right rows that match a left row then have equal keys,
 /// so exactly one of them remains. It must not apply to `… AND i.price > o.total`: the row that remains could be one that fails.
+/// An input with at most one row can have any conditions.
 enum DistinctSemiJoin {
   /// Returns the distinct rows of an input of a graph, whose plan is `whole`. Returns nil if the rule does not apply.
   static func plan(_ input: Int, of graph: JoinGraph, whole: Plan, _ planner: any InputPlanner) -> Plan? {
     guard graph.inputs[input].kind == .semi, !graph.inputs[input].isLateral, planner.rules.allows(.distinctSemiJoin)
     else { return nil }
     let links = graph.links.filter { $0.owner == input }
+    if !links.isEmpty, whole.readsOneRow, !links.contains(where: { $0.condition.isVolatile }) {
+      return whole.marked(.distinctSemiJoin)
+    }
     let values = links.compactMap { $0.key(for: input)?.right }
     guard !values.isEmpty, values.count == links.count, !values.contains(where: \.hasSubquery) else { return nil }
     var keys: [ColumnID] = []

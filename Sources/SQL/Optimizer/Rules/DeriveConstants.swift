@@ -26,6 +26,8 @@ struct DeriveConstants: LogicalRule {
   private var edges: [(edge: Edge, condition: Expression?)] = []
   /// The conditions that have yet to be placed beside the equalities from which they follow. Never iterated.
   private var derived: [Edge: Expression] = [:]
+  /// The conditions `coalesce(a, b) = value`, as on the column of FULL JOIN … USING.
+  private var merged: [Expression] = []
 
   static func apply(to parts: StatementParts, _ environment: RuleEnvironment) throws {
     guard parts.hasJoins, environment.rules.allows(.deriveConstants) else { return }
@@ -73,6 +75,7 @@ struct DeriveConstants: LogicalRule {
       case (let column?, nil) where fixed[column] == nil && isFixed(sides[1]): fixed[column] = condition
       case (nil, let column?) where fixed[column] == nil && isFixed(sides[0]):
         fixed[column] = condition.with([sides[1], sides[0]])
+      case (nil, nil) where sides[0].operation == .coalesce && isFixed(sides[1]): merged.append(condition)
       default: break
       }
     }
@@ -137,6 +140,22 @@ struct DeriveConstants: LogicalRule {
     return result
   }
 
+  /// If a full join has the condition `a = b`, then `coalesce(a, b)` is the value of each side that a row of the result has.
+  private func restrict(_ inputs: inout [Plan], ofFullJoin join: Join) {
+    for condition in merged where condition.arguments[0].arguments.count == 2 {
+      let sides = condition.arguments[0].arguments
+      let columns = sides.compactMap { $0.underlyingColumn }
+      let isJoinKey = join.conditions.contains { key in
+        key.function?.comparison == .equal && Set(key.arguments.compactMap { $0.underlyingColumn }) == Set(columns)
+      }
+      guard columns.count == 2, isJoinKey, zip(inputs, columns).allSatisfy({ $0.outputColumns.contains($1) }) else {
+        continue
+      }
+      inputs = zip(inputs, sides).map { $0.filtered(by: [condition.with([$1, condition.arguments[1]])]) }
+      environment.rules.record(.deriveConstants)
+    }
+  }
+
   private mutating func rewrite(_ original: Plan) throws -> Plan {
     try StackGuard.check()
     var plan = original
@@ -151,6 +170,7 @@ struct DeriveConstants: LogicalRule {
       (plan.inputs[1], join.conditions) = try region(plan.inputs[1], on: join.conditions)
       plan.operation = .join(join)
     default:
+      if case .join(let join) = plan.operation { restrict(&plan.inputs, ofFullJoin: join) }
       plan.inputs = try plan.inputs.map { try DeriveConstants(environment, fixed: [:]).region($0).plan }
       return plan
     }

@@ -12,6 +12,25 @@ struct CorrelatedFilterPlanner {
   /// A direct run costs about as much as loading this many rows.
   private static let rowsPerRun = 16.0
 
+  /// About the cost of looking up one full batch.
+  private static let narrowSourceCostMax = 4_000.0
+  /// Each direct run can be a round trip.
+  private static let directRunsMax = 16.0
+
+  /// Returns the plan for the rows of all keys, if the other conditions find so few in an index that batches are not worthwhile.
+  private func narrowSource(of filter: CorrelatedFilter) throws -> Plan? {
+    guard !filter.sourceConditions.isEmpty else { return nil }
+    planner.estimator.literals?.noteChoice()
+    let source = try planner.plan(filter.input, filter.sourceConditions)
+    var isKnownToBeNarrow = !source.accesses.isEmpty
+    source.forEach { node in
+      if case .scan(let scan) = node.operation, scan.access.isWhole || scan.statistics == nil {
+        isKnownToBeNarrow = false
+      }
+    }
+    return isKnownToBeNarrow && source.runCost.total <= Self.narrowSourceCostMax ? source : nil
+  }
+
   /// Returns a `HashedRows` node, or only its direct plan if that is likely to be faster for any number of outer rows.
   func plan(_ filter: CorrelatedFilter, _ goal: PlanGoal) throws -> Plan {
     let direct = try planner.plan(filter.input, filter.conditions, goal)
@@ -30,6 +49,11 @@ struct CorrelatedFilterPlanner {
         .hashCorrelatedRows)
     }
 
+    if let source = try narrowSource(of: filter) {
+      let breakEven = source.runCost.total / max(direct.runCost.total, Cost.request)
+      node.runsMin = max(node.runsMin, Int(min(breakEven, Self.directRunsMax)))
+      return Plan(.hashedRows(node), direct, source).marked(.hashCorrelatedRows)
+    }
     guard node.areKeysKnownToCaller else { return direct }
     let batch = planner.columns.all.count
     var conditions = filter.sourceConditions

@@ -82,6 +82,8 @@ explain (costs off, rules) select count(*) from a left join b on b.u = a.g
 select count(*) from a left join b on b.u = a.g
 > 300
 -- derive_constants, push_into_groups
+explain (costs off, rules) select id, b.g from a full join b using (id) where id = 250
+select id, b.g from a full join b using (id) where id = 250
 explain (costs off, rules) select t.* from a left join (select g, count(*) from b group by g) t on t.g = a.id where a.id = 5
 > Hash Left Join
 >   Join Cond: (a.id = b.g)
@@ -276,6 +278,10 @@ explain (costs off, rules) select count(distinct r) from a, random() r
 select count(distinct r) from a, random() r
 > 1
 -- subquery_to_semi_join
+explain (costs off, rules) select count(*) from a where exists (select from b where b.id = 7 and a.id between b.g and b.g + 1)
+select count(*) from a where exists (select from b where b.id = 7 and a.id between b.g and b.g + 1)
+explain (costs off, rules) select count(b.id) from a left join b on b.id = a.id and b.id in (select g from b where g = 5)
+select count(b.id) from a left join b on b.id = a.id and b.id in (select g from b where g = 5)
 explain (costs off, rules) update a set v = v where id in (select id from b where g = 5)
 > Update on a
 >   ->  Index Join
@@ -304,6 +310,8 @@ explain (costs off, rules) delete from a where g not in (select g from b)
 delete from a where g not in (select g from b)
 > DELETE 0
 -- subquery_to_grouped_join, hash_correlated_rows
+explain (costs off, rules) select count(*) from a where g = 1 or exists (select from b where b.id = a.id and b.g = 5)
+select count(*) from a where g = 1 or exists (select from b where b.id = a.id and b.g = 5)
 explain (costs off, rules) select count(*) from b where (select count(*) from a where a.g = b.g) = 0
 > Aggregate
 >   ->  Hash Left Join

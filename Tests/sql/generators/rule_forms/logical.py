@@ -181,6 +181,20 @@ def subquery_in_join(chance):
 
 
 @form
+def narrow_subquery(chance):
+    restriction = f"i.{chance.pick('id', 'id', 'u', 'k')} = {chance.randrange(200)}"
+    comparison = chance.pick("x.id between i.g and i.g + 3", "i.id = x.id", "i.g = y.g", "y.k < i.g and x.h > 1")
+    test = f"{chance.maybe('not ', 0.2)}exists (select from {chance.relation()} i where {restriction} and {comparison})"
+    return f"select count(*), sum(x.id) from {item(chance)} x left join c y on y.id = x.g where {test}{chance.maybe(' or x.id = 1')}"
+
+
+@form
+def merged_column(chance):
+    condition = chance.pick("x.k = y.k", "y.k = x.k and x.h = y.h", "x.id = y.id")
+    return f"select x.id, y.id from {item(chance)} x full join {item(chance)} y on {condition} where coalesce(x.k, y.k) = {chance.value('k')}"
+
+
+@form
 def common_table(chance):
     keyword = chance.pick("", "materialized", "not materialized", "not materialized")
     return (f"with c as {keyword} (select * from c where id > 2), t as {keyword} (select * from {chance.relation()} i where {chance.condition('i')})"
