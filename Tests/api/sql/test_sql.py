@@ -199,6 +199,14 @@ class Transactions(SQLCase):
         self.fails("40001", self.b.execute, "commit")
         self.assertEqual(self.rows(self.b, "select id from accounts"), [(2,)])
 
+    def test_serializable_notices_a_new_maximum(self):
+        self.create_accounts()
+        self.assertIn("min_max_by_index", str(self.rows(self.a, "explain (rules) select max(id) from accounts")))
+        for key, connection in enumerate((self.a, self.b), 10):
+            connection.execute(f"begin isolation level serializable; select max(id) from accounts; insert into accounts values ({key}, 0, '{key}')")
+        self.a.execute("commit")
+        self.fails("40001", self.b.execute, "commit")
+
     def test_a_unique_value_waits_for_its_first_writer(self):
         self.create_accounts()
         with self.a.transaction():
