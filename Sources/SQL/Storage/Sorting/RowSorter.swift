@@ -9,8 +9,8 @@ import FSVectors
 /// are written to disk as a sorted *run*. Sixteen runs of one size are merged into a larger one, so that few files are open. At the
 /// end, all runs are merged.
 ///
-/// If only the first rows are needed, a `BoundedHeap` knows the last of them so far. A new row that comes after it is dropped at once,
-/// and the rows that the heap has evicted are dropped from time to time.
+/// If only the first rows are needed, the rows are sorted and truncated whenever their number has doubled. A new row that comes after
+/// the last one that was kept is dropped at once. With a radix sort, this costs much less than a heap if many rows qualify for a while.
 package final class RowSorter {
   /// The rows that the consumer needs.
   package struct Limit {
@@ -38,9 +38,9 @@ package final class RowSorter {
   private let order = Selection()
   /// The part of `order` that `next` has not returned.
   private var remaining = 0..<0
-  private var heap: BoundedHeap?
-  /// The number of rows above which the evicted ones are dropped.
-  private var rowCountMax = SQLLimits.batchRowsMax
+  /// A copy of the last row that the latest truncation needed, and the number of rows that it kept.
+  private var lastRow: [Vector]?
+  private var keptCount = 0
   private var runs: [Run] = []
   private var merger: RunMerger?
   private var memory: MemoryReservation?
@@ -50,8 +50,8 @@ package final class RowSorter {
   private static let runsPerMerge = 16
   /// What sorting needs for each row.
   private static let entryBytes = 40
-  /// Sorting this many rows costs less than a heap.
-  private static let heapRowsMin = 128
+  /// Fewer new rows than this are not worth a truncation.
+  private static let truncatedRowsMin = 128
 
   /// `rows` are empty vectors in which the sorter keeps its rows. It uses 1 / `share` of `spillBytes`.
   package init(in rows: [Vector], by keys: [RowComparator.Key], share: Int = 1, _ context: any SortContext) {
@@ -66,8 +66,13 @@ package final class RowSorter {
   /// Takes the `count` rows of vectors that correspond to `rows`. Throws 53200 or 53100.
   package func add(count: Int, from source: [Vector]) throws {
     var added = count
-    if let last = heap?.lastRow {
-      comparator.select(source, count: count, before: (rows, last), orEqual: limit.includesTies, into: order)
+    if let lastRow {
+      // Vectors are compared fastest if they have the same representation.
+      for key in comparator.keys {
+        let vector = lastRow[key.position]
+        if let type = source[key.position].column?.type { vector.makeTyped(type) } else { vector.materialize() }
+      }
+      comparator.select(source, count: count, before: (lastRow, 0), orEqual: limit.includesTies, into: order)
       guard order.count > 0 else { return }
       source.keep(order.rows)
       added = order.count
@@ -78,13 +83,11 @@ package final class RowSorter {
     rowCount += added
 
     var bytesMax = context.storageEnvironment.spillBytes / share
-    if heap == nil, rowCount > Self.heapRowsMin, rowCount / 2 > limit.count, limit.count > 0 {
-      heap = BoundedHeap(of: rows, comparator, context)
-    }
-    if let heap {
-      try heap.offer(upTo: rowCount, capacity: limit.count)
-      guard rowCount > rowCountMax || memory.bytes > bytesMax else { return }
-      try dropEvictedRows(of: heap, memory)
+    let neededCount = max(keptCount, limit.count)
+    if limit.count > 0, rowCount / 2 > neededCount,
+      rowCount - neededCount > Self.truncatedRowsMin || memory.bytes > bytesMax
+    {
+      try truncate(memory)
       // Otherwise every further batch could make it drop rows again.
       bytesMax /= 2
     }
@@ -93,30 +96,28 @@ package final class RowSorter {
 
   /// The first key of the last row that is needed so far. Nil while every new row is kept.
   package var leadingKeyOfLastRow: Datum? {
-    guard let last = heap?.lastRow, let key = comparator.keys.first else { return nil }
-    return rows[key.position][last]
+    guard let lastRow, let key = comparator.keys.first else { return nil }
+    return lastRow[key.position][0]
   }
 
-  private func dropEvictedRows(of heap: BoundedHeap, _ memory: MemoryReservation) throws {
-    guard let last = heap.lastRow else { preconditionFailure("the heap is full") }
-    comparator.select(rows, count: rowCount, before: (rows, last), orEqual: true, into: order)
-    if !limit.includesTies {
-      // The sort is stable, so a later row that equals the last one is not needed.
-      var kept = 0
-      for index in 0..<order.count where order[index] <= last || comparator.compare(rows, order[index], rows, last) < 0
-      {
-        order[kept] = order[index]
-        kept += 1
-      }
-      order.truncate(to: kept)
+  /// The rows that remain are in sorted order, so equal ones are still in the order in which they were added.
+  private func truncate(_ memory: MemoryReservation) throws {
+    try comparator.sort(rows, count: rowCount, into: order)
+    let last = order[limit.count - 1]
+    keptCount = limit.count
+    while limit.includesTies, keptCount < rowCount, comparator.compare(rows, order[keptCount], rows, last) == 0 {
+      keptCount += 1
     }
+    order.truncate(to: keptCount)
+    let bound = lastRow ?? [Vector](width: rows.count)
+    bound.removeValues()
+    bound.append(Rows(only: last), of: rows)
+    lastRow = bound
     // Unlike `keep`, copying also frees the strings of the other rows.
     let copies = [Vector](width: rows.count)
     copies.append(order.rows, of: rows)
     for (vector, copy) in zip(rows, copies) { vector.swapContents(with: copy) }
-    heap.renumber(keeping: order.rows)
     rowCount = order.count
-    rowCountMax = 2 * rowCount + SQLLimits.batchRowsMax
     try memory.resize(to: rows.byteCount(rows: rowCount) + Self.entryBytes * rowCount)
   }
 
@@ -131,8 +132,8 @@ package final class RowSorter {
     rowCount = 0
     order.reset()
     remaining = 0..<0
-    heap = nil
-    rowCountMax = SQLLimits.batchRowsMax
+    lastRow = nil
+    keptCount = 0
   }
 
   // MARK: Runs
