@@ -11,8 +11,8 @@ import FSVectors
 ///
 ///     │ returned │ settled │ waiting for their `WindowLookahead` │ not read
 ///
-/// For a consumer that may stop early, it reads only until some rows are settled. Otherwise it first reads the whole input, which
-/// then releases its memory.
+/// It reads only until some rows are settled. The exception is a full sort whose rows all seem to be wanted: that is read to its
+/// end first, so that it releases its memory.
 final class WindowOperator: UnaryOperator {
   private let window: CompiledWindow
   /// The two parts of the output.
@@ -23,7 +23,8 @@ final class WindowOperator: UnaryOperator {
   private let extent: WindowLookahead.Extent
   private let distances: [ScalarExpression]
   private let groupsMax: ScalarExpression?
-  private var isLimited = false
+  /// Whether the input is a full sort, and no limit has been announced.
+  private var drainsInput: Bool
   /// Both are set with the first batch of a run.
   private var evaluation: WindowEvaluation?
   private var offsets: [Datum?] = []
@@ -42,6 +43,7 @@ final class WindowOperator: UnaryOperator {
     store = RowStore(width: window.stored.count, plans.context)
     layout = WindowLayout(definition, in: input.output, plans.context)
     let lookahead = WindowLookahead(definition, calls)
+    drainsInput = ((input as? MeasuredOperator)?.input ?? input) is SortOperator
     extent = lookahead.extent
     distances = try lookahead.distances.map { try ScalarExpression($0, plans.expressions(for: VectorSet([]))) }
     groupsMax = try definition.groupsMax.map { try ScalarExpression($0, plans.expressions(for: VectorSet([]))) }
@@ -49,7 +51,7 @@ final class WindowOperator: UnaryOperator {
   }
 
   override func expect(_ limit: RowSorter.Limit) {
-    isLimited = true
+    drainsInput = false
     if extent == .row, distances.isEmpty { input.expect(limit) }
   }
 
@@ -84,7 +86,7 @@ final class WindowOperator: UnaryOperator {
       try window.evaluate(count: count, offsets: offsets)
       try layout.add(count: count)
       try store.append(count: count, from: window.stored)
-      guard isLimited || wanted < Batch.sizeMax else { continue }
+      guard !drainsInput || wanted < Batch.sizeMax else { continue }
       settledRows = try layout.settledRows(extent, distance: largestDistance())
       if settledRows > nextRow { return }
     }
