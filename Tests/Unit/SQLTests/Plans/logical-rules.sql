@@ -83,7 +83,17 @@ select count(*) from a left join b on b.u = a.g
 > 300
 -- derive_constants, push_into_groups
 explain (costs off, rules) select id, b.g from a full join b using (id) where id = 250
+> Hash Full Join
+>   Join Cond: (a.id = b.id)
+>   Filter: (COALESCE(a.id, b.id) = 250)
+>   ->  Index Scan using a_pkey on a
+>         Index Cond: (a.id = 250)
+>   ->  Index Scan using b_pkey on b
+>         Index Cond: (b.id = 250)
+> Rules: derive_constants
+> EXPLAIN
 select id, b.g from a full join b using (id) where id = 250
+> 250|NULL
 explain (costs off, rules) select t.* from a left join (select g, count(*) from b group by g) t on t.g = a.id where a.id = 5
 > Hash Left Join
 >   Join Cond: (a.id = b.g)
@@ -279,9 +289,33 @@ select count(distinct r) from a, random() r
 > 1
 -- subquery_to_semi_join
 explain (costs off, rules) select count(*) from a where exists (select from b where b.id = 7 and a.id between b.g and b.g + 1)
+> Aggregate
+>   ->  Nested Loop
+>         ->  Index Scan using b_pkey on b
+>               Index Cond: (b.id = 7)
+>         ->  Index Scan using a_pkey on a
+>               Index Cond: ((a.id >= b.g) AND (a.id <= (b.g + 1)))
+> Rules: subquery_to_semi_join, distinct_semi_join, parameterized_scan
+> EXPLAIN
 select count(*) from a where exists (select from b where b.id = 7 and a.id between b.g and b.g + 1)
+> 2
 explain (costs off, rules) select count(b.id) from a left join b on b.id = a.id and b.id in (select g from b where g = 5)
+> Aggregate
+>   ->  Hash Left Join
+>         Join Cond: (a.id = b.id)
+>         ->  Seq Scan on a
+>         ->  Index Join
+>               Join Cond: (b.g = b.id)
+>               ->  Unique
+>                     Key: b.g
+>                     ->  Index Only Scan using b_g_idx on b
+>                           Index Cond: (b.g = 5)
+>               ->  Index Scan using b_pkey on b
+>                     Index Cond: (b.id = ANY ("batch keys"))
+> Rules: subquery_to_semi_join, distinct_semi_join
+> EXPLAIN
 select count(b.id) from a left join b on b.id = a.id and b.id in (select g from b where g = 5)
+> 1
 explain (costs off, rules) update a set v = v where id in (select id from b where g = 5)
 > Update on a
 >   ->  Index Join
@@ -311,7 +345,21 @@ delete from a where g not in (select g from b)
 > DELETE 0
 -- subquery_to_grouped_join, hash_correlated_rows
 explain (costs off, rules) select count(*) from a where g = 1 or exists (select from b where b.id = a.id and b.g = 5)
+> Aggregate
+>   ->  Seq Scan on a
+>         Filter: ((a.g = 1) OR (SubPlan))
+>         SubPlan
+>           ->  Hashed Rows
+>                 Hash Cond: (b.id = a.id)
+>                 ->  Index Scan using b_pkey on b
+>                       Index Cond: (b.id = a.id)
+>                       Filter: (b.g = 5)
+>                 ->  Index Only Scan using b_g_idx on b
+>                       Index Cond: (b.g = 5)
+> Rules: hash_correlated_rows
+> EXPLAIN
 select count(*) from a where g = 1 or exists (select from b where b.id = a.id and b.g = 5)
+> 5
 explain (costs off, rules) select count(*) from b where (select count(*) from a where a.g = b.g) = 0
 > Aggregate
 >   ->  Hash Left Join
