@@ -76,10 +76,12 @@ extension FieldWriter {
   static var uuidBytes: Int { 36 }
 
   mutating func write(uuid: UnsafeRawBufferPointer) {
+    // A table avoids a branch that random digits would mispredict.
+    let digits: StaticString = "0123456789abcdef"
     for (position, byte) in uuid.enumerated() {
       if position >= 4, position <= 10, position & 1 == 0 { write(UInt8(ascii: "-")) }
-      write(Hex.digit(byte >> 4))
-      write(Hex.digit(byte))
+      write(digits.utf8Start[Int(byte >> 4)])
+      write(digits.utf8Start[Int(byte & 15)])
     }
   }
 }
