@@ -109,8 +109,12 @@
   package func union(_ other: RangeList) -> RangeList { combined(with: other) { $0 || $1 } }
   package func intersection(_ other: RangeList) -> RangeList { combined(with: other) { $0 && $1 } }
   package func subtracting(_ other: RangeList) -> RangeList { combined(with: other) { $0 && !$1 } }
-  package func overlaps(_ other: RangeList) -> Bool { !intersection(other).isEmpty }
   package func contains(_ other: RangeList) -> Bool { other.subtracting(self).isEmpty }
+
+  package func overlaps(_ other: RangeList) -> Bool {
+    guard cuts.count == 2, other.cuts.count == 2 else { return !intersection(other).isEmpty }
+    return cuts[0] < other.cuts[1] && other.cuts[0] < cuts[1]
+  }
 
   package func contains(element: Datum) -> Bool {
     let limit = Cut(.above, element)
