@@ -54,7 +54,7 @@ final class HashJoinOperator: Operator {
     case .returningTable(let next): return try returnTable(from: next)
     case .starting, .probing: break
     }
-    guard mayReturnRows, let count = try batches.next(of: inputs.left, wanted: wanted) else {
+    guard needsLeftRows, let count = try batches.next(of: inputs.left, wanted: wanted) else {
       if case .starting = state, probe.returnsUnmatchedRightRows { try inputs.right.open() }
       return try returnTable(from: 0)
     }
@@ -70,11 +70,7 @@ final class HashJoinOperator: Operator {
     return try probe.step(wanted: wanted)
   }
 
-  /// False if the table is empty and only matches are returned. The rest of the left input is then not read.
-  private var mayReturnRows: Bool {
-    guard case .probing = state, !probe.returnsUnmatchedLeftRows else { return true }
-    return probe.table.count > 0
-  }
+  private var needsLeftRows: Bool { if case .probing = state { probe.needsLeftRows } else { true } }
 
   /// Fills the table. Returns false if it has partitioned the inputs instead.
   private func build(firstLeftCount: Int) throws -> Bool {

@@ -48,6 +48,8 @@ final class JoinProbe {
   private let leftMatches = Selection()
   /// For `rightSingles`: whether each row of the table has had a match. Empty until the first left batch.
   private var isRightMatched: [Bool] = []
+  /// The number of leading rows of the table that have all had a match.
+  private var matchedPrefix = 0
   /// The rows of the current pairs.
   private let leftRows = Selection()
   private let rightRows = Selection()
@@ -80,7 +82,9 @@ final class JoinProbe {
   }
 
   var isPairing: Bool { unpaired != nil }
-  var returnsUnmatchedLeftRows: Bool { leftSingles == .unmatched }
+  /// False if the table is empty and only matches are returned, or if the join selects right rows and all have had a match.
+  var needsLeftRows: Bool { returnsUnmatchedLeftRows || matchedPrefix < table.count }
+  private var returnsUnmatchedLeftRows: Bool { leftSingles == .unmatched }
   var returnsUnmatchedRightRows: Bool { rightSingles == .unmatched }
   /// Whether the first match of a left row makes its other candidates irrelevant.
   private var stopsAtFirstMatch: Bool { !returnsPairs && leftSingles != .nothing }
@@ -241,6 +245,8 @@ final class JoinProbe {
 
   private func finish() -> Int {
     unpaired = nil
+    assert(!returnsPairs, "a join that returns pairs ends with its last pair")
+    while matchedPrefix < isRightMatched.count, isRightMatched[matchedPrefix] { matchedPrefix += 1 }
     guard stopsAtFirstMatch else { return 0 }
     let wanted = leftSingles == .matched ? 1 : 0
     leftRows.removeAll()
@@ -275,6 +281,7 @@ final class JoinProbe {
     candidates.reset()
     leftMatches.reset()
     isRightMatched = []
+    matchedPrefix = 0
     leftRows.reset()
     rightRows.reset()
   }
