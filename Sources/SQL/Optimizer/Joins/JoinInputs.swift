@@ -28,7 +28,7 @@ final class JoinInputs {
 
   /// Each level of nested views could multiply the planning time. Once this many inputs of a statement have been planned, only
   /// those without joins are planned again.
-  private static let plannedInputsMax = 1_000
+  private static let plannedInputsMax = 500
   /// The work of planning an input (`WorkCounter`).
   private static let planningWork = 256
 
