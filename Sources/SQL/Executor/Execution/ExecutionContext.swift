@@ -41,8 +41,9 @@ package final class ExecutionContext: WriteContext, SortContext {
 
   /// The rows of the previous round of each recursive query. Never iterated.
   var workTables: [ColumnID: RowStore] = [:]
-  /// The rows of small tables that a subquery scans repeatedly, by the scan's key column. Never iterated.
-  var smallTables: [ColumnID: Batch] = [:]
+  /// The rows of small tables that a subquery scans repeatedly, by their operators. Two plans for one scan can differ in
+  /// their order and their columns. Never iterated.
+  var smallTables: [ObjectIdentifier: Batch] = [:]
   /// The memory of the results of correlated subqueries that are kept for reuse.
   var subqueryResultBytes = 0
   private var caches: [any ExecutionCache] = []

@@ -54,7 +54,7 @@ struct MinMaxByIndex {
     let isMaximum = call.function.name == "max"
     let goal = PlanGoal(order: [SortColumn(key, isDescending: isMaximum, nullsFirst: isMaximum)], rows: 1)
     let isPresent = Expression(.isNull(isNegated: true), [value.withoutCasts], type: .bool)
-    let rows = try planner.plan(withOwnScans(logical), Self.isNeverNull(value, in: logical) ? [] : [isPresent], goal)
+    let rows = try planner.plan(logical, Self.isNeverNull(value, in: logical) ? [] : [isPresent], goal)
     guard !rows.match(goal.order).keys.isEmpty else { return nil }
     let first = Plan(.limit(count: Expression(.int(1), type: .int8), offset: nil, ties: []), rows)
     return planner.estimated(Plan(.aggregate(keys: [], [call]), first))
@@ -65,18 +65,5 @@ struct MinMaxByIndex {
       return false
     }
     return scan.table.columns[position].isNotNull
-  }
-
-  /// The executor keeps the rows of a small table under the key column of its scan. Each call needs them in its own order.
-  private func withOwnScans(_ original: Plan) -> Plan {
-    var plan = original
-    plan.inputs = plan.inputs.map(withOwnScans)
-    if case .scan(var scan) = plan.operation,
-      let key = planner.columns.add(like: planner.columns.reference(scan.keyColumn)).column
-    {
-      scan.keyColumn = key
-      plan.operation = .scan(scan)
-    }
-    return plan
   }
 }

@@ -39,10 +39,10 @@ final class CatalogScanOperator: Operator, ExecutionCache {
   }
 
   private func readAll(_ table: SystemTableDescriptor) throws -> Batch {
-    if let rows = context.smallTables[scan.columns[0]] { return rows }
+    if let rows = context.smallTables[ObjectIdentifier(self)] { return rows }
     let rows = try read(table, keys: nil)
     try context.chargeCache(bytes: rows.byteCount)
-    context.smallTables[scan.columns[0]] = rows
+    context.smallTables[ObjectIdentifier(self)] = rows
     return rows
   }
 

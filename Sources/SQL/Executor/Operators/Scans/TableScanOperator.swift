@@ -38,7 +38,6 @@ final class TableScanOperator: Operator {
   /// The output, under the scan's own columns. The stored key and the stored row are last, if the plan needs them.
   private let rows: VectorSet
   private let batches: ScanOutput
-  private let keyColumn: ColumnID
   private let returnsStoredRow: Bool
   private let isWhole: Bool
   private let isSmall: Bool
@@ -67,6 +66,8 @@ final class TableScanOperator: Operator {
   private var rowKey: [UInt8] = []
 
   private static let firstBlockRows = 16
+  /// A scan that runs for each outer row often needs only its first entry, and each further one costs a read by key.
+  private static let firstRepeatedEntries = 4
   /// An estimate of the memory that the parts for blocks retain, in bytes.
   private static let blockPartsBytes = 2_048
 
@@ -83,7 +84,6 @@ final class TableScanOperator: Operator {
     rowDecoder = TupleDecoder(scan.table, positions: scan.positions)
     let stored = scan.returnsStoredRow ? [output.vector(of: scan.keyColumn), output.vector(of: scan.rowColumn)] : []
     batches = ScanOutput(Array(output.vectors.prefix(scan.positions.count)) + stored)
-    keyColumn = scan.keyColumn
     returnsStoredRow = scan.returnsStoredRow
     isWhole = scan.access.isWhole && !isPartition
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
@@ -132,7 +132,7 @@ final class TableScanOperator: Operator {
 
   override func produce(wanted: Int) throws -> Int? {
     guard case .starting = state else { return try isExhausted ? startNextPortion() : readBatch(wanted: wanted) }
-    if isWhole, let kept = context.smallTables[keyColumn] {
+    if isWhole, let kept = context.smallTables[ObjectIdentifier(self)] {
       state = .finished
       rows.append(kept)
       return kept.count
@@ -144,7 +144,7 @@ final class TableScanOperator: Operator {
     if mayRepeat, isExhausted, rangeScan?.runsProgram != true {
       let kept = rows.batch(count: count)
       try context.chargeCache(bytes: kept.byteCount)
-      context.smallTables[keyColumn] = kept
+      context.smallTables[ObjectIdentifier(self)] = kept
     }
     return count
   }
@@ -239,7 +239,8 @@ final class TableScanOperator: Operator {
     if let decoder, decoder.hasRows { return try decodeBlock(decoder, environment) }
     if let rowKeys, rowKeys.remaining > 0 { return try lookUpRows(rowKeys, environment) }
     if let pointKeys, pointKeys.remaining > 0 { return try readPoints(pointKeys, environment) }
-    blockRows = min(max(4 * blockRows, wanted, mayRepeat ? Batch.sizeMax : Self.firstBlockRows), Batch.sizeMax)
+    let rowsMin = followsEntries && context.hasOuterValues ? Self.firstRepeatedEntries : Self.firstBlockRows
+    blockRows = min(max(4 * blockRows, wanted, mayRepeat ? Batch.sizeMax : rowsMin), Batch.sizeMax)
     switch state {
     case .points(let next): return try readPoints(from: next, environment)
     case .ranges(let scan) where scan.isFinished:
