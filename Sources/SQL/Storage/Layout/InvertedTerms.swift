@@ -56,15 +56,24 @@ package struct InvertedTerms {
 
   /// Like `codes`, but it allocates nothing for each trigram.
   package func forEachCode(of value: Datum, _ context: any FunctionContext, visit: ([UInt8]) throws -> Void) throws {
-    guard scheme == .trigrams, !value.isNull else {
-      for code in try codes(of: value, context) { try visit(code) }
-      return
-    }
-    var code = start + [UInt8](repeating: 0, count: MemoryLayout<UInt64>.size)
-    try Trigrams(value.bytes, context).visit { term in
-      let hash = stableHash(term).bigEndian
-      code.withUnsafeMutableBytes { $0.storeBytes(of: hash, toByteOffset: start.count, as: UInt64.self) }
+    guard !value.isNull else { return }
+    guard scheme != .extent else { return try codes(of: value, context).forEach(visit) }
+    var code = blankCode
+    func add(_ term: UnsafeRawBufferPointer) throws {
+      fill(&code, with: term)
       try visit(code)
+    }
+    switch scheme {
+    case .trigrams: try Trigrams(value.bytes, context).visit { try add($0) }
+    case .lexemes:
+      // Declining each entry saves the copies of its lexeme and its positions.
+      var outcome: Result<Void, any Error> = .success(())
+      _ = TSVector(value) { lexeme in
+        if case .success = outcome { outcome = Result { try add(lexeme) } }
+        return false
+      }
+      try outcome.get()
+    default: for term in try terms(of: value, context) { try term.withUnsafeBytes(add) }
     }
   }
 
@@ -82,12 +91,27 @@ package struct InvertedTerms {
 
   private func code(of term: [UInt8]) -> [UInt8] {
     guard scheme != .extent else { return start + term }
-    guard isOrdered else { return start.isEmpty ? KeyCodec.hash(term) : start + KeyCodec.hash(term) }
-    var code = start
-    code += term.prefix(Self.orderedBytes)
-    code += repeatElement(1, count: max(0, Self.orderedBytes - term.count))
-    code += KeyCodec.hash(term).prefix(4)
+    var code = blankCode
+    term.withUnsafeBytes { fill(&code, with: $0) }
     return code
+  }
+
+  /// After `start`, a code has the hash of its term. An ordered code has the term's first bytes, and half of the hash.
+  private var blankCode: [UInt8] {
+    var code = [UInt8](repeating: 0, count: start.count + (isOrdered ? Self.orderedBytes + 4 : 8))
+    for position in start.indices { code[position] = start[position] }
+    return code
+  }
+
+  private func fill(_ code: inout [UInt8], with term: UnsafeRawBufferPointer) {
+    let hash = stableHash(term)
+    code.withUnsafeMutableBytes { bytes in
+      guard isOrdered else { return bytes.storeBytes(of: hash.bigEndian, toByteOffset: start.count, as: UInt64.self) }
+      for position in 0..<Self.orderedBytes {
+        bytes[start.count + position] = position < term.count ? term[position] : 1
+      }
+      bytes.storeBytes(of: UInt32(hash >> 32).bigEndian, toByteOffset: start.count + Self.orderedBytes, as: UInt32.self)
+    }
   }
 
   // MARK: - Searches
@@ -192,7 +216,14 @@ package struct InvertedTerms {
   private static func scalars(in json: JSONB, path: [UInt8] = []) -> [[UInt8]] {
     var terms: [[UInt8]] = []
     func visit(_ value: JSONBView, path: [UInt8]) {
-      if value.kind.isScalar { terms.append([1] + path + KeyCodec.encode(value.datum)) }
+      if value.kind.isScalar {
+        var term: [UInt8] = []
+        term.reserveCapacity(48)
+        term.append(1)
+        term += path
+        KeyCodec.append(value.datum, to: &term)
+        terms.append(term)
+      }
       for position in 0..<value.count {
         visit(value[position], path: value.kind == .object ? KeyCodec.hash(path + value.key(at: position)) : path)
       }
