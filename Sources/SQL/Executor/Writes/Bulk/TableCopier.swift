@@ -28,6 +28,8 @@ package struct TableCopier {
   private let layout: TableLayout
   private let context: ExecutionContext
 
+  private static var seenBytesMax: Int { 8 << 20 }
+
   package init(from table: TableDescriptor, _ environment: any ExecutionEnvironment) throws {
     layout = try environment.layout(of: table.ignoringCollatorVersions, index: nil)
     context = ExecutionContext(environment, parameters: [])
@@ -70,19 +72,33 @@ package struct TableCopier {
     return nil
   }
 
-  /// Visits batches of rows in which only some columns are filled. A repeat is a row that equals the one before it in these.
+  /// Visits batches of rows in which only some columns are filled. A repeat equals an earlier row in these; not all are found.
   package func forEachBatch(positions: [Int], skipsRepeats: Bool = true, visit: ([[Datum]]) throws -> Void) throws {
     let sorted = Set(positions).sorted()
     let reader = try makeReader(positions: sorted)
     let vectors = reader.vectors
+    // A foreign key usually has one column, whose values recur throughout the table.
+    var seen: Set<Datum> = []
+    var seenBytes = 0
+    let memory = MemoryReservation(context.environment.memory)
+    let seenBytesMax = min(Self.seenBytesMax, context.environment.freeMemoryBytes / 4)
     while let count = try reader.next() {
       var rows: [[Datum]] = []
       for row in 0..<count {
         if skipsRepeats, row > 0, vectors.allSatisfy({ $0.compare(at: row, with: $0, at: row - 1) == 0 }) { continue }
+        if skipsRepeats, vectors.count == 1, case let value = vectors[0][row] {
+          if seen.contains(value) { continue }
+          if seenBytes < seenBytesMax, value.byteCount <= SQLLimits.smallValueBytes {
+            seen.insert(value)
+            seenBytes += 2 * value.byteCount
+          }
+        }
         var values = [Datum](repeating: .null, count: layout.table.columns.count)
         for (position, vector) in zip(sorted, vectors) { values[position] = vector[row] }
         rows.append(values)
       }
+      try memory.resize(to: seenBytes)
+      if seen.count > Batch.sizeMax { context.environment.leaveLane() }
       try visit(rows)
     }
   }
