@@ -111,7 +111,12 @@ extension StorageTransaction {
   /// Returns the indexes of the keys in key order, or nil if the keys are sorted.
   private static func order(of keys: [[UInt8]]) -> [Int]? {
     func precedes(_ first: Int, _ second: Int) -> Bool { withBytes(keys[first], keys[second]) { $0.order($1) < 0 } }
-    for index in 1..<keys.count where precedes(index, index - 1) { return keys.indices.sorted(by: precedes) }
+    for index in 1..<keys.count where precedes(index, index - 1) {
+      guard keys.count > shortCallRowsMax else { return keys.indices.sorted(by: precedes) }
+      var packed = PackedKeys()
+      for key in keys { packed.append(key) }
+      return packed.sortedPositions()
+    }
     return nil
   }
 

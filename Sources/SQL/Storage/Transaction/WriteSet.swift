@@ -35,8 +35,8 @@ package final class WriteSet {
   private var memory: MemoryReservation?
   /// The keys that were locked since the last flush.
   private var entries: [Entry] = []
-  /// The number of entries at the start whose keys are known to ascend, and the position that was last found.
-  private var sortedCount = 0
+  /// The keys of the entries at the start that are known to ascend, and the position that was last found.
+  private var sorted = PackedKeys()
   private var recent = 0
   /// The position of each entry after those, once there are more than `searchedMax` in all. Never iterated.
   private var positions: [HashedKey: Int] = [:]
@@ -136,12 +136,13 @@ package final class WriteSet {
     try reserve(key.count + (row?.count ?? 0) + 128)
     entries.append(Entry(key: key, row: row, mode: mode))
     guard entries.count > Self.searchedMax else { return }
-    while positions.isEmpty, sortedCount < entries.count,
-      sortedCount == 0 || compare(sortedCount - 1, with: entries[sortedCount].key) < 0
+    while positions.isEmpty, sorted.count < entries.count,
+      sorted.count == 0 || compare(sorted.count - 1, with: entries[sorted.count].key) < 0
     {
-      sortedCount += 1
+      byteCount += entries[sorted.count].key.count
+      sorted.append(entries[sorted.count].key)
     }
-    for position in (sortedCount + positions.count)..<entries.count {
+    for position in (sorted.count + positions.count)..<entries.count {
       positions[HashedKey(bytes: entries[position].key)] = position
     }
   }
@@ -171,19 +172,7 @@ package final class WriteSet {
     return position
   }
 
-  private func sortedPosition(of key: [UInt8]) -> Int? {
-    var low = 0
-    var high = sortedCount
-    // A new key is usually larger than all others.
-    var middle = high - 1
-    while low < high {
-      let order = compare(middle, with: key)
-      if order == 0 { return middle }
-      if order < 0 { low = middle + 1 } else { high = middle }
-      middle = (low + high) / 2
-    }
-    return nil
-  }
+  private func sortedPosition(of key: [UInt8]) -> Int? { key.withBytes { sorted.position(of: $0) } }
 
   /// The row of a key that has been locked or read.
   package subscript(key: [UInt8]) -> [UInt8]? { position(of: key).flatMap { entries[$0].row } }
@@ -229,7 +218,7 @@ package final class WriteSet {
     guard byteCount > 0 else { return }
     if entries.count > Self.searchedMax {
       positions = [:]
-      sortedCount = 0
+      sorted = PackedKeys()
       recent = 0
     }
     entries.recycle()
