@@ -79,14 +79,11 @@ struct Assigner {
   /// Returns false unless the target is one element of an array that has no constraints as a whole.
   private func assignElementInPlace(_ source: TypedDatum, to target: Target) throws -> Bool {
     let variable = target.variable
-    let declared = variable.declared
-    guard target.path.count == 1, case .subscripts(let subscripts) = target.path[0], subscripts.count == 1,
-      !subscripts[0].isSlice, let type = declared.type.element, type.array?.oid == declared.type.oid,
-      let index = try subscripts[0].upper?.integer(PartialAssignment.subscriptRole, frame)
-    else { return false }
-    let element = try DeclaredType(type, modifier: declared.modifier).convert(source, frame.context)
+    guard let place = target.element else { return false }
+    let index = try place.index.integer(PartialAssignment.subscriptRole, frame)
+    let element = try place.declared.convert(source, frame.context)
     if try frame.replaceElement(of: variable, at: index, with: element) { return true }
-    var array = frame[variable.slot].isNull ? SQLArray([], of: type) : frame[variable.slot].array
+    var array = frame[variable.slot].isNull ? SQLArray([], of: place.declared.type) : frame[variable.slot].array
     try frame.count(work: array.elements.isEmpty ? 1 : min(abs(index - array.lowerBound), 1 << 20))
     try array.setElement(at: [index], to: element)
     try frame.store(.array(array), in: variable)

@@ -48,11 +48,21 @@ final class ProceduralStatement {
     let variable: LocalVariable
     let path: [Step]
     let isScalarVariable: Bool
+    /// Set if the target is one element of an array that has no constraints as a whole.
+    let element: (index: EmbeddedSQL, declared: DeclaredType)?
 
     init(_ variable: LocalVariable, path: [Step] = []) {
       self.variable = variable
       self.path = path
       isScalarVariable = path.isEmpty && !variable.hasFields
+      let declared = variable.declared
+      if path.count == 1, case .subscripts(let subscripts) = path[0], subscripts.count == 1, !subscripts[0].isSlice,
+        let index = subscripts[0].upper, let type = declared.type.element, type.array?.oid == declared.type.oid
+      {
+        element = (index, DeclaredType(type, modifier: declared.modifier))
+      } else {
+        element = nil
+      }
     }
 
     /// Whether the target takes all columns of a row.
