@@ -185,7 +185,7 @@ def narrow_subquery(chance):
     restriction = f"i.{chance.pick('id', 'id', 'u', 'k')} = {chance.randrange(200)}"
     comparison = chance.pick("x.id between i.g and i.g + 3", "i.id = x.id", "i.g = y.g", "y.k < i.g and x.h > 1")
     test = f"{chance.maybe('not ', 0.2)}exists (select from {chance.relation()} i where {restriction} and {comparison})"
-    return f"select count(*), sum(x.id) from {item(chance)} x left join c y on y.id = x.g where {test}{chance.maybe(' or x.id = 1')}"
+    return f"select count(*), sum(x.id) from {item(chance)} x left join c y on y.id = x.g where x.id < 200 and ({test}{chance.maybe(' or x.id = 1')})"
 
 
 @form
