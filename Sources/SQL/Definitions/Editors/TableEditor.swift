@@ -265,12 +265,15 @@ struct TableEditor {
     let transaction = editor.transaction
     // An older snapshot does not show the latest rows.
     guard transaction.storage.isolation == .readCommitted else { return [] }
+    let retention = try editor.node.readRetention()
     var empty: Set<OID> = []
     for table in oids.compactMap(editor.names.catalog.table(_:)) {
-      // A subscriber may have other rows. New storage also repairs a lost shard, and keys of an outdated collator.
+      // Feeds and subscribers recognize a truncation by the new storage.
+      // New storage also repairs a lost shard, and keys of an outdated collator.
       guard !isPublished(table), table.partitionOf == nil, !table.isPartitioned, !table.hasNamedStorage,
         let stored = table.storedTable(in: editor.node.directory),
-        !transaction.storage.hasWritten(to: stored.id), table.sharding.isDefault,
+        retention.subscriptions(covering: stored.id).isEmpty, !transaction.storage.hasWritten(to: stored.id),
+        table.sharding.isDefault,
         ([table.storage] + table.indexes.compactMap(\.storage)).allSatisfy(isBesideCatalog),
         table.allIndexes.allSatisfy({ $0.columns.allSatisfy { $0.collator == nil } })
       else { continue }
