@@ -223,6 +223,13 @@ explain (costs off, rules) select * from (select v, row_number() over (partition
 >         ->  Seq Scan on t
 > Rules: 
 > EXPLAIN
+-- A window stops early, although the filter above it asks for whole batches.
+explain (analyze, costs off, timing off, summary off) select * from (select id, sum(id) over (order by id rows 1 preceding) n from t) x where n > 0 limit 1000
+> Limit (actual rows=1000 loops=1)
+>   ->  WindowAgg (actual rows=1000 loops=1)
+>         Filter: (sum(t.id) > '0'::bigint)
+>         ->  Seq Scan on t (actual rows=1027 loops=1)
+> EXPLAIN
 -- defer_projections
 explain (costs off, rules) select * from (select v, md5(v) from t) x order by v limit 3
 > Limit
