@@ -1,7 +1,15 @@
 -- Plans that end early, and moving frames. Plans/orders.sql has the plans.
-create table t (id int primary key, k int not null, h int, n numeric, v text); create index on t (k); create index on t (h); create index on t (n)
+create table t (id int primary key, k int not null, h int, n numeric, v text)
+> CREATE TABLE
+create index on t (k)
 > CREATE INDEX
-insert into t select i, i * 7 % 500, nullif(i / 1100, 2), round(i % 4, i % 3), nullif(substr('aÄbBäAzZ', 1 + i % 8, 1) || i * 13 % 101, 'a7') from generate_series(1, 2400) i; analyze t
+create index on t (h)
+> CREATE INDEX
+create index on t (n)
+> CREATE INDEX
+insert into t select i, i * 7 % 500, nullif(i / 1100, 2), round(i % 4, i % 3), nullif(substr('aÄbBäAzZ', 1 + i % 8, 1) || i * 13 % 101, 'a7') from generate_series(1, 2400) i
+> INSERT 0 2400
+analyze t
 > ANALYZE
 select id from t order by k desc, id desc limit 3 offset 3
 > 857
@@ -28,7 +36,11 @@ select id from t where h in (1, 1, null, 0) order by id desc limit 2
 > 2198
 
 -- Runs that span batches and spill.
-set work_mem = '64kB'; set enable_seqscan = off; set enable_sort = off
+set work_mem = '64kB'
+> SET
+set enable_seqscan = off
+> SET
+set enable_sort = off
 > SET
 select h, id from t order by h, -id limit 4 offset 1097
 > 0|2
@@ -42,11 +54,19 @@ select h, k, count(*) from t group by k, h, repeat('x', 300) || k order by h, k 
 select id, sum(k) over (order by h), lead(k, 1200) over (order by h, id) from t order by h, id limit 2 offset 1098
 > 1099|270150|93
 > 1100|545800|100
-reset work_mem; reset enable_seqscan; reset enable_sort
+reset work_mem
+> RESET
+reset enable_seqscan
+> RESET
+reset enable_sort
 > RESET
 
 -- A small table is read in both directions for each outer row.
-create table small (id int primary key); insert into small values (1), (2), (3), (4); set enable_seqscan = off
+create table small (id int primary key)
+> CREATE TABLE
+insert into small values (1), (2), (3), (4)
+> INSERT 0 4
+set enable_seqscan = off
 > SET
 select x, (select min(id) * 10 + max(id) from small where id <> x) from generate_series(1, 4) x
 > 1|24
@@ -57,9 +77,21 @@ reset enable_seqscan
 > RESET
 
 -- Range partitions follow one another, unless they are default partitions or are divided again.
-create table p (id int not null, k int) partition by range (id); create index on p (id); create table p1 partition of p for values from (10) to (20); create table p2 partition of p for values from (20) to (30)
+create table p (id int not null, k int) partition by range (id)
 > CREATE TABLE
-create table p3 partition of p for values from (30) to (40) partition by list (k); create table p30 partition of p3 for values in (0); create table p31 partition of p3 default; create table p4 partition of p default
+create index on p (id)
+> CREATE INDEX
+create table p1 partition of p for values from (10) to (20)
+> CREATE TABLE
+create table p2 partition of p for values from (20) to (30)
+> CREATE TABLE
+create table p3 partition of p for values from (30) to (40) partition by list (k)
+> CREATE TABLE
+create table p30 partition of p3 for values in (0)
+> CREATE TABLE
+create table p31 partition of p3 default
+> CREATE TABLE
+create table p4 partition of p default
 > CREATE TABLE
 insert into p select i, i % 2 from generate_series(1, 50) i
 > INSERT 0 50
