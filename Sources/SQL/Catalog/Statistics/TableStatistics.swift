@@ -45,7 +45,7 @@ package struct ColumnStatistics: Codable, Sendable {
   package var id: UInt16
   package var nullShare: Double
   package var distinctValues: Double
-  /// The mean size of the encodings. Release 1.1 has not recorded it.
+  /// The mean size of the encodings. It is recorded from cluster version 3 on.
   package var averageBytes: Int?
   /// The most common values, and the share of all rows that each has, in descending order of that.
   var commonValues: [[UInt8]] = []
@@ -78,22 +78,29 @@ package struct ColumnStatistics: Codable, Sendable {
 
   /// The share of all rows that have this value.
   package func share(equalTo value: Datum) -> Double {
-    guard !value.isNull else { return 0 }
-    let start = SampledValue.start(of: value)
-    return commonValues.firstIndex { $0.last == start.last && $0 == start }.map { commonShares[$0] } ?? rareShare
+    value.isNull ? 0 : share(at: SampledValue.start(of: value))
+  }
+
+  private func share(at start: [UInt8]) -> Double {
+    commonValues.firstIndex { $0.last == start.last && $0 == start }.map { commonShares[$0] } ?? rareShare
   }
 
   /// The share of all rows that have a smaller value.
-  package func share(below value: Datum) -> Double {
+  package func share(below value: Datum, orEqual: Bool = false) -> Double {
     let start = SampledValue.start(of: value)
-    var common = 0.0
+    var common = orEqual ? share(at: start) : 0
     for position in commonValues.indices where commonValues[position].lexicographicallyPrecedes(start) {
       common += commonShares[position]
     }
     guard histogram.count > 1 else { return common + otherShare / 2 }
-    guard let upper = histogram.firstIndex(where: { !$0.lexicographicallyPrecedes(start) }) else {
-      return common + otherShare
+    var candidates = histogram.indices
+    while !candidates.isEmpty {
+      let middle = candidates.lowerBound + candidates.count / 2
+      let isBelow = histogram[middle].lexicographicallyPrecedes(start)
+      candidates = isBelow ? (middle + 1)..<candidates.upperBound : candidates.lowerBound..<middle
     }
+    let upper = candidates.lowerBound
+    guard upper < histogram.count else { return common + otherShare }
     guard upper > 0 else { return common }
     let within = Self.position(of: start, between: histogram[upper - 1], and: histogram[upper], like: value)
     return common + otherShare * (Double(upper - 1) + within) / Double(histogram.count - 1)
@@ -103,7 +110,7 @@ package struct ColumnStatistics: Codable, Sendable {
   /// type, the bytes after the common prefix are read as the digits of a fraction.
   private static func position(of key: [UInt8], between lower: [UInt8], and upper: [UInt8], like value: Datum) -> Double
   {
-    let shared = zip(lower, upper).prefix { $0 == $1 }.count
+    let shared = lower.indices.first { $0 == upper.count || lower[$0] != upper[$0] } ?? lower.count
     func number(_ bytes: [UInt8]) -> Double {
       switch value {
       case .int: return bytes.dropFirst().reduce(bytes.first ?? 0 < 0x80 ? -1 : 0) { $0 * 256 + Double($1) }

@@ -167,8 +167,7 @@ struct ConditionEstimator {
       var end = 1 - statistics.nullShare
       for (comparison, value) in zip(comparisons, values) {
         guard !value.isNull else { return 0 }
-        var cut = statistics.share(below: value)
-        if comparison == .lessOrEqual || comparison == .greater { cut += statistics.share(equalTo: value) }
+        let cut = statistics.share(below: value, orEqual: comparison == .lessOrEqual || comparison == .greater)
         if comparison.holds(for: -1) { end = min(end, cut) } else { start = max(start, cut) }
       }
       let reachesEnd = start == 0 || end >= 1 - statistics.nullShare - 1e-9
