@@ -29,7 +29,7 @@ import Testing
   }
 
   @Test func damagedBytesAreRejectedOrAreAnotherDocument() throws {
-    let original = try cell(#"{"a": [1, -0.50, true, null, []], "b": {"": "é\n"}, "cc": {}}"#)
+    let original = try cell(#"{"a": [1, -0.50, true, null, []], "b": {"": "éx"}, "cc": {}}"#)
     var variants = original.indices.map { Array(original[..<$0]) }
     for position in 1..<original.count {
       for byte in UInt8.min...UInt8.max {
@@ -37,6 +37,13 @@ import Testing
         variant[position] = byte
         variants.append(variant)
       }
+    }
+    for variant in variants.dropFirst() {
+      var text: [UInt8] = []
+      let isPrinted = variant.withBytes {
+        JSONBView.appendText(ifPlain: $0.rest(1), levels: 9, isCompact: true, to: &text)
+      }
+      if isPrinted { #expect(try JSONB(text: text).bytes == decode(variant).bytes) }
     }
     let accepted = variants.compactMap { try? decode($0) }
     for document in accepted { #expect(try JSONB(text: document.text).bytes == document.bytes) }

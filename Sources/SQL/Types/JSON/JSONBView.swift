@@ -133,12 +133,16 @@ import FSEncoding
 
   @inline(__always) private static func isValue(_ bytes: UnsafeRawBufferPointer, levels: Int) throws -> Bool {
     guard !bytes.isEmpty, let kind = JSONB.Kind(rawValue: bytes[0]) else { return false }
+    return kind.isScalar ? isScalar(bytes, of: kind) : try isContainer(bytes, hasKeys: kind == .object, levels: levels)
+  }
+
+  @inline(__always) private static func isScalar(_ bytes: UnsafeRawBufferPointer, of kind: JSONB.Kind) -> Bool {
     switch kind {
-    case .null: return bytes.count == 1
-    case .boolean: return bytes.count == 2 && bytes[1] <= 1
-    case .string: return bytes.rest(1).isValidText
-    case .number: return Numeric.isCanonical(bytes.rest(1))
-    case .array, .object: return try isContainer(bytes, hasKeys: kind == .object, levels: levels)
+    case .null: bytes.count == 1
+    case .boolean: bytes.count == 2 && bytes[1] <= 1
+    case .string: bytes.rest(1).isValidText
+    case .number: Numeric.isCanonical(bytes.rest(1))
+    case .array, .object: false
     }
   }
 
@@ -186,16 +190,7 @@ import FSEncoding
 
   /// A space follows each comma and colon, unless the text `isCompact`.
   package func appendText(isCompact: Bool = false, to out: inout [UInt8]) {
-    // Without escapes, no byte of the encoding gives more than four of text. Only small values reserve that much.
-    var isWritten = false
-    if bytes.count <= 4_096 {
-      out.appendFields(bytesMax: 4 * bytes.count) { fields in
-        var attempt = fields
-        isWritten = write(ifPlainTo: &attempt, isCompact: isCompact)
-        if isWritten { fields = attempt }
-      }
-    }
-    guard !isWritten else { return }
+    if Self.appendText(ifPlain: bytes, levels: SQLLimits.depthMax, isCompact: isCompact, to: &out) { return }
     if kind == .string { return appendJSONString(payload, to: &out) }
     if kind == .number { return out.appendBytes(payload) }
     out.append(openingBracket)
@@ -213,31 +208,106 @@ import FSEncoding
   private var openingBracket: UInt8 { kind == .object ? UInt8(ascii: "{") : UInt8(ascii: "[") }
   private var closingBracket: UInt8 { kind == .object ? UInt8(ascii: "}") : UInt8(ascii: "]") }
 
-  /// Returns false at the first string that needs escapes.
-  private func write(ifPlainTo fields: inout FieldWriter, isCompact: Bool) -> Bool {
-    switch kind {
-    case .null: fields.writeBytes("null")
-    case .boolean: fields.writeBytes(isTrue ? "true" : "false")
-    case .number: fields.writeBytes(payload)
-    case .string: return fields.writeJSONString(ifPlain: payload)
-    case .array, .object:
-      let directory = Directory(bytes)
-      let hasKeys = kind == .object
-      fields.write(openingBracket)
-      for item in 0..<directory.itemCount {
-        let isKey = hasKeys && item & 1 == 0
-        if item > 0 { fields.write(hasKeys && !isKey ? UInt8(ascii: ":") : UInt8(ascii: ",")) }
-        if item > 0, !isCompact { fields.write(UInt8(ascii: " ")) }
-        let part = directory[item]
-        let isPlain =
-          isKey
-          ? fields.writeJSONString(ifPlain: part)
-          : JSONBView(trusted: part).write(ifPlainTo: &fields, isCompact: isCompact)
-        guard isPlain else { return false }
-      }
-      fields.write(closingBracket)
+  /// Checks and prints untrusted bytes in a single pass. Returns false, and appends nothing, if they are invalid or large, if they
+  /// have more levels of containers, or if a string needs escapes.
+  package static func appendText(
+    ifPlain bytes: UnsafeRawBufferPointer, levels: Int, isCompact: Bool, to out: inout [UInt8]
+  ) -> Bool {
+    // Without escapes, no byte of the encoding gives more than four of text. Only small values reserve that much.
+    guard bytes.count <= 4_096 else { return false }
+    var isWritten = false
+    out.appendFields(bytesMax: 4 * bytes.count) { fields in
+      var attempt = fields
+      isWritten = write(value: bytes, levels: levels, isCompact: isCompact, to: &attempt)
+      if isWritten { fields = attempt }
+    }
+    return isWritten
+  }
+
+  @inline(__always) private static func write(
+    value: UnsafeRawBufferPointer, levels: Int, isCompact: Bool,
+    to fields: inout FieldWriter
+  ) -> Bool {
+    guard !value.isEmpty, let kind = JSONB.Kind(rawValue: value[0]) else { return false }
+    if kind == .string { return write(string: value.rest(1), to: &fields) }
+    guard kind.isScalar else {
+      return levels > 0
+        && write(container: value, hasKeys: kind == .object, levels: levels &- 1, isCompact: isCompact, to: &fields)
+    }
+    guard isScalar(value, of: kind) else { return false }
+    if kind == .number {
+      fields.writeBytes(value.rest(1))
+    } else {
+      fields.writeBytes(kind == .null ? "null" : value[1] == 1 ? "true" : "false")
     }
     return true
+  }
+
+  @inline(__always) private static func write(string text: UnsafeRawBufferPointer, to fields: inout FieldWriter) -> Bool
+  {
+    guard isShortAndPlain(text) else { return write(otherString: text, to: &fields) }
+    fields.write(UInt8(ascii: "\""))
+    fields.writeBytes(text)
+    fields.write(UInt8(ascii: "\""))
+    return true
+  }
+
+  /// Whether the text has at most 16 bytes of ASCII that need no escapes. It is tested as two words, which may overlap. A control
+  /// character, a quote or a backslash makes one of the subtractions borrow, which sets the highest bit of that byte.
+  @inline(__always) private static func isShortAndPlain(_ text: UnsafeRawBufferPointer) -> Bool {
+    @inline(__always) func isPlain(_ word: UInt64) -> Bool {
+      let ones: UInt64 = 0x0101_0101_0101_0101
+      let controls: UInt64 = word &- 0x20 &* ones
+      let quotes: UInt64 = (word ^ 0x22 &* ones) &- ones
+      let backslashes: UInt64 = (word ^ 0x5C &* ones) &- ones
+      return (word | controls | quotes | backslashes) & (0x80 &* ones) == 0
+    }
+    if text.count >= 8 {
+      return text.count <= 16 && isPlain(text.littleEndian(0)) && isPlain(text.littleEndian(text.count &- 8))
+    }
+    guard text.count >= 4 else { return text.allSatisfy { $0 &- 0x20 < 0x60 && !$0.is("\"") && !$0.is("\\") } }
+    let first: UInt32 = text.littleEndian(0)
+    let last: UInt32 = text.littleEndian(text.count &- 4)
+    return isPlain(UInt64(first) << 32 | UInt64(last))
+  }
+
+  @inline(never) private static func write(otherString text: UnsafeRawBufferPointer, to fields: inout FieldWriter)
+    -> Bool
+  {
+    isUTF8(text) && fields.writeJSONString(ifPlain: text)
+  }
+
+  /// Makes the same checks as `isContainer`.
+  private static func write(
+    container bytes: UnsafeRawBufferPointer, hasKeys: Bool, levels: Int, isCompact: Bool, to fields: inout FieldWriter
+  ) -> Bool {
+    let directory = Directory(bytes)
+    let limit = directory.start
+    guard limit >= 1, !hasKeys || directory.itemCount & 1 == 0 else { return false }
+    fields.write(hasKeys ? UInt8(ascii: "{") : UInt8(ascii: "["))
+    var start = 1
+    var previousKey = bytes
+    for item in 0..<directory.itemCount {
+      let end = directory.end(ofItem: item)
+      guard start <= end, end <= limit else { return false }
+      let isKey = hasKeys && item & 1 == 0
+      if item > 0 { fields.write(hasKeys && !isKey ? UInt8(ascii: ":") : UInt8(ascii: ",")) }
+      if item > 0, !isCompact { fields.write(UInt8(ascii: " ")) }
+      let part = bytes.part(start, end &- start)
+      if isKey {
+        guard item == 0 || compareKeys(previousKey, part) < 0, write(string: part, to: &fields) else {
+          return false
+        }
+        previousKey = part
+      } else {
+        guard write(value: part, levels: levels, isCompact: isCompact, to: &fields) else {
+          return false
+        }
+      }
+      start = end
+    }
+    fields.write(hasKeys ? UInt8(ascii: "}") : UInt8(ascii: "]"))
+    return start == limit
   }
 
   /// Writes one element or member per line, as `jsonb_pretty` does. Throws 54000.
