@@ -197,7 +197,7 @@ class RowSecurity(unittest.TestCase):
 
         self.assertIn("using planned_pkey", plan("planned where k = 3"))
         self.assertIn("using planned_v", plan("planned where v = 10 * length(current_user) and tenant ~ 'a'"))
-        self.assertIn("Index Join", plan("(values (1)) v (n) join planned on k = n where tenant ~ 'a'"))
+        self.assertIn("Index Join", plan("(values (1), (2)) v (n) join planned on k = n where tenant ~ 'a'"))
         self.assertEqual(plan("planned where tenant = 'secret'"), plan("planned where tenant = 'absent'").replace("absent", "secret"))
 
     def test_cached_plans_and_results_follow_the_roles(self):
