@@ -1,6 +1,7 @@
 """Tests that the row API obeys a new definition of a table that it has created, and otherwise behaves as before (Docs/Decisions/0173)."""
 
 import concurrent.futures
+import contextlib
 import http.client
 import itertools
 import json
@@ -316,6 +317,13 @@ class Feeds(Case):
             events.sort(key=lambda line: (int(line["timestamp"]), "op" in line))
             return [f"{line.get('op') or line['schema']} {line['table']}" for line in events if line["table"] != "clock"]
 
+        def take_snapshot():
+            """A snapshot is aborted if maintenance removes the rewritten table's old index during it."""
+            with contextlib.suppress(ConnectionError):
+                created.extend([line["table"] for line in self.feed(clock, "snapshot=true&follow=false") if "schema" in line])
+            return created
+
+        created = []
         database.create("first").put(1, 1)
         database.create("second")
         self.assertEqual(lines(), ["create first", "c first", "create second"])
@@ -328,7 +336,7 @@ class Feeds(Case):
             admin.execute(statement)
             self.assertEqual(lines(), expected, statement)
             if expected == ["alter fourth"]:
-                created = [line["table"] for line in self.feed(clock, "snapshot=true&follow=false") if "schema" in line]
+                cluster.wait(take_snapshot, "a snapshot is complete")
                 self.assertEqual([created.count(name) for name in ("clock", "second", "third", "fourth")], [1, 0, 1, 1])
 
     def test_a_feed_continues_through_a_renaming_and_fails_at_a_rewrite(self):

@@ -206,7 +206,9 @@ final class ChangeFeeds {
       (run.cursor.after, run.cursor.pinAt) = (timestamp, lane.now + Self.pinRenewalInterval)
       run.awaitCatalog(timestamp) { [self] in
         if let problem = gap(before: run.cursor) { return run.fail(problem) }
-        let tables = placements(of: run.cursor).filter { $0.createdAt <= timestamp }.map(\.table)
+        var tables = placements(of: run.cursor).filter { $0.createdAt <= timestamp }.map(\.table)
+        // A marker has no rows, and its removal would end the snapshot. Only a standby needs to know of it.
+        if !run.cursor.isForLink { tables.removeAll { FenceMarker.isName(lane.catalog.table($0)?.name ?? "") } }
         (round.isSnapshot, round.parts) = (true, tables.map { .init(ChangeSpan([$0])) })
         if run.cursor.table == nil { round.created = tables }
         run.cursor.round = round
