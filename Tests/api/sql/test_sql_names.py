@@ -187,7 +187,7 @@ class Sweep(Case):
         self.fscluster("detach", "shop.public.items")
         self.fscluster("split", "orders", "--at", "f")
         self.fscluster("merge", str(self.database.shards("orders")[0]["id"]))
-        holder.execute("create table staging (id int primary key)")
+        holder.execute("create table staging (id int primary key); insert into staging values (1)")
         holder.execute("truncate staging")
         update = "update orders set total = 0 where region = 'eu' and id = 7"
         holder.execute(f"begin; {update}")
