@@ -9,7 +9,7 @@ import Testing
 
 /// The context of functions that depend only on their arguments.
 private final class PlainContext: FunctionContext {
-  let timeZone = try! SQLTimeZone.named("XST-5:30XDT,M3.2.0/0,M11.1.0/0")
+  let timeZone: SQLTimeZone
   let parsedArguments = ParsedArguments()
   let dateTimeStyle = DateTimeStyle.standard
   let extraFloatDigits = 1
@@ -19,6 +19,8 @@ private final class PlainContext: FunctionContext {
   let clockTime: Int64 = 0
   let memory = MemoryAccount(StatementBudget(bytes: 1 << 20).memory)
   var regularExpressions: RegularExpressionCache { preconditionFailure("no kernel uses a regular expression") }
+
+  init() throws { timeZone = try SQLTimeZone.named("XST-5:30XDT,M3.2.0/0,M11.1.0/0") }
 
   func oid(named name: String, as type: SQLType) -> OID { 0 }
   func name(of oid: OID, as type: SQLType) -> String? { nil }
@@ -59,7 +61,8 @@ private final class PlainContext: FunctionContext {
       let columns = try zip(operands, types).compactMap { try column($0, of: $1) }
       guard columns.count == types.count else { continue }
       let views = columns.map { $0.count == 1 ? $0.view.repeating(0, count: count) : $0.view }
-      guard withExtendedLifetime(columns, { kernel.apply(views, result, PlainContext()) }) else { continue }
+      let context = try PlainContext()
+      guard withExtendedLifetime(columns, { kernel.apply(views, result, context) }) else { continue }
       accepted += 1
       try #require(result.count == count)
       for row in 0..<count {
@@ -123,7 +126,7 @@ private final class PlainContext: FunctionContext {
   @Test(arguments: [SQLType.int2, .int4, .int8, .numeric, .text, .bpchar, .date, .timestamp, .timestamptz])
   func aTypedColumnIsWrittenAsItsDatumsAre(type: SQLType) throws {
     var random = RandomValues(seed: 1)
-    let context = PlainContext()
+    let context = try PlainContext()
     var compared = 0
     for round in 0..<200 {
       let isBinary = round % 2 == 0
