@@ -96,6 +96,7 @@ extension Binder {
       throw SQLError(.undefinedFunction, "function \(name) takes one ordering column")
     }
     if result.type.isTextSearch { result = choosingVersion(of: result, named: syntax.name) }
+    if case .call = result.operation, let construct = result.newConstruct { try noteNewConstruct(construct) }
     // With WITHIN GROUP, the signature gives the sorted values their types.
     let typedValues = syntax.isWithinGroup ? Array(result.arguments.suffix(sortValues.count)) : sortValues
     return try place(result, syntax, sortedBy: typedValues, in: scope)

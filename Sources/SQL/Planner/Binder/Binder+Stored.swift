@@ -267,6 +267,8 @@ extension Expression {
       return "NULLIF that compares \(type.displayName) as \(compared.type.displayName)"
     case .cast where type.isComposite && arguments[0].type.isComposite && arguments[0].type != type:
       return "a cast from \(arguments[0].type.displayName) to \(type.displayName)"
+    case .call(let function) where function.name == "pg_get_statisticsobjdef_expressions" && routine == nil:
+      return "the function \(function.name)"
     default: return nil
     }
   }
