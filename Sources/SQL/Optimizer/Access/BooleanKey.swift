@@ -7,7 +7,7 @@ import FSSQLTypes
 ///     flag, flag IS TRUE                        ─►   flag = true
 ///     NOT flag, flag IS FALSE, flag <> true     ─►   flag = false
 ///
-/// It is valid because a filter keeps only the rows for which its condition is true, so false and null need not be told apart.
+/// It is valid because a filter keeps only the rows for which its condition is true, so false and null are equivalent there.
 ///
 /// It must not apply to `flag IS NOT TRUE`, which holds for nulls too. That is a `Disjunction`.
 enum BooleanKey {
