@@ -90,6 +90,26 @@ import Testing
     #expect(world.settledRows() == 1_201)
   }
 
+  @Test func aLargeLoadIsResolvedInSmallerCommandsWhileAnotherTransactionHasLocks() throws {
+    /// Returns the number of log entries from the commit until all intents are resolved.
+    func entries(besideLock: Bool) throws -> UInt64 {
+      let world = try World()
+      let shard = world.shards.catalog.shard(of: world.table.id, .at(world.table.key([.int64(100)])))
+      let replica = try #require(world.harness.machines[0].node.replicaSet.replica(shard))
+      if besideLock { world.run([begin, .lock([world.key(100)], SessionLock(.update))], by: 2) }
+      world.run([begin], by: 1)
+      for start in stride(from: 1_000, to: 21_000, by: 2_000) {
+        world.run([world.stage(Array(start..<start + 2_000)), awaitRuns], by: 1)
+      }
+      let first = replica.appliedIndex
+      #expect(try #require(world.run([.commit], by: 1)).failure == nil)
+      #expect(world.settledRows() == 20_003)
+      return replica.appliedIndex.rawValue - first.rawValue
+    }
+    let (alone, besideLock) = (try entries(besideLock: false), try entries(besideLock: true))
+    #expect(besideLock > alone + 5 && besideLock < 3 * alone)
+  }
+
   @Test func runsAndBufferedWritesTakeEffectInTheOrderOfTheirCalls() throws {
     let world = try World()
     let update = SessionLock(.update)

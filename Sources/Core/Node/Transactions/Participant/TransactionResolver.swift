@@ -6,7 +6,7 @@ import FSTables
 
 /// Completes the transactions that have intents in the shards that this node leads.
 ///
-///     decided, with intents        resolve them, with a few commands in flight
+///     decided, with intents        resolve them, with a few commands in flight (`ResolutionWindow`)
 ///     committed, at the anchor     tell the other participants, then forget them
 ///     undecided and abandoned      abort at the anchor, and discard the intents unless it has committed
 ///     committed, with a table lock drop the table in the catalog, then release the lock
@@ -27,6 +27,11 @@ final class TransactionResolver {
     let transaction: TransactionID
   }
 
+  private struct Resolution: Hashable {
+    let shard: ShardID
+    let transaction: TransactionID
+  }
+
   private let lane: Lane
   private let pageLoader: PageLoader
   private let client: ShardClient
@@ -37,10 +42,10 @@ final class TransactionResolver {
   /// Neither is iterated.
   private var running: Set<Step> = []
   private var silentChecks: [TransactionID: Int] = [:]
+  /// Only the transactions that need more commands than a full window have one. It is filtered, but never iterated.
+  private var windows: [Resolution: ResolutionWindow] = [:]
 
   private static let requestTimeout = Nanoseconds.seconds(2)
-  /// More would hide a longer round trip, but reads have to wait until the committed ones are applied.
-  private static let resolvingCommandsMax = 6
 
   init(lane: Lane, pageLoader: PageLoader, client: ShardClient, participant: TransactionParticipant) {
     self.lane = lane
@@ -118,6 +123,7 @@ final class TransactionResolver {
       }
     }
     silentChecks = silent
+    if !windows.isEmpty { forgetFinishedWindows() }
     watched.removeAll {
       !$0.isLeader || $0.isGone || $0.machine.totals.transactions.participants == 0 && $0.locks == nil
     }
@@ -161,21 +167,55 @@ final class TransactionResolver {
   private func complete(_ found: Participant, in replica: Replica) {
     let id = found.id
     let intentsMax = found.hasRuns ? lane.settings.transactions.runIntentsMax : TransactionLimits.resolvedIntentsMax
-    let resolve = ShardRequest.Action.resolve(found.lowest, committedAt: found.committedAt)
-    if found.intents > 0 {
-      let perCommand = UInt64(intentsMax * (found.hasRuns ? TransactionLimits.sweptPerListedIntent : 1))
-      let slotsMax = participant.isShortOfSpace(replica) ? 1 : Self.resolvingCommandsMax
-      for slot in 0..<min(slotsMax, Int((found.intents - 1) / perCommand) + 1) {
-        run(.resolve(slot: slot), id, in: replica) { send(id, resolve, intentsMax: intentsMax, then: $0) }
-      }
-      if found.hasRuns || found.storedLocks > 0 { participant.resolvingRuns(of: id, in: replica) }
-    }
+    if found.intents > 0 { resolveIntents(of: found, intentsMax: intentsMax, in: replica) }
     guard !found.others.isEmpty else { return }
     run(.notify, id, in: replica) { done in
       client.forEach(found.others) { key, next in
         self.send(id, .resolve(key, committedAt: found.committedAt), intentsMax: intentsMax, then: next)
       } then: { problem in
         if let problem { done(problem) } else { self.send(id, .forget(found.lowest), then: done) }
+      }
+    }
+  }
+
+  /// Fills the transaction's window with commands. `intentsMax` is that of a full one.
+  private func resolveIntents(of found: Participant, intentsMax: Int, in replica: Replica) {
+    let id = found.id
+    let resolution = Resolution(shard: replica.shard, transaction: id)
+    let perCommand = UInt64(intentsMax * (found.hasRuns ? TransactionLimits.sweptPerListedIntent : 1))
+    let commandsNeeded = Int((found.intents - 1) / perCommand) + 1
+    if windows[resolution] == nil, commandsNeeded > ResolutionWindow.commandsMax {
+      windows[resolution] = ResolutionWindow(commandSize: intentsMax)
+    }
+    let window = windows[resolution]
+    let slotsMax = participant.isShortOfSpace(replica) ? 1 : window?.commandCount ?? ResolutionWindow.commandsMax
+    let resolve = ShardRequest.Action.resolve(found.lowest, committedAt: found.committedAt)
+    for slot in 0..<min(slotsMax, commandsNeeded) {
+      run(.resolve(slot: slot), id, in: replica) { done in
+        send(id, resolve, intentsMax: window?.intentsMax ?? intentsMax) { [self] problem in
+          if window != nil, case let demand = demand(beside: id, in: replica) { windows[resolution]?.grow(demand) }
+          done(problem)
+        }
+      }
+    }
+    if found.hasRuns || found.storedLocks > 0 { participant.resolvingRuns(of: id, in: replica) }
+  }
+
+  private func demand(beside id: TransactionID, in replica: Replica) -> ResolutionWindow.Demand {
+    // The intents of one load after another would otherwise accumulate.
+    if replica.machine.totals.transactions.participants > 1 { return .waitsForIntents }
+    guard let locks = replica.locks else { return .idle }
+    if !locks.handles(behind: id.begin).isEmpty || !locks.barriers.isEmpty || lane.now < locks.drainUntil {
+      return .waitsForIntents
+    }
+    return locks.holder(id) == nil && locks.count > 0 ? .otherTransactions : .idle
+  }
+
+  /// A transaction that is being resolved has a command in flight nearly always. If it loses its window, it only starts slowly again.
+  private func forgetFinishedWindows() {
+    windows = windows.filter { resolution, _ in
+      (0..<ResolutionWindow.commandsMax).contains { slot in
+        running.contains(Step(kind: .resolve(slot: slot), shard: resolution.shard, transaction: resolution.transaction))
       }
     }
   }
