@@ -8,6 +8,9 @@ import FSRaft
 ///
 /// A busy shard counts with its load and a quiet one with its size, so neither kind of balancing disturbs the other. The load
 /// counts on every replica, because otherwise the leadership change of one move would cause the next.
+///
+/// Every commit needs a timestamp from the oracle, which is in lane 0 of its node. So a node's *main database*, the busiest or else
+/// the largest, belongs in lane 0. Balancing never moves it away, and it moves there while it is small (Docs/Decisions/0186).
 package struct LaneScheduler {
   private struct Share {
     var load = 0
@@ -46,7 +49,7 @@ package struct LaneScheduler {
     for node in nodes where node.state < .down && node.lanes.count > 1 {
       let running = shards.count { $0.arriving.contains(where: node.has) }
       for _ in 0..<max(0, min(Self.movesPerNode - running, countMax - taken.count)) {
-        guard moveLoad(within: node) || moveWeight(within: node) else { break }
+        guard moveToOracleLane(within: node) || moveLoad(within: node) || moveWeight(within: node) else { break }
       }
     }
     return taken
@@ -67,11 +70,13 @@ package struct LaneScheduler {
   }
 
   /// Returns the voters for a new table. `turn` rotates the nodes and the lanes, so that tables created together are spread
-  /// out.
-  package static func initialVoters(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
+  /// out. The first database gets the first available lane instead.
+  package static func initialVoters(_ count: Int, among nodes: [NodeView], turn: Int, isFirstDatabase: Bool = false)
+    -> [Member]
+  {
     Scheduler.initialVoters(count, among: nodes, turn: turn).map { host in
       let lanes = nodes.host(of: host)?.lanes.filter(\.isAvailable) ?? []
-      return lanes.isEmpty ? host : lanes[turn % lanes.count].member
+      return lanes.isEmpty ? host : lanes[isFirstDatabase ? 0 : turn % lanes.count].member
     }.sorted()
   }
 
@@ -155,10 +160,33 @@ package struct LaneScheduler {
     decide(i, .move(voters: goal.sorted()), "\(dropped) must be replaced by one lane in use on each node")
   }
 
+  private func mainDatabase(on node: NodeView) -> Int? {
+    func rank(_ i: Int) -> (UInt64, UInt64) { (isBusy(shards[i]) ? shards[i].load : 0, shards[i].bytes) }
+    return shards.indices.filter { shards[$0].isDatabase && shards[$0].voters.contains(where: node.has) }
+      .max { rank($0) < rank($1) }
+  }
+
+  /// It waits until lane 0 has no busy shard, so two databases never take turns.
+  private mutating func moveToOracleLane(within node: NodeView) -> Bool {
+    let oracleLane = node.lanes[0]
+    guard oracleLane.isAvailable, share(oracleLane.member).load == 0, let i = mainDatabase(on: node), isBusy(shards[i]),
+      shards[i].bytes <= settings.splitBytes, let from = shards[i].voters.first(where: node.has),
+      from != oracleLane.member, movable(from: from).contains(i)
+    else { return false }
+    move(i, from, oracleLane.member, "\(oracleLane.member.laneName) can be the lane of the timestamp oracle")
+    return true
+  }
+
+  /// Returns the shards that balancing may move away from a lane of this node.
+  private func balanced(from lane: Member, of node: NodeView) -> [Int] {
+    let staying = lane == node.member ? mainDatabase(on: node) : nil
+    return movable(from: lane).filter { $0 != staying }
+  }
+
   private mutating func moveLoad(within node: NodeView) -> Bool {
     guard let (from, to) = extremes(of: node, \.load), case let gap = share(from).load - share(to).load,
       gap > max(2 * Int(settings.busyLoad), share(from).load / 4),
-      let i = movable(from: from).filter({ isBusy(shards[$0]) && shards[$0].load <= gap * 2 / 3 })
+      let i = balanced(from: from, of: node).filter({ isBusy(shards[$0]) && shards[$0].load <= gap * 2 / 3 })
         .max(by: { shards[$0].load < shards[$1].load })
     else { return false }
     move(
@@ -170,7 +198,7 @@ package struct LaneScheduler {
   private mutating func moveWeight(within node: NodeView) -> Bool {
     guard let (from, to) = extremes(of: node, \.weight), case let gap = share(from).weight - share(to).weight,
       gap > share(from).weight / 10,
-      let i = movable(from: from).filter({ !isBusy(shards[$0]) && weight(shards[$0]) <= gap * 2 / 3 })
+      let i = balanced(from: from, of: node).filter({ !isBusy(shards[$0]) && weight(shards[$0]) <= gap * 2 / 3 })
         .max(by: { (alignment($0, with: to), shards[$0].bytes) < (alignment($1, with: to), shards[$1].bytes) })
     else { return false }
     move(i, from, to, "\(from.laneName) has more replicas or bytes than \(to.laneName)")

@@ -77,6 +77,30 @@ private struct World {
     #expect(world.counts == [[2, 2], [2, 2], [2, 2]])
   }
 
+  @Test func theMainDatabaseSharesTheLaneOfTheOracle() {
+    var world = World(lanes: [4, 4, 4], shards: 4)
+    #expect(
+      LaneScheduler.initialVoters(3, among: world.nodes, turn: 1, isFirstDatabase: true) == members("n1", "n2", "n3"))
+    for i in 0..<2 { world.shards[i].isDatabase = true }
+    world.shards[0].bytes = 1 << 20
+    world.converge()
+    #expect(world.counts == [[1, 1, 1, 1], [1, 1, 1, 1], [1, 1, 1, 1]])
+    #expect(world.shards[0].voters == members("n1", "n2", "n3"))
+
+    // A large database is not copied for this.
+    (world.shards[1].load, world.shards[1].bytes) = (5_000, 1 << 30)
+    world.converge()
+    #expect(!world.shards[1].voters.contains { $0.node.isHost })
+    world.shards[1].bytes = 0
+    world.converge()
+    #expect(world.shards[1].voters == members("n1", "n2", "n3"))
+
+    // A second busy database gets a lane of its own, also if it is the busier one.
+    world.shards[0].load = 6_000
+    world.converge()
+    #expect(Set(world.shards[0].voters).isDisjoint(with: world.shards[1].voters))
+  }
+
   @Test func aLaneThatHasLeftIsReplacedOnItsNodeEvenWithoutBalancing() {
     var world = World(lanes: [1, 2, 1, 1], shards: 1)
     world.settings.balances = false

@@ -348,7 +348,8 @@ final class PlacementAdvisor {
   ///
   /// A leaving node may be switched off before it learns of the table, and the shard would then wait for its vote
   /// forever.
-  func initialVoters(_ count: Int) throws(Rejection) -> [Member] {
+  func initialVoters(for table: TableDescription) throws(Rejection) -> [Member] {
+    let count = Int(table.replicas)
     let (all, configuration) = (nodeViews, lane.system.raft.configuration)
     let goal = configuration.goal.isEmpty ? configuration.voters : configuration.goal
     let staying = all.filter { goal.contains($0.member) }
@@ -359,7 +360,16 @@ final class PlacementAdvisor {
     }
     tablesPlaced += 1
     hasPendingPlacement = true
-    return LaneScheduler.initialVoters(count, among: staying, turn: tablesPlaced)
+    return LaneScheduler.initialVoters(
+      count, among: staying, turn: tablesPlaced, isFirstDatabase: isFirstDatabase(table))
+  }
+
+  /// Whether a new table starts the shard of the first SQL database.
+  private func isFirstDatabase(_ table: TableDescription) -> Bool {
+    let catalog = lane.catalog
+    // A database's first table is its catalog. Other tables need no search.
+    guard table.isInSQLDatabase, KeyValueTable.isMetadata(table.name) else { return false }
+    return !catalog.shards.contains { catalog.table($0.table)?.description.isInSQLDatabase == true }
   }
 
   func checkInvariants() {

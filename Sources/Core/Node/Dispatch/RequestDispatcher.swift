@@ -110,7 +110,7 @@ final class RequestDispatcher {
       }
       try catalog.checkColocation(of: description)
       lane.commands.createTable(
-        description, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.initialVoter))
+        description, initialVoters: try placementAdvisor.initialVoters(for: description).map(\.initialVoter))
     case .dropTable(let name):
       let table = try catalog.find(name)
       guard !table.id.isSystem else {
@@ -139,7 +139,7 @@ final class RequestDispatcher {
       }
       guard case .create(let description, _) = command else { return lane.commands.link(command) }
       lane.commands.link(
-        command, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.initialVoter))
+        command, initialVoters: try placementAdvisor.initialVoters(for: description).map(\.initialVoter))
     case .changes(let request):
       guard case .start(let created) = request.action else { preconditionFailure("only writes are planned") }
       lane.commands.capture(CaptureCommand(isCapturing: true, catalogVersion: created))
