@@ -40,8 +40,8 @@ final class Liveness {
     // If this process was paused, messages from peers may still be waiting to be read.
     let isLate = heartbeats.dueAt > .zero && lane.now - heartbeats.dueAt >= lane.settings.raft.heartbeatInterval
     let usesIdleHeartbeats = updateIdleState(hasRequests: hasRequests)
-    heartbeats.dueAt =
-      lane.now + (usesIdleHeartbeats ? lane.settings.raft.idleHeartbeatInterval : lane.settings.raft.heartbeatInterval)
+    heartbeats.dueAt = nextRound(
+      within: usesIdleHeartbeats ? lane.settings.raft.idleHeartbeatInterval : lane.settings.raft.heartbeatInterval)
     if usesIdleHeartbeats, lane.system.isLeader, lane.system.raft.nextDeadline > lane.now {
       heartbeats.dueAt = min(heartbeats.dueAt, lane.system.raft.nextDeadline)
     }
@@ -57,6 +57,15 @@ final class Liveness {
     }
     peerSet.beginHeartbeatInterval()
     return true
+  }
+
+  /// The lanes of a node share a clock, and all choose the next multiple of the interval. A peer then gets their heartbeats together,
+  /// and is woken once for each node instead of once for each lane.
+  private func nextRound(within interval: Nanoseconds) -> Instant {
+    guard peerSet.peers.contains(where: { $0.node.host == lane.settings.me.node.host }) else {
+      return lane.now + interval
+    }
+    return lane.now + Nanoseconds(interval.rawValue - lane.now.nanoseconds % interval.rawValue)
   }
 
   private func updateIdleState(hasRequests: Bool) -> Bool {
