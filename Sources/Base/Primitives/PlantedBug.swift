@@ -112,6 +112,8 @@
     case directLockSkipsBarrier = "direct-lock-skips-barrier"
     /// A direct lock is granted on a row that has another transaction's intent.
     case directLockIgnoresIntents = "direct-lock-ignores-intents"
+    /// A guest drops the table locks and the catalog checks that it has postponed.
+    case postponedLockSkipped = "postponed-lock-skipped"
 
     /// An update leaves the row's old entry in a secondary index, and adds no new one.
     case indexEntryKept = "index-entry-kept"

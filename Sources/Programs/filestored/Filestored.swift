@@ -32,6 +32,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "All nodes: n1=HOST:PORT,n2=HOST:PORT,…") var peers: String?
   @Option(help: "Number of event loop threads. The default is the number of available CPUs.") var cores: String?
   @Option(help: "Pin threads to cores: on or off.") var pin: String?
+  @Option(help: "Where SQL sessions run: auto, or spread over the lanes.") var sessionLanes: String?
   @Option(help: "Memory budget of the whole process, such as 4GiB.") var memory: String?
   @Option(help: "Memory for the definitions and statistics of all SQL databases, such as 256MiB.")
   var catalogMemory: String?
@@ -83,7 +84,7 @@ struct Filestored: ParsableCommand {
   private var flags: [(Setting, String)] {
     let given: [(Setting, String?)] = [
       (.cluster, cluster), (.node, node), (.address, address), (.data, data), (.ca, ca), (.certificate, certificate),
-      (.key, key), (.peers, peers), (.cores, cores), (.pin, pin), (.memory, memory),
+      (.key, key), (.peers, peers), (.cores, cores), (.pin, pin), (.sessionLanes, sessionLanes), (.memory, memory),
       (.catalogMemory, catalogMemory),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize), (.device, device),

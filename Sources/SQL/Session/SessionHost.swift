@@ -32,7 +32,13 @@ package protocol SessionHost: AnyObject {
   /// Lets `beginShortStep` return to the lane again. Returns whether `leaveLane` was in effect, which the caller must then call
   /// before the work that needed it continues.
   func releaseWorker() -> Bool
+  /// Moves a guest from its storage lane to its home lane, unless the statement keeps coming back (Docs/Decisions/0186).
+  func returnHome()
 
+  /// Whether the session's connection is in another lane than its transactions.
+  var isGuest: Bool { get }
+  /// Whether the session is a guest that is running on its home lane, so that a direct call would cost a change of lanes.
+  var isAwayFromStorage: Bool { get }
   /// The session's handle on its node. Nil unless the session is running on the lane, which it can leave whenever it waits or
   /// checks for an interruption.
   var local: (any LocalSession)? { get }
@@ -58,6 +64,9 @@ extension SessionHost {
   package func count(shortCalls: Int) {}
   package func beginVisit() -> Bool { false }
   package func endVisit() {}
+  package var isGuest: Bool { false }
+  package var isAwayFromStorage: Bool { false }
+  package func returnHome() {}
   package func yieldIfDue() {}
   package func beginShortStep() {}
   package func releaseWorker() -> Bool { false }

@@ -186,7 +186,8 @@ package final class Server {
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
-      let due = inbox.isEmpty && !clients.hasQueuedInput && !sql.work.hasReadyFibers ? nextDeadline : .zero
+      var due = inbox.isEmpty && !clients.hasQueuedInput && !sql.work.hasReadyFibers ? nextDeadline : .zero
+      if due > now, !lanes.beginSleep() { due = .zero }
       stalls.endTurn()
       let completions = ring.wait(until: due, polling: polling)
       now = ring.now()
@@ -194,6 +195,7 @@ package final class Server {
       clients.beginTurn(now)
       sql.work.now = now
       if now >= sql.work.nextDeadline { sql.sessions.wakeDue() }
+      if lanes.endSleep() { takeMessagesOfLanes() }
       for completion in completions {
         if let kind = Token.kind(of: completion.token) { stalls.enter(.completion(kind)) }
         complete(completion)
@@ -224,6 +226,12 @@ package final class Server {
     if let serviceManager = process?.serviceManager { earliest = min(earliest, serviceManager.nextDeadline) }
     if phase != .opening { earliest = min(earliest, links.nextDeadline, publisher.nextDeadline) }
     return min(earliest, lifecycle.nextDeadline)
+  }
+
+  private func takeMessagesOfLanes() {
+    stalls.enter(.completion(.lanes))
+    lanes.receive()
+    takeEventsAndFlushIfLarge()
   }
 
   private func turn() {
@@ -310,7 +318,9 @@ package final class Server {
     // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
     clients.flush()
-    if lanes.count > 1 { publishConnections() }
+    guard lanes.count > 1 else { return }
+    lanes.wakeReceivers()
+    publishConnections()
   }
 
   /// False in a turn that has only served reads and locks of sessions, whose cost would otherwise be mostly the turn's.
@@ -431,7 +441,7 @@ package final class Server {
     case .profile:
       if let done = diagnostics.profiler.taskFinished(result) { lanes.respond(done.reply, to: done.request) }
     case .sessions: sql.sessions.workersCompleted(result, at: now)
-    case .lanes: lanes.receive(result)
+    case .lanes: lanes.woken(result)
     case .signal: process?.handleSignal(result, at: now)
     case nil: preconditionFailure("a completion carries a known token")
     }

@@ -1,12 +1,16 @@
 import FSPrimitives
+import FSServer
 import Testing
 
 @testable import FSServerSQL
 
 @Suite struct SessionPlacementTests {
   /// Returns the lanes to which sessions of lane 0 move in one round.
-  private func moves(_ percents: [Int?], leader: Int?, sessions: Int = 16, areActive: Bool = true) -> [Int] {
-    var placement = SessionPlacement(own: LaneID(0), percents: percents, activeCount: areActive ? sessions : 0)
+  private func moves(
+    _ percents: [Int?], leader: Int?, mode: SessionLanes = .auto, sessions: Int = 16, areActive: Bool = true
+  ) -> [Int] {
+    let loads = percents.map { $0.map { SessionPlacement.LaneLoad(percent: $0, connections: 0) } }
+    var placement = SessionPlacement(own: LaneID(0), mode: mode, loads: loads, activeCount: areActive ? sessions : 0)
     return (0..<sessions).compactMap { _ in
       placement.takeDestination(leader: leader.map(LaneID.init(index:)), isActive: areActive)?.index
     }
@@ -21,10 +25,36 @@ import Testing
   }
 
   @Test func aSaturatedLaneGivesAwaySomeActiveSessions() {
-    #expect(moves([95, 40, 20], leader: 0) == [2, 2])
-    #expect(moves([85, 40, 20], leader: 0).isEmpty)
+    #expect(moves([95, 40, 20], leader: 0) == [2, 1, 2, 1])
+    #expect(moves([80, 40, 20], leader: 0).isEmpty)
     #expect(moves([95, 60, nil], leader: 0).isEmpty)
     #expect(moves([95, 0], leader: 0, sessions: 1).isEmpty)
     #expect(moves([95, 0], leader: 0, areActive: false).isEmpty)
+  }
+
+  @Test func aSaturatedLaneSendsNoSessionsToASaturatedLeader() {
+    #expect(moves([95, 90, 20], leader: 1) == [2, 2, 2, 2])
+  }
+
+  @Test func spreadSessionsLeaveTheirLeaderAndNeverReturn() {
+    #expect(moves([10, 0, 90], leader: 0, mode: .spread, sessions: 4, areActive: false) == [1, 2, 1, 2])
+    #expect(moves([10, 0, 0], leader: 1, mode: .spread).isEmpty)
+    // With two lanes, one would have all connections.
+    #expect(moves([10, 0, nil], leader: 0, mode: .spread).isEmpty)
+  }
+
+  @Test func aGuestWhoseRequestsAreForwardedReturnsHomeForAWhile() {
+    let trial = GuestTrial()
+    func round(exchanges: Int, delayed: Int, isGuest: Bool, at seconds: UInt64) -> Bool {
+      for _ in 0..<exchanges { trial.countExchange() }
+      for _ in 0..<delayed { trial.countDelayedRequest() }
+      return trial.shouldBeGuest(isGuest: isGuest, at: .zero + .seconds(seconds))
+    }
+    #expect(round(exchanges: 100, delayed: 100, isGuest: false, at: 1))
+    #expect(round(exchanges: 100, delayed: 10, isGuest: true, at: 2))
+    #expect(round(exchanges: 10, delayed: 10, isGuest: true, at: 3))
+    #expect(!round(exchanges: 10, delayed: 10, isGuest: true, at: 4))
+    #expect(!round(exchanges: 100, delayed: 100, isGuest: false, at: 63))
+    #expect(round(exchanges: 100, delayed: 100, isGuest: false, at: 64))
   }
 }

@@ -108,6 +108,9 @@ package final class NodeClient: StorageSession {
 
   package func beginVisit() -> (any LocalSession)? { !needsRequests && host.beginVisit() ? host.local : nil }
   package func endVisit() { host.endVisit() }
+  package var isGuest: Bool { host.isGuest }
+  package var isAwayFromStorage: Bool { host.isAwayFromStorage }
+  package func returnHome() { host.returnHome() }
 
   package func send(_ request: SessionRequest) -> SessionReply {
     var request = request

@@ -18,7 +18,11 @@ extension StorageTransaction {
   static var stepBytesMax: Int { 256 << 10 }
 
   /// Returns the handle for a direct call that is not worth a visit.
-  @inline(__always) func localForShortCall() -> (any LocalSession)? { session.local ?? session.returnToLane() }
+  @inline(__always) func localForShortCall() -> (any LocalSession)? {
+    let local = session.local ?? session.returnToLane()
+    if state.hasPostponedCalls, let local { executePostponedCalls(local) }
+    return local
+  }
 
   /// Precedes a request for a few rows, after which the session should not move to a worker again.
   func prepareShortRequest() { _ = localForShortCall() }
@@ -29,12 +33,13 @@ extension StorageTransaction {
     var isVisiting = false
     guard let local = session.local ?? reachLane(rows: rows, isVisiting: &isVisiting) else { return nil }
     defer { if isVisiting { session.endVisit() } }
+    if state.hasPostponedCalls { executePostponedCalls(local) }
     return try body(local)
   }
 
   @inline(never) private func reachLane(rows: Int, isVisiting: inout Bool) -> (any LocalSession)? {
     if rows <= Self.shortCallRowsMax, let local = session.returnToLane() { return local }
-    guard !hasPendingCalls, let local = session.beginVisit() else { return nil }
+    guard !hasPendingCalls || state.hasPostponedCalls, let local = session.beginVisit() else { return nil }
     isVisiting = true
     return local
   }

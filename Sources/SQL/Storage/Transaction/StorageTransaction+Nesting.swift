@@ -118,6 +118,7 @@ extension StorageTransaction {
     state.needsSnapshot = false
     guard snapshot != timestamp else { return }
     state.snapshot = timestamp
+    state.hasReleasedSnapshots = false
     applyOrDefer(.useSnapshot(timestamp))
   }
 
@@ -165,7 +166,7 @@ extension StorageTransaction {
     guard name == Self.subtransaction else {
       precondition(!hasUnsentSavepoint, "a subtransaction contains no statement about savepoints")
       // A deferred savepoint would make the next lock a request, which also needs a timestamp to begin the transaction.
-      if beginTimestamp == nil, let local = session.local { _ = beginDirectLocks(local) }
+      if beginTimestamp == nil, let local = localForShortCall() { _ = beginDirectLocks(local) }
       if !applyDirectly(.savepoint(name)) { try addDeferred(.savepoint(name)) }
       return
     }

@@ -22,7 +22,10 @@ extension StorageTransaction {
   private static var rowWork: Int { 8 }
 
   /// Returns the handle for direct reads. Nil if the session needs its worker, or other calls have to come first.
-  @inline(__always) private func directReads() -> (any LocalSession)? { hasPendingCalls ? nil : localForShortCall() }
+  @inline(__always) private func directReads() -> (any LocalSession)? {
+    if state.hasPostponedCalls { prepareShortRequest() }
+    return hasPendingCalls ? nil : localForShortCall()
+  }
 
   /// The timestamp at which the statement reads. Nil if it has none yet.
   @inline(__always) package var statementSnapshot: Timestamp? {
@@ -60,6 +63,7 @@ extension StorageTransaction {
     localSnapshot = snapshot
     state.needsSnapshot = false
     state.holdsSnapshot = true
+    state.hasReleasedSnapshots = false
   }
 
   package var hasLocalSnapshot: Bool { localSnapshot != nil }
@@ -145,7 +149,9 @@ extension StorageTransaction {
       }
       return isServed ? isFound : nil
     }
-    if isFound != nil { charge(rows: 1, bytes: bytes) }
+    guard isFound != nil else { return nil }
+    endShortCalls()
+    charge(rows: 1, bytes: bytes)
     return isFound
   }
 

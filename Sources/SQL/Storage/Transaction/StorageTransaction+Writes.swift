@@ -47,7 +47,10 @@ extension StorageTransaction {
     session.chargeShortCall(work: Self.rowWork)
     locksByRequest = false
     let outcome = onLane(rows: 1) { beginDirectLocks($0) ? $0.lock(key, lock, in: slot) : nil }
-    if case .locked(let row)? = outcome { return row }
+    if case .locked(let row)? = outcome {
+      endShortCalls()
+      return row
+    }
     locksByRequest = true
     return try rows([key]) { .lock($0, lock) }[0]
   }
@@ -62,7 +65,8 @@ extension StorageTransaction {
   /// Locks rows, and passes the index and the latest version of each to `take`, which must not let the session wait.
   ///
   /// Rows are always locked in key order, so that statements on their own never deadlock. The first row that cannot be locked
-  /// directly therefore leaves all later ones to the request. `prefetching` is called only if there is a request.
+  /// directly therefore leaves all later ones to the request. `prefetching` is called only if the locks need a request or a change
+  /// of lanes.
   package func lock(
     _ keys: [[UInt8]], _ lock: SessionLock, prefetching: () -> Prefetch, take: (Int, [UInt8]?) throws -> Void
   )
@@ -75,6 +79,7 @@ extension StorageTransaction {
     // One small request is cheaper than locking many rows by requests.
     if keys.count > Self.shortCallRowsMax { try sendDeferredWrites() }
     let order = Self.order(of: keys)
+    let early = isGuest && keys.count <= Self.prefetchingKeysMax && session.isAwayFromStorage ? prefetching() : nil
     var count = 0
     while true {
       let end = min(keys.count, count + Self.stepRowsMax)
@@ -90,14 +95,17 @@ extension StorageTransaction {
         }
         return bytes
       }
-      if count == keys.count { return }
+      if count == keys.count {
+        if let early { endShortCalls(prefetching: early) }
+        return
+      }
       guard let bytes else { break }
       session.charge(work: bytes / 64)
       try session.checkInterrupt()
     }
     // The node handles a request in one turn of its event loop, so a request must not have many keys.
     let requestKeysMax = Self.stepRowsMax
-    let extra = keys.count - count <= Self.prefetchingKeysMax ? prefetching() : Prefetch()
+    let extra = keys.count - count <= Self.prefetchingKeysMax ? early ?? prefetching() : Prefetch()
     locksByRequest = true
     for start in stride(from: count, to: keys.count, by: requestKeysMax) {
       let indexes = (start..<min(start + requestKeysMax, keys.count)).map { order?[$0] ?? $0 }
@@ -127,7 +135,9 @@ extension StorageTransaction {
     if mode == .keyShare, prefetched.contains(where: { $0.isDescriptor && $0.key == key && $0.row == row }) {
       return true
     }
-    if let local = localForShortCall(), beginDirectLocks(local), local.lock(key, mode, expecting: row, in: slot) {
+    if !postponesCall(), let local = localForShortCall(), beginDirectLocks(local),
+      local.lock(key, mode, expecting: row, in: slot)
+    {
       return true
     }
     expect(key, row: row, .locked(mode))
@@ -149,6 +159,22 @@ extension StorageTransaction {
     guard !wanted.isEmpty else { return }
     state.mustCommit = true
     _ = try execute([], prefetching: wanted)
+  }
+
+  /// Like `endShortCalls`, after taking the locks of `wanted` up to the first that is declined.
+  @inline(never) private func endShortCalls(prefetching wanted: Prefetch) {
+    defer { endShortCalls() }
+    guard !wanted.isEmpty, let local = session.local else { return }
+    let lock = SessionLock(.keyShare, ignoresSnapshot: true)
+    prefetched = []
+    for key in wanted.descriptors {
+      guard case .locked(let row) = local.lock(key, lock, in: slot) else { return }
+      prefetched.append(PrefetchedRow(key: key, row: row, isDescriptor: true))
+    }
+    for key in wanted.parents {
+      guard case .locked(let row) = local.lock(key, lock, in: slot) else { return }
+      prefetched.append(PrefetchedRow(key: key, row: row == nil ? nil : [], isDescriptor: false))
+    }
   }
 
   /// Whether the current statement has locked and found this parent of its `Prefetch`, and has not written it since.
@@ -194,7 +220,7 @@ extension StorageTransaction {
       while count < end, local.write(changes[count].key, changes[count].row, in: slot) { count += 1 }
       return count == end
     }
-    if !hasTemporaryRows, allowsDirectWrites {
+    if !hasTemporaryRows, allowsDirectWrites, changes.count > Self.shortCallRowsMax || !postponesCall() {
       if changes.count > Self.shortCallRowsMax {
         while count < changes.count, onLane(rows: changes.count, { writeStep($0) }) == true {}
       } else if let local = localForShortCall() {

@@ -22,6 +22,12 @@ package protocol StorageSession: WorkCounter {
   /// Whether `send` also serves temporary tables, and so has to see all savepoints and commands.
   var hasTemporaryRows: Bool { get }
 
+  /// Whether the session's connection is in another lane than its transactions. It changes only between transactions.
+  var isGuest: Bool { get }
+  /// See `SessionHost`.
+  var isAwayFromStorage: Bool { get }
+  func returnHome()
+
   /// Moves a session whose `local` is nil to the lane, unless it needs its worker or requests. Returns `local`.
   func returnToLane() -> (any LocalSession)?
   /// Like `returnToLane`, for any session on a worker. Unless it returns nil, `endVisit` must follow before any work is counted.
@@ -72,12 +78,16 @@ package final class StorageTransaction {
     var hasExportedSnapshot = false
     /// Whether a query may continue at an earlier snapshot (`park`).
     var hasParkedReads = false
+    /// Whether pending calls have yet to be tried as direct calls (`executePostponedCalls`).
+    var hasPostponedCalls = false
+    /// Whether a guest knows that the node protects no snapshot for this slot.
+    var hasReleasedSnapshots = false
     var mustCommit = false
     var snapshot: Timestamp?
     fileprivate var fixedSnapshot: Timestamp?
     fileprivate var beginTimestamp: Timestamp?
     fileprivate var commitTimestamp: Timestamp?
-    fileprivate var deferredBytes = 0
+    var deferredBytes = 0
     fileprivate var status = Status.usable
   }
 
@@ -85,12 +95,13 @@ package final class StorageTransaction {
   package let slot: SessionRequest.Slot
   /// The transaction of the row API of which this one is a part, enclosed in a savepoint.
   package let outer: TransactionID?
+  let isGuest: Bool
   var state: State
 
   // The buffers of the transaction. Even replacing an empty one costs a call, so `reset` empties only those that were used.
 
   /// Writes and savepoints of statements that have already succeeded.
-  private var deferred: [SessionCall] = []
+  var deferred: [SessionCall] = []
   var boundaries = WriteBoundaries()
   var runs = StagedRuns()
   /// Includes writes that were rolled back to a savepoint. Few transactions write to many tables.
@@ -101,7 +112,7 @@ package final class StorageTransaction {
   // The state of the current statement, which `forgetStatement` clears.
 
   /// Calls that must precede the statement's next read.
-  private var preconditions: [SessionCall] = []
+  var preconditions: [SessionCall] = []
   /// Set if the statement reads at a local snapshot.
   var localSnapshot: LocalSnapshot?
   /// Set until the first read, if that may get a local snapshot from the shard's leader.
@@ -135,6 +146,7 @@ package final class StorageTransaction {
     state = State(isolation: isolation)
     self.outer = outer
     self.session = session
+    isGuest = session.isGuest
   }
 
   /// Makes the handle as new, for another transaction. The previous one must have been committed or rolled back.
@@ -168,7 +180,7 @@ package final class StorageTransaction {
     set { state.fixedSnapshot = newValue }
   }
 
-  private var isUsable: Bool { if case .usable = state.status { true } else { false } }
+  var isUsable: Bool { if case .usable = state.status { true } else { false } }
 
   private func checkUsable() throws {
     switch state.status {
@@ -222,7 +234,8 @@ package final class StorageTransaction {
     }
     state.needsSnapshot = true
     forgetLocalSnapshot()
-    guard !state.hasExportedSnapshot else { return }
+    guard !state.hasExportedSnapshot, !state.hasReleasedSnapshots else { return }
+    state.hasReleasedSnapshots = isGuest
     if let local = session.local { return local.releaseSnapshot(in: slot) }
     _ = session.send(SessionRequest(slot, [.releaseSnapshot]))
   }
@@ -254,7 +267,7 @@ package final class StorageTransaction {
   /// Makes the next request throw `StaleCatalog` unless a row of the catalog is unchanged. If a direct read shows that it is,
   /// no request is needed.
   package func expect(_ key: [UInt8], row: [UInt8]?, _ read: SessionRead) {
-    if hasRow(key, equalTo: row, read) { return }
+    if !postponesCall(), hasRow(key, equalTo: row, read) { return }
     preconditions.append(.expect(key, row: row, read))
     if case .locked = read { state.mustCommit = true }
   }
@@ -270,6 +283,11 @@ package final class StorageTransaction {
         return false
       }
       noteBeginWithoutSnapshot(id)
+      // The guest would otherwise have to come back at the end of the statement, only to release the begin timestamp.
+      if isGuest, !state.holdsSnapshot {
+        local.releaseSnapshot(in: slot)
+        state.hasReleasedSnapshots = true
+      }
     }
     guard boundaries.areUnsent else { return true }
     sendBoundaries()
@@ -311,7 +329,11 @@ package final class StorageTransaction {
   }
 
   /// Makes the checks that `expect` has arranged, unless a request already has. Throws `StaleCatalog`.
-  package func checkPreconditions() throws { if hasPreconditions { _ = try execute([], needsTransaction: false) } }
+  package func checkPreconditions() throws {
+    guard hasPreconditions else { return }
+    if state.hasPostponedCalls { prepareShortRequest() }
+    if hasPreconditions { _ = try execute([], needsTransaction: false) }
+  }
 
   /// Makes the checks now that the statement has got a local snapshot, which may be stale for the catalog's shard.
   func checkPreconditionsAtLatest() throws {
@@ -344,6 +366,8 @@ package final class StorageTransaction {
     let refreshes =
       state.needsSnapshot && (calls.contains(where: \.usesSnapshot) || preconditions.contains(where: \.usesSnapshot))
     let prefix = essential + (refreshes && !isFresh ? [.takeSnapshot] : []) + preconditions
+    state.hasPostponedCalls = false
+    state.hasReleasedSnapshots = false
     var request = SessionRequest(slot, prefix + calls)
     request.command = boundaries.command
     let reply = session.send(request)
@@ -428,6 +452,7 @@ package final class StorageTransaction {
     if !preconditions.isEmpty { preconditions = [] }
     // Without locks or writes, there is nothing to validate.
     guard mustCommit else { return rollBack() }
+    if state.hasPostponedCalls { prepareShortRequest() }
     if runs.isUsed { try settleRuns() }
     let results: [SessionResult]
     if outer != nil {

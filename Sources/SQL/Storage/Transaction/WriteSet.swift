@@ -75,7 +75,7 @@ package final class WriteSet {
 
   /// Locks keys, or upgrades their locks. For new keys, an existing row is a duplicate and not a serialization failure.
   ///
-  /// Deleting a table's row or changing one of its keys needs `update`. `prefetching` is called only if the locks need a request.
+  /// Deleting a table's row or changing one of its keys needs `update`. `prefetching` is called only if that can save a trip.
   package func lock(
     _ keys: [[UInt8]], _ mode: LockMode = .noKeyUpdate, areNew: Bool = false,
     prefetching: () -> Prefetch = { Prefetch() }

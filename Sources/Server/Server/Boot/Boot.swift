@@ -174,6 +174,7 @@ package enum Boot {
     let systemIdentifier: UInt64 = first.identity.cluster.withUnsafeBytes { stableHash($0) } >> 1
     let settings = SQLSettings(
       limits: edge, catalogBytes: Int(budget.catalogs), systemIdentifier: systemIdentifier,
+      sessionLanes: configuration.sessionLanes,
       autoAnalyze: configuration.autoAnalyze, subscriptionFiles: configuration.subscriptionFiles,
       slowStatement: configuration.slowStatement, faults: configuration.faults)
     let auditQueue = AuditQueue(directory: configuration.data)

@@ -26,6 +26,7 @@ package struct ServerConfiguration: Sendable {
   /// The number of lanes that serve clients and have replicas.
   package var cores = 1
   package var pin = false
+  package var sessionLanes = SessionLanes.auto
   /// The memory budget of the whole process, in bytes.
   package var memory = MemoryBudget.minimum
   /// The part of `memory` for SQL's catalogs, in bytes. Nil for the default, which depends on the number of lanes.
@@ -174,6 +175,7 @@ package struct ServerConfiguration: Sendable {
     case .peers: peers = try parsePeers(text)
     case .cores: cores = try parseCount(text, in: 1...LaneID.countMax)
     case .pin: pin = try parseSwitch(text)
+    case .sessionLanes: sessionLanes = try parseSessionLanes(text)
     case .memory: memory = try parseMemory(text)
     case .catalogMemory: catalogMemory = try parseSize(text)
     case .connections: connections = try parseCount(text, in: 16...65_536)
@@ -245,6 +247,11 @@ extension ServerConfiguration {
     }
     guard bytes <= 16 << 40 else { throw ValueError("must be at most 16TiB") }
     return bytes
+  }
+
+  private func parseSessionLanes(_ text: String) throws(ValueError) -> SessionLanes {
+    guard let mode = SessionLanes(rawValue: text) else { throw ValueError("expected `auto` or `spread`") }
+    return mode
   }
 
   /// Parses `off` or microseconds (`50us`), the unit of the kernel's setting with the same name.
@@ -415,6 +422,7 @@ extension ServerConfiguration {
       case .peers: "{" + peers.map { "\($0.node): \(formatQuoted($0.address))" }.joined(separator: ", ") + "}"
       case .cores: String(cores)
       case .pin: pin ? "on" : "off"
+      case .sessionLanes: sessionLanes.rawValue
       case .memory: formatSize(memory)
       case .catalogMemory: formatSize(MemoryBudget(self, lanes: cores).catalogs)
       case .connections: String(connections)

@@ -3,6 +3,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case cluster, node, address, listen, advertise, data, ca, certificate, key, peers, cores, pin, memory,
     connections, leases
   case catalogMemory = "catalog-memory"
+  case sessionLanes = "session-lanes"
   case busyPoll = "busy-poll"
   case historyRetention = "history-retention"
   case transactionIdleTimeout = "transaction-idle-timeout"

@@ -2,7 +2,7 @@
 // links and connections.
 //
 //     lane 0    listens, handles signals and certificates, and passes each connection to the least busy lane
-//     lane k    ◄── mailbox ── messages of other lanes, payloads of other nodes, connections, and calls from other lanes
+//     lane k    ◄── mailbox ── messages of other lanes, payloads of other nodes, connections, calls and SQL's fibers
 //
 // A request never takes a lock. What the lanes do share, such as the audit queue, is also used by the workers of SQL sessions.
 
@@ -18,6 +18,7 @@ package final class LaneGroup: Sendable {
     case payload([UInt8], from: NodeID)
     case batch(LaneBatch)
     case call(@Sendable (Server) -> Void)
+    case fiber(any VisitingFiber)
   }
 
   /// A lane, as the other threads see it.
@@ -38,6 +39,10 @@ package final class LaneGroup: Sendable {
     let connections = Atomic(0)
     let connectionBytes = Atomic(0)
     let arrivingConnections = Atomic(0)
+
+    package var connectionCount: Int {
+      connections.load(ordering: .relaxed) + arrivingConnections.load(ordering: .relaxed)
+    }
 
     init() throws(SystemError) { mailbox = try MessageQueue<Message>.Sender() }
   }

@@ -8,6 +8,7 @@ import FSRing
 /// Invariants:
 /// - What one lane sends to another arrives in order. Only payloads and batches may be dropped.
 /// - A lane reads its mailbox only once its node is open.
+/// - A lane calls `wakeReceivers` before it sleeps, so no message waits for a lane that nobody wakes.
 package final class Lanes {
   /// Only the thread that waits for the results uses this.
   private final class Gathering<Value>: @unchecked Sendable {
@@ -31,6 +32,9 @@ package final class Lanes {
   private let queue: MessageQueue<LaneGroup.Message>?
   private let inbox: Inbox
   private let queuedBytesMax: Int
+  private var isOpen = false
+  /// The lanes that may be asleep although this one has sent them messages, as a bit for each.
+  private var unwokenLanes: UInt64 = 0
   /// The connections that leave with the next `publish`.
   private var departures: [MovedConnection] = []
   /// The payloads that were dropped because a lane was too far behind.
@@ -52,15 +56,42 @@ package final class Lanes {
 
   /// Opens the links to the other lanes of `node`.
   func open(as node: NodeID) {
+    isOpen = queue != nil
     queue?.poll()
     for lane in others { inbox.put(.linkOpened(node.with(lane))) }
   }
 
+  // MARK: - The event loop
+
+  /// Call before waiting for the ring. Returns false if there are messages, so that the lane must not sleep.
+  @inline(__always) func beginSleep() -> Bool { !isOpen || queue?.beginSleep() == true }
+
+  /// Call after waiting for the ring. Returns whether there are messages to `receive`.
+  @inline(__always) func endSleep() -> Bool {
+    guard isOpen, let queue else { return false }
+    queue.endSleep()
+    return !queue.isEmpty
+  }
+
   /// Handles a completion with the token `lanes`.
-  func receive(_ result: Int32) {
+  func woken(_ result: Int32) {
+    queue?.acknowledge(result)
+    queue?.poll()
+  }
+
+  /// Wakes the lanes that have slept through this one's messages. Each is woken once, and then finds all of them.
+  @inline(__always) func wakeReceivers() {
+    while unwokenLanes != 0 {
+      group.slots[unwokenLanes.trailingZeroBitCount].mailbox.wakeIfAsleep()
+      unwokenLanes &= unwokenLanes - 1
+    }
+  }
+
+  /// Handles the waiting messages.
+  func receive() {
     guard let queue, let server else { preconditionFailure("a lane that has mail is running") }
     var bytes = 0
-    for message in queue.take(result) {
+    queue.takeWaiting { message in
       switch message {
       case .payload(let payload, let sender):
         bytes += payload.count
@@ -69,10 +100,20 @@ package final class Lanes {
         bytes += batch.byteCount
         inbox.put(.receivedFromLane(batch))
       case .call(let body): body(server)
+      case .fiber(let fiber): server.sql.sessions.receive(fiber)
       }
     }
-    group.slots[own.index].queuedBytes.subtract(bytes, ordering: .relaxed)
-    queue.poll()
+    if bytes > 0 { group.slots[own.index].queuedBytes.subtract(bytes, ordering: .relaxed) }
+  }
+
+  // MARK: - Messages
+
+  /// Lets a suspended fiber continue in another lane. It is never dropped, and the number of sessions bounds the number of fibers.
+  package func pass(_ fiber: any VisitingFiber, to lane: LaneID) { post(.fiber(fiber), to: lane) }
+
+  private func post(_ message: consuming LaneGroup.Message, to lane: LaneID) {
+    group.slots[lane.index].mailbox.add(message)
+    unwokenLanes |= 1 << UInt64(lane.index)
   }
 
   /// Passes on the payload of another node.
@@ -89,7 +130,7 @@ package final class Lanes {
     let slot = group.slots[lane.index]
     guard slot.queuedBytes.load(ordering: .relaxed) < queuedBytesMax else { return dropped += 1 }
     slot.queuedBytes.add(byteCount, ordering: .relaxed)
-    slot.mailbox.send(message)
+    post(message, to: lane)
   }
 
   /// Shows that this lane is running, and updates `hung`. Call it about once a second.
@@ -163,7 +204,7 @@ package final class Lanes {
   }
 
   /// Returns whether a lane exists and takes the connections that are meant for it.
-  func isServing(_ lane: LaneID) -> Bool {
+  package func isServing(_ lane: LaneID) -> Bool {
     lane.index < group.slots.count && group.slots[lane.index].isServing.load(ordering: .relaxed)
   }
 
@@ -198,11 +239,5 @@ package final class Lanes {
         server.publishConnections()
         slot.arrivingConnections.subtract(1, ordering: .relaxed)
       })
-  }
-}
-
-extension LaneGroup.Slot {
-  fileprivate var connectionCount: Int {
-    connections.load(ordering: .relaxed) + arrivingConnections.load(ordering: .relaxed)
   }
 }

@@ -26,6 +26,14 @@ package protocol SQLProvider: AnyObject, Sendable {
   func inject(_ trap: InjectedTrap?)
 }
 
+/// The values of the setting `session-lanes` (Docs/Decisions/0186).
+package enum SessionLanes: String, Sendable {
+  /// Connections move to the lane that leads their database, and leave it again before it saturates.
+  case auto
+  /// Connections stay on the other lanes.
+  case spread
+}
+
 /// The part of a node's configuration that concerns SQL.
 package struct SQLSettings {
   package var limits = EdgeLimits()
@@ -33,6 +41,7 @@ package struct SQLSettings {
   package var catalogBytes: Int?
   package var systemIdentifier: UInt64 = 0
   /// The settings of the same names.
+  package var sessionLanes = SessionLanes.auto
   package var autoAnalyze = true
   package var subscriptionFiles: String?
   package var slowStatement: Nanoseconds?

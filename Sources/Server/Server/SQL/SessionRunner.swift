@@ -18,6 +18,9 @@ package final class PendingSQLWork {
   var hasReadyFibers: Bool { readyCount > 0 }
 }
 
+/// A suspended fiber of SQL on its way from one lane to another.
+package protocol VisitingFiber: AnyObject, Sendable {}
+
 /// Runs and ends the SQL sessions of one lane.
 package protocol SessionRunner: AnyObject {
   /// The number of clients' sessions.
@@ -34,6 +37,8 @@ package protocol SessionRunner: AnyObject {
   func runNext(at now: Instant)
   /// Handles a completion with the token `sessions`.
   func workersCompleted(_ result: Int32, at now: Instant)
+  /// Makes a fiber ready that another lane has passed to this one.
+  func receive(_ fiber: any VisitingFiber)
   func deliver(_ reply: SessionReply, to id: SessionID)
 
   // MARK: - Once a second

@@ -1,23 +1,29 @@
 import FSFiber
 import FSPrimitives
 import FSRing
+import FSServer
 
-/// Runs the fibers of one lane, one slice at a time, and sends them to workers. `ScheduledFiber` has their states.
+/// Runs the fibers of one lane, one slice at a time, and sends them to workers and other lanes. `ScheduledFiber` has their states.
 final class FiberScheduler {
-  let queue = RunQueue()
+  let queue: RunQueue
   private let ring: Ring
+  private let lanes: Lanes
   private let stacks: StackPool
   /// Created with the first fiber, so that a lane without any needs no descriptor and no thread.
   private var workers: WorkerPool?
   /// The number of times that a fiber has been sent to a worker.
   private(set) var moveCount: UInt64 = 0
+  /// The number of times that a fiber has come from another lane.
+  private(set) var arrivalCount: UInt64 = 0
 
   private static let workerIdleTime = Nanoseconds.seconds(10)
   /// The pause after a worker could not be started.
   private static let retryInterval = Nanoseconds.milliseconds(50)
 
-  init(ring: Ring, stacks: StackPool) {
+  init(ring: Ring, lanes: Lanes, stacks: StackPool) {
+    queue = RunQueue(lane: lanes.own)
     self.ring = ring
+    self.lanes = lanes
     self.stacks = stacks
   }
 
@@ -29,10 +35,10 @@ final class FiberScheduler {
     try fiber.start(stacks: stacks, body)
   }
 
-  /// Makes a fiber of another lane ready to run in this one. This lane must have started a fiber before.
+  /// Makes a fiber of another lane ready to run in this one.
   func adopt(_ fiber: ScheduledFiber) {
-    precondition(workers != nil, "a lane reads the access policy, on a fiber, before it gets a session")
-    fiber.wake(in: queue)
+    arrivalCount += 1
+    fiber.arrive(in: queue)
   }
 
   /// Runs one slice of the fiber that has been ready for longest.
@@ -41,7 +47,9 @@ final class FiberScheduler {
     switch fiber.resumeOnLane() {
     case .waits: break
     case .yields: queue.append(fiber)
+    case .changesLane: lanes.pass(fiber, to: fiber.lane)
     case .needsWorker:
+      if workers == nil { workers = try? WorkerPool(ring: ring) }
       guard workers?.run(fiber) == true else { return fiber.park(until: now + Self.retryInterval) }
       moveCount += 1
     case .finished: fiber.recycleStack(into: stacks)

@@ -7,12 +7,15 @@ import FSServer
 /// A fiber has at most one entry and one deadline. Most deadlines are idle timeouts, which are removed long before they pass. They
 /// are therefore kept unordered, which makes adding and removing one take constant time.
 final class RunQueue {
+  let lane: LaneID
   private var ready = Deque<(fiber: ScheduledFiber, since: Instant)>()
   private var timers: ContiguousArray<(fiber: ScheduledFiber, deadline: Instant)> = []
   /// The clock, the length of `ready` and the earliest deadline, which the event loop shares.
   let work = PendingSQLWork()
   /// The time that each fiber has waited for a slice.
   private(set) var delays = Histogram()
+
+  init(lane: LaneID) { self.lane = lane }
 
   /// Returns how long the first ready fiber has waited.
   func delay(at now: Instant) -> Nanoseconds { now - (ready.first?.since ?? now) }
@@ -52,7 +55,7 @@ final class RunQueue {
     for index in timers.indices.reversed() {
       let timer = timers[index]
       if timer.deadline <= work.now {
-        timer.fiber.wake()
+        timer.fiber.wake(in: lane)
       } else {
         work.nextDeadline = min(work.nextDeadline, timer.deadline)
       }

@@ -2,18 +2,23 @@ import FSFiber
 import FSPrimitives
 import FSRing
 import FSSQLTypes
+import FSServer
+import Synchronization
 
-/// A fiber that runs on its lane's thread, and on a worker thread for long work (Docs/Decisions/0087).
+/// A fiber that runs on a lane's thread, and on a worker thread for long work (Docs/Decisions/0087).
 ///
-///                 wake, deadline             move(to: .worker)
+///                 wake, deadline                moveToWorker
 ///     waiting ────────────────► ready ─► running ────────────► on a worker
 ///        ▲                        ▲ ▲  yield │ │                    │
-///        │                        │ └────────┘ │                    │ move(to: .lane)
+///        │                        │ └────────┘ │                    │ returnToLane
 ///        └──────────wait──────────┼────────────┘                    │
 ///                                 └─────────────────────────────────┘
 ///
-/// A worker only computes. To wait, or to use anything that belongs to the lane, the fiber first moves back (`onLane`). So the lane
+/// A worker only computes. To wait, or to use anything that belongs to a lane, the fiber first moves to that lane (`on`). So a lane
 /// and its fibers share state without a lock, and a fiber that waits occupies no thread.
+///
+/// The diagram shows one lane. A running fiber can also move to another one, through its mailbox, and is then ready there
+/// (Docs/Decisions/0186). It belongs to one lane at a time, and only that lane can wake it.
 ///
 /// Nothing preempts a fiber on the lane. It counts its work instead, and leaves once one *slice*, the time from a resume to the
 /// next suspension, has used its budget. The count does not depend on a clock, so neither the machine's load nor a profiler changes
@@ -21,14 +26,12 @@ import FSSQLTypes
 ///
 /// A slice with several short calls of the node is an exception. On a worker, each of them would cost two switches of threads, so
 /// the fiber waits for the next turn of the event loop instead (Docs/Decisions/0185).
-final class ScheduledFiber: @unchecked Sendable {
-  enum Place {
-    case lane, worker
-  }
-
+final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   /// Why the body has given the lane's thread back.
   enum Suspension {
     case waits, yields, needsWorker, finished
+    /// The fiber continues in `lane`, which it has just changed.
+    case changesLane
     /// It is assumed before each slice, because a body that traps cannot report it.
     case trapped
   }
@@ -38,26 +41,36 @@ final class ScheduledFiber: @unchecked Sendable {
   /// With this many short calls in a slice, the fiber stays on the lane.
   private static let shortCallsMin = 3
 
-  private var queue: RunQueue
+  private static let noLane = -1
+
+  /// The queue of the lane that has the fiber. A counted reference would make the lanes write to each other's memory.
+  private unowned(unsafe) var queue: RunQueue
   /// Set for the whole time in which the body can run.
   private var fiber: Fiber?
 
   // Only the thread that runs the body uses these.
-  private(set) var place = Place.lane
+  /// The lane that runs the body, or to which the worker belongs.
+  private(set) var lane: LaneID
+  private(set) var isOnWorker = false
   private var suspension = Suspension.finished
   private var work = 0
   private var shortCalls = 0
   /// Whether a test has caused the trap, if there is one.
   var isTrapInjected = false
 
-  // Only the lane uses these.
-  private var isWaiting = false
+  /// The index of the lane in which the fiber waits. Only that lane changes it, but any lane may find that it is not its own.
+  private let waitingLane = Atomic(ScheduledFiber.noLane)
+
+  // Only the lane that has the fiber uses these.
   /// The position of the fiber's deadline in `RunQueue`.
   var timerIndex: Int?
-  /// Called on the lane if the body traps within `containingTraps`.
+  /// Called on `lane` if the body traps within `containingTraps`.
   var onTrap: ((ContainedTrap) -> Void)?
 
-  init(queue: RunQueue) { self.queue = queue }
+  init(queue: RunQueue) {
+    self.queue = queue
+    lane = queue.lane
+  }
 
   // MARK: - Called by the lane
 
@@ -65,30 +78,33 @@ final class ScheduledFiber: @unchecked Sendable {
   func start(stacks: StackPool, _ body: @escaping () -> Void) throws(SystemError) {
     fiber = try Fiber(stacks: stacks) { [self] in
       body()
-      move(to: .lane)
+      returnToLane()
       suspension = .finished
     }
     queue.append(self)
   }
 
-  /// Ends the current `wait`, if there is one.
-  func wake() {
-    guard isWaiting else { return }
-    isWaiting = false
+  /// Ends the current `wait`, if there is one and it is in the caller's lane.
+  func wake(in caller: LaneID) {
+    guard waitingLane.load(ordering: .relaxed) == caller.index else { return }
+    waitingLane.store(Self.noLane, ordering: .relaxed)
     if timerIndex != nil { queue.removeTimer(of: self) }
     queue.append(self)
   }
 
-  /// Wakes a fiber that waits without a deadline, in the lane of `queue`. Its previous lane must no longer refer to it.
-  func wake(in queue: RunQueue) {
-    precondition(isWaiting && timerIndex == nil, "a fiber changes its lane while no run queue has it")
+  /// Makes the fiber ready in the lane of `queue`, to which its previous lane has passed it.
+  func arrive(in queue: RunQueue) {
+    precondition(
+      waitingLane.load(ordering: .relaxed) == Self.noLane && timerIndex == nil,
+      "a fiber changes its lane while no run queue has it")
     self.queue = queue
-    wake()
+    lane = queue.lane
+    queue.append(self)
   }
 
   /// Runs one slice.
   func resumeOnLane() -> Suspension {
-    place = .lane
+    isOnWorker = false
     // The body may have trapped on a worker.
     guard suspension != .trapped else { return .trapped }
     work = 0
@@ -100,7 +116,7 @@ final class ScheduledFiber: @unchecked Sendable {
 
   /// Leaves a suspended fiber alone until it is woken, or until the deadline on the lane's clock.
   func park(until deadline: Instant) {
-    isWaiting = true
+    waitingLane.store(lane.index, ordering: .relaxed)
     if deadline != .never { queue.addTimer(for: self, at: deadline) }
   }
 
@@ -121,7 +137,7 @@ final class ScheduledFiber: @unchecked Sendable {
 
   /// Runs the body until it needs the lane.
   func resumeOnWorker() {
-    place = .worker
+    isOnWorker = true
     suspension = .trapped
     fiber?.resume()
   }
@@ -136,32 +152,55 @@ final class ScheduledFiber: @unchecked Sendable {
 
   /// Suspends until `wake`, or until the deadline on the lane's clock. The caller must check its condition again.
   func wait(until deadline: Instant = .never) {
-    precondition(place == .lane, "a fiber waits on its lane")
+    precondition(!isOnWorker, "a fiber waits on its lane")
     CriticalSection.run { park(until: deadline) }
     suspend(.waits)
   }
 
-  func move(to destination: Place) {
-    // The loop repeats if no worker could be started.
-    while place != destination { suspend(destination == .worker ? .needsWorker : .yields) }
+  /// Suspends until another lane calls `arrive`. Nothing can wake the fiber meanwhile.
+  func waitForAdoption() {
+    precondition(!isOnWorker, "a fiber waits on its lane")
+    suspend(.waits)
   }
 
-  /// Runs `body` on the lane, and then continues in the previous place. It may change the lane's state, so it is a
-  /// `CriticalSection`.
-  @inline(__always) func onLane<Result>(_ body: () -> Result) -> Result { visitLane { CriticalSection.run(body) } }
+  /// Whether the body is running on the thread of this lane.
+  @inline(__always) func isOn(_ other: LaneID) -> Bool { !isOnWorker && lane == other }
 
-  /// Like `onLane`, for SQL's own code.
-  @inline(__always) func visitLane<Result>(_ body: () -> Result) -> Result {
-    let origin = place
-    if origin == .worker { move(to: .lane) }
+  func moveToWorker() {
+    // The loop repeats if no worker could be started.
+    while !isOnWorker { suspend(.needsWorker) }
+  }
+
+  /// Leaves the worker, if the body is running on one.
+  @inline(__always) func returnToLane() { if isOnWorker { suspend(.yields) } }
+
+  @inline(__always) func move(to destination: LaneID) { if !isOn(destination) { travel(to: destination) } }
+
+  @inline(never) private func travel(to destination: LaneID) {
+    returnToLane()
+    guard lane != destination else { return }
+    lane = destination
+    suspend(.changesLane)
+  }
+
+  /// Runs `body` on a lane. It may change that lane's state, so it is a `CriticalSection`. A fiber that came from a worker then
+  /// continues on one. Any other stays in the lane, which it will probably need again.
+  @inline(__always) func on<Result>(_ lane: LaneID, _ body: () -> Result) -> Result {
+    visit(lane) { CriticalSection.run(body) }
+  }
+
+  /// Like `on`, for SQL's own code.
+  @inline(__always) func visit<Result>(_ lane: LaneID, _ body: () -> Result) -> Result {
+    let wasOnWorker = isOnWorker
+    move(to: lane)
     let result = body()
-    if origin == .worker { move(to: .worker) }
+    if wasOnWorker { moveToWorker() }
     return result
   }
 
   /// Counts work, and ends the slice if it has used its budget.
   func charge(work units: Int) {
-    guard place == .lane else { return }
+    guard !isOnWorker else { return }
     work += units
     if work > Self.sliceWork { endSlice(before: units) }
   }
@@ -170,7 +209,7 @@ final class ScheduledFiber: @unchecked Sendable {
 
   /// The units may not have been done yet, so they have to fit in the next slice.
   @inline(never) private func endSlice(before units: Int) {
-    guard shortCalls >= Self.shortCallsMin, units <= Self.sliceWork / 2 else { return move(to: .worker) }
+    guard shortCalls >= Self.shortCallsMin, units <= Self.sliceWork / 2 else { return moveToWorker() }
     // Unlike a yield, this lets the lane poll its sockets and disks first.
     wait(until: queue.work.now)
     work = units

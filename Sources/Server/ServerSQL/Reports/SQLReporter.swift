@@ -35,6 +35,12 @@ final class SQLReporter: SQLReports {
     page.counter(
       "sql_worker_moves_total", "Times that an SQL session moved from the event loop to a worker thread.",
       sql.scheduler.moveCount)
+    page.counter(
+      "sql_lane_moves_total", "Times that an SQL session moved from one lane's thread to another's.",
+      sql.scheduler.arrivalCount)
+    page.gauge(
+      "sql_guest_sessions", "SQL sessions whose transactions are in another lane than their connection.",
+      UInt64(sql.guests.count))
     page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(sql.count))
     page.gauge(
       "sql_memory_bytes", "Memory that SQL statements hold.", UInt64(sql.engine.reservedBytes), across: .first)

@@ -17,6 +17,8 @@ import Logging
 
 /// This lane's SQL sessions, each of which is a fiber. It starts them, routes replies and signals to them, and runs the sweeper.
 ///
+/// It also serves the sessions of other lanes that are its guests.
+///
 /// Invariant: a session is listed until its fiber has finished, so its requests are answered even after its connection has closed.
 final class SQLSessions: SessionRunner {
   enum Kind: Int, CaseIterable {
@@ -49,11 +51,14 @@ final class SQLSessions: SessionRunner {
     let key: CancelKey
   }
 
+  let lane: LaneID
   let engine: SQLEngine
   let shared: SharedSessionState
   let subscriptions: SubscriptionService
   private let tracing: Tracing?
   let scheduler: FiberScheduler
+  let storageLanes: StorageLanes
+  private let lanes: Lanes
   private let helpers: ScanHelpers
   private let trapReporter: TrapReporter
   private let adoption: AdoptionScheduler
@@ -61,6 +66,7 @@ final class SQLSessions: SessionRunner {
   private let inbox: Inbox
   /// Iterated only where the order does not matter.
   private var entries: [SessionID: Entry] = [:]
+  private(set) var guests = GuestList()
   private var counts = Kind.allCases.map { _ in 0 }
   private var lastID: UInt64 = 0
   private let firstProcessID: Int32
@@ -82,10 +88,14 @@ final class SQLSessions: SessionRunner {
   private static let processIDsPerNode: Int32 = 1_000_000
 
   init(
-    ring: Ring, inbox: Inbox, node: Node, shared: SharedSessionState, limits: EdgeLimits, tracing: Tracing?, log: Logger
+    ring: Ring, inbox: Inbox, node: Node, lanes: Lanes, shared: SharedSessionState, limits: EdgeLimits,
+    tracing: Tracing?, log: Logger
   ) {
     let me = node.settings.me.node
-    scheduler = FiberScheduler(ring: ring, stacks: StackPool(stackBytes: SQLLimits.stackBytes))
+    lane = lanes.own
+    self.lanes = lanes
+    storageLanes = StorageLanes(node: node, lanes: lanes)
+    scheduler = FiberScheduler(ring: ring, lanes: lanes, stacks: StackPool(stackBytes: SQLLimits.stackBytes))
     helpers = ScanHelpers(scheduler, injector: shared.trapInjector)
     trapReporter = TrapReporter(ledger: shared.traps, monitor: shared.monitor, log: log)
     adoption = AdoptionScheduler(log: log)
@@ -132,7 +142,7 @@ final class SQLSessions: SessionRunner {
     let scheduled = ScheduledFiber(queue: scheduler.queue)
     let key = CancelKey(processID: nextProcessID(), secret: .random(in: .min ... .max))
     let fiber = SessionFiber(
-      key: key, owner: owner, fiber: scheduled, home: makeHome(), spans: tracing.map(SessionTracer.init),
+      key: key, owner: owner, fiber: scheduled, home: makeSeat(), spans: tracing.map(SessionTracer.init),
       notifyClient: deliver)
     let hook = shared.trapInjector?.hook(for: scheduled) { fiber.owner }
     do throws(SystemError) {
@@ -150,10 +160,11 @@ final class SQLSessions: SessionRunner {
   }
 
   /// Opens a session of the node.
-  private func makeHome() -> SessionFiber.Home {
+  private func makeSeat() -> SessionFiber.Seat {
     lastID += 1
     let id = SessionID(lastID)
-    return SessionFiber.Home(id: id, node: GuardedSession(node.localSession(id)), helpers: helpers, sessions: self)
+    return SessionFiber.Seat(
+      lane: lane, id: id, node: GuardedSession(node.localSession(id)), helpers: helpers, sessions: self)
   }
 
   private func add(_ fiber: SessionFiber, _ kind: Kind) {
@@ -170,8 +181,27 @@ final class SQLSessions: SessionRunner {
 
   /// Continues a session that another lane has released. It keeps its pid and its cancel key.
   func adopt(_ fiber: SessionFiber, deliver: @escaping (SessionFiber.Message) -> Void) {
-    fiber.arrive(at: makeHome(), notifyClient: deliver)
+    fiber.arrive(at: makeSeat(), notifyClient: deliver)
     add(fiber, .connection)
+  }
+
+  /// Opens a session of the node for a session of another lane.
+  func admit(_ guest: GuestList.Guest) -> SessionFiber.Seat {
+    let seat = makeSeat()
+    guests.add(guest, as: seat.id)
+    return seat
+  }
+
+  /// Closes a guest's session of the node, which rolls back its transactions.
+  func release(guest id: SessionID) {
+    guests.remove(id)
+    inbox.put(.sessionClosed(id))
+  }
+
+  /// Runs `body` with the sessions of a lane: at once if it is this one, and otherwise in a later turn of that lane.
+  func run(in other: LaneID, _ body: @escaping @Sendable (SQLSessions) -> Void) {
+    guard other != lane else { return body(self) }
+    lanes.run(in: other) { [shared] _ in body(shared.sessions(of: other)) }
   }
 
   /// Called by a session that is about to end.
@@ -219,14 +249,19 @@ final class SQLSessions: SessionRunner {
   /// Returns how long a session currently waits for the lane.
   func queueDelay(at now: Instant) -> Nanoseconds { scheduler.queue.delay(at: now) }
 
-  func deliver(_ reply: SessionReply, to id: SessionID) { entries[id]?.fiber.deliver(reply) }
+  func deliver(_ reply: SessionReply, to id: SessionID) {
+    (entries[id]?.fiber ?? guests[id]?.fiber)?.deliver(reply, in: lane)
+  }
 
   func cancel(processID: Int32, secret: UInt32) {
     let key = CancelKey(processID: processID, secret: secret)
     entries.values.first { $0.key == key }?.fiber.cancel()
   }
 
-  func processID(of id: SessionID) -> Int32? { entries[id].flatMap { $0.kind == .service ? nil : $0.key.processID } }
+  func processID(of id: SessionID) -> Int32? {
+    guard let entry = entries[id] else { return guests[id]?.fiber.key.processID }
+    return entry.kind == .service ? nil : entry.key.processID
+  }
 
   func signal(processID: Int32, terminates: Bool) {
     if terminates { shared.moved.terminate(processID) }
@@ -238,7 +273,12 @@ final class SQLSessions: SessionRunner {
     for entry in entries.values where entry.kind == .connection { entry.fiber.stopAfterTransaction() }
   }
 
-  func terminate(_ ids: [SessionID]) { for id in ids { entries[id]?.fiber.terminate(isDisconnected: false) } }
+  func terminate(_ ids: [SessionID]) {
+    for id in ids {
+      entries[id]?.fiber.terminate(isDisconnected: false)
+      if let guest = guests[id] { run(in: guest.homeLane) { $0.terminate([guest.homeID]) } }
+    }
+  }
 
   func terminateAll() { for entry in entries.values { entry.fiber.terminate(isDisconnected: false) } }
 
@@ -247,6 +287,7 @@ final class SQLSessions: SessionRunner {
   func wakeDue() { scheduler.queue.wakeDue() }
   func runNext(at now: Instant) { scheduler.runNext(at: now) }
   func workersCompleted(_ result: Int32, at now: Instant) { scheduler.complete(result, at: now) }
+  func receive(_ fiber: any VisitingFiber) { scheduler.adopt(unsafeDowncast(fiber, to: ScheduledFiber.self)) }
   func releaseUnused(at now: Instant) { scheduler.releaseUnused(at: now) }
   func stopWorkers() { scheduler.stop() }
 
@@ -264,9 +305,12 @@ final class SQLSessions: SessionRunner {
   }
 
   /// Does what a session whose fiber has trapped would have done as it ends. The node rolls back once it is `finished`.
+  /// Called on the session's storage lane.
   func cleanUp(after fiber: SessionFiber) {
     engine.forgetSession(processID: fiber.key.processID)
-    for entry in entries.values where entry.fiber.parent == fiber.id { entry.fiber.terminate(isDisconnected: false) }
+    for entry in entries.values where entry.fiber.parent == fiber.key.processID {
+      entry.fiber.terminate(isDisconnected: false)
+    }
     if fiber === relay {
       // Its listeners are still waiting.
       relay = startRelay(after: Self.relayRestartPause)
@@ -292,7 +336,12 @@ final class SQLSessions: SessionRunner {
     }
   }
 
-  func wakeListener(processID: Int32) { sessionsByProcessID[processID].flatMap { entries[$0] }?.fiber.signal() }
+  func wakeListener(processID: Int32) {
+    if let guest = guests.guest(processID: processID) {
+      return run(in: guest.homeLane) { $0.entries[guest.homeID]?.fiber.signal() }
+    }
+    sessionsByProcessID[processID].flatMap { entries[$0] }?.fiber.signal()
+  }
 
   // MARK: - Subscriptions
 

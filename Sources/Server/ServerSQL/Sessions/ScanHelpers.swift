@@ -21,19 +21,19 @@ final class ScanHelpers {
   func start(_ helper: any ScanHelper, of session: SessionFiber, reading node: any BlockReads, countMax: Int) -> Bool {
     guard count < countMax else { return false }
     let fiber = ScheduledFiber(queue: scheduler.queue)
-    let owner = session.owner
+    let (owner, lane) = (session.owner, scheduler.queue.lane)
     let hook = injector?.hook(for: fiber) { owner }
     do throws(SystemError) {
       try scheduler.start(fiber) { [self] in
         // A read changes the queue that the helpers share, so only `process` is contained.
         while !session.hasTrapped, helper.read(from: node) {
-          session.helperHasRead()
-          fiber.move(to: .worker)
+          session.helperHasRead(in: lane)
+          fiber.moveToWorker()
           fiber.containingTraps(hook: hook, in: helper.process)
-          fiber.move(to: .lane)
+          fiber.returnToLane()
         }
         count -= 1
-        session.helperHasRead()
+        session.helperHasRead(in: lane)
       }
     } catch { return false }
     fiber.onTrap = { [self] trap in

@@ -10,61 +10,47 @@ import Synchronization
 
 /// Connects the fiber of one SQL session to its node and its client.
 ///
-/// The lane stores input, replies and interruptions here, and wakes the fiber. The fiber calls the node and the client's handler
-/// itself, always on the lane's thread. Only `interruptionLevel` is also read on a worker, so nothing here needs a lock.
+/// A lane stores input, replies and interruptions here, and wakes the fiber. The fiber calls the node and the client's handler
+/// itself, always on their lane's thread, so nothing here needs a lock.
+///
+/// The session uses up to two lanes (Docs/Decisions/0186). Its *home lane* has the client, and lists the session. Its *storage lane*
+/// has its transactions and its engine. If they differ, the session is a *guest* of the storage lane, and the fiber goes to whichever
+/// it needs next. It waits for a condition in the lane that owns the condition. Only an interruption has to wake it in both.
 final class SessionFiber: @unchecked Sendable {
-  /// What the session tells the handler of its client.
-  enum Message {
-    case output([UInt8])
-    /// The session has taken input that had reached its limit.
-    case resumedInput
-    /// The last output of an `SQLRequest`, or its error.
-    indirect case completed(Result<[UInt8], SQLError>)
-    /// The reply to an `SQLTableRequest`.
-    indirect case replied(Reply)
-    /// The session or one of its helpers has trapped. It takes the place of any outstanding result, and `finished` follows.
-    indirect case trapped(SQLError)
-    /// The fiber is about to end.
-    case finished
-  }
-
-  /// What the session has of the lane in which it runs.
-  struct Home {
-    let id: SessionID
-    let node: GuardedSession
-    let helpers: ScanHelpers
-    unowned let sessions: SQLSessions
-  }
-
   let key: CancelKey
+  /// The session's ID in its home lane.
   var id: SessionID { home.id }
   /// Nil unless the session belongs to a connection, and has found its database.
   private(set) var catalogName: String?
   /// Nil if tracing is off. Only the session's fiber uses it.
   let spans: SessionTracer?
   var endpoints: SessionEndpoints?
+  let guestTrial = GuestTrial()
   /// Who is charged for a trap. A session that serves several roles changes it on the lane.
   var owner: TrapOwner
-  /// The session that has started this one, and is responsible for ending it.
-  private(set) var parent: SessionID?
-  /// Whether the session or one of its helpers has trapped. Only the lane uses it.
-  private(set) var hasTrapped = false
+  /// The pid of the session that has started this one, and is responsible for ending it.
+  private(set) var parent: Int32?
+  /// Whether the session or one of its helpers has trapped.
+  var hasTrapped: Bool { trapFlag.load(ordering: .relaxed) }
+  private let trapFlag = Atomic(false)
   /// Whether the node may have committed something of which the client has not been notified.
   private var hasRequestedCommit = false
   /// Whether the session has served all its input, and so has nothing to cancel.
   private var isIdle = false
   private let fiber: ScheduledFiber
-  private var home: Home
-  @inline(__always) private var node: GuardedSession { home.node }
+  private var home: Seat
+  /// The fiber changes it only on the home lane, and while it has no helpers.
+  private var storage: Seat
+  var storageLane: LaneID { storage.lane }
+  var isGuest: Bool { storage.lane != home.lane }
+  @inline(__always) private var node: GuardedSession { storage.node }
   private var notifyClient: (Message) -> Void
   /// 0, or 1 after a cancel request, or 2 after termination.
   private let interruptionLevel = Atomic(0)
   private var generator = SystemRandomNumberGenerator()
 
-  private var input: [UInt8] = []
-  /// The bytes at the start of `input` that the session has read.
-  private var inputOffset = 0
-  private var isInputFull = false
+  private var input = SessionInput()
+  /// Only the storage lane uses it.
   private var reply: SessionReply?
   private var tableRequest: SQLTableRequest?
   private var isSignalled = false
@@ -74,19 +60,21 @@ final class SessionFiber: @unchecked Sendable {
   private var needsWorker = false
   /// Whether the session has yet to learn that the node is stopping.
   private var hasStopNotice = false
-  /// Set while the lane wants the session to move. It starts the move, or returns false.
-  private var depart: (() -> Bool)?
+  /// Set while the home lane wants the session to change its lanes.
+  private var proposal: SessionMove?
   /// Whether the session has yet to learn of that.
   private var hasMoveNotice = false
   /// Whether the output so far may end inside a message.
   private(set) var isInsideMessage = false
-  /// What the session is waiting for while its helpers work.
+  /// How often the current statement has called `returnHome`.
+  private var returnCount = 0
+  /// Whether the fiber came from a worker for the visit that `beginVisit` has begun.
+  private var visitsFromWorker = false
+  /// What the session is waiting for while its helpers work. Only the storage lane uses it.
   private var areHelpersReady: (() -> Bool)?
 
-  /// The bytes that may wait in each direction.
+  /// The output that may wait for the client, in bytes.
   private static let bufferBytesMax = 128 << 10
-  /// A larger input buffer is freed once it is empty.
-  private static let idleInputBytesMax = 4 << 10
   /// The lane copies and encrypts at most this much of a session's output in one step.
   private static let pieceBytesMax = 512 << 10
   /// A terminated session may exceed the limit by a message of this size, so that the client can read why it has ended.
@@ -94,15 +82,18 @@ final class SessionFiber: @unchecked Sendable {
   /// The work of a request that the node answers at once, such as a page of a scan, and of a system call (`WorkCounter`).
   private static let workOfRequest = 1_024
   private static let workOfSystemCall = 16
+  /// A statement that needs its storage lane more often stays there, because a change of lanes costs more than its steps between calls.
+  private static let returnsMax = 2
 
   init(
-    key: CancelKey, owner: TrapOwner, fiber: ScheduledFiber, home: Home, spans: SessionTracer?,
+    key: CancelKey, owner: TrapOwner, fiber: ScheduledFiber, home: Seat, spans: SessionTracer?,
     notifyClient: @escaping (Message) -> Void
   ) {
     self.owner = owner
     self.key = key
     self.fiber = fiber
     self.home = home
+    storage = home
     self.spans = spans
     self.notifyClient = notifyClient
   }
@@ -110,21 +101,21 @@ final class SessionFiber: @unchecked Sendable {
   // MARK: - Called by the session
 
   func complete(_ result: Result<[UInt8], SQLError>) {
-    fiber.onLane { if !hasTrapped { notifyClient(.completed(result)) } }
+    fiber.on(home.lane) { if !hasTrapped { notifyClient(.completed(result)) } }
   }
 
-  func returnToLane() { fiber.move(to: .lane) }
+  func returnToLane() { fiber.move(to: home.lane) }
 
   /// Ends a call, and so returns to the lane.
   func reply(_ reply: Reply) {
-    fiber.move(to: .lane)
+    returnToLane()
     CriticalSection.run { if !hasTrapped { notifyClient(.replied(reply)) } }
     fiber.yieldIfDue(afterWork: 0)
   }
 
   /// Blocks until there is a request. Returns nil if the session has to end.
   func nextTableRequest() -> SQLTableRequest? {
-    fiber.onLane {
+    fiber.on(home.lane) {
       guard !hasTrapped else { return nil }
       hasRequestedCommit = false
       while tableRequest == nil, !isTerminated { fiber.wait() }
@@ -134,7 +125,7 @@ final class SessionFiber: @unchecked Sendable {
 
   /// Blocks until `signal` has been called. Returns false if the session has to end.
   func waitForSignal() -> Bool {
-    fiber.onLane {
+    fiber.on(home.lane) {
       while !isSignalled, !isTerminated { fiber.wait() }
       isSignalled = false
       return !isTerminated
@@ -147,7 +138,7 @@ final class SessionFiber: @unchecked Sendable {
       isSignalled = false
       let listeners = relay.poll()
       endStatement()
-      fiber.onLane { for processID in listeners { home.sessions.wakeListener(processID: processID) } }
+      fiber.on(home.lane) { for processID in listeners { home.sessions.wakeListener(processID: processID) } }
       if let pause = relay.pause {
         let end = now + pause
         while !isSignalled, !isTerminated, wait(until: end) {}
@@ -164,25 +155,26 @@ final class SessionFiber: @unchecked Sendable {
     onTrap: @escaping @Sendable (SQLError) -> Void
   ) -> (() -> Void)? {
     func deliver(_ message: Message) { if case .trapped(let error) = message { onTrap(error) } }
-    let started: SessionFiber? = fiber.onLane {
+    let started: SessionFiber? = fiber.on(home.lane) {
       let started = try? home.sessions.start(.service, for: .task(name), deliver: deliver) { host, _, key in
         body(host, key.processID)
       }
-      started?.parent = id
+      started?.parent = key.processID
       return started
     }
     guard let started else { return nil }
-    return { [fiber] in fiber.onLane { started.terminate(isDisconnected: false) } }
+    return { [fiber, lane = home.lane] in fiber.on(lane) { started.terminate(isDisconnected: false) } }
   }
 
   /// Returns to the lane for good, and releases the client's handler, which holds this object.
   func finish() {
-    fiber.move(to: .lane)
+    returnToLane()
     end()
   }
 
   private func end() {
     withdrawMove()
+    if isGuest { inStorageLane { [id = storage.id] in $0.release(guest: id) } }
     home.sessions.finished(self)
     if hasTrapped { notifyClient(.trapped(.trapped(afterRequestingCommit: hasRequestedCommit))) }
     notifyClient(.finished)
@@ -199,36 +191,41 @@ final class SessionFiber: @unchecked Sendable {
     return true
   }
 
-  // MARK: - Called by the lane
+  // MARK: - Called by the home lane
+
+  @inline(__always) private func wake() { fiber.wake(in: home.lane) }
+
+  /// Wakes the fiber wherever it waits. If it is between two lanes, it sees the interruption before it waits again.
+  private func wakeForInterruption() {
+    wake()
+    if isGuest { inStorageLane { [fiber] in fiber.wake(in: $0.lane) } }
+  }
+
+  private func inStorageLane(_ body: @escaping @Sendable (SQLSessions) -> Void) {
+    home.sessions.run(in: storage.lane, body)
+  }
 
   func deliver(_ request: SQLTableRequest) {
     tableRequest = request
-    fiber.wake()
-  }
-
-  func deliver(_ reply: SessionReply) {
-    self.reply = reply
-    fiber.wake()
+    wake()
   }
 
   func signal() {
     isSignalled = true
-    fiber.wake()
+    wake()
   }
 
   /// Lets `append` add to the unread input. Returns false if no more should be received until `resumedInput`.
   @inline(__always) func deliverInput(_ append: (inout [UInt8]) -> Void) -> Bool {
-    if inputOffset > 0 { input.removeFirst(exchange(&inputOffset, with: 0)) }
-    append(&input)
+    input.add(append)
     if !input.isEmpty { isIdle = false }
-    isInputFull = input.count >= Self.bufferBytesMax
-    fiber.wake()
-    return !isInputFull
+    wake()
+    return !input.isFull
   }
 
   /// Reports that output has left the node.
   func acknowledge(bytes: Int) {
-    if unsentBytes > Self.bufferBytesMax { fiber.wake() }
+    if unsentBytes > Self.bufferBytesMax { wake() }
     unsentBytes -= bytes
   }
 
@@ -236,27 +233,28 @@ final class SessionFiber: @unchecked Sendable {
   func cancel() {
     guard !isIdle else { return }
     _ = interruptionLevel.max(1, ordering: .relaxed)
-    fiber.wake()
+    wakeForInterruption()
   }
 
   /// Makes the session of a connection end once it is between two transactions.
   func stopAfterTransaction() {
     hasStopNotice = true
-    fiber.wake()
+    wake()
   }
 
-  /// Makes the session call `depart` once it is between two transactions.
-  func proposeMove(_ depart: @escaping () -> Bool) {
-    self.depart = depart
+  /// Makes the session change its lanes once it is between two transactions.
+  func propose(_ move: SessionMove) {
+    proposal = move
     hasMoveNotice = true
-    fiber.wake()
+    wake()
   }
 
-  func withdrawMove() { depart = nil }
+  func withdrawMove() { proposal = nil }
 
-  /// Ends a move. Called by the session's next lane.
-  func arrive(at home: Home, notifyClient: @escaping (Message) -> Void) {
+  /// Ends the move of the session's connection. Called by its next home lane.
+  func arrive(at home: Seat, notifyClient: @escaping (Message) -> Void) {
     self.home = home
+    storage = home
     self.notifyClient = notifyClient
     home.sessions.scheduler.adopt(fiber)
   }
@@ -265,33 +263,46 @@ final class SessionFiber: @unchecked Sendable {
   func terminate(isDisconnected: Bool) {
     interruptionLevel.store(2, ordering: .relaxed)
     if isDisconnected { self.isDisconnected = true }
-    fiber.wake()
+    wakeForInterruption()
   }
 
-  /// Ends the session in place of its fiber, which has trapped. The session had no request in progress, because it waits for each
-  /// reply in a critical section.
-  func abandon(after trap: ContainedTrap) {
-    // This also stops the helpers.
-    hasTrapped = true
-    input = []
-    inputOffset = 0
-    home.sessions.report(trap, in: self, of: owner)
-    home.sessions.cleanUp(after: self)
-    end()
+  // MARK: - Called by the storage lane
+
+  func deliver(_ reply: SessionReply, in lane: LaneID) {
+    self.reply = reply
+    fiber.wake(in: lane)
   }
 
-  func helperHasRead() { if areHelpersReady?() == true { fiber.wake() } }
+  func helperHasRead(in lane: LaneID) { if areHelpersReady?() == true { fiber.wake(in: lane) } }
 
   /// Makes the session end. Its own fiber is intact, so it releases its objects, and reports the trap once it has rolled back.
   func helperHasTrapped(_ trap: ContainedTrap, of owner: TrapOwner) {
-    hasTrapped = true
-    home.sessions.report(trap, in: self, of: owner)
-    terminate(isDisconnected: true)
+    trapFlag.store(true, ordering: .relaxed)
+    // A terminated session no longer changes its home lane.
+    interruptionLevel.store(2, ordering: .relaxed)
+    storage.sessions.report(trap, in: self, of: owner)
+    storage.sessions.run(in: home.lane) { _ in self.terminate(isDisconnected: true) }
+  }
+
+  // MARK: - Called by the lane in which the fiber has trapped
+
+  /// Ends the session in place of its fiber. The session had no request in progress, because it waits for each reply in a critical
+  /// section.
+  func abandon(after trap: ContainedTrap) {
+    // This also stops the helpers.
+    trapFlag.store(true, ordering: .relaxed)
+    let sessions = fiber.lane == home.lane ? home.sessions : storage.sessions
+    sessions.report(trap, in: self, of: owner)
+    sessions.run(in: home.lane) { [self] _ in
+      input = SessionInput()
+      inStorageLane { $0.cleanUp(after: self) }
+      end()
+    }
   }
 }
 
 extension SessionFiber: SessionHost {
-  var local: (any LocalSession)? { fiber.place == .lane ? node : nil }
+  var local: (any LocalSession)? { fiber.isOn(storage.lane) ? node : nil }
   var lane: (any SessionLane)? { self }
 
   func execute(_ request: SessionRequest) -> SessionReply {
@@ -299,12 +310,18 @@ extension SessionFiber: SessionHost {
     request.trace = spans?.current
     let commits = request.commits
     if commits { hasRequestedCommit = true }
-    let reply = fiber.onLane {
-      guard let reply = node.start(request) else { return waitForReply() }
+    let reply = fiber.on(storage.lane) {
+      guard let reply = node.start(request) else {
+        if !commits { guestTrial.countDelayedRequest() }
+        return waitForReply()
+      }
       fiber.yieldIfDue(afterWork: Self.workOfRequest)
       return reply
     }
-    if commits { TrapSite.commit.reach() }
+    if commits {
+      TrapSite.commit.reach()
+      if isGuest { returnHome() }
+    }
     TrapSite.reply.reach()
     return reply
   }
@@ -321,13 +338,13 @@ extension SessionFiber: SessionHost {
     }
   }
 
-  func rollBack(_ slot: SessionRequest.Slot) { fiber.onLane { node.rollBack(slot) } }
-  func requestSweep() { fiber.onLane { home.sessions.sweep() } }
-  func pollNotifications() { fiber.onLane { home.sessions.pollNotifications() } }
+  func rollBack(_ slot: SessionRequest.Slot) { fiber.on(storage.lane) { node.rollBack(slot) } }
+  func requestSweep() { fiber.on(storage.lane) { storage.sessions.sweep() } }
+  func pollNotifications() { fiber.on(storage.lane) { storage.sessions.pollNotifications() } }
 
   func sleep(_ duration: Nanoseconds) {
     let end = now + duration
-    fiber.onLane { while interruption == nil, wait(until: end) {} }
+    fiber.on(fiber.lane) { while interruption == nil, wait(until: end) {} }
   }
 
   func random() -> UInt64 {
@@ -336,31 +353,39 @@ extension SessionFiber: SessionHost {
   }
 
   func charge(work: Int) {
-    if fiber.place == .lane { needsWorker = false }
+    if !fiber.isOnWorker { needsWorker = false }
     fiber.charge(work: work)
   }
 
   func leaveLane() {
     needsWorker = true
-    fiber.move(to: .worker)
+    fiber.moveToWorker()
   }
 
   func beginShortStep() {
-    if fiber.place == .lane { return fiber.yieldIfDue(afterWork: 0) }
-    if !needsWorker { fiber.move(to: .lane) }
+    if fiber.isOn(storage.lane) { return fiber.yieldIfDue(afterWork: 0) }
+    if !needsWorker || !fiber.isOnWorker { fiber.move(to: storage.lane) }
   }
 
-  func yieldIfDue() { if fiber.place == .lane { fiber.yieldIfDue(afterWork: 0) } }
+  func yieldIfDue() { if !fiber.isOnWorker { fiber.yieldIfDue(afterWork: 0) } }
   func count(shortCalls: Int) { fiber.count(shortCalls: shortCalls) }
 
   func beginVisit() -> Bool {
-    fiber.move(to: .lane)
+    visitsFromWorker = fiber.isOnWorker
+    fiber.move(to: storage.lane)
     return true
   }
 
-  func endVisit() { fiber.move(to: .worker) }
+  func endVisit() { if visitsFromWorker { fiber.moveToWorker() } }
 
-  func releaseWorker() -> Bool { exchange(&needsWorker, with: false) && fiber.place == .worker }
+  var isAwayFromStorage: Bool { isGuest && fiber.isOn(home.lane) }
+
+  func returnHome() {
+    returnCount += 1
+    if returnCount <= Self.returnsMax, !fiber.isOnWorker { fiber.move(to: home.lane) }
+  }
+
+  func releaseWorker() -> Bool { exchange(&needsWorker, with: false) && fiber.isOnWorker }
 
   var tracer: (any StatementTracer)? { spans }
   var now: Instant { Condition.now }
@@ -384,10 +409,10 @@ extension SessionFiber: SessionLane {
   /// Copying them takes the lane about half a slice.
   var blockRows: Int { 4_000 }
 
-  func visit(_ body: (any BlockReads) -> Void) { fiber.visitLane { body(node) } }
+  func visit(_ body: (any BlockReads) -> Void) { fiber.visit(storage.lane) { body(node) } }
 
   func start(_ helper: any ScanHelper, helpersMax: Int) -> Bool {
-    fiber.onLane { home.helpers.start(helper, of: self, reading: node, countMax: helpersMax) }
+    fiber.on(storage.lane) { storage.helpers.start(helper, of: self, reading: node, countMax: helpersMax) }
   }
 
   func wait(until isReady: @escaping () -> Bool) {
@@ -399,7 +424,7 @@ extension SessionFiber: SessionLane {
 
 extension SessionFiber: WireStream {
   func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
-    fiber.onLane {
+    fiber.on(home.lane) {
       while input.isEmpty, !isTerminated {
         if exchange(&hasStopNotice, with: false) { return .stopping }
         if exchange(&hasMoveNotice, with: false) { return .moveProposed }
@@ -415,28 +440,17 @@ extension SessionFiber: WireStream {
   }
 
   private func takeInput(into buffer: UnsafeMutableRawBufferPointer) -> Int {
-    let start = inputOffset
-    let count = min(buffer.count, input.count - start)
-    input.withUnsafeBytes { buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[start..<start + count])) }
-    inputOffset += count
-    if inputOffset == input.count {
-      inputOffset = 0
-      input.removeAll(keepingCapacity: input.capacity <= Self.idleInputBytesMax)
-    }
-    // The lane receives the next input while the session processes this.
-    if isInputFull, input.count - inputOffset <= Self.bufferBytesMax / 2 {
-      isInputFull = false
-      notifyClient(.resumedInput)
-    }
+    let count = input.take(into: buffer)
+    if input.resumesReceiving() { notifyClient(.resumedInput) }
     return count
   }
 
   func write(_ bytes: [UInt8]) -> Bool {
-    fiber.onLane { bytes.count <= Self.pieceBytesMax ? writePiece(bytes) : writeInPieces(bytes) }
+    fiber.on(home.lane) { bytes.count <= Self.pieceBytesMax ? writePiece(bytes) : writeInPieces(bytes) }
   }
 
   func write(_ bytes: ArraySlice<UInt8>, until deadline: Instant) -> Int? {
-    fiber.onLane { () -> Int? in
+    fiber.on(home.lane) { () -> Int? in
       var rest = bytes
       while !rest.isEmpty {
         while unsentBytes > Self.bufferBytesMax, !isTerminated {
@@ -477,33 +491,65 @@ extension SessionFiber: WireStream {
   func reportedOutcome() { hasRequestedCommit = false }
 
   func beginIdle() {
-    fiber.visitLane {
+    fiber.visit(home.lane) {
       isIdle = input.isEmpty
+      guestTrial.countExchange()
       // The request came too late for the statement at which it was aimed.
       clearCancellation()
     }
   }
 
-  func sessionBegan(catalogName: String) { fiber.onLane { self.catalogName = catalogName } }
-
-  func changeLane() -> SQLEngine? {
-    fiber.move(to: .lane)
-    guard CriticalSection.run(leaveHome) else { return nil }
-    // No lane lists the session now, so only `arrive` can wake it.
-    fiber.wait()
-    return home.sessions.engine
+  func sessionBegan(catalogName: String) {
+    fiber.on(home.lane) {
+      self.catalogName = catalogName
+      // The first statement should not have to wait for the next round of moves.
+      let lane = home.sessions.storageLanes.lane(forCatalog: catalogName)
+      if let lane, lane != home.lane { propose(SessionMove(storageLane: lane)) }
+    }
   }
 
-  /// Starts the proposed move. It releases all references to the old connection, whose buffers only the old lane may free.
-  @inline(never) private func leaveHome() -> Bool {
+  func changeLane() -> SQLEngine? {
+    returnToLane()
+    return CriticalSection.run {
+      guard var move = proposal.take(), !isTerminated, leaveStorageLane() else { return nil }
+      if leaveHome(by: &move) { fiber.waitForAdoption() }
+      if move.storageLane != home.lane { becomeGuest(of: move.storageLane) }
+      return storage.sessions.engine
+    }
+  }
+
+  /// Makes the home lane the storage lane. Returns false if the session has to stay as it is.
+  private func leaveStorageLane() -> Bool {
+    fiber.move(to: storage.lane)
     // The helper of a scan can outlive its statement, and would use this object on the old lane.
-    guard let depart = depart.take(), !isTerminated, home.helpers.isIdle, depart() else { return false }
+    let canLeave = storage.helpers.isIdle && !isTerminated
+    if canLeave, isGuest { storage.sessions.release(guest: storage.id) }
+    returnToLane()
+    if canLeave { storage = home }
+    return canLeave
+  }
+
+  /// Starts to move the connection, if that is proposed and possible. It releases all references to the old connection, whose
+  /// buffers only the old lane may free.
+  @inline(never) private func leaveHome(by move: inout SessionMove) -> Bool {
+    guard let depart = move.depart.take(), !isTerminated, depart() else { return false }
+    proposal = nil
     notifyClient = { _ in }
     return true
   }
 
+  private func becomeGuest(of lane: LaneID) {
+    let host = home.sessions.shared.sessions(of: lane)
+    let guest = GuestList.Guest(fiber: self, homeLane: home.lane, homeID: home.id)
+    fiber.move(to: lane)
+    let seat = host.admit(guest)
+    returnToLane()
+    storage = seat
+  }
+
   func endStatement() {
-    fiber.move(to: .lane)
+    returnCount = 0
+    fiber.returnToLane()
     fiber.yieldIfDue(afterWork: 0)
   }
 }

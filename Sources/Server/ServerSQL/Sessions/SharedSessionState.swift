@@ -1,4 +1,5 @@
 import FSNode
+import FSPrimitives
 import FSRing
 import FSSQLSession
 import FSSQLTypes
@@ -7,7 +8,14 @@ import Logging
 
 /// What the sessions of all lanes share. Their worker threads use it too.
 package final class SharedSessionState: SQLProvider {
+  /// Only the lane's own thread, and a fiber that runs on it, may use the sessions.
+  private struct LaneEntry: @unchecked Sendable {
+    unowned let sessions: SQLSessions
+  }
+
   private let limits: EdgeLimits
+  /// Never iterated.
+  private let laneEntries = SessionMutex<[LaneID: LaneEntry]>([:])
   let auditQueue: AuditQueue
   let latencies = StatementLatencies()
   let monitor: StatementMonitor
@@ -21,6 +29,8 @@ package final class SharedSessionState: SQLProvider {
   let resultCacheBytes: Int
   /// Likewise for the plan caches.
   let planCacheBytes: Int
+  /// The setting `session-lanes`.
+  let sessionLanes: SessionLanes
   /// The setting `auto-analyze`.
   let autoAnalyze: Bool
   /// The setting `subscription-files`.
@@ -31,6 +41,7 @@ package final class SharedSessionState: SQLProvider {
   package init(_ settings: SQLSettings, auditQueue: AuditQueue) {
     limits = settings.limits
     subscriptionFiles = settings.subscriptionFiles
+    sessionLanes = settings.sessionLanes
     autoAnalyze = settings.autoAnalyze
     catalogBudget =
       settings.catalogBytes.map { CatalogBudget(bytes: $0, lanes: settings.limits.laneCount) } ?? CatalogBudget()
@@ -50,11 +61,19 @@ package final class SharedSessionState: SQLProvider {
 
   package func makeLane(ring: Ring, inbox: Inbox, node: Node, lanes: Lanes, tracing: Tracing?, log: Logger) -> LaneSQL {
     let sql = SQLSessions(
-      ring: ring, inbox: inbox, node: node, shared: self, limits: limits, tracing: tracing, log: log)
+      ring: ring, inbox: inbox, node: node, lanes: lanes, shared: self, limits: limits, tracing: tracing, log: log)
+    let entry = LaneEntry(sessions: sql)
+    laneEntries.withLock { $0[lanes.own] = entry }
     return LaneSQL(
       work: sql.scheduler.queue.work, memory: sql.engine.memory, sessions: sql, access: AccessTaskRunner(sql: sql),
       names: CatalogNameTranslator(node: node, sql: sql),
       reports: SQLReporter(node: node, lanes: lanes, sql: sql, log: log))
+  }
+
+  /// Returns the sessions of a lane that has started. The caller may use them only on that lane's thread.
+  func sessions(of lane: LaneID) -> SQLSessions {
+    guard let entry = laneEntries.withLock({ $0[lane] }) else { preconditionFailure("only a running lane is called") }
+    return entry.sessions
   }
 
   package func inject(_ trap: InjectedTrap?) { trapInjector?.arm(trap) }

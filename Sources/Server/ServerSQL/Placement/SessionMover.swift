@@ -2,11 +2,12 @@ import FSNode
 import FSPrimitives
 import FSServer
 
-/// Moves idle SQL connections to the lane that leads their database, where their reads and locks are direct calls
-/// (Docs/Decisions/0121).
+/// Keeps each SQL connection in the lane that `SessionPlacement` chooses, and its transactions in the one that `StorageLanes` does
+/// (Docs/Decisions/0121 and 0186).
 ///
-///     this lane     a round proposes the move ─► the session is between transactions, and calls `depart` ─► its fiber waits
-///     next lane     `PostgreSQLHandler.adopt` ─► the fiber continues, with that lane's node and engine
+///     this lane       a round proposes the move ─► the session is between transactions, and calls `depart` ─► its fiber waits
+///     next lane       `PostgreSQLHandler.adopt` ─► the fiber continues
+///     storage lane    `SQLSessions.admit`, unless it is the same lane ─► the session uses this lane's node and engine
 ///
 /// The session's state is on its fiber, so none of it is copied. A proposal lasts until the next round.
 final class SessionMover {
@@ -32,11 +33,13 @@ final class SessionMover {
     guard sql.count(of: .connection) > 0 else { return }
     // In a fixed order, a session that cannot move would be chosen again in every round.
     let candidates = connections.clientConnections.filter { $0.postgreSQL?.hasSession == true }.shuffled()
-    let percents: [Int?] = slots.map {
-      $0.isServing.load(ordering: .relaxed) ? $0.utilizationPercent.load(ordering: .relaxed) : nil
+    let loads = slots.map { slot -> SessionPlacement.LaneLoad? in
+      guard slot.isServing.load(ordering: .relaxed) else { return nil }
+      return .init(percent: slot.utilizationPercent.load(ordering: .relaxed), connections: slot.connectionCount)
     }
     var placement = SessionPlacement(
-      own: lanes.own, percents: percents, activeCount: candidates.count { $0.lastReceived > since })
+      own: lanes.own, mode: sql.shared.sessionLanes, loads: loads,
+      activeCount: candidates.count { $0.lastReceived > since })
     var outdated = Set<LaneID>()
     for connection in candidates {
       guard let state = PostgreSQLConnection.of(connection), let fiber = state.fiber, let catalog = fiber.catalogName
@@ -45,19 +48,29 @@ final class SessionMover {
       }
       fiber.withdrawMove()
       let leader = node.leadingLane(ofTable: catalog)
-      guard let lane = placement.takeDestination(leader: leader, isActive: connection.lastReceived > since) else {
-        continue
-      }
-      // A policy from before the login may lack the session's role or token, and the lane would then end the session.
-      if slots[lane.index].policyReadAt.load(ordering: .relaxed) >= state.loggedInAt.nanoseconds {
-        fiber.proposeMove { [self] in depart(connection, to: lane) }
-      } else {
+      let storageLane = storageLane(of: fiber, catalog: catalog, at: now)
+      if let lane = placement.takeDestination(leader: leader, isActive: connection.lastReceived > since) {
+        // A policy from before the login may lack the session's role or token, and the lane would then end the session.
+        if slots[lane.index].policyReadAt.load(ordering: .relaxed) >= state.loggedInAt.nanoseconds {
+          fiber.propose(SessionMove(storageLane: storageLane ?? lane) { [self] in depart(connection, to: lane) })
+          continue
+        }
         outdated.insert(lane)
+      }
+      if case let lane = storageLane ?? lanes.own, lane != fiber.storageLane {
+        fiber.propose(SessionMove(storageLane: lane))
       }
     }
     for lane in outdated {
       lanes.run(in: lane) { _ = $0.clients.access.lease.isConfirmed(since: now, at: $0.clients.now) }
     }
+  }
+
+  /// Returns nil if the session should use its home lane.
+  private func storageLane(of fiber: SessionFiber, catalog: String, at now: Instant) -> LaneID? {
+    guard let lane = sql.storageLanes.lane(forCatalog: catalog) else { return nil }
+    guard sql.storageLanes.hasSeveralShards(catalog: catalog) else { return lane }
+    return fiber.guestTrial.shouldBeGuest(isGuest: fiber.storageLane != lanes.own, at: now) ? lane : nil
   }
 
   /// Returns false if the session has to stay for now.

@@ -1,0 +1,78 @@
+import FSPrimitives
+import FSServer
+
+/// Decides which of a lane's SQL connections move in one round, by the utilization of the node's lanes.
+///
+/// With `session-lanes: auto`, a connection is attracted by the lane that leads its database, where a statement changes no threads:
+///
+///     the leading lane is up to 50 % busy     all connections move to it
+///                         up to 70 %          one does, because the effect of each must be measured first
+///     this lane is at least 85 % busy         a quarter of its active connections move to the lanes that are up to 50 % busy
+///
+/// The last rule is needed because the sessions of an idle pool all gather in one lane before their load begins. The gap between
+/// the thresholds keeps connections from moving back and forth.
+///
+/// With `spread`, only the last rule applies. In addition, connections leave the leading lane if the node has two or more others.
+struct SessionPlacement {
+  /// What a lane has published about itself.
+  struct LaneLoad {
+    var percent: Int
+    var connections: Int
+  }
+
+  private let own: LaneID
+  private let mode: SessionLanes
+  /// Nil for a lane that serves no clients. The connections include those that this round has sent.
+  private var loads: [LaneLoad?]
+  /// By lane: how many more connections may move there because it leads their database.
+  private var vacancies: [Int]
+  /// How many more connections leave to relieve this lane.
+  private var reliefCount = 0
+
+  private static let sparePercentMax = 50
+  private static let busyPercentMax = 70
+  private static let saturatedPercent = 85
+
+  /// `loads` has an element for each lane. `activeCount` is the number of this lane's sessions that have had input since the last
+  /// round.
+  init(own: LaneID, mode: SessionLanes, loads: [LaneLoad?], activeCount: Int) {
+    self.own = own
+    self.mode = mode
+    self.loads = loads
+    vacancies = loads.map { load in
+      guard mode == .auto, let percent = load?.percent else { return 0 }
+      return percent <= Self.sparePercentMax ? Int.max : percent <= Self.busyPercentMax ? 1 : 0
+    }
+    // A single session would only take its load along.
+    if activeCount > 1, loads[own.index]?.percent ?? 0 >= Self.saturatedPercent {
+      reliefCount = max(1, activeCount / 4)
+    }
+  }
+
+  /// Returns the lane to which a connection should move, or nil if it stays. `leader` is nil if another node leads its database.
+  mutating func takeDestination(leader: LaneID?, isActive: Bool) -> LaneID? {
+    if let leader, leader != own, leader.index < vacancies.count, vacancies[leader.index] > 0 {
+      vacancies[leader.index] -= 1
+      return leader
+    }
+    if mode == .spread, leader == own, loads.count(where: { $0 != nil }) > 2 {
+      return takeEmptiestLane(except: leader, percentMax: .max)
+    }
+    guard isActive, reliefCount > 0 else { return nil }
+    reliefCount -= 1
+    return takeEmptiestLane(except: leader, percentMax: Self.sparePercentMax)
+  }
+
+  /// Returns the other lane with the fewest connections, and counts one more for it.
+  private mutating func takeEmptiestLane(except leader: LaneID?, percentMax: Int) -> LaneID? {
+    var best: (index: Int, load: LaneLoad)?
+    for case (let index, let load?) in loads.enumerated() {
+      guard index != own.index, index != leader?.index, load.percent <= percentMax else { continue }
+      if let best, (best.load.connections, best.load.percent) <= (load.connections, load.percent) { continue }
+      best = (index, load)
+    }
+    guard let index = best?.index else { return nil }
+    loads[index]?.connections += 1
+    return LaneID(index: index)
+  }
+}

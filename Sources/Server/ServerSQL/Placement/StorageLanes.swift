@@ -1,0 +1,44 @@
+import FSNode
+import FSPrimitives
+import FSSchema
+import FSServer
+import FSTables
+
+/// Finds the lane of this node in which the sessions of a database should have their transactions (Docs/Decisions/0186).
+///
+/// That is the lane that leads the database's shard, because reads and locks are direct calls there. If the database has tables in
+/// other shards, `GuestTrial` decides for each session.
+final class StorageLanes {
+  private let node: Node
+  private let lanes: Lanes
+  /// The colocation groups of the databases that have several shards. Never iterated.
+  private var shardedDatabases: Set<String> = []
+  /// The generation of the catalog's shards that `shardedDatabases` describes.
+  private var generation: UInt64?
+
+  init(node: Node, lanes: Lanes) {
+    self.node = node
+    self.lanes = lanes
+  }
+
+  /// Returns nil if no serving lane of this node leads the database. `name` is that of the stored table with its catalog.
+  func lane(forCatalog name: String) -> LaneID? {
+    guard lanes.count > 1, let leader = node.leadingLane(ofTable: name), lanes.isServing(leader) else { return nil }
+    return leader
+  }
+
+  func hasSeveralShards(catalog name: String) -> Bool {
+    refresh()
+    return node.catalog.table(named: name)?.description.owningDatabase.map(shardedDatabases.contains) ?? false
+  }
+
+  private func refresh() {
+    let catalog = node.catalog
+    guard exchange(&generation, with: catalog.shardsGeneration) != catalog.shardsGeneration else { return }
+    shardedDatabases = []
+    for shard in catalog.shards where shard.isFirst {
+      guard let table = catalog.table(shard.table)?.description, let database = table.owningDatabase else { continue }
+      if !table.isParent || table.colocation?.group != database { shardedDatabases.insert(database) }
+    }
+  }
+}
