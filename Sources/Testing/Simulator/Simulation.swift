@@ -79,6 +79,8 @@ package struct SimulationOptions: Sendable {
   package var changes: Bool?
   /// The lanes of each node. If nil, there are 2 in a quarter of the seeds, 4 in another quarter, and otherwise 1.
   package var lanes: Int?
+  /// Whether SQL sessions behave as with `session-lanes: spread`. If nil, they do in half of the seeds that have several lanes.
+  package var spreadsSessions: Bool?
   /// Whether further clients run SQL.
   package var sql = false
   /// What a run with SQL concentrates on. If nil, the seed decides.

@@ -59,7 +59,8 @@ package enum SimulatorProgram {
         in: options.scenario, hasPlacement: options.placement != false, hasTransactions: options.transactions != false,
         hasFeed: options.changes != false, hasStandby: options.standby, hasWitness: options.witness,
         hasSQL: options.sql,
-        hasLanes: options.lanes != 1),
+        hasLanes: options.lanes != 1,
+        hasSpreadSessions: options.sql && options.spreadsSessions == true && options.lanes != 1),
       name.map { "\($0): " } ?? ""
     )
     if needsCoverage, count >= options.scenario?.seeds ?? seedsForCoverage, !missing.isEmpty {
@@ -81,6 +82,7 @@ extension SimulationOptions {
     if let changes { words.append(changes ? "--changes" : "--no-changes") }
     if sql { words.append("--sql") }
     if let focus { words.append("--focus \(focus.rawValue)") }
+    if let spreadsSessions { words.append(spreadsSessions ? "--spread-sessions" : "--no-spread-sessions") }
     if let drainsLocks { words.append(drainsLocks ? "--lock-drain" : "--no-lock-drain") }
     if standby { words.append(witness ? "--witness" : "--standby") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }

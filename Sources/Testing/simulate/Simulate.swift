@@ -29,6 +29,10 @@ struct Simulate: ParsableCommand {
   var colocation: Bool?
   @Option(help: "Lanes per node, from 1 to 4 (default: 2 in a quarter of the seeds, 4 in another, otherwise 1).")
   var lanes: Int?
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Make SQL sessions guests of the leading lane in every seed or in none (default: in half).")
+  var spreadSessions: Bool?
   @Flag(inversion: .prefixedNo, help: "Follow a change feed in every seed or in none (default: in a third).")
   var changes: Bool?
   @Flag(help: "Also run SQL transactions and schema changes.") var sql = false
@@ -84,6 +88,7 @@ struct Simulate: ParsableCommand {
     options.faults = try faults.map(numbers)
     guard (1...4).contains(lanes ?? 1) else { throw usageError("--lanes must be between 1 and 4") }
     options.lanes = lanes
+    options.spreadsSessions = spreadSessions
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
     (options.changes, options.standby, options.sql) = (changes, standby || witness, sql)
     options.witness = witness

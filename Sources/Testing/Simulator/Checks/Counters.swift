@@ -33,7 +33,7 @@ enum InterestingState: Int, CaseIterable {
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
   case tableDetached
-  case movedBetweenLanes, laneDeleted
+  case movedBetweenLanes, laneDeleted, sessionChangedLane
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case logDiscarded
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
@@ -132,6 +132,7 @@ enum InterestingState: Int, CaseIterable {
     case .shardMoved: "replicas moved"
     case .movedBetweenLanes: "replica moved between lanes"
     case .laneDeleted: "lane deleted"
+    case .sessionChangedLane: "SQL session changed its storage lane"
     case .splitOrMergeAborted: "split or merge aborted"
     case .jobResumed: "job finished by a different leader"
     case .rowsVacated: "rows deleted by a former member"
@@ -238,16 +239,18 @@ extension SimulationCounters {
   /// plans reach.
   package func missing(
     in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
-    hasStandby: Bool = false, hasWitness: Bool = false, hasSQL: Bool = false, hasLanes: Bool = true
+    hasStandby: Bool = false, hasWitness: Bool = false, hasSQL: Bool = false, hasLanes: Bool = true,
+    hasSpreadSessions: Bool = false
   ) -> [String] {
     let linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
     if let required = hasWitness ? InterestingState.ofWitness : hasStandby ? linked : scenario?.shows {
       return required.filter { states[$0.rawValue] == 0 }.map(\.name)
     }
-    let excluded =
+    var excluded =
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
       + (hasFeed ? [] : InterestingState.ofChanges) + (hasSQL ? [] : InterestingState.ofSQL)
       + (hasLanes ? [] : [.movedBetweenLanes, .laneDeleted])
+    if !hasSpreadSessions { excluded.append(.sessionChangedLane) }
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
     let excused = (InterestingState.ofScenarios + ofLinks + excluded + [.cutOffFollowerChecked]).map {
       "state: \($0.name)"

@@ -33,6 +33,10 @@ final class SQLClients: ScriptedClient {
   var isActive: Bool { !world.isHealing && !isStopped }
   var focus: SQLFocus { world.traits.focus }
 
+  var spreadsSessions: Bool {
+    world.traits.lanes > 1 && world.options.spreadsSessions ?? (world.options.seed % 89 % 2 == 0)
+  }
+
   /// Whether faults are suppressed. Creating the schema takes seconds, and retries could use up a short run.
   var isPreparing: Bool { focus != .mixed && !hasSchema && isActive }
 
@@ -171,6 +175,7 @@ final class SQLClients: ScriptedClient {
       sleep(.milliseconds(50), coroutine)
       _ = connected(coroutine, to: chooseMachine(forClient: number)) { (connection) throws(SQLError) in
         while isActive, connection.isUsable, !random.chance(1, outOf: focus == .mixed ? 30 : 12) {
+          if spreadsSessions { connection.followLeadingLane() }
           do throws(SQLError) {
             if phase == .primary, let accessPeriod, random.chance(1, outOf: accessPeriod) {
               try access.act(connection)
@@ -233,12 +238,8 @@ final class SQLClients: ScriptedClient {
       rowsMin: 2 + Int(random.below(4)), runBytes: 64 << random.below(7), bufferBytesMax: 512 << random.below(6))
   }
 
-  /// Runs `body` with a new connection. Returns false if it throws.
-  func connected(
-    _ coroutine: Coroutine, to chosen: Machine? = nil, as user: String = Role.administratorName,
-    _ body: (SQLConnection) throws(SQLError) -> Void
-  ) -> Bool {
-    let machine = chosen ?? world.machines[anyNode()]
+  /// Returns the engine of the machine's current process.
+  func engine(of machine: Machine) -> SQLEngine {
     if engines[machine.index]?.generation != machine.generation {
       let engine = SQLEngine(
         version: "0", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
@@ -249,8 +250,21 @@ final class SQLClients: ScriptedClient {
       engines[machine.index] = (machine.generation, engine)
     }
     guard let engine = engines[machine.index]?.engine else { preconditionFailure("the engine exists") }
+    return engine
+  }
+
+  func nextSessionID() -> SessionID {
     lastSession += 1
-    let connection = SQLConnection(SessionID(lastSession), to: machine, engine: engine, self, coroutine)
+    return SessionID(lastSession)
+  }
+
+  /// Runs `body` with a new connection. Returns false if it throws.
+  func connected(
+    _ coroutine: Coroutine, to chosen: Machine? = nil, as user: String = Role.administratorName,
+    _ body: (SQLConnection) throws(SQLError) -> Void
+  ) -> Bool {
+    let machine = chosen ?? world.machines[anyNode()]
+    let connection = SQLConnection(nextSessionID(), to: machine, engine: engine(of: machine), self, coroutine)
     connection.user = user
     connections.append(connection)
     defer {

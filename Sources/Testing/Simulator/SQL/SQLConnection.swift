@@ -13,16 +13,19 @@ import FSTables
 /// As in the server, a statement begins on the lane, where it calls the node directly and nothing else runs until it suspends. It may
 /// then move to a worker, and return for each request. Here the seed decides when it moves or yields, instead of its count of work.
 ///
+/// With spread sessions, `machine` is the storage lane (Docs/Decisions/0186). The home lane is like a worker, because the session can
+/// make no direct calls there. A statement then begins away from the lane, and moves to it for its first call.
+///
 /// A real session dies with its process. This one continues, but all its requests fail with an unknown outcome.
 final class SQLConnection {
-  let id: SessionID
+  private(set) var id: SessionID
   private unowned let clients: SQLClients
   unowned let coroutine: Coroutine
   /// Takes effect with the first query.
   var user = Role.administratorName
-  let machine: Machine
-  private let generation: UInt64
-  let engine: SQLEngine
+  private(set) var machine: Machine
+  private var generation: UInt64
+  private(set) var engine: SQLEngine
   private var session: Session?
   private var tableService: TableService?
   /// The handle on the node. It is set only during a slice, in which the coroutine runs within `Node.runLocalSessions`.
@@ -33,6 +36,8 @@ final class SQLConnection {
   let blockRows: Int
   /// What the session is waiting for while its helpers work.
   private var areHelpersReady: (() -> Bool)?
+  /// The helpers of scans that have not ended.
+  private var helperCount = 0
   private var reply: SessionReply?
   private var isWaiting = false
   /// When the request in progress was sent. Never if there is none.
@@ -67,7 +72,7 @@ final class SQLConnection {
   /// have committed.
   @discardableResult func query(_ text: String) throws(SQLError) -> [[String]] {
     clients.world.trace.log(clients.world.now, "session \(id.rawValue) on \(machine.id): \(text)")
-    if !clients.random.chance(1, outOf: 4 * movePeriod) { enterLane() }
+    if !clients.spreadsSessions, !clients.random.chance(1, outOf: 4 * movePeriod) { enterLane() }
     // The workload must not run within a slice.
     defer { leaveLane() }
     do {
@@ -125,6 +130,23 @@ final class SQLConnection {
       }
     } catch { throw SQLError(error) }
     return received
+  }
+
+  /// Makes the lane that leads the session's database its storage lane, if that is on the same node and the session is idle.
+  func followLeadingLane() {
+    guard isUsable, helperCount == 0, tableService == nil, let session, session.status == .idle, session.canChangeLane,
+      let lane = machine.node?.leadingLane(ofTable: session.catalogName), lane != machine.id.lane,
+      case let next = clients.world.machine(named: machine.id.host.with(lane)), next.isUp, next.node?.isOpen == true
+    else { return }
+    // The lanes of a real node have one clock, but a simulated fault can set one back.
+    guard !clients.world.isPaused(machine), next.clockOffset == machine.clockOffset else { return }
+    clients.world.stepNode(machine, .sessionClosed(id))
+    (id, machine, generation) = (clients.nextSessionID(), next, next.generation)
+    engine = clients.engine(of: next)
+    clients.world.trace.log(clients.world.now, "the session continues as \(id.rawValue) on \(machine.id)")
+    clients.world.counters.count(.sessionChangedLane)
+    session.adopt(engine)
+    leaveLane()
   }
 
   /// Disconnects, which rolls back an open transaction.
@@ -241,6 +263,20 @@ extension SQLConnection: SessionHost {
 
   func leaveLane() { if local != nil { clients.sleep(.microseconds(5 + clients.random.below(200)), coroutine) } }
 
+  /// Some short calls are left to requests, as for a session that needs its worker.
+  func beginShortStep() { if clients.spreadsSessions, !clients.random.chance(1, outOf: 8) { enterLane() } }
+
+  func beginVisit() -> Bool {
+    if clients.spreadsSessions { enterLane() }
+    return clients.spreadsSessions
+  }
+
+  var isGuest: Bool { clients.spreadsSessions }
+  var isAwayFromStorage: Bool { isGuest && local == nil }
+  func returnHome() { if !clients.random.chance(1, outOf: 4) { leaveLane() } }
+
+  func endVisit() { if clients.random.chance(1, outOf: 2) { leaveLane() } }
+
   func random() -> UInt64 { clients.random.next() }
   /// The sweeper runs continually.
   func requestSweep() {}
@@ -259,6 +295,7 @@ extension SQLConnection: SessionLane {
 
   func start(_ helper: any ScanHelper, helpersMax: Int) -> Bool {
     guard let local, !clients.random.chance(1, outOf: 16) else { return false }
+    helperCount += 1
     step(helper, reading: local)
     return true
   }
@@ -287,7 +324,7 @@ extension SQLConnection: SessionLane {
         hasBlock = helper.read(from: nil)
       }
       if areHelpersReady?() == true { wake() }
-      guard hasBlock else { return }
+      guard hasBlock else { return helperCount -= 1 }
       clients.after(.microseconds(5 + clients.random.below(400))) { [self] in
         helper.process()
         step(helper, reading: session)
