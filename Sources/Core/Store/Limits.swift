@@ -22,7 +22,7 @@ package struct StoreLimits: Sendable {
   package var framesMax: Int
   /// The maximum number of extra frames for a batch that does not fit even when few pages are waiting to be written.
   package static let framesBeyondMax = 8192
-  /// The maximum size of the file, in pages.
+  /// The maximum size of the file, in pages. `Store.setQuota` overrides it.
   package var pagesMax: UInt32
   /// The number of pages by which the file grows at a time.
   package var growPages: UInt32 = 1_024

@@ -131,8 +131,7 @@ package final class Store {
   let openedEpoch: Epoch
   /// The file's size in pages. With `preallocates`, no page beyond it is allocated.
   var filePages: UInt32
-  /// The maximum size of the file, in pages.
-  let pagesCap: UInt32
+  package internal(set) var quota: FileQuota
   var resize = FileResize()
   var checkpoint: Checkpoint
   let superblockFrame: UnsafeMutableRawPointer
@@ -153,7 +152,7 @@ package final class Store {
     damagedSuperblock = choice.problem
     filePages = UInt32(min(fileBytes / UInt64(Page.byteCount), UInt64(UInt32.max)))
     let pageCount = max(newest.pageCount, choice.older?.pageCount ?? 0)
-    pagesCap = limits.cap(pagesNow: pageCount)
+    quota = FileQuota(pagesMax: limits.pagesMax, cap: limits.cap(pagesNow: pageCount))
     resize.durablePages = (newest.pageCount, choice.older?.pageCount ?? 0)
     space = .allocate(capacity: 1)
     space.initialize(to: Space(newest: newest, older: choice.older))

@@ -175,6 +175,32 @@ import Testing
     #expect(isShorter)
   }
 
+  @Test func theFileGrowsOnlyToTheCapOfItsQuota() throws {
+    let harness = try make(300)
+    harness.store.setQuota(FileQuota(pagesMax: 1000, cap: 500))
+    let rows = try fill(harness)
+    #expect(rows > 300 && harness.disk.pageCount == 500 && harness.store.freeSpace.more == 500)
+    harness.store.setQuota(FileQuota(pagesMax: 1000, cap: 600))
+    try resize(harness)
+    try harness.put(numbered(rows), filled(15_000, 1))
+  }
+
+  /// The space must not be lent to another file before the disk has it back.
+  @Test func aFileOccupiesItsOldSizeUntilItsTruncationCompletes() throws {
+    let harness = try make(1600)
+    #expect(throws: PrepareFailure.self) { try harness.store.reserve(600, keepsFree: 0) }
+    try resize(harness)
+    let large = harness.disk.pageCount
+    #expect(large > 600 && harness.store.fileDemand.occupied == large)
+    #expect(!harness.store.forgetOldNeed(), "the need is recent")
+    #expect(harness.store.forgetOldNeed())
+    var effects: [CheckpointEffect] = []
+    harness.store.resizeWhenDue(into: &effects)
+    #expect(harness.store.statistics.filePages < 400 && harness.store.fileDemand.occupied == large)
+    _ = try harness.run(effects)
+    #expect(harness.store.fileDemand.occupied == harness.disk.pageCount && harness.disk.pageCount < 400)
+  }
+
   /// With a limit below the file's size, writes are rejected but deletes work and bring the data below the limit.
   @Test func aLoweredLimitLeavesSpaceForDeletes() throws {
     let large = try make(1600)

@@ -8,6 +8,8 @@
 //     + 2 units    for writes that are already in the log; below this level (`low`), new writes should be rejected
 //     + 1 unit     the level (`high`) at which new writes are accepted again
 //
+// The limit is `StoreLimits.pagesMax` until the caller sets a `FileQuota`. The reserves always follow the former.
+//
 // Without `preallocates`, the file grows only when a checkpoint finds it too short. That suits a store with a dedicated
 // disk.
 
@@ -15,15 +17,46 @@ import FSPrimitives
 
 /// The state of growing or shrinking the file.
 struct FileResize {
-  enum Change: Equatable { case none, growing(to: UInt32), shrinking }
+  enum Change: Equatable { case none, growing(to: UInt32), shrinking(from: UInt32) }
 
   var change = Change.none
   /// Whether the last attempt to grow failed because the disk was full.
   var isDiskFull = false
   /// The largest number of pages that an operation needed but could not get.
   var needed = 0
+  /// The largest number of pages that an operation has asked for since `forgetOldNeed`.
+  var recentNeed = 0
   /// The page counts recorded in the two superblocks on disk.
   var durablePages: (newest: UInt32, older: UInt32) = (0, 0)
+}
+
+/// The limits of the file's size, in pages.
+package struct FileQuota: Equatable, Sendable {
+  /// The size up to which `Store.freeSpace` counts space for writes. It may exceed `cap` if the caller can raise that in time.
+  package var pagesMax: UInt32
+  /// The size beyond which the file does not grow.
+  package var cap: UInt32
+  /// Whether others need the disk space, so that the file keeps fewer spare pages.
+  package var isContended: Bool
+
+  package init(pagesMax: UInt32, cap: UInt32, isContended: Bool = false) {
+    (self.pagesMax, self.cap, self.isContended) = (pagesMax, cap, isContended)
+  }
+}
+
+/// The disk space that a store uses and wants, in pages.
+package struct FileDemand: Equatable, Sendable {
+  /// The largest size that the file may have on disk. It includes a growth or a truncation that has not completed.
+  package let occupied: Int
+  /// Pages that are live or pending free.
+  package let used: Int
+  /// The free pages that the store preallocates: its reserves, or the need of its largest operation.
+  package let wantedFree: Int
+  /// The step by which the file grows.
+  package let growthStep: Int
+
+  /// The free pages beyond `wantedFree`, which compaction could return.
+  package var surplus: Int { occupied - used - wantedFree }
 }
 
 /// The space available to a store, in pages.
@@ -72,15 +105,42 @@ extension Store {
   package var freeSpace: StoreFreeSpace {
     let free = space.pointee.available(pagesMax: filePages)
     let isDiskFull = limits.preallocates && resize.isDiskFull
-    let end = isDiskFull ? filePages : limits.pagesMax
+    let end = isDiskFull ? filePages : quota.pagesMax
     return StoreFreeSpace(
       free: free, pendingFree: space.pointee.pendingFreeCount - space.pointee.heldCount,
       more: Int(end) - Int(filePages),
-      moreForDeletes: isDiskFull ? 0 : Int(pagesCap) - Int(filePages), low: limits.lowPages, high: limits.highPages,
+      moreForDeletes: isDiskFull ? 0 : Int(max(quota.cap, quota.pagesMax)) - Int(filePages), low: limits.lowPages,
+      high: limits.highPages,
       lowest: limits.deleteHeadroomPages, isLimitedByDisk: resize.isDiskFull)
   }
 
   package var isGrowing: Bool { resize.change != .none }
+
+  package var fileDemand: FileDemand {
+    let occupied =
+      switch resize.change {
+      case .none: filePages
+      case .growing(let pages), .shrinking(let pages): pages
+      }
+    return FileDemand(
+      occupied: Int(occupied), used: Int(space.pointee.pageCount) - space.pointee.freeCount, wantedFree: pagesWanted,
+      growthStep: growthStep)
+  }
+
+  /// Changes the limits of a file that is preallocated. `cap` must be at least `fileDemand.occupied`.
+  package func setQuota(_ quota: FileQuota) {
+    precondition(limits.preallocates, "only a preallocated file has a quota")
+    precondition(Int(quota.cap) >= fileDemand.occupied, "a quota covers the file")
+    self.quota = quota
+  }
+
+  /// Stops preallocating for operations that are larger than all since the previous call. Returns true if there was one. The
+  /// caller must then retry the operations that wait for space, because the file no longer grows for them.
+  package func forgetOldNeed() -> Bool {
+    let old = resize.needed
+    (resize.needed, resize.recentNeed) = (min(old, resize.recentNeed), 0)
+    return resize.needed < old
+  }
 
   /// Emits an effect to grow or shrink the file if that is due. Call at the end of a turn.
   package func resizeWhenDue(into effects: inout [CheckpointEffect]) {
@@ -98,10 +158,14 @@ extension Store {
   /// The size to grow to, or nil if the file is large enough or at its limit.
   private var pagesToGrowTo: UInt32? {
     let missing = pagesWanted - space.pointee.available(pagesMax: filePages)
-    guard missing > 0, filePages < pagesCap else { return nil }
-    let step = max(Int(limits.growPages), min(Int(filePages) / 16, 4096))
+    guard missing > 0, filePages < quota.cap else { return nil }
+    let step = growthStep
     let steps = (missing + step - 1) / step
-    return UInt32(min(Int(filePages) + steps * step, Int(pagesCap)))
+    return UInt32(min(Int(filePages) + steps * step, Int(quota.cap)))
+  }
+
+  private var growthStep: Int {
+    quota.isContended ? Int(limits.growPages) : max(Int(limits.growPages), min(Int(filePages) / 16, 4096))
   }
 
   private func requestGrowth(to pages: UInt32, into effects: inout [CheckpointEffect]) {
@@ -130,16 +194,16 @@ extension Store {
   // MARK: Shrinking
 
   /// The number of spare growth steps left when shrinking, so that the file does not have to grow again right away.
-  private static let spareSteps: UInt32 = 2
+  private var spareSteps: UInt32 { quota.isContended ? 1 : 2 }
 
   /// Truncates only pages that are unused and beyond the page counts of both superblocks.
   private func shrinkWhenDue(into effects: inout [CheckpointEffect]) {
     guard !isCheckpointing else { return }
     let used = max(resize.durablePages.newest, resize.durablePages.older, space.pointee.pageCount)
-    let targetPages = UInt64(used) + UInt64(pagesWanted) + UInt64(Store.spareSteps * limits.growPages)
+    let targetPages = UInt64(used) + UInt64(pagesWanted) + UInt64(spareSteps * limits.growPages)
     guard UInt64(filePages) > targetPages + UInt64(limits.growPages) else { return }
+    resize.change = .shrinking(from: filePages)
     filePages = UInt32(targetPages)
-    resize.change = .shrinking
     effects.append(.shrink(fileBytes: targetPages * UInt64(Page.byteCount)))
   }
 }

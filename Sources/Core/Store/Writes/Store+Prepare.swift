@@ -206,8 +206,10 @@ extension Store {
     let forFreeze = framesToFreeze
     let headroom = forCheckpoint ? forFreeze : Store.framesToLoad + forFreeze
     guard staying + new + headroom <= limits.framesMax || admitLargeBatch(forCheckpoint) else { throw .outOfMemory }
-    guard new + forFreeze + keepsFree <= space.pointee.available(pagesMax: pageLimit) else {
-      resize.needed = max(resize.needed, new + forFreeze + keepsFree)
+    let pages = new + forFreeze + keepsFree
+    if pages > resize.recentNeed { resize.recentNeed = pages }
+    guard pages <= space.pointee.available(pagesMax: pageLimit) else {
+      resize.needed = max(resize.needed, pages)
       throw .diskFull
     }
     reservedCount += need
