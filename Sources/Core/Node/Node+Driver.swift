@@ -175,6 +175,10 @@ extension Node {
   package var logBlockMemory: UnsafeRawBufferPointer { lane.journal.blockMemory }
   package var storeStatistics: StoreStatistics { lane.store.statistics }
   package var storeFreeSpace: StoreFreeSpace { lane.store.freeSpace }
+  /// The size to which the page file may grow without a further loan, in pages.
+  package var pageFileQuota: Int { Int(lane.store.quota.cap) }
+  /// The space of all lanes together. Nil unless they share it.
+  package var pooledSpace: PooledSpace? { diskLoan.pooledSpace }
   /// A sample of how much page memory is local to the calling CPU's NUMA node.
   package var frameLocality: (near: Int, resident: Int) { lane.store.limits.memory.nearness() }
 

@@ -20,7 +20,7 @@
 //     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
-//     Core, Tracing, Wire                  the lane, its replicas, page reads, free space, spans, codecs
+//     Core, DiskPool, Tracing, Wire        the lane, its replicas, page reads, free space and its loans, spans, codecs
 //
 // # Shards
 //
@@ -75,6 +75,7 @@ package final class Node {
   let lane: Lane
   let replicaSet: ReplicaSet
   let pageLoader: PageLoader
+  let diskLoan: DiskLoan
   let spaceBudget: SpaceBudget
   let activity: ShardActivity
   let peerSet: PeerSet
@@ -141,7 +142,8 @@ package final class Node {
     lane = Lane(opened, boot: start.boot.number, now: now)
     replicaSet = ReplicaSet(lane: lane, replicas: opened.shards.replicas)
     pageLoader = PageLoader(lane: lane)
-    spaceBudget = SpaceBudget(lane: lane, replicaSet: replicaSet)
+    diskLoan = DiskLoan(lane: lane, finalized: start.peers.versions.finalized)
+    spaceBudget = SpaceBudget(lane: lane, replicaSet: replicaSet, loan: diskLoan)
     activity = ShardActivity(lane: lane)
     peerSet = PeerSet(lane: lane, boot: start.boot)
     fencing = DiskFencing(lane: lane, peerSet: peerSet, start: start)
@@ -206,7 +208,7 @@ package final class Node {
     spaceManager = SpaceManager(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
       leadership: leadership, applier: applier, checkpointer: checkpointer, diskMonitor: diskMonitor,
-      discards: opened.shards.leftovers)
+      loan: diskLoan, discards: opened.shards.leftovers)
     compactor = Compactor(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
       checkpointer: checkpointer)
@@ -391,6 +393,7 @@ package final class Node {
     lane.checkInvariants()
     replicaSet.checkInvariants(visitingAll: walkingLog)
     pageLoader.checkInvariants()
+    diskLoan.checkInvariants()
     spaceBudget.checkInvariants()
     activity.checkInvariants()
     peerSet.checkInvariants()

@@ -25,6 +25,9 @@ package struct NodeSettings: Sendable {
   private(set) var tableRaft: SharedRaftSettings
   private(set) var systemRaft: SharedRaftSettings
   package var limits: NodeLimits
+  /// The pool from which the lane borrows space for pages at cluster version 3. `limits.diskBytesMax` is then what the lane
+  /// contributes to the node's limit. Nil if the lane shares its space with no other.
+  package var diskPool: (any DiskPool)?
   /// Only the values on the system shard's leader take effect.
   package var placement = PlacementSettings()
   /// Whether the driver performs `NodeEffects.sqlTableRequests`.

@@ -42,7 +42,7 @@ struct FullDisk {
 
 /// Accounts for free space in the page file and the log, and decides whether a command fits.
 ///
-/// It only computes. `SpaceManager` acts on a shortage.
+/// It only computes, after it has let `DiskLoan` borrow what is missing. `SpaceManager` acts on a shortage.
 ///
 /// Invariants:
 /// - A shortage of pages is caused by the disk or by `disk-limit`, never by the log's cap.
@@ -52,16 +52,18 @@ final class SpaceBudget {
   private let store: Store
   private let journal: Journal
   private let replicaSet: ReplicaSet
+  private let loan: DiskLoan
 
   private(set) var state = SpaceState()
   /// The driver's latest measurement.
   private var fileSystemFreeBytes = UInt64.max
 
-  init(lane: Lane, replicaSet: ReplicaSet) {
+  init(lane: Lane, replicaSet: ReplicaSet, loan: DiskLoan) {
     self.lane = lane
     store = lane.store
     journal = lane.journal
     self.replicaSet = replicaSet
+    self.loan = loan
   }
 
   /// Makes the end of the turn check free space and the need for a checkpoint.
@@ -107,7 +109,19 @@ final class SpaceBudget {
     !journal.hasSpaceForEntries ? .exhausted : !journal.canAppend ? .busy : shortage == nil ? .ample : .scarce
   }
 
+  /// Repays what the lane no longer needs, and reads the state of the pool.
+  func reviewLoan() {
+    loan.review(
+      unapplied: pagesUnapplied, isLogApplied: replicaSet.readySet.claims.bytes == 0,
+      fileSystemPages: fileSystemPages)
+    noteChange()
+  }
+
+  /// Borrows what the lane's reserves and its unapplied commands lack.
+  @inline(__always) func borrowIfShort() { if loan.isBorrowing { loan.borrowIfShort(unapplied: pagesUnapplied) } }
+
   private func notePages() {
+    borrowIfShort()
     let pages = store.freeSpace
     let left = pages.total - pagesUnapplied
     if left < pages.low { state.pages = pages.isLimitedByDisk ? .disk : .pages }
@@ -124,12 +138,17 @@ final class SpaceBudget {
 
   /// Returns the error for the command in `Lane.commands` if there is no space for it, or nil if it can be proposed.
   func spaceProblem(_ replica: Replica, _ patchedPages: Int) -> Problem? {
-    let pages = store.freeSpace
-    let claimed = pagesUnapplied
     let (isRetained, isCapturing) = (
       replica.machine.totals.history.isRetained, replica.machine.totals.changes.isCapturing
     )
     let wanted = lane.commands.pagesMax(retainingHistory: isRetained, capturingChanges: isCapturing) + patchedPages
+    guard loan.isBorrowing else { return spaceProblem(replica, wanted: wanted) }
+    return loan.admit(commandPages: wanted, unapplied: pagesUnapplied) { spaceProblem(replica, wanted: wanted) }
+  }
+
+  @inline(__always) private func spaceProblem(_ replica: Replica, wanted: Int) -> Problem? {
+    let pages = store.freeSpace
+    let claimed = pagesUnapplied
     if lane.commands.addsData, !lane.commands.usesReserve {
       let left = pages.total - claimed
       if left < pages.low { state.pages = pages.isLimitedByDisk ? .disk : .pages }
@@ -173,7 +192,9 @@ final class SpaceBudget {
   /// Returns the number of intents that one command can resolve in the space that is left for deletes; at least one.
   func resolvableIntents(at replica: Replica) -> Int {
     let pages = store.freeSpace
-    let left = pages.totalForDeletes - pagesUnapplied - pages.lowest - CommandWriter.internalCommandPagesMax
+    let left =
+      pages.totalForDeletes - loan.pagesLeftToOthers - pagesUnapplied - pages.lowest
+      - CommandWriter.internalCommandPagesMax
     let captured = replica.machine.totals.changes.isCapturing ? 2 * CommandWriter.capturedRowPages : 0
     return max(1, left / (CommandWriter.resolvedIntentPages + captured))
   }
@@ -182,7 +203,8 @@ final class SpaceBudget {
   func storableRows(of request: ShardRequest, at replica: Replica) -> Int {
     let pages = store.freeSpace
     let left =
-      pages.total - pagesUnapplied - pages.lowest - CommandWriter.internalCommandPagesMax - request.byteCount / 4_096
+      pages.total - loan.pagesLeftToOthers - pagesUnapplied - pages.lowest - CommandWriter.internalCommandPagesMax
+      - request.byteCount / 4_096
     let captured = replica.machine.totals.changes.isCapturing ? 2 * CommandWriter.capturedRowPages : 0
     return max(1, left / (CommandWriter.resolvedIntentPages + captured) - 1)
   }
@@ -194,13 +216,27 @@ final class SpaceBudget {
     return bytes / UInt64(Store.pageBytes) > UInt64(max(pages.high, pages.total - pages.high))
   }
 
-  /// The used and free space for pages, as limited by `disk-limit` and by the file system.
-  var diskUse: DiskUse { DiskUse(used: diskBytes.used, free: diskBytes.free) }
+  /// What the lane reports to the scheduler, which combines the reports as equal parts of the node. Lanes that share their
+  /// space therefore each report an equal part of the node's totals.
+  var diskUse: DiskUse {
+    guard let node = loan.pooledSpace else { return DiskUse(used: diskBytes.used, free: diskBytes.free) }
+    let bytesPerPage = UInt64(Store.pageBytes / node.laneCount)
+    return DiskUse(
+      used: UInt64(node.livePages) * bytesPerPage,
+      free: UInt64(node.availablePages(onFileSystem: fileSystemPages)) * bytesPerPage)
+  }
 
+  /// The pages of the file system's free space that this lane can get. The driver measures one lane's equal part.
+  private var fileSystemPages: Int {
+    Int(fileSystemFreeBytes / UInt64(Store.pageBytes)) * (loan.pooledSpace?.laneCount ?? 1)
+  }
+
+  /// The space of this lane's pages, and the space by which they can grow within `disk-limit` and the file system. That
+  /// includes what the lane can borrow.
   var diskBytes: (used: UInt64, free: UInt64) {
     let (pages, size) = (store.statistics, UInt64(Store.pageBytes))
-    let allowed = UInt64(max(0, Int(store.limits.pagesMax) - pages.livePages))
-    let possible = UInt64(max(0, pages.filePages - pages.livePages)) + fileSystemFreeBytes / size
+    let allowed = UInt64(max(0, Int(store.quota.pagesMax) - pages.livePages))
+    let possible = UInt64(max(0, pages.filePages - pages.livePages)) + UInt64(fileSystemPages)
     let (free, reserve) = (min(allowed, possible), UInt64(store.freeSpace.high))
     return (UInt64(pages.livePages) * size, (free - min(free, reserve)) * size)
   }

@@ -209,6 +209,7 @@ final class TurnScheduler {
   }
 
   private func work() {
+    spaceManager.reviewLoanWhenDue()
     lifecycle.followTables()
     if quorumRecovery.recovery.hasPendingShards { quorumRecovery.recoverTables() }
     changeRetention.work()

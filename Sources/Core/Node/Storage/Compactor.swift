@@ -27,6 +27,9 @@ package struct CompactionSettings: Sendable {
 ///
 /// A pass that moves pages is abandoned when the node becomes busy or starts to send a snapshot.
 ///
+/// While the lanes contend for their node's last disk space (`DiskLoan`), the compactor returns much smaller amounts. It then
+/// also works on a busy lane, and checks more often on the others.
+///
 /// Invariants:
 /// - At most `passesMax` passes run without a long pause between them.
 /// - The next step is due within one interval.
@@ -44,6 +47,8 @@ final class Compactor {
   private static let idleIntervalsForLog = 12
   /// The number of intervals to wait after passes that could not clear the end of the file.
   private static let backoffIntervals: UInt64 = 720
+  /// The checks in each interval while space is contended and the lane is not busy.
+  private static let contendedChecks: UInt64 = 5
 
   private let lane: Lane
   private let replicaSet: ReplicaSet
@@ -59,10 +64,14 @@ final class Compactor {
   private var checkedAt: Instant
   private var checks = 0
   private var idleIntervals = 0
+  /// Whether the lane was busy in the last interval.
+  private var isBusy = false
   private var pass: Pass?
   /// The number of consecutive passes after which live pages remained at the end of the file.
   private var passes = 0
   private var nextPassAt = Instant.zero
+  /// The most live pages since the last long pause began.
+  private var peakLivePages = 0
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, raftDriver: RaftDriver,
@@ -84,22 +93,34 @@ final class Compactor {
   /// Does a bounded amount of work.
   func step() {
     spaceBudget.noteChange()
-    if pass == nil || lane.now >= checkedAt + settings.interval {
-      dueAt = lane.now + settings.interval
-      guard !measureLoad() else { return abandonPass() }
-    }
+    if pass == nil && !isContended || lane.now >= checkedAt + settings.interval { measureLoad() }
+    dueAt = lane.now + checkInterval
+    peakLivePages = max(peakLivePages, lane.store.usage.live)
+    guard !isBusy || isContended else { return abandonPass() }
     if lane.store.hasPinnedTrees { abandonPass() }
-    if let current = pass.take() { movePages(current) } else { check() }
+    if let current = pass.take() {
+      movePages(current)
+    } else if isContended {
+      checkWhileContended()
+    } else {
+      check()
+    }
   }
 
-  /// Ends an interval. Returns true if the node was busy in it.
-  private func measureLoad() -> Bool {
+  private var isContended: Bool { lane.store.quota.isContended }
+
+  private var checkInterval: Nanoseconds {
+    isContended && !isBusy ? Nanoseconds(settings.interval.rawValue / Self.contendedChecks) : settings.interval
+  }
+
+  /// Ends an interval.
+  private func measureLoad() {
     let logBytes = lane.journal.statistics.bytesWritten
     let written = logBytes - logBytesAtLastCheck
     (logBytesAtLastCheck, checkedAt) = (logBytes, lane.now)
     checks += 1
     idleIntervals = written <= settings.busyLogBytes / 64 ? idleIntervals + 1 : 0
-    return written > settings.busyLogBytes
+    isBusy = written > settings.busyLogBytes
   }
 
   private func abandonPass() {
@@ -127,6 +148,26 @@ final class Compactor {
     if idleIntervals >= Self.idleIntervalsForLog { raftDriver.removeUnusedSegments() }
   }
 
+  /// A lane that writes needs about as many free pages as it has garbage, for its next checkpoint. It keeps those, and the pages
+  /// that its store preallocates.
+  private func checkWhileContended() {
+    let store = lane.store
+    guard !store.isCheckpointing, !store.mayHaveDiscarded else { return }
+    let usage = store.usage
+    let least = max(settings.pagesMin, usage.live / 32)
+    if !store.hasPinnedTrees, min(usage.free, store.fileDemand.surplus) >= max(least, usage.garbage) {
+      let end = UInt32(usage.live + usage.garbage + least / 2)
+      guard store.hasLivePage(from: end) else {
+        passes = 0
+        return checkpointer.requestCheckpoints(1)
+      }
+      // Space that has been freed since the pause began must not wait for its end.
+      if lane.now >= nextPassAt || usage.live + least <= peakLivePages { return startPass(end: end) }
+    }
+    if usage.garbage >= least { return checkpointer.requestCheckpoints(1) }
+    if idleIntervals >= Self.idleIntervalsForLog { raftDriver.removeUnusedSegments() }
+  }
+
   /// The first pass reads only the pages that it moves. Later passes read every leaf, to find overflow pages. A page
   /// that no tree leads to can never be moved, so the third pass is followed by a long pause.
   private func startPass(end: UInt32) {
@@ -136,6 +177,7 @@ final class Compactor {
     if passes == Self.passesMax {
       passes = 0
       nextPassAt = lane.now + Nanoseconds(settings.interval.rawValue * Self.backoffIntervals)
+      peakLivePages = lane.store.usage.live
     }
     dueAt = lane.now + Self.stepInterval
     // Dirty pages cannot move.
@@ -173,7 +215,7 @@ final class Compactor {
   }
 
   private func finish(_ pass: Pass) {
-    dueAt = lane.now + settings.interval
+    dueAt = lane.now + checkInterval
     if pass.moves > 0 { lane.effects.notices.append(.compacted(moves: pass.moves)) }
   }
 

@@ -46,6 +46,7 @@ final class SpaceManager {
   private let applier: Applier
   private let checkpointer: Checkpointer
   private let diskMonitor: DiskMonitor
+  private let loan: DiskLoan
 
   private var reclaim = ReclaimState.ready
   /// The last shortage that was logged.
@@ -58,7 +59,7 @@ final class SpaceManager {
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, raftDriver: RaftDriver,
     leadership: LeadershipTransfer, applier: Applier, checkpointer: Checkpointer, diskMonitor: DiskMonitor,
-    discards: [ShardID]
+    loan: DiskLoan, discards: [ShardID]
   ) {
     self.lane = lane
     store = lane.store
@@ -71,6 +72,7 @@ final class SpaceManager {
     self.applier = applier
     self.checkpointer = checkpointer
     self.diskMonitor = diskMonitor
+    self.loan = loan
     self.discards = discards
   }
 
@@ -164,6 +166,7 @@ final class SpaceManager {
   func updateDiskSpaceState() {
     guard spaceBudget.state.mayHaveChanged || applier.isApplyStalled else { return }
     spaceBudget.clearChange()
+    spaceBudget.borrowIfShort()
     if !lane.isClosing { checkpointer.resizeStore() }
     if journal.isDiskFull || spaceBudget.state.fullDisk != nil { spaceBudget.noteFullDisk() }
     raftDriver.refreshCapacity()
@@ -175,6 +178,14 @@ final class SpaceManager {
         updateVoterSpace(replica)
       }
     }
+  }
+
+  /// Periodically repays the disk space that the lane has borrowed and no longer needs.
+  @inline(__always) func reviewLoanWhenDue() { if lane.now >= loan.reviewAt { reviewLoan() } }
+
+  private func reviewLoan() {
+    if loan.agePreallocation() { applier.retryStalled { $0 == .space } }
+    spaceBudget.reviewLoan()
   }
 
   /// Periodically updates the retention of all replicas while the log is over its limit or the disk is full. What a

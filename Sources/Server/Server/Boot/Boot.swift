@@ -56,6 +56,7 @@ private struct LanePlan: Sendable {
   let configuration: ServerConfiguration
   let group: LaneGroup
   let limits: EdgeLimits
+  let diskPool: SharedDiskPool
   /// Identifies the node by its lane 0.
   let hello: Hello
 }
@@ -182,7 +183,9 @@ package enum Boot {
       try LaneGroup(
         count: laneCount, activeCount: configuration.cores, eventLog: eventLog, auditQueue: auditQueue, sql: sql)
     }
-    return LanePlan(configuration: configuration, group: group, limits: edge, hello: hello)
+    let lanePages = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores).pages
+    let diskPool = SharedDiskPool(laneCount: configuration.cores, pagesPerLane: lanePages)
+    return LanePlan(configuration: configuration, group: group, limits: edge, diskPool: diskPool, hello: hello)
   }
 
   private static func recover(_ lane: AcquiredLane, _ plan: LanePlan, _ process: ProcessParts?, _ log: Logger)
@@ -321,6 +324,9 @@ package enum Boot {
     let frames = Int(memoryBudget.lanePages) / Store.pageBytes
     var limits = StoreLimits(framesMax: frames, pagesMax: budget.pages)
     limits.growPages = DiskBudget.growPages
+    settings.diskPool = plan.diskPool.access(for: lane.id.lane)
+    // A lane beyond `cores` may still have what it borrowed before the restart.
+    if lane.id.lane.index >= configuration.cores { limits.pagesMax = plan.diskPool.lanePagesMax }
     let spareBytes = StoreLimits.framesBeyondMax * Store.pageBytes
     let bufferBytes = PageFile.readsMax * Store.pageBytes + journalSettings.blockMemoryBytes
     let memory = ResidentMemory(

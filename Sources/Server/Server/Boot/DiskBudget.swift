@@ -1,4 +1,5 @@
 import FSJournal
+import FSNode
 import FSPrimitives
 import FSRing
 import FSStore
@@ -7,7 +8,7 @@ import FSStore
 ///
 /// The log gets at most a quarter, in at least 16 segments, plus one segment so that a node with a full log can start.
 /// Pages get the rest. Both shares are fixed at startup, so neither can take the space that the other needs to recover
-/// from a shortage.
+/// from a shortage. The lanes pool their shares for pages (`SharedDiskPool`).
 struct DiskBudget: Equatable {
   static let minimumLimit: UInt64 = 256 << 20
   /// The step by which a small page file grows. With the segment size, it determines the size of an empty node.
@@ -21,7 +22,7 @@ struct DiskBudget: Equatable {
   private static let overheadBytes: UInt64 = 192 << 20
 
   private(set) var logBytesMax = Self.logBytesRange.upperBound
-  private(set) var pages: UInt32 = 64 << 20
+  private(set) var pages = UInt32(DiskLedger.lanePagesMax)
   /// The largest useful page cache. A checkpoint may write the whole cache next to the existing pages.
   private(set) var cacheBytesMax = UInt64.max
 

@@ -1,5 +1,6 @@
 import FSNode
 import FSPrimitives
+import FSStore
 import FSTables
 
 /// The metrics of a lane's log, page file, checkpoints and scrubbing.
@@ -42,6 +43,11 @@ struct StorageMetrics {
     page.gauge("disk_log_bytes", "Total size of all log segments.", disk.log)
     page.gauge(
       "disk_limit_bytes", "Limit for page file and log together (setting disk-limit); 0 if unlimited.", disk.limit)
+    if disk.limit > 0 {
+      page.gauge(
+        "lane_disk_quota_bytes", "The part of disk-limit that each lane holds for its page file.",
+        by: [("lane=\"\(lane.rawValue)\"", UInt64(node.pageFileQuota * Store.pageBytes))])
+    }
     let retained = node.retained
     page.gauge("history_versions", "Old row versions retained in the MVCC history.", retained.versions)
     page.gauge("history_bytes", "Bytes of keys and values in the MVCC history.", retained.versionBytes)

@@ -139,6 +139,8 @@ final class Harness {
     var versions: (UInt32) -> VersionRange = { _ in .readable }
     /// Maps a node number to the size limit of its page file, in pages.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
+    /// Maps a node number to the pool from which it borrows disk space.
+    var diskPool: (UInt32) -> (any DiskPool)? = { _ in nil }
   }
 
   static func identity(_ node: UInt32) -> StoreIdentity {
@@ -175,6 +177,7 @@ final class Harness {
     settings.historyRetention = retention
     (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
     settings.changes = resources.changes
+    settings.diskPool = resources.diskPool(identity.node.rawValue)
     settings.supportedVersions = resources.versions(identity.node.rawValue)
     (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (resources.cacheBytesMax, resources.appendBytesMax)
     var boots = files.boots

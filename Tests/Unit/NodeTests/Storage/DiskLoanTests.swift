@@ -1,0 +1,171 @@
+import FSPlacement
+import FSPrimitives
+import FSStore
+import Testing
+
+import struct FSTables.ClusterVersion
+import struct FSTables.VersionRange
+
+@testable import FSAPI
+@testable import FSNode
+
+/// Lanes that borrow their disk space from one pool. A cluster of one node stands for each lane.
+@Suite struct DiskLoanTests {
+  private final class Ledger {
+    var value: DiskLedger
+
+    init(_ value: DiskLedger) { self.value = value }
+  }
+
+  private final class Access: DiskPool, @unchecked Sendable {
+    let ledger: Ledger
+    let lane: Int
+
+    init(_ ledger: Ledger, lane: Int) { (self.ledger, self.lane) = (ledger, lane) }
+
+    func settle(_ request: DiskLedger.Request) -> DiskLedger.Statement { ledger.value.settle(request, for: lane) }
+  }
+
+  private final class Lanes {
+    static let partPages = 512
+    let ledger: Ledger
+    var worlds: [Harness] = []
+    private var nextKey = 0
+
+    init(_ count: Int, version: ClusterVersion = .third) throws {
+      ledger = Ledger(DiskLedger(laneCount: count, pages: count * Self.partPages))
+      var limits = NodeLimits()
+      (limits.compaction.interval, limits.compaction.pagesMin) = (.seconds(1), 32)
+      for lane in 0..<count {
+        var resources = Harness.Resources()
+        resources.pagesMax = { _ in UInt32(Self.partPages) }
+        resources.versions = { _ in VersionRange(version...ClusterVersion.third) }
+        resources.diskPool = { [ledger] _ in Access(ledger, lane: lane) }
+        worlds.append(try Harness(1, limits: limits, resources: resources))
+      }
+      for world in worlds {
+        let machine = try world.elect()
+        for name in ["a", "b"] {
+          let table =
+            #"{"name":"\#(name)","columns":[{"name":"k","type":"int64"},{"name":"s","type":"text"}],"primary_key":["k"]}"#
+          world.request(machine, .createTable(body: Array(table.utf8)))
+        }
+      }
+      pass(.seconds(1))
+    }
+
+    var limit: Int { ledger.value.pages }
+    var filePages: [Int] { worlds.map { $0.machines[0].files.pages.count / Store.pageBytes } }
+
+    func node(_ lane: Int) -> Node { worlds[lane].machines[0].node }
+    func livePages(_ lane: Int) -> Int { node(lane).storeStatistics.livePages }
+
+    func pass(_ time: Nanoseconds) {
+      for _ in 0..<time.rawValue / Nanoseconds.milliseconds(250).rawValue {
+        for world in worlds { world.pass(.milliseconds(250)) }
+      }
+    }
+
+    func request(_ operation: Operation, in lane: Int) throws -> Problem? {
+      let world = worlds[lane]
+      let id = world.request(world.machines[0], operation)
+      if world.reply(id) == nil { pass(.milliseconds(500)) }
+      return try #require(world.reply(id)).problem
+    }
+
+    /// Writes a new row of about four pages.
+    func write(in lane: Int, table: String = "a") throws -> Problem? {
+      nextKey += 1
+      let body = Array("{\"s\":\"\(String(repeating: "x", count: 60_000))\"}".utf8)
+      return try request(.put(RowPath(table: table, key: Array("\(nextKey)".utf8)), body: body, .none), in: lane)
+    }
+
+    /// Writes to the lanes in turn until each has rejected a write, and checks the limit after every write.
+    func fill(_ lanes: [Int], table: String = "a") throws {
+      var open = lanes
+      for _ in 0..<limit where !open.isEmpty {
+        open = try open.filter { try write(in: $0, table: table) == nil }
+        try #require(filePages.reduce(0, +) <= limit, "\(filePages)")
+      }
+      for lane in lanes { #expect(node(lane).shortage == .pages, "lane \(lane) of \(filePages)") }
+    }
+
+    func restart(limit: Int) throws {
+      ledger.value = DiskLedger(laneCount: worlds.count, pages: limit)
+      for world in worlds.reversed() {
+        try world.restart(0)
+        _ = try world.elect()
+      }
+      pass(.seconds(1))
+    }
+  }
+
+  @Test func oneLaneTakesMostOfTheSpaceAndKeepsItAfterARestart() throws {
+    let lanes = try Lanes(4)
+    try lanes.fill([0])
+    #expect(lanes.livePages(0) > 2 * Lanes.partPages, "\(lanes.livePages(0)) of \(lanes.filePages)")
+    #expect(try lanes.write(in: 1) == nil, "a lane keeps its minimum")
+    lanes.pass(.seconds(1))
+    let reports = (0..<4).map { lanes.node($0).spaceBudget.diskUse }
+    #expect(reports.allSatisfy { $0.percent >= 90 }, "the scheduler sees a full node: \(reports)")
+    try lanes.restart(limit: lanes.limit)
+    try lanes.fill([1, 2, 3, 0])
+    #expect(lanes.livePages(0) > 2 * Lanes.partPages)
+  }
+
+  @Test func aLaneKeepsItsEqualPartUntilVersion3() throws {
+    let lanes = try Lanes(3, version: .second)
+    try lanes.fill([0])
+    #expect(lanes.filePages[0] <= Lanes.partPages && lanes.node(0).pooledSpace == nil)
+    lanes.worlds[0].finalize()
+    lanes.pass(.seconds(2))
+    try lanes.fill([0])
+    #expect(lanes.livePages(0) > Lanes.partPages, "\(lanes.filePages)")
+  }
+
+  /// The dropped table is at the start of its file, and too small for the compactor to act unless space is contended.
+  @Test func theSpaceOfADroppedTableServesAnotherLane() throws {
+    let lanes = try Lanes(4)
+    for _ in 0..<45 { #expect(try lanes.write(in: 0, table: "b") == nil) }
+    try lanes.fill([0])
+    try lanes.fill([1, 2, 3])
+    let before = lanes.livePages(1)
+    #expect(try lanes.request(.dropTable("b"), in: 0) == nil)
+    lanes.pass(.seconds(5))
+    try lanes.fill([1])
+    #expect(lanes.livePages(1) > before + 20, "\(before) before, now \(lanes.livePages(1)) of \(lanes.filePages)")
+  }
+
+  @Test func everyLaneCanDropATableAfterAllHaveCompeted() throws {
+    let lanes = try Lanes(3)
+    try lanes.fill([0, 1, 2])
+    for lane in 0..<3 { #expect(try lanes.request(.dropTable("a"), in: lane) == nil) }
+    lanes.pass(.seconds(12))
+    try lanes.fill([2], table: "b")
+    #expect(lanes.livePages(2) > Lanes.partPages, "\(lanes.filePages)")
+  }
+
+  @Test func aLoweredLimitRejectsWritesUntilTheFilesFit() throws {
+    let lanes = try Lanes(3)
+    for _ in 0..<150 { #expect(try lanes.write(in: 0) == nil) }
+    try lanes.restart(limit: 900)
+    #expect(try lanes.write(in: 0)?.code == .diskFull)
+    #expect(try lanes.request(.dropTable("a"), in: 0) == nil)
+    lanes.pass(.seconds(8))
+    #expect(lanes.filePages.reduce(0, +) <= 900, "\(lanes.filePages)")
+    #expect(try lanes.write(in: 0, table: "b") == nil)
+  }
+
+  /// The worst case of the batch is several times what the lane holds.
+  @Test func aLargeBatchBorrowsAtOnceAndReturnsItsSpaceWhenAnotherLaneNeedsIt() throws {
+    let lanes = try Lanes(4)
+    let puts = (0..<100).map { #"{"op":"put","table":"a","key":"\#($0)","row":{"s":"x"}}"# }.joined(separator: ",")
+    #expect(lanes.node(0).pageFileQuota < 400)
+    #expect(try lanes.request(.batch(body: Array(#"{"operations":[\#(puts)]}"#.utf8)), in: 0) == nil)
+    let grown = lanes.filePages[0]
+    try lanes.fill([1])
+    lanes.pass(.seconds(8))
+    #expect(lanes.filePages[0] < min(grown, 300), "\(grown) before, now \(lanes.filePages)")
+    #expect(try lanes.write(in: 1) == nil)
+  }
+}
