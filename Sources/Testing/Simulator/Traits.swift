@@ -78,6 +78,9 @@ struct Traits {
   var compactsOften: Bool
   var logBytesMax: UInt64 = 32 << 20
   var pagesMax: UInt32 = 2048
+  /// Whether the lanes of a node always contend for disk space, and whether a full disk also empties their pool.
+  var isDiskContended: Bool
+  var fullDiskEmptiesPool: Bool
   var requestsMax = 16_384
   /// The MVCC retention: zero, short enough for frequent garbage collection, or long enough to retain many versions.
   var historyRetention: Nanoseconds
@@ -99,6 +102,7 @@ struct Traits {
     operationsMin = options.operationsMin
     clients = options.clients
     compactsOften = seed % 5 < 2
+    (isDiskContended, fullDiskEmptiesPool) = (seed % 97 % 3 == 0 && options.scenario == nil, seed % 97 % 4 != 1)
     initialVoters = seed % 5 == 4 ? 5 : 3
     hasChurn = seed % 5 == 0 || seed % 5 == 3
     lanes = options.lanes ?? (options.killsLeaders || options.scenario != nil ? 1 : [1, 2, 1, 4][Int(seed % 73 % 4)])

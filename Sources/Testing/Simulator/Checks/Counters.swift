@@ -33,7 +33,7 @@ enum InterestingState: Int, CaseIterable {
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
   case tableDetached
-  case movedBetweenLanes, laneDeleted
+  case movedBetweenLanes, laneDeleted, diskLoanRefused
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case logDiscarded
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
@@ -125,6 +125,7 @@ enum InterestingState: Int, CaseIterable {
     case .writeSkew: "G2-item at repeatable read"
     case .olderSuperblockOpened: "start from the older superblock"
     case .pageFileCompacted: "page file compacted"
+    case .diskLoanRefused: "disk pool empty"
     case .reencrypted: "re-encryption finished"
     case .shardSplit: "shard split"
     case .tableDetached: "table detached"

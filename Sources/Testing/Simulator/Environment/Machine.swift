@@ -15,6 +15,8 @@ final class Machine {
   /// In lane 0: the node's setting `cores`, and the contents of its `lanes` file.
   var cores: Int
   var lanesInUse = 1
+  /// In lane 0: the space for pages that the lanes of the running process share. Nil if `cores` is 1.
+  var diskPool: SimulatedDiskPool?
   /// In lane 0: the generation of the node directory that the other lanes have.
   var sharedDirectory: UInt64 = 0
   /// The ID under which the checkers track this machine. It changes with each new disk.

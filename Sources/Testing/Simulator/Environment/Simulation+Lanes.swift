@@ -49,6 +49,7 @@ extension Simulation {
       emptyDisk(lane)
     }
     host.lanesInUse = max(host.lanesInUse, host.cores)
+    host.diskPool = SimulatedDiskPool(laneCount: host.cores, traits)
   }
 
   private func delete(_ lane: Machine) {

@@ -56,6 +56,7 @@ extension Simulation {
     node.checkInvariants(walkingLog: isWalkDue(machine, node))
     observe(machine, isTurnOver: true)
     shareDirectory(of: machine)
+    checkDiskLoan(of: machine, node)
     continueStopping(machine, drained: effects.drained)
     scheduleTick(machine)
   }

@@ -193,6 +193,7 @@ extension Simulation {
     // In half of the seeds, groups quiesce during every longer pause instead of only in a lull.
     if options.seed % 2 == 0 { settings.raft.quiesceAfter = .milliseconds(70) }
     settings.raft.leases = traits.hasLeases
+    settings.diskPool = machines[machine.host].diskPool?.access(for: machine.id.lane)
     settings.placement.deadAfter = .seconds(3)
     settings.limits.mergeEntriesMax = 8
     settings.placement.splitBytes = traits.splitBytes
