@@ -159,7 +159,7 @@ import struct FSTables.VersionRange
   /// The worst case of the batch is several times what the lane holds.
   @Test func aLargeBatchBorrowsAtOnceAndReturnsItsSpaceWhenAnotherLaneNeedsIt() throws {
     let lanes = try Lanes(4)
-    let puts = (0..<100).map { #"{"op":"put","table":"a","key":"\#($0)","row":{"s":"x"}}"# }.joined(separator: ",")
+    let puts = (0..<100).map { #"{"op":"put","table":"a","key":\#($0),"row":{"s":"x"}}"# }.joined(separator: ",")
     #expect(lanes.node(0).pageFileQuota < 400)
     #expect(try lanes.request(.batch(body: Array(#"{"operations":[\#(puts)]}"#.utf8)), in: 0) == nil)
     let grown = lanes.filePages[0]
