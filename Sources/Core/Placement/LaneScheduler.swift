@@ -158,7 +158,7 @@ package struct LaneScheduler {
   private mutating func moveLoad(within node: NodeView) -> Bool {
     guard let (from, to) = extremes(of: node, \.load), case let gap = share(from).load - share(to).load,
       gap > max(2 * Int(settings.busyLoad), share(from).load / 4),
-      let i = movable(from: from).filter({ isBusy(shards[$0]) && shards[$0].load <= gap * 2 / 3 })
+      let i = movable(from: from, within: node).filter({ isBusy(shards[$0]) && shards[$0].load <= gap * 2 / 3 })
         .max(by: { shards[$0].load < shards[$1].load })
     else { return false }
     move(
@@ -170,7 +170,7 @@ package struct LaneScheduler {
   private mutating func moveWeight(within node: NodeView) -> Bool {
     guard let (from, to) = extremes(of: node, \.weight), case let gap = share(from).weight - share(to).weight,
       gap > share(from).weight / 10,
-      let i = movable(from: from).filter({ !isBusy(shards[$0]) && weight(shards[$0]) <= gap * 2 / 3 })
+      let i = movable(from: from, within: node).filter({ !isBusy(shards[$0]) && weight(shards[$0]) <= gap * 2 / 3 })
         .max(by: { (alignment($0, with: to), shards[$0].bytes) < (alignment($1, with: to), shards[$1].bytes) })
     else { return false }
     move(i, from, to, "\(from.laneName) has more replicas or bytes than \(to.laneName)")
@@ -185,13 +185,23 @@ package struct LaneScheduler {
     return (from.member, to.member)
   }
 
-  private func movable(from lane: Member) -> [Int] {
-    shards.indices.filter { i in
+  private func movable(from lane: Member, within node: NodeView) -> [Int] {
+    let bytesMax = copyBytesMax(on: node)
+    return shards.indices.filter { i in
       shards[i].voters.contains(lane) && isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob >= settings.coolDown
-        && (!isBusy(shards[i]) || shards[i].busyFor >= settings.coolDown)
+        && shards[i].bytes <= bytesMax && (!isBusy(shards[i]) || shards[i].busyFor >= settings.coolDown)
         && (!shards[i].hasLongTransaction || shards[i].leader != lane.node)
         && shards[i].voters.allSatisfy { nodes.host(of: $0)?.state ?? .dead < .down }
     }
+  }
+
+  /// Returns the size of the largest shard that may exist twice on the node, beside the copies of running moves. The copy's pages
+  /// may be half full. Copies of one percent of the disk are allowed even on a full node.
+  private func copyBytesMax(on node: NodeView) -> UInt64 {
+    guard node.sharesDisk, let disk = node.disk else { return .max }
+    let arriving = shards.reduce(UInt64(0)) { $0 + ($1.arriving.contains(where: node.has) ? $1.bytes : 0) }
+    let bytes = (UInt64(max(1, settings.diskShedsFrom - Int(disk.percent))) << disk.scale) / 2
+    return bytes - min(bytes, arriving)
   }
 
   private mutating func move(_ i: Int, _ from: Member, _ to: Member, _ reason: String) {

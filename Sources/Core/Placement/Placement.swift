@@ -161,6 +161,8 @@ package struct NodeView: Equatable, Sendable {
   package var disk: DiskUse?
   /// The node's lanes, starting with lane 0.
   package var lanes: [LaneView]
+  /// Whether the lanes borrow from one pool of disk space. Otherwise each has an equal part.
+  package var sharesDisk = false
 
   package init(_ member: Member, _ state: State = .up, labels: NodeLabels = NodeLabels(), disk: DiskUse? = nil) {
     (self.member, self.state, self.labels, self.disk) = (member, state, labels, disk)

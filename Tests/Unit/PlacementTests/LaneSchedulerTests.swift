@@ -61,6 +61,18 @@ private struct World {
     #expect(world.counts == [[8, 0], [4, 4], [4, 4]])
   }
 
+  /// Each node has two shards of 30 % of its disk, except that the disk of n3 is four times as large.
+  @Test func aShardStaysInItsLaneWithoutSpaceForASecondCopy() {
+    var world = World(lanes: [2, 2, 2], shards: 2)
+    for i in world.shards.indices { world.shards[i].bytes = 30 << 20 }
+    for i in world.nodes.indices {
+      world.nodes[i].sharesDisk = true
+      world.nodes[i].disk = i < 2 ? DiskUse(percent: 60, scale: 20) : DiskUse(percent: 15, scale: 22)
+    }
+    world.converge()
+    #expect(world.counts == [[2, 0], [2, 0], [1, 1]])
+  }
+
   @Test func aNewNodeGetsItsShareInAllLanes() {
     var world = World(lanes: [2, 2, 2, 2], shards: 40)
     world.converge()

@@ -198,6 +198,7 @@ final class PlacementAdvisor {
       let disk = DiskUse(shares: lanes.compactMap(\.report?.disk)) ?? peer?.disk
       var view = NodeView(member, state, labels: peer?.labels ?? lane.settings.labels, disk: disk)
       view.lanes = lanes.map { LaneView($0.member, isAvailable: $0.report?.isDegraded == false) }
+      view.sharesDisk = lane.catalog.clusterVersion >= .third
       return view
     }
   }
