@@ -18,6 +18,8 @@
     case forwardTwice = "forward-twice"
     /// A checkpoint's superblock is written without waiting for the sync of its pages.
     case checkpointNotSynced = "checkpoint-not-synced"
+    /// The page table keeps a page whose frame has gone to another lane.
+    case lentFrameStillMapped = "lent-frame-still-mapped"
     /// A snapshot is installed before checkpoints hold it.
     case snapshotNotDurable = "snapshot-not-durable"
     /// The pages of a tree that is being sent as a snapshot are reused.

@@ -175,8 +175,8 @@ extension Node {
   package var logBlockMemory: UnsafeRawBufferPointer { lane.journal.blockMemory }
   package var storeStatistics: StoreStatistics { lane.store.statistics }
   package var storeFreeSpace: StoreFreeSpace { lane.store.freeSpace }
-  /// A sample of how much page memory is local to the calling CPU's NUMA node.
-  package var frameLocality: (near: Int, resident: Int) { lane.store.limits.memory.nearness() }
+  /// The driver may resize the page cache between two steps, and then reports `.cacheResized`.
+  package var pageCache: PageCache { PageCache(lane.store) }
 
   /// Returns whether a tree references the page and an unmodified copy is in memory, so that bit rot would not lose it.
   package func isCleanInMemory(_ page: PageID) -> Bool { lane.store.isCleanInMemory(page) }

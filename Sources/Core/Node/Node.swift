@@ -337,6 +337,7 @@ package final class Node {
     case .diagnosticAnswered(let query, let reply): diagnostics.answered(query, reply)
     case .journal(let event): raftDriver.journalStep(event)
     case .checkpoint(let event): checkpointer.checkpointStep(event)
+    case .cacheResized: checkpointer.cacheResized()
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
     case .scrubReadFailed(let read, let errno): scrubber.scrubReadFailed(read, errno)
     case .peerMemoryWritten(let isDurable): fencing.peerMemoryWriteFinished(isDurable: isDurable)

@@ -41,6 +41,8 @@ package enum NodeEvent {
   case pageReadFailed(PageRead, errno: Int32)
   /// A scrub read failed with an I/O error. Successful reads are reported through `scrubbed`.
   case scrubReadFailed(ScrubRead, errno: Int32)
+  /// The driver has resized `Node.pageCache`.
+  case cacheResized
   /// The write of `NodeEffects.peerMemory` has finished.
   case peerMemoryWritten(isDurable: Bool)
   /// A periodic measurement of the process's memory use, for status replies.

@@ -18,8 +18,9 @@ package struct StoreLimits: Sendable {
   /// The maximum number of bitmap pages in a superblock. They cover 130 million pages, or 2 TiB.
   package static let bitmapPagesMax = 1_000
 
-  /// The number of 16 KiB frames in memory. At least 256.
+  /// The number of 16 KiB frames that the store allocates, which is the size of its cache until `PageCache` resizes it.
   package var framesMax: Int
+  package static let framesMin = 256
   /// The maximum number of extra frames for a batch that does not fit even when few pages are waiting to be written.
   package static let framesBeyondMax = 8192
   /// The maximum size of the file, in pages.
@@ -45,7 +46,7 @@ package struct StoreLimits: Sendable {
   }
 
   func check() {
-    precondition(framesMax >= 256, "a store has at least 256 frames")
+    precondition(framesMax >= StoreLimits.framesMin, "a store has at least 256 frames")
     precondition(pagesMax >= 256, "the page file limit is at least 256 pages")
     precondition(
       Int(pagesMax) <= StoreLimits.bitmapPagesMax * Bitmap.bitsPerPage, "the superblock points to all bitmaps")

@@ -9,12 +9,20 @@ struct StoreState {
   var dirtyCount = 0
   var frozenCount = 0
   var sweepHand = 2
+  /// Where `PageCache` resumes its searches for idle pages, and for frames of another NUMA node.
+  var idleHand = 2
+  var exchangeHand = 0
+  /// The number of calls of `takeFrame`.
+  var framesTaken = 0
   var round: UInt64 = 1
   var isBatchOpen = false
   /// Whether batches may exceed the frame limit. See `allowLargeBatch`.
   var allowsLargeBatch = false
   /// The frames that those batches need so far, with some to spare. The cache grows to this size before it evicts.
   var largeBatchFrames = 0
+  /// See `PageCache.takeShortage` and `PageCache.setExpectsGrowth`.
+  var shortage = 0
+  var expectsGrowth = false
   var pinnedCount = 0
   var reservedCount = 0
   var retainedRound: UInt64 = 0

@@ -11,7 +11,7 @@ import FSPrimitives
 /// - Tree/: lookups, cursors, insertions, deletions and cuts.
 /// - Writes/: the two passes of a write, sorted batches, range deletions and bulk loads.
 /// - Shards/: the directory, and pinned and discarded trees.
-/// - Cache/: frames, loading and eviction.
+/// - Cache/: frames, loading and eviction, and the exchange of frames between the lanes of a node.
 /// - Allocation/: free space, the file's size, and compaction.
 /// - Checkpoint/: the freeze, the writes and the superblocks.
 /// - Integrity/: verification, scrubbing and salvage.
@@ -182,7 +182,6 @@ package final class Store {
   deinit {
     table.deallocate()
     state.deallocate()
-    frames.pointee.deallocate()
     frames.deinitialize(count: 1).deallocate()
     for state in shardStates.values { Store.deallocate(state) }
     directory.deallocate()

@@ -213,6 +213,13 @@ final class Checkpointer {
     applier.resumeAfterFramesFreed()
   }
 
+  /// A smaller cache may make a checkpoint due, and a larger one may hold the batch that a replica waits to apply.
+  func cacheResized() {
+    guard lane.isOpen, lane.fault == nil else { return }
+    spaceBudget.noteChange()
+    applier.retryStalled { $0 == .memory }
+  }
+
   /// Grows the page file ahead of demand, or shrinks it.
   func resizeStore() {
     guard lane.isOpen else { return }

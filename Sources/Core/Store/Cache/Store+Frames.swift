@@ -39,29 +39,38 @@ struct PageUse {
   /// Bits 1 and 2 count how often the hand may find the page unaccessed and still spare it.
   private static let credit: UInt8 = 2
   private static let creditMax: UInt8 = 3 * credit
+  /// Like `isAccessed`, for the search for idle pages, which has its own pace.
+  private static let isActive: UInt8 = 8
   private static let isNew: UInt8 = 128
   /// A page that is not accessed is evicted after at most this many revolutions of the hand.
   static let roundsMax = 5
 
-  private var bits = isNew
+  private var bits = isNew | isActive
 
   /// Whether the page was accessed since the hand last passed.
   var isAccessed: Bool { bits & Self.isAccessed != 0 }
 
-  @inline(__always) mutating func noteAccess() { bits |= Self.isAccessed }
+  @inline(__always) mutating func noteAccess() { bits |= Self.isAccessed | Self.isActive }
+
+  /// Handles a visit by `PageCache.evictIdlePages`, and returns whether the page was not accessed since the last one.
+  mutating func visitForIdleness() -> Bool {
+    defer { bits &= ~Self.isActive }
+    return bits & Self.isActive == 0
+  }
 
   /// Handles a visit by the clock hand and returns whether the page stays. The access that loaded a page earns no
   /// credit. Each later revolution with an access earns one revolution without.
   mutating func survivesSweep() -> Bool {
     let credit = bits & Self.creditMax
+    let active = bits & Self.isActive
     switch (bits & Self.isNew != 0, isAccessed) {
     case (true, let stays):
-      bits = 0
+      bits = active
       return stays
-    case (false, true): bits = min(credit + Self.credit, Self.creditMax)
+    case (false, true): bits = active | min(credit + Self.credit, Self.creditMax)
     case (false, false):
       guard credit > 0 else { return false }
-      bits = credit - Self.credit
+      bits = active | (credit - Self.credit)
     }
     return true
   }
@@ -72,71 +81,6 @@ package struct LentFrame {
   let start: UnsafeMutableRawPointer
   package var bytes: UnsafeMutableRawBufferPointer {
     UnsafeMutableRawBufferPointer(start: start, count: Page.byteCount)
-  }
-}
-
-/// Allocates 16 KiB frames from 2 MiB chunks aligned to 2 MiB. Free frames form an intrusive list.
-package struct FrameArenas {
-  private let memory: PageMemory
-  private var chunks: [(start: UnsafeMutableRawPointer, byteCount: Int)] = []
-  private var free: UnsafeMutableRawPointer?
-  private(set) var freeCount = 0
-  private(set) var allocatedCount = 0
-  let framesMax: Int
-
-  static let chunkFrames = 128
-
-  package init(_ limits: StoreLimits) {
-    framesMax = limits.framesMax
-    memory = limits.memory
-  }
-
-  /// Returns a frame with arbitrary contents, or nil if all frames are in use.
-  package mutating func take() -> UnsafeMutableRawPointer? {
-    if free == nil { grow() }
-    guard let frame = free else { return nil }
-    free = frame.load(as: UnsafeMutableRawPointer?.self)
-    freeCount -= 1
-    return frame
-  }
-
-  package mutating func give(_ frame: UnsafeMutableRawPointer) {
-    frame.storeBytes(of: free, as: UnsafeMutableRawPointer?.self)
-    free = frame
-    freeCount += 1
-  }
-
-  /// Like `take`, but may exceed `framesMax`.
-  mutating func takeBeyond() -> UnsafeMutableRawPointer? {
-    grow(to: framesMax + StoreLimits.framesBeyondMax)
-    return take()
-  }
-
-  private mutating func grow() { grow(to: framesMax) }
-
-  private mutating func grow(to most: Int) {
-    let count = min(FrameArenas.chunkFrames, most - allocatedCount)
-    guard count > 0 else { return }
-    let chunk = allocate(count)
-    for index in (0..<count).reversed() { give(chunk + index * Page.byteCount) }
-    allocatedCount += count
-  }
-
-  private mutating func allocate(_ count: Int) -> UnsafeMutableRawPointer {
-    let size = count * Page.byteCount
-    let chunk = memory.allocate(size, FrameArenas.chunkFrames * Page.byteCount)
-    chunks.append((chunk, size))
-    return chunk
-  }
-
-  /// Allocates frames outside the pool that `take` draws from.
-  mutating func lend(_ count: Int) -> [LentFrame] {
-    let chunk = allocate(count)
-    return (0..<count).map { LentFrame(start: chunk + $0 * Page.byteCount) }
-  }
-
-  func deallocate() {
-    for chunk in chunks { memory.deallocate(chunk.start, chunk.byteCount) }
   }
 }
 
@@ -170,6 +114,7 @@ extension Store {
 
   /// Returns a frame, evicting a clean page if necessary.
   func takeFrame() -> UnsafeMutableRawPointer {
+    state.pointee.framesTaken &+= 1
     if let frame = frames.pointee.take() { return frame }
     // Do not evict the pages that a large batch has loaded so far.
     if frames.pointee.allocatedCount < state.pointee.largeBatchFrames, let frame = frames.pointee.takeBeyond() {
@@ -188,7 +133,7 @@ extension Store {
 
   /// Evicts the next clean, unpinned page that was not used recently, and returns false if there is none. This is the
   /// clock algorithm (Corbató, 1968) with counters, as in Smith's GCLOCK (1978).
-  private func reclaimFrame() -> Bool {
+  func reclaimFrame() -> Bool {
     let end = Int(space.pointee.pageCount)
     var chances = Store.chancesMax
     for _ in 0..<PageUse.roundsMax * max(end, 1) {
@@ -203,7 +148,7 @@ extension Store {
     return false
   }
 
-  private func mayEvict(_ entry: UnsafeMutablePointer<PageEntry>) -> Bool {
+  func mayEvict(_ entry: UnsafeMutablePointer<PageEntry>) -> Bool {
     entry.pointee.state == .clean && entry.pointee.pinRound != round
   }
 

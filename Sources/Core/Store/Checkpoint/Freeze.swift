@@ -9,7 +9,7 @@ extension Store {
   /// Assigns the current state to the checkpoint and starts the next epoch.
   func freeze() {
     changeCount &+= 1
-    (state.pointee.allowsLargeBatch, state.pointee.largeBatchFrames) = (false, 0)
+    endLargeBatches()
     // A page of a discarded tree still points to children that are already freed. Do not trim until that page is freed
     // too, so that its pointers stay within the file.
     if !mayHaveDiscarded { trim() }

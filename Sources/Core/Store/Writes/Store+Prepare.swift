@@ -16,7 +16,7 @@ extension Store {
   /// The number of dirty pages above which a checkpoint is due: three eighths of the frames. Checkpoint pacing keeps
   /// dirty plus frozen pages within twice that, which leaves a quarter for pins and reservations. Trees with fewer
   /// pages than this can never reach the threshold, so it does not trigger when all data fits in memory.
-  package var dirtyPagesMax: Int { 3 * max(0, limits.framesMax - headroomFrames) / 8 }
+  package var dirtyPagesMax: Int { 3 * max(0, frames.pointee.framesMax - headroomFrames) / 8 }
 
   /// Prepares a `put` or `delete` of `key` with a value of at most `valueCount` bytes. With `forDelete`, the write is
   /// part of a deletion and may use the disk space reserved for deletes.
@@ -91,11 +91,16 @@ extension Store {
 
   /// Lets a batch exceed `framesMax` until the next checkpoint begins, because entries in the log must be applied. Call
   /// after a batch ran out of frames. Returns false, and allows nothing, if a checkpoint would free enough frames to
-  /// matter.
+  /// matter, or if the cache is about to get frames back from other lanes.
   package func allowLargeBatch() -> Bool {
-    guard hasLittleToWrite else { return false }
+    guard hasLittleToWrite, !state.pointee.expectsGrowth else { return false }
     state.pointee.allowsLargeBatch = true
     return true
+  }
+
+  func endLargeBatches() {
+    state.pointee.allowsLargeBatch = false
+    state.pointee.largeBatchFrames = 0
   }
 
   /// Ends a completed or abandoned batch and unpins all pages.
@@ -190,14 +195,15 @@ extension Store {
   ///
   /// Reservations assume that every operation splits pages. The cache grows only for what the batch certainly needs: its
   /// pinned pages and their copies.
-  private func admitLargeBatch(_ forCheckpoint: Bool) -> Bool {
+  private func admitLargeBatch(needing capacity: Int, _ forCheckpoint: Bool) -> Bool {
+    state.pointee.shortage = max(state.pointee.shortage, capacity)
     guard state.pointee.allowsLargeBatch, forCheckpoint || hasLittleToWrite else { return false }
     let needed = (dirtyCount + frozenCount + 2 * pinnedCount) * 4 / 3 + headroomFrames
     state.pointee.largeBatchFrames = max(state.pointee.largeBatchFrames, needed)
     return true
   }
 
-  private var hasLittleToWrite: Bool { dirtyCount + frozenCount <= limits.framesMax / 8 }
+  private var hasLittleToWrite: Bool { dirtyCount + frozenCount <= frames.pointee.framesMax / 8 }
 
   /// Reserves `need` new pages, in addition to one copy of each pinned page.
   func reserve(_ need: Int, keepsFree: Int, forCheckpoint: Bool = false) throws(PrepareFailure) {
@@ -205,7 +211,10 @@ extension Store {
     let staying = dirtyCount + frozenCount + pinnedCount
     let forFreeze = framesToFreeze
     let headroom = forCheckpoint ? forFreeze : Store.framesToLoad + forFreeze
-    guard staying + new + headroom <= limits.framesMax || admitLargeBatch(forCheckpoint) else { throw .outOfMemory }
+    let needed = staying + new + headroom
+    guard needed <= frames.pointee.framesMax || admitLargeBatch(needing: needed, forCheckpoint) else {
+      throw .outOfMemory
+    }
     guard new + forFreeze + keepsFree <= space.pointee.available(pagesMax: pageLimit) else {
       resize.needed = max(resize.needed, new + forFreeze + keepsFree)
       throw .diskFull

@@ -40,9 +40,15 @@ package enum MemoryNodes {
   package static func nearness(
     of bytes: UnsafeRawBufferPointer, to node: Int, samples: Int = 256
   ) -> (near: Int, resident: Int) {
-    guard let base = bytes.baseAddress, !bytes.isEmpty, !isFiltered else { return (0, 0) }
+    guard let base = bytes.baseAddress, !bytes.isEmpty else { return (0, 0) }
     let stride = max(pageBytes, bytes.count / samples / pageBytes * pageBytes)
     let pages = Swift.stride(from: 0, to: bytes.count, by: stride).map { UInt(bitPattern: base + $0) }
+    return nearness(ofPagesAt: pages, to: node)
+  }
+
+  /// Like `nearness(of:to:samples:)`, for the pages at the given addresses.
+  package static func nearness(ofPagesAt pages: [UInt], to node: Int) -> (near: Int, resident: Int) {
+    guard !pages.isEmpty, !isFiltered else { return (0, 0) }
     var status = [Int32](repeating: -1, count: pages.count)
     guard fs_numa_locate(pages, UInt(pages.count), &status) == 0 else { return (0, 0) }
     return (status.count { $0 == Int32(node) }, status.count { $0 >= 0 })

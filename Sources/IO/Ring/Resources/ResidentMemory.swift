@@ -38,6 +38,7 @@ package final class ResidentMemory: @unchecked Sendable {
   private let byteCount: Int
   /// The size rounded up to whole huge pages, so that the partly used last page is huge too.
   private let wholeBytes: Int
+  private let node: Int
   private let slowClearing: Nanoseconds
   /// The offset beyond which nothing is prefaulted.
   private let clearedMax: Int
@@ -77,6 +78,7 @@ package final class ResidentMemory: @unchecked Sendable {
     self.byteCount = byteCount
     clearedMax = byteCount - spareBytes
     self.idleBytes = idleBytes
+    self.node = node
     self.slowClearing = slowClearing
     wholeBytes = Self.wholePages(byteCount)
     mappedBytes = wholeBytes + Self.hugePageBytes
@@ -110,7 +112,9 @@ package final class ResidentMemory: @unchecked Sendable {
   package var forPages: PageMemory {
     PageMemory(
       allocate: { count, _ in self.take(count) }, deallocate: { _, _ in }, reset: { self.handedOut = 0 },
-      nearness: { MemoryNodes.nearness(of: self.handedOutBytes, to: MemoryNodes.current) })
+      nearness: { MemoryNodes.nearness(ofPagesAt: $0, to: MemoryNodes.current) },
+      region: PageMemory.Region(
+        addresses: UInt(bitPattern: start)..<UInt(bitPattern: start + byteCount), numaNode: node))
   }
 
   private func prefaultAhead(of count: Int = 0) {

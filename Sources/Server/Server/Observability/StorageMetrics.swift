@@ -31,7 +31,7 @@ struct StorageMetrics {
     page.gauge("store_pages_resident", "Pages in memory.", UInt64(store.residentPages))
     page.gauge("store_pages_dirty", "Pages changed since the last checkpoint began.", UInt64(store.dirtyPages))
     page.gauge("store_frame_bytes", "Size of the page cache.", UInt64(store.frameBytes))
-    let nearness = node.frameLocality
+    let nearness = node.pageCache.nearness
     page.gauge(
       "store_numa_regions_sampled", "Page cache regions sampled for NUMA placement.", UInt64(nearness.resident))
     page.gauge("store_numa_regions_local", "Sampled regions on the CPU's local NUMA node.", UInt64(nearness.near))
