@@ -24,6 +24,7 @@ extension Server {
     healthMetrics.addHealth(&page, replicas: replicas)
     nodeMetrics.addReplica(&page, replicas: replicas)
     storage.addStorage(&page)
+    cacheSharing.addMetrics(to: &page)
     network.addEdge(&page)
     clients.scheduler.addMetrics(to: &page, sessionDelays: sql.reports.sessionDelays)
     stalls.addMetrics(to: &page)

@@ -25,7 +25,7 @@
 // - Lanes/: the threads of the other lanes, their directories, and the messages between lanes.
 // - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.
 // - Encryption/: key rotation, and the destruction of old keys.
-// - Memory/: the division of the memory budget, and the measurement that enforces it.
+// - Memory/: the division of the memory budget, the measurement that enforces it, and the lanes' shares of the page cache.
 // - Files/: the log segments and the page file. `DiskDriver` performs the node's effects on them.
 // - Connections/: the table of accepted connections, their I/O, and the verification of tokens.
 // - Requests/: the path of an HTTP request from its session to the node and back, row streams, watches and probes.
@@ -81,6 +81,7 @@ package final class Server {
   let lanes: Lanes
   let node: Node
   private let memory: ResidentMemory
+  let cacheSharing: CacheSharing
   let inbox: Inbox
   package let clients: Clients
   let links: LinkTable
@@ -136,6 +137,7 @@ package final class Server {
     notices = NoticeLog(log: parts.log, ring: parts.ring)
     node = parts.node
     memory = parts.memory
+    cacheSharing = CacheSharing(cache: parts.node.pageCache, lanes: parts.lanes, inbox: parts.inbox, ring: parts.ring)
     inbox = parts.inbox
     clients = parts.clients
     links = parts.links
@@ -238,6 +240,7 @@ package final class Server {
       serviceManager.tick(at: now, isAlive: lanes.hung == nil)
     }
     if now >= memory.preparesAt { memory.prepare(at: now) }
+    if phase != .opening { cacheSharing.update(at: now) }
     if node.isTickDue(at: now) {
       stalls.enter(.phase(.timers))
       step(.tick)

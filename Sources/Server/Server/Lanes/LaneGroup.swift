@@ -10,6 +10,7 @@ import FSNode
 import FSPrimitives
 import FSRaft
 import FSRing
+import FSStore
 import Synchronization
 
 /// What the lanes of one node share: their mailboxes, and the state that belongs to the whole process.
@@ -49,6 +50,8 @@ package final class LaneGroup: Sendable {
   package let slots: [Slot]
   let eventLog: EventLog
   let auditQueue: AuditQueue
+  /// What each lane could lend of its page cache. Nil until the lane runs.
+  let cacheOffers: Mutex<[CacheOffer?]>
   let logins = SharedLogins()
   let sql: any SQLProvider
 
@@ -57,6 +60,7 @@ package final class LaneGroup: Sendable {
   {
     self.count = count
     self.activeCount = activeCount
+    cacheOffers = Mutex(Array(repeating: nil, count: count))
     self.eventLog = eventLog
     self.auditQueue = auditQueue
     self.sql = sql

@@ -43,7 +43,7 @@ struct MemoryBudget: Equatable {
   private let lanes: UInt64
   private let disk: DiskBudget
 
-  /// The `lanes` that run get equal parts of the pages and of most limits.
+  /// The `lanes` that run get equal parts of most limits, and start with equal parts of the pages.
   init(_ configuration: ServerConfiguration, lanes: Int = 1) {
     (total, self.lanes) = (configuration.memory, UInt64(lanes))
     disk = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores)
@@ -61,7 +61,7 @@ struct MemoryBudget: Equatable {
     min((total - programBytes) / 5 * 3, ampleWorkingBytes + total / 16 + (lanes - 1) * 2 * laneBytes)
   }
 
-  /// One lane's page cache. The minimum matters only while lanes beyond `cores` are still running.
+  /// The page cache with which a lane starts. The minimum matters only while lanes beyond `cores` are still running.
   var lanePages: UInt64 { max(pages / lanes, 16 << 20) }
 
   private static func wholeMebibytes(_ bytes: UInt64) -> UInt64 { (bytes >> 20) << 20 }
