@@ -28,6 +28,7 @@
 //   machine that knows it was removed may get an empty disk.
 // - In half, each node has two or four lanes. Each lane is a `Machine`, and those of one node crash together. In a third of
 //   these seeds, `cores` changes at restarts.
+// - In a quarter, page caches shrink and grow, and their frames move between the lanes.
 // - In half, shards are split, merged and moved.
 // - In a third, further clients run transactions (Transactions/).
 // - In a third, a client rebuilds the tables from a change feed (Changes/).

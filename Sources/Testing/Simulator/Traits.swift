@@ -73,6 +73,8 @@ struct Traits {
   var startsOnPartOfTheLog: Bool
   /// The page miss rate, in thousandths of all page accesses.
   var missChance: UInt64
+  /// Whether page caches shrink and grow at random. This evicts pages, so it needs a `missChance`.
+  var resizesCaches: Bool
   var checkpointLogBytes: UInt64
   /// Whether the page file is compacted continually. Otherwise, checkpoints are as rare as `checkpointLogBytes` says.
   var compactsOften: Bool
@@ -123,6 +125,7 @@ struct Traits {
     isLogShort = seed % 3 == 1
     startsOnPartOfTheLog = seed % 3 == 0
     missChance = seed % 4 == 0 ? 0 : 20 + seed % 7 * 20
+    resizesCaches = missChance > 0 && seed % 103 % 3 == 0 && !options.killsLeaders && options.scenario == nil
     checkpointLogBytes = seed % 5 == 2 || appliesSlowly ? 16 << 10 : 192 << 10
     historyRetention = .seconds([2, 0, 10, 60][Int(seed % 4)])
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }

@@ -23,7 +23,7 @@ package struct SimulationCounters: Sendable {
 enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyContinues, entryInParts, startOnPartOfTheLog
   case leaderDeposed, logTruncated, logReadBack, segmentReused, followerHeldBack
-  case olderSuperblockOpened, pageFileCompacted, reencrypted
+  case olderSuperblockOpened, pageFileCompacted, reencrypted, cacheResized
   case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
   case followerRead, replyReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, pinnedRead, pinnedReleased
@@ -125,6 +125,7 @@ enum InterestingState: Int, CaseIterable {
     case .writeSkew: "G2-item at repeatable read"
     case .olderSuperblockOpened: "start from the older superblock"
     case .pageFileCompacted: "page file compacted"
+    case .cacheResized: "page cache resized"
     case .reencrypted: "re-encryption finished"
     case .shardSplit: "shard split"
     case .tableDetached: "table detached"

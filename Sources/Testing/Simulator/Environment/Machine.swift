@@ -17,6 +17,8 @@ final class Machine {
   var lanesInUse = 1
   /// In lane 0: the generation of the node directory that the other lanes have.
   var sharedDirectory: UInt64 = 0
+  /// In lane 0: moves frames between the process's lanes, if the run resizes caches.
+  var cacheResizer: CacheResizer?
   /// The ID under which the checkers track this machine. It changes with each new disk.
   var tracked: NodeID
   var disk = VirtualDisk()

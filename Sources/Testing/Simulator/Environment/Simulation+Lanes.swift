@@ -37,6 +37,7 @@ extension Simulation {
   }
 
   private func prepareLanes(of host: Machine) {
+    if traits.resizesCaches { host.cacheResizer = CacheResizer(seed: random.next()) }
     if traits.changesCores, !isHealing, random.chance(1, outOf: 2) {
       host.cores = 1 + Int(random.below(UInt64(traits.lanes)))
     }

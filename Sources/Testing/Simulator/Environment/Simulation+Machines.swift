@@ -48,6 +48,10 @@ extension Simulation {
     if isPaused(machine) { return queue.add(.turnEnd(machine.index, generation: generation), at: machine.pausedUntil) }
     machine.isTurnScheduled = false
     if traits.hasMinimalLoadThresholds { measureLoadWhenDue(of: machine, node) }
+    if machines[machine.host].cacheResizer?.resize(node.pageCache, isHealing: isHealing) == true {
+      counters.count(.cacheResized)
+      node.step(.cacheResized, at: machine.clock(now), into: &machine.effects)
+    }
     if node.needsTurn { node.step(.turnEnded, at: machine.clock(now), into: &machine.effects) }
     var effects = NodeEffects()
     swap(&effects, &machine.effects)

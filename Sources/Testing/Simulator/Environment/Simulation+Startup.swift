@@ -248,7 +248,8 @@ extension Simulation {
   }
 
   private func storeLimits() -> StoreLimits {
-    var limits = StoreLimits(framesMax: 2048, pagesMax: traits.pagesMax)
+    var limits = StoreLimits(
+      framesMax: traits.resizesCaches ? CacheResizer.framesAtStart : 2048, pagesMax: traits.pagesMax)
     limits.growPages = 16
     limits.missChance = traits.missChance
     limits.missSeed = random.next()
