@@ -59,6 +59,8 @@
     case detachedTableServed = "detached-table-served"
     /// The totals of the rows that a split will move ignore the writes to rows that were already counted.
     case tallyIgnoresWrites = "tally-ignores-writes"
+    /// The entries that are copied ahead of a split miss later changes.
+    case splitCopyIgnoresWrites = "split-copy-ignores-writes"
     /// A shard's resolved timestamp ignores prepared transactions.
     case resolvedPassesPrepared = "resolved-passes-prepared"
     /// The new shard of a split or a detach gets none of its rows' changes.

@@ -114,6 +114,7 @@ package final class Node {
   let repair: ReplicaRepair
   let consistencyChecker: ConsistencyChecker
   let scrubber: Scrubber
+  let splitCopier: SplitCopier
   let placementAdvisor: PlacementAdvisor
   let jobRunner: JobRunner
   let sharedShards: SharedShards
@@ -230,9 +231,12 @@ package final class Node {
     scrubber = Scrubber(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, applier: applier,
       snapshotSender: snapshotSender, checkpointer: checkpointer, repair: repair)
+    splitCopier = SplitCopier(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, applier: applier,
+      checkpointer: checkpointer)
     placementAdvisor = PlacementAdvisor(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
-      leadership: leadership)
+      leadership: leadership, splitCopier: splitCopier)
     jobRunner = JobRunner(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       raftDriver: raftDriver, leadership: leadership, timestamps: timestamps, proposer: proposer,
@@ -242,7 +246,7 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, rerouter: rerouter,
       raftDriver: raftDriver, applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer,
       spaceManager: spaceManager, repair: repair, jobRunner: jobRunner, sharedShards: sharedShards,
-      logs: opened.shards.logs)
+      splitCopier: splitCopier, logs: opened.shards.logs)
     tableDropper = TableDropper(lane: lane, renderer: renderer, router: router, proposer: proposer)
     reporter = ShardReporter(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
@@ -269,7 +273,7 @@ package final class Node {
       failover: failover,
       resharding: ReshardingAdmission(
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
-        participant: transactions.participant, lockDrain: lockDrain))
+        participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier))
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       rerouter: rerouter, raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender,

@@ -166,6 +166,10 @@ package struct NodeLimits: Sendable {
   package var mergeEntriesMax = 128
   /// The bytes of rows that one command counts in preparation for a split, in addition to those written since the last.
   package var tallyStepBytes = 256 << 10
+  /// The same for the old versions and records that a replica copies in one step.
+  package var splitCopyStepBytes = 128 << 10
+  /// The number of changes by which that copy may fall behind before the shard's commands wait for it.
+  package var splitCopyBacklogMax = 1_024
   /// Client deadlines are capped at this.
   package var deadlineMax = Nanoseconds.seconds(120)
 

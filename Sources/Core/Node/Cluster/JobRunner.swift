@@ -386,7 +386,7 @@ final class JobRunner {
         return cancelledStep("its table was dropped")
       }
       return cancelledStep(
-        "the shard's members changed, or there is too much history or too many idempotency keys to copy")
+        "the shard's members changed, or its leader has no disk space for a copy of its old versions and records")
     }
     return span.isFrozen ? .read(from: []) : cancelledStep(reasonForFence(of: job))
   }

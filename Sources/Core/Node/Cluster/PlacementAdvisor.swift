@@ -17,6 +17,7 @@ final class PlacementAdvisor {
   private let peerSet: PeerSet
   private let router: RequestRouter
   private let leadership: LeadershipTransfer
+  private let splitCopier: SplitCopier
 
   private(set) var leadingSince = Instant.zero
   private var silences = FlapDetector()
@@ -28,7 +29,7 @@ final class PlacementAdvisor {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
-    leadership: LeadershipTransfer
+    leadership: LeadershipTransfer, splitCopier: SplitCopier
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -36,6 +37,7 @@ final class PlacementAdvisor {
     self.peerSet = peerSet
     self.router = router
     self.leadership = leadership
+    self.splitCopier = splitCopier
   }
 
   /// Resets all state, because this node has become the leader of the system shard.
@@ -147,10 +149,6 @@ final class PlacementAdvisor {
     return job
   }
 
-  /// The maximum size of the idempotency records that a split copies while the shard is blocked. The history is copied
-  /// too, but it is not limited: a busy shard always has some, and needs the split most.
-  private static let copiedBytesMax: UInt64 = 128 << 20
-
   /// Returns the command to propose for `request`: the request itself, or a fence if it would be unsafe.
   func checked(_ request: SplitMergeCommand, _ replica: Replica) throws(Rejection) -> SplitMergeCommand {
     guard request.epoch == replica.machine.span.epoch else { return request }
@@ -161,20 +159,16 @@ final class PlacementAdvisor {
         throw Rejection(.conflict, "The new shard is not in the leader's catalog yet.")
       }
       // The rows can go only to replicas on the same nodes.
-      if configuration == Configuration(voters: initialVoters.map(Member.init)), canCopyRecords(of: replica) {
+      if configuration == Configuration(voters: initialVoters.map(Member.init)),
+        !splitCopier.lacksSpace(toSplit: replica)
+      {
         return request
       }
-    case .tally: if canCopyRecords(of: replica) { return request }
+    case .tally: if !splitCopier.lacksSpace(toSplit: replica) { return request }
     case .freeze: if size.rows + size.rest <= mergedBytesMax { return request }
     case .fence, .absorb: return request
     }
     return SplitMergeCommand(.fence, epoch: request.epoch)
-  }
-
-  /// Returns whether a split can copy the shard's old versions and records.
-  private func canCopyRecords(of replica: Replica) -> Bool {
-    replica.machine.totals.idempotency.bytes <= Self.copiedBytesMax
-      && !spaceBudget.lacksSpace(for: 4 * replicaSet.bytes(of: replica).rest)
   }
 
   /// The size of the largest shard that can be merged into its neighbour.

@@ -3,7 +3,8 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Proposes the command of a split, a detach or a merge when it can abort no transaction (Docs/Decisions/0113).
+/// Proposes the command of a split, a detach or a merge when it can abort no transaction (Docs/Decisions/0113), and
+/// will block the shard only briefly (Docs/Decisions/0190).
 ///
 /// A request waits for `LockDrain.renewalTime` at most. Its job then learns what it waits for, and repeats it unless the job has
 /// been cancelled.
@@ -16,10 +17,11 @@ final class ReshardingAdmission {
   private let placementAdvisor: PlacementAdvisor
   private let participant: TransactionParticipant
   private let lockDrain: LockDrain
+  private let splitCopier: SplitCopier
 
   init(
     lane: Lane, router: RequestRouter, writePath: WritePath, placementAdvisor: PlacementAdvisor,
-    participant: TransactionParticipant, lockDrain: LockDrain
+    participant: TransactionParticipant, lockDrain: LockDrain, splitCopier: SplitCopier
   ) {
     self.lane = lane
     self.router = router
@@ -27,10 +29,12 @@ final class ReshardingAdmission {
     self.placementAdvisor = placementAdvisor
     self.participant = participant
     self.lockDrain = lockDrain
+    self.splitCopier = splitCopier
   }
 
   /// Handles a job's request on the shard's leader.
   func execute(_ command: SplitMergeCommand, _ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    if let problem = obstacleToCopy(for: command, replica) { return router.finish(handle, Reply(problem)) }
     let checked: SplitMergeCommand
     do throws(Rejection) { checked = try placementAdvisor.checked(command, replica) } catch {
       return router.finish(handle, Reply(Problem(error, of: request.operation)))
@@ -51,6 +55,24 @@ final class ReshardingAdmission {
       router.requests[handle]?.stage.isProposed == true
     }
     if lockDrain.awaitsLoad(in: replica) { participant.drain(replica) }
+  }
+
+  /// Returns the reply to a split or a detach whose new shard still lacks some old versions and records. The job repeats the command.
+  private func obstacleToCopy(for command: SplitMergeCommand, _ replica: Replica) -> Problem? {
+    switch command.step {
+    case .split, .detach: guard change(by: command, in: replica) != nil else { return nil }
+    case .fence, .freeze, .absorb, .tally: return nil
+    }
+    switch splitCopier.status(of: replica) {
+    case .ready, .lacksSpace: return nil
+    case .copying(let bytes):
+      let shard = replica.shard.rawValue
+      return Problem(
+        .conflict, "Shard \(shard) is copying its old versions and records, and keeps serving: \(bytes) bytes so far.")
+    case .awaitsIntents:
+      participant.drain(replica)
+      return .awaitingTransactions(in: replica.shard, oldest: nil)
+    }
   }
 
   /// Returns nil if applying the command will move no rows away.

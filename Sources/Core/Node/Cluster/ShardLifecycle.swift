@@ -42,6 +42,7 @@ final class ShardLifecycle {
   private let repair: ReplicaRepair
   private let jobRunner: JobRunner
   private let sharedShards: SharedShards
+  private let splitCopier: SplitCopier
 
   private static let earlyMax = 32_768
 
@@ -56,7 +57,7 @@ final class ShardLifecycle {
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, router: RequestRouter, rerouter: Rerouter,
     raftDriver: RaftDriver, applier: Applier, snapshotSender: SnapshotSender, checkpointer: Checkpointer,
     spaceManager: SpaceManager, repair: ReplicaRepair, jobRunner: JobRunner, sharedShards: SharedShards,
-    logs: [ShardID: RecoveredShard]
+    splitCopier: SplitCopier, logs: [ShardID: RecoveredShard]
   ) {
     self.lane = lane
     store = lane.store
@@ -73,6 +74,7 @@ final class ShardLifecycle {
     self.repair = repair
     self.jobRunner = jobRunner
     self.sharedShards = sharedShards
+    self.splitCopier = splitCopier
     self.logs = logs
   }
 
@@ -92,6 +94,7 @@ final class ShardLifecycle {
     replicaSet.noteCatalogFollowed(catalog.generation)
     begin(made)
     sharedShards.followCatalog(haveShardsChanged: haveShardsChanged)
+    if haveShardsChanged { splitCopier.followCatalog() }
     applier.retryStalled { $0 == .catalog }
     router.awaitRoutes()
   }
@@ -205,7 +208,7 @@ final class ShardLifecycle {
     }
     let awaitsSplit =
       lane.catalog.shard(replica.shard)?.isPending == true
-      || replica.membership.placeholderCheckAt == .never && isAwaitingSplit(replica)
+      || replica.membership.placeholderCheckAt == .never && splitCopier.isAwaitingSplit(replica)
       || applier.unapplied.contains { $0.apply.cut?.child == replica.shard && $0.apply.cut?.fillsChild == true }
     replica.membership.placeholderCheckAt =
       lane.now + (awaitsSplit ? Self.parentSplitTimeout : Self.placeholderInterval)
@@ -232,7 +235,7 @@ final class ShardLifecycle {
     let through = max(replica.appliedIndex, min(replica.raft.commitIndex, replica.raft.durableIndex))
     let (hasRows, hasEntries) = (replicaSet.bytes(of: replica) != (0, 0), through > replica.appliedIndex)
     guard hasRows || hasEntries || !replica.isPlaceholder && replica.raft.lastIndex > .zero else { return }
-    do throws(PrepareFailure) { try emptyTree(of: replica) } catch {
+    do throws(PrepareFailure) { try pageLoader.discardRows(of: replica.shard) } catch {
       if case .missing(let missing) = error { pageLoader.load(missing, for: .store) }
       return replica.membership.placeholderCheckAt = lane.now + Self.placeholderInterval
     }
@@ -250,22 +253,7 @@ final class ShardLifecycle {
     if hasRows { lane.effects.notices.append(.becamePlaceholder(replica.shard)) }
   }
 
-  private func emptyTree(of replica: Replica) throws(PrepareFailure) {
-    defer { store.endWrite() }
-    try store.prepareReplace(replica.shard)
-    store.discardRows(replica.shard)
-    pageLoader.discard(replica.shard)
-  }
-
   // MARK: Splits
-
-  private func isAwaitingSplit(_ child: Replica) -> Bool {
-    child.isPlaceholder && child.appliedIndex == .zero && !child.isRemovedFromShard
-      && lane.catalog.shard(child.shard).map {
-        !$0.startsEmpty && $0.initialVoters.contains(lane.settings.me.initialVoter)
-      }
-        == true
-  }
 
   /// Continues the split or detach that is the parent's next command. Returns false if the split is not fully applied yet.
   func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
@@ -280,13 +268,10 @@ final class ShardLifecycle {
       parent.apply.applyStall = .catalog
       return false
     }
-    if let child, isAwaitingSplit(child) {
-      if parent.apply.cut == nil {
-        try emptyTree(of: child)
-        cut.fillsChild = true
-      }
+    if let child, splitCopier.isAwaitingSplit(child) {
+      if parent.apply.cut == nil { cut.copy = try splitCopier.takeCopy(from: cut.from, of: parent, into: child) }
     } else {
-      cut.fillsChild = false
+      cut.copy = nil
     }
     parent.apply.cut = cut
     guard try parent.machine.step(cut, store: store) else {
@@ -298,6 +283,7 @@ final class ShardLifecycle {
     parent.place.load /= 2
     parent.place.remoteLoad /= 2
     lane.statistics.splitRowsRead += UInt64(cut.rowsRead)
+    lane.statistics.splitEntriesCopied += UInt64(cut.entriesCopied)
     guard let child, let machine = parent.machine.makeChild(of: cut) else { return true }
     var record = child.record
     (record.totals, record.latestVersion, record.isPlaceholder) = (machine.totals, version, false)

@@ -33,6 +33,13 @@ final class PageLoader {
   func discard(_ shard: ShardID) {
     for (page, wait) in waiting where wait.user == .shard(shard) { waiting[page]?.user = .discarded }
   }
+  /// Empties a shard's tree in a batch of its own, and reassigns its reads. Throws like `Store.prepareReplace`.
+  func discardRows(of shard: ShardID) throws(PrepareFailure) {
+    defer { lane.store.endWrite() }
+    try lane.store.prepareReplace(shard)
+    lane.store.discardRows(shard)
+    discard(shard)
+  }
   func take(_ page: PageID) -> (user: PageUser, handles: [RequestHandle]) {
     ended += 1
     return waiting.removeValue(forKey: page) ?? (.store, [])

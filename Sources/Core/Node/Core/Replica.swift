@@ -166,6 +166,7 @@ final class Replica {
     self.machine = machine
     (appliedIndex, appliedTerm) = (record.appliedIndex, record.appliedTerm)
     (isPlaceholder, membership.placeholderCheckAt, apply.cut) = (record.isPlaceholder, .never, nil)
+    apply.copy = nil
     (stateHash, latestVersion) = (isPlaceholder ? nil : record.totals.stateHash, record.latestVersion)
     comparison = StateComparison()
     if keepsLog {

@@ -33,6 +33,8 @@ struct ReplicaApply {
   @Boxed var ahead: (index: LogIndex, cursor: EntryCursor)?
   /// The split that is being applied.
   var cut: ShardSplitter?
+  /// For the placeholder of a split's new shard: the copy that is filling its tree.
+  var copy: SplitCopy?
   /// The number of checkpoints that have finished since the next command ran out of free pages.
   var checkpointsAwaitingSpace = 0
   /// After a restart, the number of commands of the next entry that the checkpoint already contains.

@@ -119,6 +119,7 @@ final class ReplicaRepair {
 
   func handleCorruption(of replica: Replica, _ text: String, isDivergent: Bool = false) {
     (replica.apply.awaitedPage, replica.apply.applyStall, replica.apply.cut) = (nil, nil, nil)
+    replica.apply.copy = nil
     guard !replica.lacksState else {
       // A divergent state must not be salvaged.
       if isDivergent { replica.corruption?.isDivergent = true }

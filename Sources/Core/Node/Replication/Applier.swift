@@ -17,6 +17,8 @@ enum ApplyStall: Equatable {
   case space
   /// The catalog's entry for the shard that receives the rows of a split, or for the table that a command defines.
   case catalog
+  /// The `SplitCopy`, which has fallen behind the shard's commands.
+  case splitCopy
 }
 
 /// Applies committed entries in order, within a budget for each turn, and resumes after a wait for a page or for space.
@@ -422,6 +424,13 @@ final class Applier {
       replica.apply.applyStall = nil
       applyCommitted(replica)
     }
+  }
+
+  /// Stops applying a replica's commands until its `SplitCopy` has caught up, or continues.
+  func setStalledBySplitCopy(_ isStalled: Bool, at replica: Replica) {
+    guard replica.apply.applyStall == (isStalled ? nil : .splitCopy) else { return }
+    replica.apply.applyStall = isStalled ? .splitCopy : nil
+    if !isStalled { applyCommitted(replica) }
   }
 
   /// Counts a finished checkpoint at every replica that waits for free pages.

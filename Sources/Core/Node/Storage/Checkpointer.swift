@@ -141,7 +141,7 @@ final class Checkpointer {
   /// two more checkpoints, so further checkpoints would only consume pages.
   private func stallWantsCheckpoint(_ replica: Replica) -> Bool {
     switch replica.apply.applyStall {
-    case nil, .catalog: false
+    case nil, .catalog, .splitCopy: false
     case .memory: true
     case .space: !store.isGrowing && replica.apply.checkpointsAwaitingSpace < 2
     }

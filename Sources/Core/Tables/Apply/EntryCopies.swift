@@ -14,6 +14,10 @@ struct EntryCopies {
   /// Copies the entry at a cursor.
   mutating func append(at cursor: TreeCursor) throws(PageMissing) {
     let (key, value) = try cursor.row()
+    append(key: key, value: value)
+  }
+
+  @inline(__always) mutating func append(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
     let keyEnd = bytes.count + key.count
     bytes.appendFields(bytesMax: key.count + value.count) { fields in
       fields.writeBytes(key)
@@ -32,6 +36,20 @@ struct EntryCopies {
         guard try visit(bytes.part(start, end.key - start), bytes.part(end.key, end.value - end.key)) else { return }
         start = end.value
       }
+    }
+  }
+
+  /// Calls `body` with the entries in the form that `Store.append` takes.
+  func withRows(_ body: (UnsafeBufferPointer<AppendRow>) throws(PrepareFailure) -> Void) throws(PrepareFailure) {
+    try bytes.withBytes { (bytes) throws(PrepareFailure) in
+      var rows: [AppendRow] = []
+      rows.reserveCapacity(count)
+      var start = 0
+      for end in ends {
+        rows.append(AppendRow(key: bytes.part(start, end.key - start), value: bytes.part(end.key, end.value - end.key)))
+        start = end.value
+      }
+      try rows.withUnsafeBufferPointer { (rows) throws(PrepareFailure) in try body(rows) }
     }
   }
 

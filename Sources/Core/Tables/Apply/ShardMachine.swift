@@ -25,6 +25,8 @@ import FSStore
   let buffers: StagingBuffers
   @exclusivity(unchecked) var cached: CachedTable?
   @exclusivity(unchecked) var changeTimes: ChangeTimes?
+  /// The copy that follows this shard's commands. It ends with the tally, without which some writes are not staged.
+  @exclusivity(unchecked) package private(set) var splitCopy: SplitCopy?
 
   /// The shard's tables as of the last applied command.
   @inlinable package var catalog: Catalog { state.catalog }
@@ -180,6 +182,19 @@ import FSStore
 
   // MARK: Splits
 
+  /// Whether the shard is counting the rows from this state key on.
+  package func isPreparingSplit(from start: [UInt8]) -> Bool { !state.isReplaying && state.tally?.from == start }
+
+  /// Starts the copy for the split or detach of the rows from `start` on. The tree of `child` must be empty. The copy follows
+  /// later commands only if the shard `isPreparingSplit`.
+  package func beginSplitCopy(from start: [UInt8], into child: ShardID) -> SplitCopy {
+    let copy = SplitCopy(from: start, of: state, into: child)
+    splitCopy = isPreparingSplit(from: start) ? copy : nil
+    return copy
+  }
+
+  package func endSplitCopy() { splitCopy = nil }
+
   /// Returns the splitter for a command to which `apply` replied `.splitPending`.
   package func splitter(for command: UnsafeRawBufferPointer) -> ShardSplitter { ShardSplitter(command, of: state) }
 
@@ -189,6 +204,7 @@ import FSStore
     guard let rest = try splitter.step(store) else { return false }
     state.span = rest.span
     state.tally = nil
+    splitCopy = nil
     state.totals = rest.totals
     state.changes += 1
     changeTimes = nil
@@ -229,9 +245,11 @@ import FSStore
     }
   }
 
-  /// Applies the staged changes to the tally. It is the last step that can fail.
+  /// Applies the staged changes to the tally and to the copy. It is the last step that can fail.
   @inline(never) private func updateTally(_ store: Store) throws(PrepareFailure) {
-    state.tally = try state.tally?.following(StagingArea(state: state, store: store, buffers: buffers))
+    let area = StagingArea(state: state, store: store, buffers: buffers)
+    state.tally = try state.tally?.following(area)
+    if state.isTallying { splitCopy?.follow(area) } else { splitCopy = nil }
   }
 
   /// Has the component that owns the command stage it.
@@ -320,6 +338,7 @@ import FSStore
       case .spanSet(let next):
         state.span = next
         state.tally = nil
+        splitCopy = nil
         changeTimes = nil
       case .fenceSet(let table, let fence):
         state.fences[table] = fence

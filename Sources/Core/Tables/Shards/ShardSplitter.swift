@@ -3,11 +3,9 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// Applies a split or a detach incrementally (Docs/Decisions/0029 and 0049). The departing rows' share of
-/// the totals comes from the shard's `SplitTally`, and the rows that it has not counted are read here. Their pages are then
-/// moved to the child's tree. Old versions and records are not ordered by row key, so both shards get all of them and they
-/// expire normally. The child also gets a copy of its rows' changes. Intents stay, because none of them is on a departing
-/// row.
+/// Applies a split or a detach incrementally (Docs/Decisions/0029 and 0049). The departing rows' share of the totals comes from
+/// the shard's `SplitTally`, and the child's other entries from a `SplitCopy`. Both are normally prepared while the shard serves,
+/// and the splitter does only what they have left. The pages of the rows are then moved to the child's tree.
 ///
 /// The parent does not change before the last step, so after a crash the split simply restarts.
 package final class ShardSplitter {
@@ -19,47 +17,20 @@ package final class ShardSplitter {
     let detachedTable: TableID?
   }
 
-  /// The entries that one step copies to the child. A busy shard has millions, so they share one buffer.
-  private struct Copies {
-    private var bytes: [UInt8] = []
-    private var entries: [(start: Int, keyCount: Int, valueCount: Int)] = []
-
-    var isEmpty: Bool { entries.isEmpty }
-    var lastKey: [UInt8]? { entries.last.map { Array(bytes[$0.start..<$0.start + $0.keyCount]) } }
-
-    mutating func append(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
-      entries.append((bytes.count, key.count, value.count))
-      bytes.appendBytes(key)
-      bytes.appendBytes(value)
-    }
-
-    func withRows(_ body: (UnsafeBufferPointer<AppendRow>) throws(PrepareFailure) -> Void) throws(PrepareFailure) {
-      try bytes.withBytes { (all) throws(PrepareFailure) in
-        let rows = entries.map {
-          AppendRow(key: all.part($0.start, $0.keyCount), value: all.part($0.start + $0.keyCount, $0.valueCount))
-        }
-        try rows.withUnsafeBufferPointer { (rows) throws(PrepareFailure) in try body(rows) }
-      }
-    }
-  }
-
   private static let stepBytes = 512 << 10
 
   package let child: ShardID
-  /// Whether a local replica of the child is waiting for the rows. If false, the rows are discarded. While true, the
-  /// splitter owns the child's tree, which must start empty.
-  package var fillsChild = false
+  /// Fills the tree of the child's local replica. Nil if no replica is waiting for the rows, which are then discarded.
+  package var copy: SplitCopy?
   private let parent: AppliedState
   private let table: Table
   /// The state keys of the departing rows, and the spans of both shards afterwards.
   private let range: (from: [UInt8], to: [UInt8])
   private let spans: (left: ShardSpan, right: ShardSpan)
-  /// The state key at which reading resumes; nil when reading is complete.
-  private var next: [UInt8]?
-  private var rows: SplitTally.Totals
-  /// The number of rows that this split has read while the shard was blocked.
+  private var tally: SplitTally
+  /// The number of rows, and of other entries, that this split has read while the shard was blocked.
   package private(set) var rowsRead = 0
-  private var copied = (hash: UInt64(0), transactions: TransactionTotals(), changeBytes: UInt64(0))
+  package private(set) var entriesCopied = 0
 
   /// Creates a splitter for a command to which `parent` replied `.splitPending`.
   init(_ command: UnsafeRawBufferPointer, of parent: AppliedState) {
@@ -76,83 +47,42 @@ package final class ShardSplitter {
     }
     self.parent = parent
     let start = range.from
-    let tally = parent.tally.flatMap { $0.from == start ? $0 : nil } ?? SplitTally(from: start)
-    next = tally.next
-    rows = tally.totals
+    tally = parent.tally.flatMap { $0.from == start ? $0 : nil } ?? SplitTally(from: start)
   }
+
+  /// The state key of the first departing row, or a prefix of it.
+  package var from: [UInt8] { range.from }
+  package var fillsChild: Bool { copy != nil }
 
   /// Does a bounded amount of work and returns nil until the rows have left the parent's tree. Throws like
   /// `ShardMachine.apply`, in which case the caller retries.
   func step(_ store: Store) throws(PrepareFailure) -> Remainder? {
     defer { store.endWrite() }
-    if let start = next {
-      var copies = Copies()
-      let rest: [UInt8]?
-      do throws(PageMissing) { rest = try read(from: start, &copies, store) } catch {
-        guard let last = copies.lastKey else { throw .missing(error) }
-        rest = last + [0]
-      }
-      try append(copies, store)
-      next = rest
-      if rest != nil { return nil }
-      store.endWrite()
-    }
+    guard try countRows(store), try finishCopy(store) else { return nil }
     return try cut(store)
   }
 
   /// The child's initial state, available once the split has filled its tree.
   private(set) var filledChild: (table: Table, totals: ShardTotals, span: ShardSpan, fence: TableFence)?
 
-  /// Counts rows, advancing `next` past each one, and collects the other entries. Returns the key at which to resume.
-  private func read(from start: [UInt8], _ copies: inout Copies, _ store: Store) throws(PageMissing)
-    -> [UInt8]?
-  {
-    let cursor = try store.cursor(parent.shard)
-    var isOn = try start.withBytes { (key) throws(PageMissing) in try cursor.seek(atOrAfter: key) }
-    var bytes = 0
-    while isOn {
-      let (key, value) = try cursor.row()
-      guard bytes < Self.stepBytes else { return Array(key) }
-      bytes += key.count + value.count
-      if key[0] == StateKey.rowKind {
-        guard StateKey.hasRowPrefix(key, table.id) else { return StateKey.rowsEnd }
-        rows.add(bytes: key.count + value.count, hash: entryHash(key: key, value: value))
-        rowsRead += 1
-        next?.removeAll(keepingCapacity: true)
-        next?.append(contentsOf: key)
-        next?.append(0)
-      } else {
-        guard fillsChild, key[0] < TransactionKey.intentKind else { return nil }
-        if key[0] != ChangeKey.kind || isDeparting(ChangeKey.row(of: key)) {
-          copies.append(key: key, value: value)
-        }
-      }
-      isOn = try cursor.next()
-    }
-    return nil
+  /// Returns true once the tally is complete.
+  private func countRows(_ store: Store) throws(PrepareFailure) -> Bool {
+    guard !tally.isComplete else { return true }
+    let countedBefore = tally.totals.count
+    defer { rowsRead += Int(tally.totals.count - countedBefore) }
+    do throws(PageMissing) {
+      try tally.read(until: tally.progress + Int64(Self.stepBytes), in: ShardView(state: parent, store: store))
+    } catch { throw .missing(error) }
+    return tally.isComplete
   }
 
-  private func isDeparting(_ row: (table: TableID, key: UnsafeRawBufferPointer)) -> Bool {
-    #if PLANTED_BUGS
-      if PlantedBug.changesLostInSplit.isPlanted { return false }
-    #endif
-    return row.table == table.id && spans.right.holds(row.key)
-  }
-
-  private func append(_ copies: Copies, _ store: Store) throws(PrepareFailure) {
-    guard !copies.isEmpty else { return }
-    try copies.withRows { (rows) throws(PrepareFailure) in
-      do throws(AppendFailure) { try store.prepareAppend(child, rows) } catch {
-        guard case .notPrepared(let failure) = error else { preconditionFailure("entries of a tree are in order") }
-        throw failure
-      }
-      store.append(child, rows)
-      for row in rows {
-        copied.hash &+= entryHash(key: row.key, value: row.value)
-        if row.key[0] == ChangeKey.kind { copied.changeBytes += UInt64(row.key.count + row.value.count) }
-        guard row.key[0] == TransactionKey.recordKind else { continue }
-        copied.transactions.count(key: row.key, valueBytes: row.value.count)
-      }
+  /// Returns true once the child has all entries other than rows.
+  private func finishCopy(_ store: Store) throws(PrepareFailure) -> Bool {
+    guard let copy else { return true }
+    let readBefore = copy.entriesRead
+    defer { entriesCopied += copy.entriesRead - readBefore }
+    do throws(SplitCopy.Stall) { return try copy.step(store, bytesMax: Self.stepBytes) && copy.hasReadAll } catch {
+      throw error.failure
     }
   }
 
@@ -171,6 +101,8 @@ package final class ShardSplitter {
         try move(from, to, definition: definition == nil ? nil : (key, value), store)
       }
     }
+    let rows = tally.totals
+    let copied = copy?.totals ?? SplitCopy.Totals()
     var (left, right) = (parent.totals, parent.totals)
     (left.rows, left.stateHash) = (left.rows - rows.count, left.stateHash &- rows.hash)
     (right.rows, right.stateHash) = (rows.count, rows.hash &+ copied.hash &+ (definition?.hash ?? 0))
@@ -196,6 +128,7 @@ package final class ShardSplitter {
         try store.prepareWrite(shard, key, valueCount: value.count, forDelete: true)
       }
     }
+    let rows = tally.totals
     if rows.count > 0, fillsChild {
       try store.prepareMoveRange(parent.shard, from: from, to: to, into: child)
       store.moveRange(parent.shard, from: from, to: to, into: child, rows: rows.count, bytes: rows.bytes)

@@ -128,6 +128,10 @@ package struct TransactionTotals: Equatable, Sendable {
 
   package init() {}
 
+  /// The size of the records. `pendingBytes` is that of the rest, nearly all of which ends with its transactions.
+  var recordBytes: UInt64 { records * UInt64(1 + TransactionID.byteCount + TransactionRecord.byteCount) }
+  package var pendingBytes: UInt64 { bytes - min(bytes, recordBytes) }
+
   var hasTableLocks: Bool { participants >= Self.tableLockUnit }
 
   /// Counts an entry that is added, or with `isRemoved` one that is removed.

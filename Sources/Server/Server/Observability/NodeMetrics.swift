@@ -42,6 +42,10 @@ struct NodeMetrics {
     page.counter(
       "split_rows_read_total", "Rows that splits and detaches read while their shard was blocked.",
       statistics.splitRowsRead)
+    page.counter(
+      "split_entries_copied_total",
+      "Old versions, changes and records that splits and detaches copied while their shard was blocked.",
+      statistics.splitEntriesCopied)
     page.counter("overloaded_total", "Requests rejected because the node was overloaded.", statistics.overloaded)
     page.counter(
       "writes_throttled_total", "Times that backpressure began to delay a shard's writes.", statistics.writesThrottled)

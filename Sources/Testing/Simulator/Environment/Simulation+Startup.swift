@@ -200,6 +200,8 @@ extension Simulation {
     if traits.hasMinimalLoadThresholds { settings.placement.minimizeLoadThresholds() }
     // Small steps make a tally overlap with writes and faults.
     settings.limits.tallyStepBytes = options.seed % 3 == 0 ? 64 << 10 : 4 << 10
+    settings.limits.splitCopyStepBytes = options.seed % 4 == 0 ? 64 << 10 : 256
+    if options.seed % 5 < 2 { settings.limits.splitCopyBacklogMax = 2 }
     (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))
     if traits.hasLabels {
       (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.host % 2)", "z\(machine.host % 4)")

@@ -14,8 +14,10 @@ import Testing
     let table: Table
     var harness: Harness { shards.harness }
 
-    init() throws {
-      shards = try ShardTests.World(retention: .seconds(10))
+    var text = "loaded"
+
+    init(nodes: Int = 3, pagesMax: UInt32 = 8192) throws {
+      shards = try ShardTests.World(nodes: nodes, retention: .seconds(10)) { $0.pagesMax = { _ in pagesMax } }
       shards.harness.finalize()
       try shards.fill(3)
       try shards.split(at: 100)
@@ -23,7 +25,7 @@ import Testing
     }
 
     func key(_ number: Int) -> [UInt8] { StateKey.rowPrefix(table.id) + table.key([.int64(Int64(number))]) }
-    var row: [UInt8] { table.row([.string("loaded")]) }
+    var row: [UInt8] { table.row([.string(text)]) }
 
     func stage(_ runs: [Int]...) -> SessionCall {
       let sorted = runs.map { numbers in
@@ -113,6 +115,22 @@ import Testing
     #expect(duplicates(world.rollBack(1)) == [])
     #expect(try #require(world.run([.commit], by: 2)).failure == nil)
     #expect(world.settledRows() == 6)
+  }
+
+  /// The intents take a quarter of the page file, but a split does not copy them.
+  @Test func aSplitWaitsForALargeLoadAndIsNotCancelled() throws {
+    let world = try World(nodes: 1, pagesMax: 2048)
+    world.text = String(repeating: "x", count: 3_000)
+    world.run([begin], by: 1)
+    for first in stride(from: 100, to: 2_600, by: 500) {
+      #expect(duplicates(world.run([world.stage(Array(first..<first + 500)), awaitRuns], by: 1)) == [])
+    }
+    #expect(try world.shards.execute(.job(.split(world.shards.shards[1], at: "1000"))).problem == nil)
+    world.harness.pass(.seconds(4))
+    #expect(world.shards.catalog.jobs.last?.state == .running)
+    #expect(try #require(world.run([.commit], by: 1)).failure == nil)
+    world.harness.pass(.seconds(3))
+    #expect(world.shards.catalog.jobs.last?.state == .done && world.settledRows() == 2_503)
   }
 
   @Test func aLockDoesNotOvertakeARunInTheLog() throws {
