@@ -98,6 +98,8 @@ package struct NodeLimits: Sendable {
   /// A second apply budget per turn, in changes to the tree (`ShardMachine.stagedWork`). It limits the commands that are small but
   /// change many entries, such as those that store or resolve intents.
   package var applyChangesMax = 4_096
+  /// A follower with more unapplied log than this, in bytes, reports `CapacityLevel.applying` until half of it is left.
+  package var leaderBacklogBytesMax = 4 << 20
   /// The rows of transactions that one turn handles before large requests have to wait. See `TurnBudget`.
   package var turnRowsMax = 2_048
   /// Bytes of the newest entries after the checkpoint that startup keeps in memory. Older entries are reread when they

@@ -113,10 +113,13 @@ package enum CapacityLevel: UInt8, Equatable, Sendable {
   case busy
   /// There is space, but the replica is still restoring the state or log that it needs to lead.
   case restoring
+  /// There is space, but the replica has so much log to apply that it would pause the shard as its leader. It is reported only
+  /// at cluster version 3.
+  case applying
 
   package var takesEntries: Bool { self != .exhausted && self != .busy }
   /// Whether this level allows client writes.
-  package var isEnough: Bool { self == .ample || self == .busy || self == .restoring }
+  package var isEnough: Bool { self != .scarce && self != .exhausted }
 }
 
 package struct AppendReply: Equatable, Sendable {

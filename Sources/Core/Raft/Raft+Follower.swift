@@ -141,7 +141,7 @@ extension RaftGroup {
 
   private var reportedCapacity: CapacityLevel {
     if capacity.takesEntries && isBehindWithApplying { return .busy }
-    return hardState.promised != nil && capacity == .ample ? .restoring : capacity
+    return hardState.promised != nil && (capacity == .ample || capacity == .applying) ? .restoring : capacity
   }
 
   private func reply(

@@ -19,9 +19,9 @@ extension RaftGroup {
     case .transferRequested(let target): handleTransferRequested(target, into: &effects)
     case .ownRemovalAllowed: if isReadyForOwnRemoval { advanceMembership(allowsOwnRemoval: true, into: &effects) }
     case .capacityChanged(let level):
-      let hasCapacityAgain = !capacity.isEnough && level.isEnough
+      let hasCapacityAgain = !capacity.isEnough && level.isEnough || capacity == .applying && level == .ample
       capacity = level
-      // A quiescent leader would keep rejecting writes based on the last capacity that it received.
+      // A quiescent leader would keep rejecting writes, or transfers, based on the last capacity that it received.
       if hasCapacityAgain { wakeFollower(into: &effects) }
       // Let the journal discard the damaged log when space is short.
       if !level.isEnough, let position = pendingRestart { (unsavedInstalled, pendingRestart) = (position, nil) }

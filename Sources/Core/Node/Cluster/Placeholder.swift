@@ -35,7 +35,7 @@ extension SnapshotOffer {
 extension RaftGroup.FollowerStatus {
   /// Whether the follower has confirmed that it has the state in a checkpoint. The capacity levels that reject entries
   /// carry no such information.
-  var hasState: Bool { ackedSentAt > .zero && (capacity == .ample || capacity == .scarce) }
+  var hasState: Bool { ackedSentAt > .zero && (capacity == .ample || capacity == .scarce || capacity == .applying) }
 }
 
 extension Member {

@@ -46,6 +46,8 @@ struct ReplicaApply {
   /// the entry is fully applied.
   var isInBatch: Bool
   var isUnapplied = false
+  /// Whether the replica has too much to apply to be made a voter or the leader.
+  var isFarBehind = false
 
   init(recoveredIndex: LogIndex, resumeOrdinal: UInt32) {
     self.recoveredIndex = recoveredIndex

@@ -100,6 +100,7 @@ final class SpaceBudget {
     if replica.isPlaceholder || replica.checkpoints.checkpointsToKeep > 0, state.reportedLevel.takesEntries {
       return .restoring
     }
+    if replica.apply.isFarBehind, !replica.lacksState, state.reportedLevel == .ample { return .applying }
     return replica.lacksState && state.reportedLevel == .ample ? .restoring : state.reportedLevel
   }
 

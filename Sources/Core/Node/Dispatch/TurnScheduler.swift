@@ -233,6 +233,7 @@ final class TurnScheduler {
       if $0.membership.membersAt != .never { membership.followMove($0) }
     }
     if lane.now >= catchUpPacer.catchingUp.turnDueAt { catchUpPacer.allowCatchingUp() }
+    applier.reportBacklogs()
     timestamps.requestTimestamps()
     reporter.sendReportsWhenDue()
     spaceManager.reclaimPages()

@@ -103,9 +103,13 @@ final class Applier {
     var served: [Replica] = []
     for replica in waiting {
       replica.apply.isUnapplied = false
-      guard replica.hasCommitted, !replica.isGone else { continue }
+      guard replica.hasCommitted, !replica.isGone else {
+        reportBacklog(of: replica)
+        continue
+      }
       let before = (replica.appliedIndex, replica.appliedOrdinal)
       applyCommitted(replica)
+      if !replica.apply.isUnapplied { reportBacklog(of: replica) }
       guard replica.hasCommitted, before != (replica.appliedIndex, replica.appliedOrdinal) else { continue }
       served.append(replica)
     }
@@ -169,6 +173,20 @@ final class Applier {
     guard !replica.apply.isUnapplied, replica.hasCommitted, !replica.isPlaceholder else { return }
     replica.apply.isUnapplied = true
     unapplied.append(replica)
+  }
+
+  /// Reports the followers that are far behind with applying, or no longer are. A new leader serves nothing until it has applied
+  /// its log, so a planned transfer must not choose them. Called at the end of a turn.
+  @inline(__always) func reportBacklogs() { if !unapplied.isEmpty { unapplied.forEach(reportBacklog) } }
+
+  private func reportBacklog(of replica: Replica) {
+    let bytesMax = lane.settings.limits.leaderBacklogBytesMax / (replica.apply.isFarBehind ? 2 : 1)
+    let isFarBehind =
+      replica.hasCommitted && (replica.raft.unappliedBytes > bytesMax || !replica.apply.backlog.isEmpty)
+      && !replica.isLeader && !replica.isPlaceholder && lane.catalog.clusterVersion >= .third
+    guard isFarBehind != replica.apply.isFarBehind, !replica.isGone, lane.fault == nil else { return }
+    replica.apply.isFarBehind = isFarBehind
+    raftDriver.reportCapacity(to: replica)
   }
 
   /// Applies entries within the budget. Returns false if no entry was completed.

@@ -55,6 +55,10 @@ final class LeadershipTransfer {
       return router.finish(
         handle, Reply(Problem(.conflict, "\(node) is still restoring its replica of this shard. Retry shortly.")))
     }
+    if isApplying(target, in: replica) {
+      let text = "\(node) is still applying this shard's log, and could not serve requests yet. Retry shortly."
+      return router.finish(handle, Reply(Problem(.conflict, text)))
+    }
     guard let deadline = router.requests[handle]?.deadline else { return }
     router.setStage(.transferring, of: handle)
     // The last quarter of the request's time is left for the transfer and the reply.
@@ -115,9 +119,13 @@ final class LeadershipTransfer {
   /// Rotating through the voters ensures that an unsuitable one cannot block the drain.
   private func nextVoter(of replica: Replica, after node: NodeID) -> Member? {
     let linked = replica.raft.configuration.voters.filter(isLinkedOnOtherNode)
-    let current = linked.filter { !replica.raft.isCatchingUp($0) && $0.node != node }
+    let current = linked.filter { !replica.raft.isCatchingUp($0) && !isApplying($0, in: replica) && $0.node != node }
     let others = current.isEmpty ? linked : current
     return others.first(where: { $0.node > node }) ?? others.first
+  }
+
+  private func isApplying(_ member: Member, in replica: Replica) -> Bool {
+    replica.raft.followers.contains { $0.member == member && $0.capacity == .applying }
   }
 
   /// Returns whether a draining node should wait for another node to take over the shard. That does not help if the
@@ -151,8 +159,8 @@ final class LeadershipTransfer {
     guard isPending(replica) ? !isPlanned : !lane.isDraining else { return }
     let voters = replica.raft.configuration.voters.filter { wanted?.contains($0) ?? true }
     let others = replica.raft.followers.filter {
-      let hasCapacity =
-        reason == .corruptReplica ? $0.capacity.takesEntries && $0.capacity != .restoring : $0.capacity == .ample
+      let isAmple = $0.capacity == .ample || $0.capacity == .applying && !isPlanned
+      let hasCapacity = reason == .corruptReplica ? $0.capacity.takesEntries && $0.capacity != .restoring : isAmple
       let (node, needs) = ($0.member.node, replica.sending.needs)
       return voters.contains($0.member) && hasCapacity && peerSet.isLinkOpen(node)
         && !needs.contains { $0.node == node }

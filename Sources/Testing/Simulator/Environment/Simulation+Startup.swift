@@ -202,6 +202,7 @@ extension Simulation {
     settings.limits.tallyStepBytes = options.seed % 3 == 0 ? 64 << 10 : 4 << 10
     settings.limits.splitCopyStepBytes = options.seed % 4 == 0 ? 64 << 10 : 256
     if options.seed % 5 < 2 { settings.limits.splitCopyBacklogMax = 2 }
+    if options.seed % 7 < 2 { settings.limits.leaderBacklogBytesMax = 2 << 10 }
     (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))
     if traits.hasLabels {
       (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.host % 2)", "z\(machine.host % 4)")

@@ -377,6 +377,11 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(throws: DecodeError.self) { try PeerMessage.decodeAll(encoded([PeerSamples.raft(.append(append))])) }
   }
 
+  @Test func theCapacityLevelsHaveTheirGoldenNumbers() {
+    let levels: [CapacityLevel] = [.ample, .scarce, .exhausted, .busy, .restoring, .applying]
+    #expect(levels.map { $0.rawValue } == [0, 1, 2, 3, 4, 5])
+  }
+
   @Test func anUnknownCapacityLevelIsRejected() {
     var bytes = encoded([PeerSamples.raft(PeerSamples.raftBodies[5])])
     bytes[bytes.count - 1] = 4
