@@ -4,6 +4,20 @@ import Testing
 @testable import FSStore
 
 @Suite struct LimitTests {
+  @Test func aLargePageTableGrowsByABoundedStep() throws {
+    let harness = try Harness()
+    try harness.create()
+    try harness.put(numbered(1), filled(100, 1))
+    for _ in 0..<10 {
+      let before = harness.store.tableCount
+      harness.store.growTable(through: before)
+      #expect((1...Store.tableGrowthMax).contains(harness.store.tableCount - before))
+    }
+    #expect(harness.store.tableCount > 4 * Store.tableGrowthMax)
+    #expect(try harness.get(numbered(1)) == filled(100, 1))
+    harness.store.checkInvariants()
+  }
+
   @Test func dataFarLargerThanMemoryIsReadAndChanged() throws {
     var limits = defaultLimits()
     limits.framesMax = 256

@@ -9,6 +9,9 @@ uint32_t fs_crc32c(uint32_t crc, const void *bytes, size_t count);
 /// Prefetches the cache line at `address`. It never faults, even for an invalid address.
 static inline void fs_prefetch(const void *address) { __builtin_prefetch(address, 0, 3); }
 
+/// `realloc`, for targets that import no C library.
+static inline void *fs_reallocate(void *block, size_t count) { return __builtin_realloc(block, count); }
+
 /// Returns `yes` or `no` without branching, for unpredictable conditions.
 static inline size_t fs_select(int condition, size_t yes, size_t no) {
   size_t chosen = no;

@@ -143,17 +143,19 @@ package struct FrameArenas {
 extension Store {
   static func tableCapacity(for pageCount: UInt32) -> Int { max(1024, Int(pageCount).roundedUpToPowerOfTwo) }
 
-  /// Grows the page table and the bitmaps to cover page `last`.
+  /// The most entries by which the page table grows at once. They cover 1 GiB of the file.
+  static let tableGrowthMax = 1 << 16
+
+  /// Grows the page table and the bitmaps to cover page `last`. Doubling a large table would stall the lane for a time that is
+  /// proportional to the file.
   func growTable(through last: Int) {
     guard last >= tableCount else { return }
-    let grown = (last + 1).roundedUpToPowerOfTwo
-    let new = UnsafeMutablePointer<PageEntry>.allocate(capacity: grown)
-    new.moveInitialize(from: table, count: tableCount)
-    (new + tableCount).initialize(repeating: PageEntry(), count: grown - tableCount)
-    table.deallocate()
-    table = new
+    let doubled = (last + 1).roundedUpToPowerOfTwo
+    let grown = min(doubled, (last / Self.tableGrowthMax + 1) * Self.tableGrowthMax)
+    table = table.reallocated(capacity: grown)
+    (table + tableCount).initialize(repeating: PageEntry(), count: grown - tableCount)
     tableCount = grown
-    space.pointee.reserve(grown)
+    space.pointee.reserve(doubled)
   }
 
   @inline(__always) func entry(_ page: PageID) -> UnsafeMutablePointer<PageEntry> { table + Int(page.rawValue) }
