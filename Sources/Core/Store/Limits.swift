@@ -34,6 +34,8 @@ package struct StoreLimits: Sendable {
   package var appendFillPercent = 95
   /// The maximum number of checkpoint page writes in flight.
   package var writesInFlightMax = 32
+  /// The number of pages of a released pin that one call frees.
+  package var releasedPagesMax = 4_096
   package var memory = PageMemory.plain
   /// For tests: the number of first accesses to a clean page, per 1000, that evict the page and miss.
   package var missChance: UInt64 = 0

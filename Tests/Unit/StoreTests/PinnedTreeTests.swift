@@ -42,6 +42,27 @@ import Testing
     return try harness.retry { () throws(PageMissing) in try harness.store.pinTree(shard) }
   }
 
+  @Test func aReleaseFreesABoundedNumberOfPagesAtOnce() throws {
+    var limits = defaultLimits()
+    limits.releasedPagesMax = 8
+    let harness = try Harness(limits: limits)
+    try harness.create()
+    for i in 0..<600 { try harness.put(numbered(i), filled(1_000, i)) }
+    let pinned = try pin(harness)
+    for i in 0..<600 { try harness.put(numbered(i), filled(1_000, i + 1)) }
+    for i in 0..<3 {
+      try harness.put(numbered(0), filled(10, i))
+      try harness.checkpoint()
+    }
+    let held = Int(harness.store.heldBytes) / pageBytes
+    let pending = harness.store.statistics.garbagePages
+    harness.store.releaseTree(pinned)
+    #expect(held > 24 && harness.store.statistics.garbagePages == pending - 8 && harness.store.mayHaveDiscarded)
+    while try !harness.reclaim(pagesMax: 1) {}
+    #expect(harness.store.statistics.garbagePages == pending - held)
+    harness.store.checkInvariants()
+  }
+
   @Test func aPinnedTreeIsUnchangedAcrossManyCheckpoints() throws {
     let harness = try Harness()
     try harness.create()

@@ -42,6 +42,8 @@ struct Space {
   private var freedOlder: [FreedPage] = []
   /// Pages that would be free if no tree were pinned (see Store+PinnedTrees.swift). They count as pending free.
   private(set) var held: [UInt32] = []
+  /// Pages that were held until the last pin ended. They count as pending free until `takeReleased` returns them.
+  private(set) var released: [UInt32] = []
   private(set) var pinnedTrees = 0
   /// Only pages born before this epoch can belong to a pinned tree.
   private var pinnedBefore = Epoch(0)
@@ -219,16 +221,19 @@ extension Space {
   mutating func releaseTree() {
     precondition(pinnedTrees > 0, "a pinned tree is released once")
     pinnedTrees -= 1
-    if pinnedTrees == 0 { freeHeld() }
+    guard pinnedTrees == 0 else { return }
+    if released.isEmpty { swap(&released, &held) } else { released += exchange(&held, with: []) }
   }
 
   /// The number of pages held only for pinned trees.
   var heldCount: Int { held.count }
 
-  private mutating func freeHeld() {
-    for page in held { makeFree(page) }
-    pendingFreeCount -= held.count
-    held.removeAll(keepingCapacity: true)
+  /// Frees one of the released pages and returns it, or nil if none is left.
+  mutating func takeReleased() -> UInt32? {
+    guard let page = released.popLast() else { return nil }
+    makeFree(page)
+    pendingFreeCount -= 1
+    return page
   }
 
   /// Drops the free pages at the end, so that the file can shrink.

@@ -74,17 +74,19 @@ extension Store {
   }
 
   /// False when `reclaim` has nothing to do.
-  package var mayHaveDiscarded: Bool { discardedCount != 0 }
+  package var mayHaveDiscarded: Bool { discardedCount != 0 || !space.pointee.released.isEmpty }
 
   /// Frees up to `pagesMax` pages of discarded trees, each in its own batch, and returns true if none remain. Throws if
-  /// a page must be loaded or space is short; some pages may have been freed by then.
+  /// a page must be loaded or space is short; some pages may have been freed by then. It also frees some of the pages
+  /// of a released pin.
   package func reclaim(pagesMax: Int) throws(PrepareFailure) -> Bool {
+    freeReleasedPages()
     for _ in 0..<pagesMax {
-      guard discardedCount != 0 else { return true }
+      guard discardedCount != 0 else { break }
       defer { endWrite() }
       if let top = try prepareReclaim() { reclaim(top.page, at: top.place) }
     }
-    return discardedCount == 0
+    return !mayHaveDiscarded
   }
 
   private typealias Top = (place: UInt32, page: DiscardedPage)

@@ -35,12 +35,20 @@ extension Store {
     return PinnedTree(tree)
   }
 
-  /// Releases a pinned tree. Call exactly once for each.
+  /// Releases a pinned tree. Call exactly once for each. A large tree may hold millions of pages, most of which `reclaim` frees later.
   package func releaseTree(_: PinnedTree) {
     precondition(!isBatchOpen, "a pinned tree is released between batches")
-    // The file may be trimmed to end before these pages, and the clock hand would then no longer reach them.
-    for page in space.pointee.held where entry(PageID(page)).pointee.state == .clean { dropFrame(entry(PageID(page))) }
     space.pointee.releaseTree()
+    freeReleasedPages()
+  }
+
+  /// Frees a bounded number of the pages that pinned trees no longer hold.
+  func freeReleasedPages() {
+    for _ in 0..<limits.releasedPagesMax {
+      guard let page = space.pointee.takeReleased() else { return }
+      // The file may be trimmed to end before this page, and the clock hand would then no longer reach it.
+      if entry(PageID(page)).pointee.state == .clean { dropFrame(entry(PageID(page))) }
+    }
   }
 
   package func cursor(_ pinned: PinnedTree) -> Cursor { Cursor(self, pinned.tree) }

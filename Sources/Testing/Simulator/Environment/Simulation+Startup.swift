@@ -253,6 +253,7 @@ extension Simulation {
   private func storeLimits() -> StoreLimits {
     var limits = StoreLimits(framesMax: 2048, pagesMax: traits.pagesMax)
     limits.growPages = 16
+    if options.seed % 3 == 1 { limits.releasedPagesMax = 2 }
     limits.missChance = traits.missChance
     limits.missSeed = random.next()
     return limits
