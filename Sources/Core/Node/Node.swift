@@ -120,6 +120,7 @@ package final class Node {
   let sharedShards: SharedShards
   let lifecycle: ShardLifecycle
   let tableDropper: TableDropper
+  let detachPolicy: DetachPolicy
   let reporter: ShardReporter
   let membership: Membership
   let laneRegistration: LaneRegistration
@@ -248,11 +249,12 @@ package final class Node {
       spaceManager: spaceManager, repair: repair, jobRunner: jobRunner, sharedShards: sharedShards,
       splitCopier: splitCopier, logs: opened.shards.logs)
     tableDropper = TableDropper(lane: lane, renderer: renderer, router: router, proposer: proposer)
+    detachPolicy = DetachPolicy(
+      lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity, peerSet: peerSet)
     reporter = ShardReporter(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
       peerSet: peerSet, router: router, rerouter: rerouter, leadership: leadership, lifecycle: lifecycle,
-      detachPolicy: DetachPolicy(
-        lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity, peerSet: peerSet))
+      detachPolicy: detachPolicy)
     membership = Membership(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
       leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)

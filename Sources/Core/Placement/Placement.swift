@@ -37,8 +37,9 @@ package struct PlacementSettings: Sendable {
   package var splitLoad: UInt64 = 10_000
   /// One in this many requests of a busy shard is sampled to find its split key. It is a power of two.
   package var loadSamplePeriod: UInt32 = 16
-  /// The shard of an SQL database is divided only beyond this size, or when its lane has been saturated for this long.
-  package var databaseBytesMax: UInt64 = 4 << 30
+  /// The shard of an SQL database is divided only beyond this size, or when its lane has been saturated for this long. Without a
+  /// size, the limit follows the disk space.
+  package var databaseBytesMax: UInt64?
   package var saturatedFor = Nanoseconds.seconds(60)
   /// The maximum size of a shard that is merged into its left neighbor. It is unavailable while its data moves.
   package var mergeBytes: UInt64 = 4 << 20
@@ -70,11 +71,20 @@ package struct PlacementSettings: Sendable {
 
   /// Returns the size of the rows at which the largest table is detached from the shard of an SQL database.
   ///
-  /// A repair keeps the old tree beside the new one, pages may be half empty, and the sender holds the pages that change
-  /// meanwhile, so the shard may take an eighth of its lane's `diskBytes`. Its snapshot should take at most ten minutes.
-  package func databaseBytes(diskBytes: UInt64, snapshotBytesPerSecond: UInt64) -> UInt64 {
-    let sent = min(databaseBytesMax, snapshotBytesPerSecond) * 600
-    return max(splitBytes, min(databaseBytesMax, diskBytes / 8, sent))
+  /// A repair keeps the old tree beside the new one, and pages are not full, so the shard may take a third of the space of the
+  /// smallest node.
+  package func databaseBytes(smallestNodeBytes: UInt64) -> UInt64 {
+    max(splitBytes, databaseBytesMax ?? smallestNodeBytes / 3)
+  }
+
+  /// The same before cluster version 3, when a lane has a fixed part of its node's space, and a snapshot must be complete before
+  /// the log after it is discarded.
+  ///
+  /// The sender holds the pages that change meanwhile, so the shard may take an eighth of its lane's space. Its snapshot should
+  /// take at most ten minutes.
+  package func databaseBytes(laneBytes: UInt64, snapshotBytesPerSecond: UInt64) -> UInt64 {
+    let limit = min(databaseBytesMax ?? .max, 4 << 30)
+    return max(splitBytes, min(limit, laneBytes / 8, min(limit, snapshotBytesPerSecond) * 600))
   }
 }
 

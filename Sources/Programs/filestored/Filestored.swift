@@ -57,6 +57,8 @@ struct Filestored: ParsableCommand {
   @Option(help: "Prefer this node as shard leader: on or off.") var preferLeading: String?
   @Option(help: "This node's failure zone. Replicas are spread across zones.") var zone: String?
   @Option(help: "Split, merge and rebalance shards automatically: on or off.") var balance: String?
+  @Option(help: "Size up to which an SQL database stays in one shard, such as 100GiB, or auto.")
+  var databaseShardSize: String?
   @Option(help: "How long a node may be unreachable before its replicas are rebuilt elsewhere, such as 5m.")
   var deadAfter: String?
   @Option(help: "URL of an OTLP/HTTP receiver for traces, such as http://localhost:4318.") var otlpEndpoint: String?
@@ -92,7 +94,7 @@ struct Filestored: ParsableCommand {
       (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),
       (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
       (.otlpEndpoint, otlpEndpoint), (.otlpCA, otlpCa), (.traceSample, traceSample),
-      (.subscriptionFiles, subscriptionFiles),
+      (.subscriptionFiles, subscriptionFiles), (.databaseShardSize, databaseShardSize),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
       (.autoAnalyze, autoAnalyze), (.idleInTransactionSessionTimeout, idleInTransactionSessionTimeout),
       (.idleSessionTimeout, idleSessionTimeout),

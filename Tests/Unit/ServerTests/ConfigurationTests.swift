@@ -221,6 +221,12 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(found.count == 1 && found[0].contains("from 0ms to 1h"), "\(found)")
   }
 
+  @Test(arguments: ["63MiB", "none", "0"])
+  func anInvalidDatabaseShardSizeIsRejected(text: String) {
+    let found = lines(good + "\ndatabase-shard-size: \(text)")
+    #expect(found.count == 1 && found[0].contains("at least 64MiB"), "\(found)")
+  }
+
   @Test(arguments: ["4s", "169h", "5", "off"])
   func anInvalidDeadAfterIsRejected(text: String) {
     let found = lines(good + "\ndead-after: \(text)")

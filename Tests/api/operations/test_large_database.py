@@ -1,4 +1,4 @@
-"""Repairs, verifies and divides an SQL database of 4 GiB with default settings. It needs 20 GiB of disk space, and prints its times."""
+"""Repairs, verifies and divides an SQL database whose shard is limited to 4 GiB. It needs 20 GiB of disk space, and prints its times."""
 
 import contextlib
 import os
@@ -25,7 +25,7 @@ class LargeDatabase(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster("large")
         self.addCleanup(self.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
-        self.cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "10s"} for node in NODES}
+        self.cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "10s", "FILESTORED_DATABASE_SHARD_SIZE": "4GiB"} for node in NODES}
         self.cluster.start()
         self.cluster.wait_ready()
         self.rows = 0

@@ -5,7 +5,7 @@ import FSSchema
 import FSStore
 import FSTables
 
-/// Picks the table that should leave a shared shard that this node leads (Docs/Decisions/0049 and 0097).
+/// Picks the table that should leave a shared shard that this node leads (Docs/Decisions/0049, 0097 and 0190).
 ///
 /// A detach is permanent, and turns commits that span the table and another into two-phase commits. In SQL that is nearly
 /// every commit, because each index is a table here. An SQL database therefore stays together until its shard is too large
@@ -40,13 +40,17 @@ final class DetachPolicy {
     // The rows of a dropped table count until they are purged, and must not make a database lose another table.
     let isLarge =
       isDatabase
-      ? bytes >= databaseBytesMax && replica.machine.catalog.dropping.isEmpty
+      ? bytes >= lane.settings.placement.splitBytes && bytes >= databaseBytesMax
+        && replica.machine.catalog.dropping.isEmpty
       : bytes >= lane.settings.placement.splitBytes
     guard isLarge else {
       replica.sizeSurvey = nil
       return nil
     }
-    return largestTable(of: replica)
+    let table = largestTable(of: replica)
+    // The limit is too low until all lanes of a node that has just started have reported their space.
+    let isConfirmed = replica.sizeSurvey.map { lane.now - $0.begunAt >= lane.settings.placement.coolDown } ?? false
+    return isConfirmed || !isDatabase ? table : nil
   }
 
   // MARK: - Load
@@ -78,16 +82,42 @@ final class DetachPolicy {
 
   // MARK: - Size
 
-  private var databaseBytesMax: UInt64 {
+  /// The disk space that this lane's pages use or can grow into.
+  var spaceBytes: UInt64 {
     let disk = spaceBudget.diskBytes
-    return lane.settings.placement.databaseBytes(
-      diskBytes: disk.used + disk.free, snapshotBytesPerSecond: lane.settings.limits.snapshotBytesPerSecond)
+    return disk.used + disk.free
+  }
+
+  /// The size of the rows at which an SQL database loses its largest table.
+  var databaseBytesMax: UInt64 {
+    let placement = lane.settings.placement
+    guard lane.catalog.clusterVersion >= .third else {
+      return placement.databaseBytes(
+        laneBytes: spaceBytes, snapshotBytesPerSecond: lane.settings.limits.snapshotBytesPerSecond)
+    }
+    return placement.databaseBytes(smallestNodeBytes: smallestNodeBytes)
+  }
+
+  /// Any node may have to take the shard. A node's space is the most that one of its lanes has reported.
+  private var smallestNodeBytes: UInt64 {
+    var hosts = [lane.settings.me.node.host]
+    var sizes = [spaceBytes]
+    for peer in peerSet.peers {
+      guard let bytes = peer.spaceBytes else { continue }
+      if let index = hosts.firstIndex(of: peer.node.host) {
+        sizes[index] = max(sizes[index], bytes)
+      } else if lane.system.raft.configuration.membership(of: peer.node.host) != nil {
+        hosts.append(peer.node.host)
+        sizes.append(bytes)
+      }
+    }
+    return sizes.min() ?? spaceBytes
   }
 
   /// Continues the survey. Returns its result once it is complete, if that table is large enough to be split.
   private func largestTable(of replica: Replica) -> TableID? {
     let catalog = replica.machine.catalog
-    var survey = replica.sizeSurvey ?? SizeSurvey()
+    var survey = replica.sizeSurvey ?? SizeSurvey(begunAt: lane.now)
     for table in catalog.tableIndex.tables(from: survey.next, limit: Self.measuredMax - survey.unmeasured.count) {
       if table.description.autoSplits, !table.description.isParent { survey.unmeasured.append(table.id) }
       survey.next = TableID(table.id.rawValue + 1)

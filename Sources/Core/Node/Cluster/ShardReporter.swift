@@ -76,6 +76,7 @@ final class ShardReporter {
     var own = NodeReport(
       labels: lane.settings.labels, isDegraded: leadership.isDegraded, disk: spaceBudget.diskUse, shards: shards)
     own.hasSpareCapacity = activity.utilization.hasSpareCapacity
+    if lane.catalog.clusterVersion >= .third { own.spaceBytes = detachPolicy.spaceBytes }
     for peer in peerSet.peers { peerSet.send(.report(own), to: peer.node) }
     reported(own, by: lane.settings.me.node)
   }

@@ -23,6 +23,7 @@ struct Peer {
   var labels = NodeLabels()
   var isDegraded = true
   var disk: DiskUse?
+  var spaceBytes: UInt64?
   var hasSpareCapacity = false
   /// Whether a payload was sent to the peer since the last heartbeat round.
   var hasSentInInterval: Bool { sent != sentBefore }

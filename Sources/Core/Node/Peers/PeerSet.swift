@@ -132,6 +132,7 @@ final class PeerSet {
       peers[index].labels = report.labels
       peers[index].isDegraded = report.isDegraded
       peers[index].disk = report.disk
+      peers[index].spaceBytes = report.spaceBytes
       peers[index].hasSpareCapacity = report.hasSpareCapacity
     }
   }

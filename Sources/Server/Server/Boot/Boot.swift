@@ -305,6 +305,7 @@ package enum Boot {
     settings.raft.leases = configuration.leases
     (settings.labels.datacenter, settings.labels.zone) = (configuration.datacenter, configuration.zone)
     (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)
+    settings.placement.databaseBytesMax = configuration.databaseShardSize
     settings.placement.deadAfter = configuration.deadAfter
     settings.historyRetention = configuration.historyRetention
     (settings.transactions, settings.changes) = (configuration.transactions, configuration.changes)

@@ -40,6 +40,8 @@ package struct ServerConfiguration: Sendable {
   package var preferLeading = false
   /// Whether the cluster splits, merges and rebalances shards automatically.
   package var balance = true
+  /// The size of the rows up to which an SQL database stays in one shard. Nil for a third of the smallest node's space.
+  package var databaseShardSize: UInt64?
   /// How long a node may be unreachable before its replicas are rebuilt on other nodes.
   package var deadAfter = PlacementSettings().deadAfter
   /// How long the event loop polls before it sleeps while clients are active. Zero disables polling.
@@ -182,6 +184,7 @@ package struct ServerConfiguration: Sendable {
     case .zone: zone = try parseLabel(text)
     case .preferLeading: preferLeading = try parseSwitch(text)
     case .balance: balance = try parseSwitch(text)
+    case .databaseShardSize: databaseShardSize = try parseDatabaseShardSize(text)
     case .deadAfter: deadAfter = try parseDeadTime(text)
     case .otlpEndpoint: try tracing.setEndpoint(text)
     case .otlpCA: tracing.authorityFile = text == "none" ? nil : text
@@ -266,6 +269,12 @@ extension ServerConfiguration {
     if text == "off" { return nil }
     if let time = parseTime(text), Self.longTimeRange.contains(time) { return time }
     throw ValueError("expected `off` or a duration from 1s to 168h, such as 30s, 5m or 2h")
+  }
+
+  private func parseDatabaseShardSize(_ text: String) throws(ValueError) -> UInt64? {
+    if text == "auto" { return nil }
+    if let bytes = try? parseSize(text), bytes >= PlacementSettings().splitBytes { return bytes }
+    throw ValueError("expected auto, or a size of at least 64MiB, such as 100GiB")
   }
 
   private func parseDeadTime(_ text: String) throws(ValueError) -> Nanoseconds {
@@ -423,6 +432,7 @@ extension ServerConfiguration {
       case .zone: formatText(zone)
       case .preferLeading: preferLeading ? "on" : "off"
       case .balance: balance ? "on" : "off"
+      case .databaseShardSize: databaseShardSize.map(formatSize) ?? "auto"
       case .deadAfter: formatTime(deadAfter)
       case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
       case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout.map(formatTime) ?? "off"

@@ -18,6 +18,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case datacenter, zone
   case preferLeading = "prefer-leading"
   case balance
+  case databaseShardSize = "database-shard-size"
   case deadAfter = "dead-after"
   case otlpEndpoint = "otlp-endpoint"
   case otlpCA = "otlp-ca"

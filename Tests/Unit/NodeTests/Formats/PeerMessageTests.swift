@@ -187,7 +187,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
         ])
   }
 
-  @Test func aReportAndAJoinHaveTheirGoldenBytes() {
+  @Test func aReportAndAJoinHaveTheirGoldenBytes() throws {
     var writer = ByteWriter()
     NodeReport(labels: NodeLabels(datacenter: "d", zone: "z", prefersLeading: true), isDegraded: false, shards: [])
       .encode(into: &writer)
@@ -199,6 +199,11 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     writer = ByteWriter()
     NodeReport(labels: NodeLabels(), isDegraded: false, shards: [], hasSpareCapacity: true).encode(into: &writer)
     #expect(writer.bytes == [0, 16])
+    writer = ByteWriter()
+    let withSpace = NodeReport(labels: NodeLabels(), isDegraded: false, shards: [], spaceBytes: 300)
+    withSpace.encode(into: &writer)
+    #expect(writer.bytes == [0, 32, 0xAC, 2])
+    #expect(try decode(writer.bytes) { (reader) throws(DecodeError) in try NodeReport(from: &reader) } == withSpace)
     writer = ByteWriter()
     Operation.join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(5), address: "a", publicKey: "k"))
       .encode(into: &writer)

@@ -60,11 +60,57 @@ import Testing
     #expect(sharingTables == (leaves ? ["t"] : ["t", "u"]))
   }
 
-  @Test func theSizeLimitFollowsTheDiskAndTheSnapshotRate() {
+  @Test func beforeClusterVersion3TheSizeLimitFollowsTheLaneAndTheSnapshotRate() {
     let settings = PlacementSettings()
-    #expect(settings.databaseBytes(diskBytes: 1 << 40, snapshotBytesPerSecond: 32 << 20) == 4 << 30)
-    #expect(settings.databaseBytes(diskBytes: 8 << 30, snapshotBytesPerSecond: 32 << 20) == 1 << 30)
-    #expect(settings.databaseBytes(diskBytes: 1 << 40, snapshotBytesPerSecond: 1 << 20) == 600 << 20)
-    #expect(settings.databaseBytes(diskBytes: 1 << 20, snapshotBytesPerSecond: 32 << 20) == settings.splitBytes)
+    #expect(settings.databaseBytes(laneBytes: 1 << 40, snapshotBytesPerSecond: 32 << 20) == 4 << 30)
+    #expect(settings.databaseBytes(laneBytes: 8 << 30, snapshotBytesPerSecond: 32 << 20) == 1 << 30)
+    #expect(settings.databaseBytes(laneBytes: 1 << 40, snapshotBytesPerSecond: 1 << 20) == 600 << 20)
+    #expect(settings.databaseBytes(laneBytes: 1 << 20, snapshotBytesPerSecond: 32 << 20) == settings.splitBytes)
+  }
+
+  @Test func aSettingReplacesTheLimitButCannotRaiseItBeforeClusterVersion3() {
+    var settings = PlacementSettings()
+    #expect(settings.databaseBytes(smallestNodeBytes: 300 << 30) == 100 << 30)
+    settings.databaseBytesMax = 200 << 30
+    #expect(settings.databaseBytes(smallestNodeBytes: 300 << 30) == 200 << 30)
+    #expect(settings.databaseBytes(laneBytes: 1 << 40, snapshotBytesPerSecond: 32 << 20) == 4 << 30)
+  }
+}
+
+/// The size up to which an SQL database keeps its shard without a setting. The third node has 16 MiB for pages, and the others 48.
+@Suite struct DatabaseSizeTests {
+  private func world() throws -> ShardTests.World {
+    let world = try ShardTests.World(more: #","colocation":"sql.db""#) {
+      $0.placement.splitBytes = 100_000
+      $0.placement.coolDown = .milliseconds(200)
+      $0.pagesMax = { $0 == 3 ? 1024 : 3072 }
+    }
+    try world.execute(.transferLeadership(ShardID(100), to: NodeID(1)))
+    return world
+  }
+
+  private func isDetached(_ world: ShardTests.World, afterFilling keys: Range<Int>) throws -> Bool {
+    for key in keys { #expect(try world.execute(ShardTests.World.batch([key], bytes: 64_000)).status == 200) }
+    world.harness.pass(.seconds(3))
+    return world.catalog.jobs.contains { $0.kind == .detach }
+  }
+
+  @Test func aDatabaseKeepsItsShardUpToAThirdOfTheSmallestNode() throws {
+    let world = try world()
+    world.harness.finalize()
+    world.harness.pass(.seconds(1))
+    let third = world.harness.machines[2].node.detachPolicy.spaceBytes / 3
+    #expect(world.harness.machines.allSatisfy { $0.node.detachPolicy.databaseBytesMax == third })
+    let rows = Int(third) / 64_000
+    #expect(try !isDetached(world, afterFilling: 0..<rows - 2))
+    #expect(try isDetached(world, afterFilling: rows - 2..<rows + 2))
+  }
+
+  @Test func beforeClusterVersion3NoNodeReportsItsSpace() throws {
+    let world = try world()
+    world.harness.pass(.seconds(1))
+    let leader = world.harness.machines[0].node
+    #expect(leader.peerSet.peers.allSatisfy { $0.spaceBytes == nil })
+    #expect(leader.detachPolicy.databaseBytesMax == leader.detachPolicy.spaceBytes / 8)
   }
 }
