@@ -98,7 +98,7 @@ extension Node {
   private func workloadRenderer(_ context: any WorkloadContext) -> WorkloadRenderer {
     WorkloadRenderer(
       lane: lane, replicaSet: replicaSet, transactions: transactions, sessions: sessions,
-      changeRetention: changeRetention, context: context)
+      changeRetention: changeRetention, detachPolicy: detachPolicy, context: context)
   }
 
   /// Returns the bytes of a log write. They are 4096-aligned and stay valid until the write's completion is reported.

@@ -2,6 +2,8 @@
 struct LimitRules {
   private static let nearPercent: UInt64 = 90
   private static let nearlyFullPercent: UInt64 = 80
+  /// A detach is permanent, and a larger disk takes time to get.
+  private static let largeDatabasePercent: UInt64 = 70
   /// Only the leader of the system shard reports these limits.
   private static let clusterLimits = ["pinned-snapshots", "subscriptions", "shards"]
 
@@ -11,12 +13,27 @@ struct LimitRules {
   var nearLimits: [Finding] {
     var findings: [Finding] = []
     for report in reports {
-      var seen = Set<String>()
-      for usage in report.usage ?? [] where Double(usage.used) * 100 >= Double(usage.max) * Double(Self.nearPercent) {
+      var seen: Set = ["database-shard"]
+      for usage in report.usage ?? [] where Self.reaches(usage, percent: Self.nearPercent) {
         if seen.insert(usage.limit).inserted { findings.append(describe(usage, in: report)) }
       }
     }
     return findings
+  }
+
+  /// One finding for each shard of an SQL database that will lose a table if it keeps growing, the largest first.
+  var largeDatabases: [Finding] {
+    let usages: [WorkloadReport.Usage] = reports.flatMap { $0.usage ?? [] }
+    let shards = usages.filter { $0.limit == "database-shard" && Self.reaches($0, percent: Self.largeDatabasePercent) }
+    return shards.sorted { $0.used > $1.used }.map { usage in
+      let database = usage.database.map { "Database \($0)" } ?? "A database"
+      return Finding(
+        kind: .nearLimit, nodes: [],
+        cause: "\(database) has \(Phrase.size(bytes: usage.used)) in shard \(usage.shard ?? 0). "
+          + "From \(Phrase.size(bytes: usage.max)), its largest tables leave that shard for good, and their commits become slower.",
+        remedy: "Enlarge the disk or `disk-limit` of the smallest node, raise `database-shard-size`, or delete rows. "
+          + "A higher limit needs cluster version 3. Or choose the tables that leave, with `fscluster detach`.")
+    }
   }
 
   /// A node that is out of space reports that as a problem of its own.
@@ -32,6 +49,10 @@ struct LimitRules {
           "\(report.node) has \(Phrase.size(bytes: data)) of data, and space for only \(Phrase.size(bytes: left)) more.",
         remedy: "Enlarge its disk or `disk-limit`, add a node with `fscluster join`, or delete rows or tables.")
     }
+  }
+
+  private static func reaches(_ usage: WorkloadReport.Usage, percent: UInt64) -> Bool {
+    Double(usage.used) * 100 >= Double(usage.max) * Double(percent)
   }
 
   private func describe(_ usage: WorkloadReport.Usage, in report: WorkloadReport) -> Finding {

@@ -61,6 +61,9 @@ package struct WorkloadReport: Decodable {
     var limit: String
     var used: UInt64
     var max: UInt64
+    /// Only for the limit `database-shard`. The node may not know the database's name.
+    var shard: UInt64?
+    var database: String?
   }
 
   struct UserSessions: Decodable {

@@ -24,7 +24,7 @@ package struct WorkloadRules {
   package var findings: [Finding] {
     let byRule = [
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
-      limits.nearlyFullDisks, subscriptions.map { $0.finding }, traps,
+      limits.largeDatabases, limits.nearlyFullDisks, subscriptions.map { $0.finding }, traps,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

@@ -47,6 +47,14 @@ import Testing
     #expect(found.count == count)
   }
 
+  @Test(arguments: [(69, 0), (70, 1), (95, 1)])
+  func aLargeDatabaseIsReportedOnceFromSeventyPercent(gibibytes: Int, count: Int) throws {
+    let usage =
+      #"{"limit":"database-shard","used":\#(gibibytes << 30),"max":\#(100 << 30),"shard":7,"database":"shop"}"#
+    let found = try causes(["usage": "[\(usage)]"])
+    #expect(found.count == count && found.allSatisfy { $0.hasPrefix("Database shop has \(gibibytes) GiB in shard 7.") })
+  }
+
   @Test func aReplicationSlotIsNamedAsInSQL() throws {
     let backlogs = """
       [{"subscription":"fs_slot_1","owner":"replication slot s","bytes":99,"bytes_max":100,"dropped_tables":0,"dropped_ms":0}]

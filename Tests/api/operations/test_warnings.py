@@ -172,6 +172,18 @@ class Locks(Case):
         self.shows(rf"n\d uses 6\d+ of at most 65536 row locks in one lane\. Session {pid} of user admin holds 16\d+ ")
 
 
+class LargeDatabase(Case):
+    settings = {"FILESTORED_DATABASE_SHARD_SIZE": "64MiB"}
+
+    @marks.full
+    def test_a_database_near_the_size_of_its_shard(self):
+        session, _ = self.connect(1, "create table pictures (k int primary key, body text)")
+        for first in range(0, 25_000, 250):
+            session.execute("insert into pictures select g, repeat('x', 2000) from generate_series(%s::int, %s::int) g", [first, first + 249])
+        self.shows(r"Database filestore has \d+ MiB in shard \d+\. From 64 MiB, .* raise `database-shard-size`", also=(self.status, self.doctor))
+        session.execute("drop table pictures")
+
+
 class Outage(Case):
     def test_the_remaining_node_reports_without_a_quorum(self):
         transaction = self.client.begin()

@@ -10,6 +10,8 @@ package protocol WorkloadContext {
   func client(of session: SessionID) -> (processID: Int32, user: String, isIdle: Bool)?
   /// Returns the kind of lock on a state key, and an identifier of the locked table that is the same on all nodes.
   func target(of key: [UInt8]) -> (lock: String, object: String?)
+  /// Returns the name of the SQL database whose own colocation group this is, if the lane knows it.
+  func databaseName(ofGroup group: String) -> String?
   /// Returns the current names of the tables of these state keys, as far as the session knows them.
   func tableNames(of keys: [[UInt8]], for session: SessionID) -> [(object: String, table: String)]
   var usage: [LimitUsage] { get }
@@ -40,6 +42,7 @@ struct WorkloadRenderer {
   let transactions: Transactions
   let sessions: SessionService
   let changeRetention: ChangeRetention
+  let detachPolicy: DetachPolicy
   let context: any WorkloadContext
 
   /// The longest waits, longest first.
@@ -64,7 +67,7 @@ struct WorkloadRenderer {
     json.add("snapshots", lane.catalog.pins.prefix(lane.settings.me.node.isHost ? Self.listMax : 0).map(self.json))
     json.add("retained_bytes", replicaSet.retained.versionBytes)
     json.add("backlogs", changeRetention.backlogs.map(self.json))
-    json.add("usage", (context.usage + usage).map(\.json))
+    json.add("usage", (context.usage + usage).map(\.json) + largeDatabases)
   }
 
   private func json(_ transaction: Transaction, of session: NodeSession?) -> [UInt8] {
@@ -182,6 +185,24 @@ struct WorkloadRenderer {
       LimitUsage("subscriptions", lane.catalog.subscriptions.count, of: Subscription.countMax),
       LimitUsage("shards", lane.catalog.shards.count, of: TableLimits.shardsMax),
     ]
+  }
+
+  /// The shards of SQL databases that this lane leads, and that have over half of the size at which a table is detached.
+  private var largeDatabases: [[UInt8]] {
+    let bytesMax = detachPolicy.databaseBytesMax
+    let large = replicaSet.replicas.compactMap { replica -> [UInt8]? in
+      guard replica.isLeader, replica.machine.isShared, case let bytes = replicaSet.bytes(of: replica).rows,
+        bytes > bytesMax / 2, let group = replica.machine.catalog.ownTable?.description.owningDatabase
+      else { return nil }
+      var json = JSONObjectWriter()
+      json.add("limit", "database-shard")
+      json.add("used", bytes)
+      json.add("max", bytesMax)
+      json.add("shard", replica.shard.rawValue)
+      json.add("database", context.databaseName(ofGroup: group))
+      return json.finish()
+    }
+    return Array(large.prefix(Self.listMax))
   }
 
   private func milliseconds(since time: Instant) -> UInt64 { (lane.now - time).rawValue / 1_000_000 }

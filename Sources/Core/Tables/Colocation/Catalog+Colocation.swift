@@ -93,7 +93,7 @@ extension Catalog {
 
 extension TableDescription {
   /// The colocation group of the SQL database that has created the table. Nil for typed storage and its groups.
-  var owningDatabase: String? {
+  package var owningDatabase: String? {
     database ?? colocation.flatMap { Sharding.isReserved(group: $0.group) ? $0.group : nil }
   }
 

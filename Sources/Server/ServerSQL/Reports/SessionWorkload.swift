@@ -83,6 +83,10 @@ struct SessionWorkload: ClientWorkload {
     }
   }
 
+  func databaseName(ofGroup group: String) -> String? {
+    ([.standard] + sql.engine.catalog(of: .standard).databases).first { $0.colocationGroup == group }?.name
+  }
+
   func tableNames(of keys: [[UInt8]], for session: SessionID) -> [(object: String, table: String)] {
     guard !keys.isEmpty else { return [] }
     let name = sql.processID(of: session).flatMap { states[$0]?.database }

@@ -283,6 +283,7 @@ extension Simulation {
 private struct NoSessions: WorkloadContext {
   func client(of session: SessionID) -> (processID: Int32, user: String, isIdle: Bool)? { nil }
   func target(of key: [UInt8]) -> (lock: String, object: String?) { ("row", nil) }
+  func databaseName(ofGroup group: String) -> String? { nil }
   func tableNames(of keys: [[UInt8]], for session: SessionID) -> [(object: String, table: String)] { [] }
   var usage: [LimitUsage] { [] }
 }
