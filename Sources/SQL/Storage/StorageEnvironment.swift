@@ -34,9 +34,9 @@ package protocol StorageEnvironment: FunctionContext {
 
   // MARK: Memory and temporary files
 
-  /// What remains of the node's memory for statements, in bytes.
+  /// What remains of the session's share of the memory for statements, in bytes.
   var freeMemoryBytes: Int { get }
-  /// The memory above which a sort, a join or an aggregation moves rows to disk, in bytes.
+  /// The memory above which a sort, a join or an aggregation moves rows to disk, in bytes. It can change during a statement.
   var spillBytes: Int { get }
   var spillDirectory: String? { get }
   var spillSpace: MemoryPool { get }

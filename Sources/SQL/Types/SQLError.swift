@@ -145,7 +145,7 @@ package struct SQLState: Hashable, Sendable {
   /// Whether the error has interrupted a routine that may have written. It must then be neither ignored nor deferred, because
   /// the transaction could commit a part of the routine's work.
   package var requiresRollback = false
-  /// For 53200: whether the session alone needs more than the node's budget, so that a retry would fail too.
+  /// For 53200: whether the session alone needs more than any role can get, so that a retry would fail too.
   package var exceedsWholeBudget = false
   /// The offset of the cause in the statement's text, in bytes from 0.
   package var location: Int?

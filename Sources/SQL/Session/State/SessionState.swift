@@ -65,6 +65,9 @@ package final class SessionState: CatalogContext {
     statements.open(with: StatementContext(self))
     // A weak reference would make every retain of the session slow. Only the session's own statements add to the account.
     memory.isSuperuser = { [unowned self] in access.isKnownSuperuser }
+    memory.owner = { [unowned self] in
+      PoolOwner(role: identity.loginUser, database: identity.database.name, processID: identity.processID)
+    }
   }
 
   @inline(__always) package var access: SessionAccess {

@@ -154,7 +154,7 @@ extension StatementContext: ExecutionEnvironment {
   package var readsLatest: Bool { readMode != .snapshot }
   package var directoryGeneration: UInt64 { node.directoryGeneration }
   package var definitionPrinter: DefinitionPrinter { DefinitionPrinter(self, names: cachedNames) }
-  package var freeMemoryBytes: Int { node.engine.memory.limit - node.engine.reservedBytes }
+  package var freeMemoryBytes: Int { node.memory.availableBytes }
   package var spillDirectory: String? { node.engine.spillDirectory }
   package var spillSpace: MemoryPool { node.engine.spillSpace }
   package var traffic: DataTraffic {
@@ -171,7 +171,7 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package var spillBytes: Int {
-    spillDirectory == nil ? .max : min(settings.current.workMemory, node.engine.memory.limit / 8)
+    spillDirectory == nil ? .max : min(settings.current.workMemory, node.memory.operationBytesMax)
   }
 
   package var largeValueSettings: LargeValueSettings { node.engine.largeValues }

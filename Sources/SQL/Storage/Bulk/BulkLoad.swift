@@ -78,7 +78,7 @@ package final class BulkLoad {
 
   /// The memory for buffers, and also that for a merge, in bytes.
   private var bytesMax: Int {
-    // This is a third of what the node's other statements leave.
+    // This is a third of what the other statements leave of the session's share.
     let share = (environment.freeMemoryBytes + heldBytes) / 3
     return min(settings.bufferBytesMax, max(share, Self.bufferBytesMin))
   }

@@ -38,8 +38,9 @@ package final class TemporaryFile {
     precondition(EVP_EncryptInit_ex(cipher, EVP_aes_256_ctr(), nil, key, nil) == 1, "AES is available")
     self.environment = environment
     self.cipher = cipher
-    space = TemporaryFileSpace(descriptor: descriptor, pool: environment.spillSpace)
     account = environment.memory
+    space = TemporaryFileSpace(
+      descriptor: descriptor, claim: PoolClaim(on: environment.spillSpace, for: environment.memory.owner()))
     account.temporaryFiles[descriptor] = space
   }
 
@@ -82,12 +83,7 @@ package final class TemporaryFile {
   }
 
   private func reserve(_ bytes: Int) throws {
-    guard space.pool.take(bytes) else {
-      throw SQLError(
-        .diskFull, "temporary files exceed their limit of \(space.pool.limit >> 20) MiB",
-        hint: "Process fewer rows at a time, add an index, or increase the node's memory setting.")
-    }
-    space.size += bytes
+    try space.grow(by: bytes)
     uncheckedBytes += bytes
     guard uncheckedBytes >= Self.checkIntervalBytes else { return }
     var status = statvfs()

@@ -1,56 +1,26 @@
 import FSCFiber
-import Synchronization
 
-/// The bytes that all statements on a node may hold together, in memory or on disk.
-package final class MemoryPool: Sendable {
-  package let limit: Int
-  /// The bytes beyond `limit` that only superusers get.
-  let superuserBytes: Int
-  private let reserved = Atomic(0)
-
-  init(limit: Int, superuserBytes: Int = 0) {
-    self.limit = limit
-    self.superuserBytes = superuserBytes
-  }
-
-  package var reservedBytes: Int { reserved.load(ordering: .relaxed) }
-
-  package func take(_ bytes: Int, asSuperuser: Bool = false) -> Bool {
-    let bytesMax = asSuperuser ? limit + superuserBytes : limit
-    guard reserved.add(bytes, ordering: .relaxed).newValue > bytesMax else { return true }
-    give(bytes)
-    return false
-  }
-
-  /// Counts memory that is already in use, also beyond the limit.
-  package func overdraw(_ bytes: Int) { reserved.add(bytes, ordering: .relaxed) }
-
-  package func give(_ bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
-}
-
-/// What all statements of a node may hold together. The engines of its lanes share one budget.
-package struct StatementBudget: Sendable {
-  package let memory: MemoryPool
-  package let spillSpace: MemoryPool
-
-  /// Statements may hold `bytes` in memory, and spill 64 times as much. Superusers get `superuserBytes` more.
-  package init(bytes: Int, superuserBytes: Int = 0) {
-    memory = MemoryPool(limit: bytes, superuserBytes: superuserBytes)
-    spillSpace = MemoryPool(limit: 64 * bytes)
-  }
-}
-
-/// One session's share of the pool. The first chunk is free, so that a large statement cannot make small ones fail.
+/// What one session holds of the pool. The first chunk is free, so that a large statement cannot make small ones fail.
 ///
-/// Listing the sessions in order to end some can need more than that. A superuser's session therefore continues in the pool's
+/// The account takes whole chunks, and returns one only when it is half a chunk below. So short statements never touch the pool,
+/// which all lanes share, wherever the session's use lies.
+///
+/// Listing the sessions in order to end some can need more than a chunk. A superuser's session therefore continues in the pool's
 /// reserve, but only while all that it holds would fit there, so that a large statement leaves the reserve to others.
 package final class MemoryAccount {
-  /// Called only when the pool is exhausted.
+  /// Called only when the session's share is exhausted.
   package var isSuperuser: () -> Bool = { false }
+  /// Called only when the account uses the pool. A session of the row API has another owner for each call.
+  package var owner: () -> PoolOwner = { PoolOwner(role: "", database: "", processID: 0) }
   private let pool: MemoryPool
+  /// Nil until the pool is first used.
+  private var claim: PoolClaim?
   /// The bytes that the session has reserved.
   package private(set) var used = 0
+  /// A multiple of the chunk size.
   private var taken = 0
+  /// The part of `taken` that is from the superusers' reserve.
+  private var takenFromReserve = 0
   /// The temporary files that the session has open, by descriptor. Closing one can block. Iterated only where the order does not
   /// matter.
   package var temporaryFiles: [Int32: TemporaryFileSpace] = [:]
@@ -60,7 +30,16 @@ package final class MemoryAccount {
   private static let chunkBytes = 256 << 10
 
   package init(_ pool: MemoryPool) { self.pool = pool }
-  deinit { pool.give(taken) }
+  deinit { if taken > 0 { give(taken) } }
+
+  /// About how many more bytes the session could reserve now. It takes no lock, except once when the pool is under pressure.
+  package var availableBytes: Int { pool.availableToAnyRole ?? currentClaim().usage.available }
+
+  /// The most that one operation, such as a sort, should hold before it spills, in bytes. It is an eighth of the pool, and less
+  /// if the session could not hold four times as much. So a session with a small share spills instead of failing.
+  package var operationBytesMax: Int {
+    min(pool.limit / 8, max((used + availableBytes) / 4, Self.chunkBytes / 4))
+  }
 
   /// The account of the session that runs on the caller's stack.
   static var current: MemoryAccount? {
@@ -95,30 +74,51 @@ package final class MemoryAccount {
   }
 
   fileprivate func add(_ bytes: Int) throws {
-    let needed = (used + bytes) / Self.chunkBytes * Self.chunkBytes - taken
-    guard needed <= 0 || pool.take(needed) || takeFromReserve(needed) else { throw outOfMemory(needing: needed) }
-    (used, taken) = (used + bytes, taken + max(needed, 0))
-  }
-
-  @inline(never) private func outOfMemory(needing bytes: Int) -> any Error {
-    var error = SQLError(
-      .outOfMemory, "out of memory", detail: "The statements on this node can hold \(pool.limit >> 20) MiB together.",
-      hint:
-        "Process fewer rows at a time, add an index, close unused cursors and prepared statements, or increase the node's memory setting."
-    )
-    error.exceedsWholeBudget = taken + bytes > pool.limit
-    return error
-  }
-
-  private func takeFromReserve(_ bytes: Int) -> Bool {
-    taken + bytes <= pool.superuserBytes && isSuperuser() && pool.take(bytes, asSuperuser: true)
+    let total = used + bytes
+    if total - taken >= Self.chunkBytes { try take(total / Self.chunkBytes * Self.chunkBytes - taken) }
+    used = total
   }
 
   fileprivate func remove(_ bytes: Int) {
     used -= bytes
-    let spare = taken - used / Self.chunkBytes * Self.chunkBytes
-    if spare > 0 { pool.give(spare) }
-    taken -= spare
+    let kept = used + Self.chunkBytes / 2
+    if taken > kept { give(taken - kept / Self.chunkBytes * Self.chunkBytes) }
+  }
+
+  // MARK: - The pool
+
+  /// Returns the claim of the current owner, to which it first moves what an earlier owner has left.
+  @inline(never) private func currentClaim() -> PoolClaim {
+    let owner = owner()
+    if let claim, claim.owner == owner { return claim }
+    let next = PoolClaim(on: pool, for: owner)
+    claim?.transfer(taken - takenFromReserve, to: next)
+    claim = next
+    return next
+  }
+
+  @inline(never) private func take(_ bytes: Int) throws {
+    let claim = currentClaim()
+    if let usage = claim.take(bytes) {
+      guard taken + bytes <= pool.superuserBytes, isSuperuser(), pool.takeFromReserve(bytes) else {
+        var error = usage.error(
+          .outOfMemory, "out of memory", resource: "memory for SQL", requested: bytes, by: claim.owner,
+          hint: "Process fewer rows at a time, add an index, close unused cursors and prepared statements, "
+            + "or increase the node's memory setting. `fscluster status` names a session that keeps too much.")
+        error.exceedsWholeBudget = taken + bytes > pool.shareMax
+        throw error
+      }
+      takenFromReserve += bytes
+    }
+    taken += bytes
+  }
+
+  @inline(never) private func give(_ bytes: Int) {
+    let toReserve = min(bytes, takenFromReserve)
+    if toReserve > 0 { pool.giveToReserve(toReserve) }
+    if bytes > toReserve { claim?.give(bytes - toReserve) }
+    takenFromReserve -= toReserve
+    taken -= bytes
   }
 }
 
@@ -129,7 +129,7 @@ package final class MemoryReservation {
 
   package init(_ account: MemoryAccount) { self.account = account }
 
-  /// Throws 53200 if the node's budget is exhausted.
+  /// Throws 53200 if the session's share is exhausted.
   package convenience init(_ account: MemoryAccount, bytes: Int) throws {
     self.init(account)
     try add(bytes)
@@ -137,7 +137,7 @@ package final class MemoryReservation {
 
   deinit { releaseAll() }
 
-  /// Throws 53200 if the node's budget is exhausted.
+  /// Throws 53200 if the session's share is exhausted.
   package func add(_ more: Int) throws {
     try account.add(more)
     bytes += more

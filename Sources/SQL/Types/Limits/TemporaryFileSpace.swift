@@ -4,18 +4,29 @@ import Glibc
 /// if the session's objects are never released.
 package final class TemporaryFileSpace: @unchecked Sendable {
   package let descriptor: Int32
-  package let pool: MemoryPool
+  private let claim: PoolClaim
   /// What the file has taken from the pool, in bytes. Only the session changes it.
-  package var size = 0
+  package private(set) var size = 0
 
-  package init(descriptor: Int32, pool: MemoryPool) {
+  package init(descriptor: Int32, claim: PoolClaim) {
     self.descriptor = descriptor
-    self.pool = pool
+    self.claim = claim
+  }
+
+  /// Throws 53100 if that would exceed the share of the role or of the database.
+  package func grow(by bytes: Int) throws {
+    if let usage = claim.take(bytes) {
+      throw usage.error(
+        .diskFull, "temporary files are too large", resource: "space for them", requested: bytes, by: claim.owner,
+        hint: "Process fewer rows at a time, add an index, close unused cursors, drop temporary tables, "
+          + "or increase the node's memory setting.")
+    }
+    size += bytes
   }
 
   /// Deletes the file, which can block. Call it once.
   package func free() {
     close(descriptor)
-    pool.give(size)
+    claim.give(size)
   }
 }

@@ -21,12 +21,12 @@ final class LargeUploads {
   /// Accepts or rejects a body of which only the headers have arrived.
   @inline(never) func decide(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard let view = session.request(handle), let length = view.contentLength.map(Int.init(clamping:)) else { return }
-    guard isSuitable(view), length <= memory.limit else { return session.rejectLargeBody(handle, .bodyTooLarge) }
+    guard isSuitable(view), length <= memory.shareMax else { return session.rejectLargeBody(handle, .bodyTooLarge) }
     // A stranger must not get the memory, so the credentials are checked now, and again once the request is complete.
     if let problem = identities.problem(view, connection) {
       return session.rejectLargeBody(handle, problem == .awaitsPolicy ? .overBudget : .bodyTooLarge)
     }
-    guard memory.reservedBytes + length <= memory.limit else { return session.rejectLargeBody(handle, .overBudget) }
+    guard length <= memory.availableWithoutOwner else { return session.rejectLargeBody(handle, .overBudget) }
     session.acceptLargeBody(handle)
   }
 

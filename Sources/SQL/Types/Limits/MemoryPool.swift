@@ -1,0 +1,229 @@
+import Synchronization
+
+/// What all statements of a node may hold together. The engines of its lanes share one budget.
+package struct StatementBudget: Sendable {
+  package let memory: MemoryPool
+  package let spillSpace: MemoryPool
+
+  /// Statements may hold `bytes` in memory, and spill 64 times as much. Superusers get `superuserBytes` more.
+  package init(bytes: Int, superuserBytes: Int = 0) {
+    memory = MemoryPool(limit: bytes, superuserBytes: superuserBytes)
+    spillSpace = MemoryPool(limit: 64 * bytes)
+  }
+}
+
+/// The bytes that all statements on a node may hold together, in memory or on disk, and who holds them.
+///
+/// Each role and each database is limited to its share (`PoolUsage`). Sessions take bytes through a `PoolClaim`, in pieces that are
+/// large enough for one lock to serve all lanes. The counters are atomic only so that they can be read without that lock.
+///
+/// Invariant: a claim never raises the total above `limit`. Only `overdraw` and the superusers' reserve can.
+package final class MemoryPool: Sendable {
+  /// The role that holds the most, for reports.
+  package struct LargestHolder: Sendable {
+    package let role: String
+    /// As one of the role's largest sessions sees it.
+    package let usage: PoolUsage
+    /// Whether the role holds nine tenths of its share, or has been rejected and has held half of its share ever since.
+    package let isNearShare: Bool
+    /// The role's sessions that hold anything, largest first.
+    package let sessions: [(owner: PoolOwner, bytes: Int)]
+  }
+
+  fileprivate enum Holder: Hashable {
+    case role(String)
+    case database(String)
+    case session(PoolOwner)
+  }
+
+  /// What one holder has. It is changed only under the pool's lock.
+  fileprivate final class Counter: Sendable {
+    let bytes = Atomic(0)
+    /// Used for roles. See `LargestHolder.isNearShare`.
+    let wasRejected = Atomic(false)
+
+    var value: Int { bytes.load(ordering: .relaxed) }
+  }
+
+  /// A counter exists for as long as a claim refers to it.
+  private struct Entry {
+    let counter: Counter
+    var claimCount = 0
+  }
+
+  package let limit: Int
+  /// The most that one role can hold, which it gets while the others hold nothing.
+  package let shareMax: Int
+  /// The size of a reserve beyond `limit`, which only superusers get.
+  let superuserBytes: Int
+  /// Excludes the reserve.
+  fileprivate let total = Atomic(0)
+  private let overdrawn = Atomic(0)
+  private let usedReserve = Atomic(0)
+  /// Iterated only if followed by a sort.
+  private let entries = SessionMutex([Holder: Entry]())
+
+  init(limit: Int, superuserBytes: Int = 0) {
+    self.limit = limit
+    self.superuserBytes = superuserBytes
+    shareMax = PoolUsage(limit: limit, total: 0, database: 0, role: 0).roleShare
+  }
+
+  package var reservedBytes: Int { total.load(ordering: .relaxed) + usedReserve.load(ordering: .relaxed) }
+
+  /// A lower bound on what any role can still take, or nil if the pool is so full that it depends much on the role.
+  var availableToAnyRole: Int? {
+    let total = total.load(ordering: .relaxed)
+    return total <= limit / 4 ? shareMax - total : nil
+  }
+
+  // MARK: - Bytes without an owner
+
+  /// Counts memory that is already in use, also beyond the limit. A negative number releases it.
+  package func overdraw(_ bytes: Int) {
+    overdrawn.add(bytes, ordering: .relaxed)
+    total.add(bytes, ordering: .relaxed)
+  }
+
+  /// How much more the callers of `overdraw` should use. Together, they have the share of one role.
+  package var availableWithoutOwner: Int {
+    let held = overdrawn.load(ordering: .relaxed)
+    return PoolUsage(limit: limit, total: total.load(ordering: .relaxed), database: held, role: held).available
+  }
+
+  // MARK: - The superusers' reserve
+
+  func takeFromReserve(_ bytes: Int) -> Bool {
+    guard usedReserve.add(bytes, ordering: .relaxed).newValue > superuserBytes else { return true }
+    giveToReserve(bytes)
+    return false
+  }
+
+  func giveToReserve(_ bytes: Int) { usedReserve.subtract(bytes, ordering: .relaxed) }
+
+  // MARK: - Holders
+
+  fileprivate func locked<Result: Sendable>(_ body: () -> Result) -> Result { entries.withLock { _ in body() } }
+
+  fileprivate func retainCounter(of holder: Holder) -> Counter {
+    entries.withLock { entries in
+      var entry = entries[holder] ?? Entry(counter: Counter())
+      entry.claimCount += 1
+      entries[holder] = entry
+      return entry.counter
+    }
+  }
+
+  fileprivate func releaseCounter(of holder: Holder) {
+    entries.withLock { entries in
+      guard var entry = entries[holder] else { preconditionFailure("a claim has retained its counters") }
+      entry.claimCount -= 1
+      assert(entry.claimCount > 0 || entry.counter.value == 0, "the last claim of a holder has returned all bytes")
+      entries[holder] = entry.claimCount == 0 ? nil : entry
+    }
+  }
+
+  /// Nil if no role holds anything. The numbers need not be from the same instant.
+  package var largestHolder: LargestHolder? {
+    let entries: [Holder: Entry] = entries.withLock { $0 }
+    func bytes(of holder: Holder) -> Int { entries[holder]?.counter.value ?? 0 }
+    var roles: [(bytes: Int, name: String)] = []
+    var sessions: [(owner: PoolOwner, bytes: Int)] = []
+    for (holder, entry) in entries {
+      switch holder {
+      case .role(let name): roles.append((entry.counter.value, name))
+      case .session(let owner): sessions.append((owner, entry.counter.value))
+      case .database: break
+      }
+    }
+    guard let role = roles.max(by: { ($0.bytes, $0.name) < ($1.bytes, $1.name) }) else { return nil }
+    sessions.removeAll { $0.owner.role != role.name || $0.bytes == 0 }
+    sessions.sort { ($1.bytes, $0.owner.processID) < ($0.bytes, $1.owner.processID) }
+    guard let largest = sessions.first else { return nil }
+    let usage = PoolUsage(
+      limit: limit, total: total.load(ordering: .relaxed), database: bytes(of: .database(largest.owner.database)),
+      role: role.bytes)
+    let wasRejected = entries[.role(role.name)]?.counter.wasRejected.load(ordering: .relaxed) == true
+    return LargestHolder(
+      role: role.name, usage: usage, isNearShare: wasRejected || usage.role >= usage.roleShare / 10 * 9,
+      sessions: sessions)
+  }
+}
+
+/// The session to which a pool charges bytes.
+package struct PoolOwner: Hashable, Sendable {
+  /// The role that has logged in, so that SET ROLE gives no further share.
+  package let role: String
+  package let database: String
+  /// Zero for the node's own sessions, including those of the row API.
+  package let processID: Int32
+
+  package init(role: String, database: String, processID: Int32) {
+    self.role = role
+    self.database = database
+    self.processID = processID
+  }
+}
+
+/// Takes bytes from a pool for one owner. Any thread may use it. All bytes must be returned before it is released.
+package final class PoolClaim: Sendable {
+  package let pool: MemoryPool
+  package let owner: PoolOwner
+  private let role: MemoryPool.Counter
+  private let database: MemoryPool.Counter
+  private let session: MemoryPool.Counter
+
+  package init(on pool: MemoryPool, for owner: PoolOwner) {
+    self.pool = pool
+    self.owner = owner
+    role = pool.retainCounter(of: .role(owner.role))
+    database = pool.retainCounter(of: .database(owner.database))
+    session = pool.retainCounter(of: .session(owner))
+  }
+
+  deinit {
+    pool.releaseCounter(of: .role(owner.role))
+    pool.releaseCounter(of: .database(owner.database))
+    pool.releaseCounter(of: .session(owner))
+  }
+
+  /// It takes no lock, and writes nothing.
+  package var usage: PoolUsage {
+    PoolUsage(limit: pool.limit, total: pool.total.load(ordering: .relaxed), database: database.value, role: role.value)
+  }
+
+  /// Returns nil if the bytes fit in the owner's share, and were taken. Otherwise it returns the usage that has prevented that.
+  package func take(_ bytes: Int) -> PoolUsage? {
+    pool.locked { () -> PoolUsage? in
+      let usage = self.usage
+      guard bytes <= usage.available else {
+        if usage.holdsHalfOfShare { role.wasRejected.store(true, ordering: .relaxed) }
+        return usage
+      }
+      count(bytes)
+      return nil
+    }
+  }
+
+  package func give(_ bytes: Int) { pool.locked { count(-bytes) } }
+
+  /// Charges bytes of this claim to another one, also beyond its share.
+  func transfer(_ bytes: Int, to other: PoolClaim) {
+    precondition(pool === other.pool, "bytes stay in their pool")
+    pool.locked {
+      count(-bytes)
+      other.count(bytes)
+    }
+  }
+
+  /// Requires the pool's lock.
+  private func count(_ bytes: Int) {
+    pool.total.add(bytes, ordering: .relaxed)
+    role.bytes.add(bytes, ordering: .relaxed)
+    database.bytes.add(bytes, ordering: .relaxed)
+    session.bytes.add(bytes, ordering: .relaxed)
+    if role.wasRejected.load(ordering: .relaxed), !usage.holdsHalfOfShare {
+      role.wasRejected.store(false, ordering: .relaxed)
+    }
+  }
+}
