@@ -15,6 +15,10 @@ struct LimitRules {
       for usage in report.usage ?? [] where Double(usage.used) * 100 >= Double(usage.max) * Double(Self.nearPercent) {
         if seen.insert(usage.limit).inserted { findings.append(describe(usage, in: report)) }
       }
+      // The finding for the whole node already names the user.
+      if !seen.contains("sql-memory"), let share = report.mostSqlMemory?.finding(on: report.node) {
+        findings.append(share)
+      }
     }
     return findings
   }
@@ -47,6 +51,7 @@ struct LimitRules {
     switch limit {
     case "connections":
       return report.mostSessions.map { "User \($0.user) has the most SQL sessions: \($0.count), with \($0.idle) idle." }
+    case "sql-memory": return report.mostSqlMemory?.summary(on: report.node)
     case "locks":
       let holder = reports.flatMap(\.transactions).max { $0.locks ?? 0 < $1.locks ?? 0 }
       guard let holder, let count = holder.locks else { return nil }

@@ -94,6 +94,7 @@ package struct WorkloadReport: Decodable {
   var failingSubscriptions: [FailingSubscription]?
   var containedTraps: [ContainedTraps]?
   var mostSessions: UserSessions?
+  var mostSqlMemory: MemoryHolder?
   var keys: Keys?
 
   /// Returns nil if the JSON text is not a report.

@@ -61,6 +61,8 @@ package protocol SQLReports: AnyObject {
 package protocol ClientWorkload: WorkloadContext {
   /// The user who has the most SQL sessions on this node.
   var mostSessions: [UInt8]? { get }
+  /// The user who holds the most memory for SQL on this node, and that user's largest session.
+  var mostMemory: [UInt8]? { get }
   var failingSubscriptions: [[UInt8]] { get }
   var containedTraps: [[UInt8]] { get }
 }

@@ -43,6 +43,25 @@ struct SessionWorkload: ClientWorkload {
     return json.finish()
   }
 
+  var mostMemory: [UInt8]? {
+    guard let holder = sql.engine.memory.largestHolder else { return nil }
+    var json = JSONObjectWriter()
+    json.add("user", holder.role)
+    json.add("bytes", UInt64(holder.usage.role))
+    json.add("share_bytes", UInt64(holder.usage.roleShare))
+    json.add("near_share", json: Array(String(holder.isNearShare).utf8))
+    // A session of the row API has no pid, and one that has trapped is no longer listed.
+    if let largest = holder.sessions.first(where: { $0.owner.processID != 0 && states[$0.owner.processID] != nil }) {
+      var session = JSONObjectWriter()
+      session.add("pid", integer: largest.owner.processID)
+      session.add("database", largest.owner.database)
+      session.add("bytes", UInt64(largest.bytes))
+      session.add("idle", json: Array(String(states[largest.owner.processID]?.status != nil).utf8))
+      json.add("session", json: session.finish())
+    }
+    return json.finish()
+  }
+
   var failingSubscriptions: [[UInt8]] {
     SubscriptionMonitor(service: sql.subscriptions).failures(databases: sql.engine.catalog(of: .standard))
   }
