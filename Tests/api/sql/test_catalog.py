@@ -80,8 +80,7 @@ class Locales(CatalogCase):
 
     def test_no_option_is_ignored(self):
         connection = self.connect()
-        for options in ("encoding 'LATIN1'", "connection limit 3",
-                        "tablespace other", "oid 20000"):
+        for options in ("encoding 'LATIN1'", "tablespace other", "oid 20000"):
             self.assert_fails("0A000", connection, f"create database refused {options}")
         for state, options in ("42809", "locale 'xx_YY'"), ("22023", "locale_provider icu"), ("42P17", "icu_locale 'de'"):
             self.assert_fails(state, connection, f"create database refused {options}")

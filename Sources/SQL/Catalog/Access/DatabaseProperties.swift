@@ -6,6 +6,8 @@ package struct DatabaseProperties: Codable, Equatable, Sendable {
   /// Whether roles other than its owner may copy it.
   package var isTemplate = false
   package var allowsConnections = true
+  /// The most sessions on one node, or nil for any number. It needs cluster version 3.
+  package var connectionLimit: Int?
 
   package init() {}
 

@@ -72,14 +72,21 @@ struct PropertyEditor {
   }
 
   func apply(_ options: Syntax.DatabaseOptions, to database: DatabaseDescriptor) throws {
-    guard options.isTemplate != nil || options.allowsConnections != nil else { return }
+    guard options.isTemplate != nil || options.allowsConnections != nil || options.connectionLimit != nil else { return }
+    try checkClusterVersion(for: options)
     guard options.allowsConnections != false || database != session.identity.database && database != .standard else {
       throw SQLError.invalidParameter("cannot disallow connections for the default or the current database")
     }
     try update(database, isRestrictive: true) { properties in
       properties.isTemplate = options.isTemplate ?? properties.isTemplate
       properties.allowsConnections = options.allowsConnections ?? properties.allowsConnections
+      if let limit = options.connectionLimit { properties.connectionLimit = limit < 0 ? nil : limit }
     }
+  }
+
+  /// Release 1.1 would ignore a connection limit, and lose it with the next change of the database. Throws 55000.
+  func checkClusterVersion(for options: Syntax.DatabaseOptions) throws {
+    if options.connectionLimit ?? -1 >= 0 { try session.require(.third, for: "CONNECTION LIMIT of a database") }
   }
 
   func comment(onDatabase name: String, _ text: String?) throws {

@@ -375,12 +375,21 @@ package final class SessionAccess {
 
   // MARK: - Other sessions
 
-  /// Throws 53300 if this session exceeds the user's CONNECTION LIMIT, which applies to each node.
-  package func checkConnectionLimit() throws {
-    guard let role = try policy().role(named: identity.loginUser), !role.isSuperuser, let limit = role.connectionLimit,
-      node.engine.monitor.sessionCount(of: role.name) > limit
-    else { return }
-    throw SQLError(.tooManyConnections, "too many connections for role \"\(role.name)\"")
+  /// Throws 53300 if this session exceeds the CONNECTION LIMIT of its user or of its database. Both apply to each node. The
+  /// sessions of superusers are counted, but never rejected.
+  package func checkConnectionLimits() throws {
+    let policy = try policy()
+    guard let role = policy.role(named: identity.loginUser), !role.isSuperuser else { return }
+    let monitor = node.engine.monitor
+    if let limit = role.connectionLimit, monitor.sessionCount(where: { $0.user == role.name }) > limit {
+      throw SQLError(.tooManyConnections, "too many connections for role \"\(role.name)\"")
+    }
+    let name = identity.database.name
+    if let limit = DatabaseProperties(of: identity.database, in: policy).connectionLimit,
+      monitor.sessionCount(where: { $0.hasFoundDatabase && $0.database == name }) > limit
+    {
+      throw SQLError(.tooManyConnections, "too many connections for database \"\(name)\"")
+    }
   }
 
   /// Returns whether the session may cancel the statements of this user's sessions, and terminate them.

@@ -42,6 +42,7 @@ package final class Session {
     defer { tracker.noteIdle() }
     try state.node.perform(.refreshDirectory)
     if let database, database != state.identity.database.name { try use(database) }
+    if state.identity.database == .standard { tracker.noteDatabase() }
     do {
       try InitialSettings(state.access, state.settings, state.notices, state.timer).apply(
         node: nodeDefaults, client: parameters)
@@ -57,7 +58,7 @@ package final class Session {
         .objectNotInPrerequisiteState,
         "database \"\(state.identity.database.name)\" is not currently accepting connections")
     }
-    try state.access.checkConnectionLimit()
+    try state.access.checkConnectionLimits()
     state.access.checksSearchPath = true
     state.monitoring.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.identity.database.oid)
     state.monitoring.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) }

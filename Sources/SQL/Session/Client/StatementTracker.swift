@@ -111,7 +111,10 @@ final class StatementTracker {
   func noteDatabase() {
     let name = node.identity.database.name
     databaseName = name
-    activity.state.withLock { $0.database = name }
+    activity.state.withLock { state in
+      state.database = name
+      state.hasFoundDatabase = true
+    }
   }
 
   /// Shows a change of state that happened outside a statement.

@@ -7,6 +7,8 @@ package final class SessionActivity: Sendable {
   /// Times are in microseconds since 1970.
   package struct State {
     package var database = ""
+    /// Until it is set, `database` is the default database, whichever the client has asked for.
+    var hasFoundDatabase = false
     package var user = ""
     package var application = ""
     /// Nil while a statement runs.

@@ -94,9 +94,9 @@ package final class StatementMonitor: Sendable {
     }
   }
 
-  func sessionCount(of user: String) -> Int {
+  func sessionCount(where isCounted: (SessionActivity.State) -> Bool) -> Int {
     let sessions: [SessionActivity] = registry.withLock { Array($0.sessions.values) }
-    return sessions.count { session in session.state.withLock { $0.user == user } }
+    return sessions.count { session in session.state.withLock { isCounted($0) } }
   }
 
   package func unregister(_ number: UInt64) { registry.withLock { $0.sessions[number] = nil } }

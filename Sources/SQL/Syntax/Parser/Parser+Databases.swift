@@ -61,7 +61,13 @@ extension Parser {
     switch (option.name, value) {
     case ("is_template", _): options.isTemplate = try isOn()
     case ("allow_connections", _): options.allowsConnections = try isOn()
-    case ("tablespace", "pg_default"), ("connection_limit", "-1"): break
+    case ("connection_limit", _):
+      guard let limit = option.values.isEmpty ? -1 : Int32(value) else {
+        throw SQLError(.syntaxError, "connection_limit requires an integer value")
+      }
+      guard limit >= -1 else { throw SQLError.invalidParameter("invalid connection limit: \(limit)") }
+      options.connectionLimit = Int(limit)
+    case ("tablespace", "pg_default"): break
     default: throw SQLError.unsupported("\(command) with \(option.name) \(value)", at: option.location)
     }
   }

@@ -64,6 +64,8 @@ extension Syntax {
   package struct DatabaseOptions: Sendable {
     package var isTemplate: Bool?
     package var allowsConnections: Bool?
+    /// -1 removes the limit.
+    package var connectionLimit: Int?
   }
 
   package struct NewDatabase: Sendable {
