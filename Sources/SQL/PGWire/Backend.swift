@@ -36,6 +36,8 @@ package final class Backend {
   /// Set once the node is stopping: until then, the session waits for a transaction that it expects.
   private var stopDeadline: Instant?
   private var isMoveProposed = false
+  /// Whether some output was discarded, so that the client could not find the start of another message.
+  private var isOutputCut = false
 
   /// As in PostgreSQL, a longer message is taken for a violation of the protocol.
   private static let lengthMax = 1 << 30
@@ -91,7 +93,7 @@ package final class Backend {
     } catch {
       let fatal = host.interruption == .terminated ? .terminated : SQLError(error).with(severity: .fatal)
       output.report(fatal, abbreviates: fatal.textBytes > Self.unchargedReportBytesMax)
-      _ = stream.write(output.bytes)
+      if !isOutputCut { _ = stream.write(output.bytes) }
     }
     (messageMemory, session) = (nil, nil)
   }
@@ -101,7 +103,17 @@ package final class Backend {
   private func flush() throws {
     guard !output.bytes.isEmpty else { return }
     defer { output.bytes.removeAll(keepingCapacity: output.bytes.count <= 2 * Self.flushBytes) }
+    let deadline = session?.transactionDeadline ?? .never
+    guard deadline == .never, !isOutputCut else { return try write(until: deadline) }
     guard stream.write(output.bytes) else { throw Self.closed }
+  }
+
+  /// A client that stops reading must not keep its transaction beyond `transaction_timeout`. As in PostgreSQL, it gets no error.
+  @inline(never) private func write(until deadline: Instant) throws {
+    guard !isOutputCut, let count = stream.write(output.bytes[...], until: deadline) else { throw Self.closed }
+    guard count < output.bytes.count else { return }
+    isOutputCut = true
+    throw SQLError.transactionTimedOut
   }
 
   private func flushIfFull() throws { if output.bytes.count >= Self.flushBytes { try flush() } }
@@ -128,7 +140,10 @@ package final class Backend {
     while input.count < count {
       if isMoveProposed { changeLaneIfIdle() }
       let closingTime = closingTime
-      switch stream.read(into: input.prepareSpace(for: count), until: closingTime ?? idleDeadline) {
+      let transactionDeadline = session?.transactionDeadline ?? .never
+      let endsTransactionFirst = transactionDeadline != .never && transactionDeadline <= idleDeadline ?? .never
+      let deadline = closingTime ?? (endsTransactionFirst ? transactionDeadline : idleDeadline)
+      switch stream.read(into: input.prepareSpace(for: count), until: deadline) {
       case .received(let added): input.didRead(added)
       case .stopping: stopDeadline = host.now + Self.stopGrace
       case .moveProposed: isMoveProposed = true
@@ -137,6 +152,7 @@ package final class Backend {
         try appendNotifications(session, catchesUp: false)
         try flush()
       case .timedOut where closingTime != nil: throw Self.stopped
+      case .timedOut where endsTransactionFirst: throw SQLError.transactionTimedOut
       case .timedOut: throw session?.idleTimeoutError ?? Self.closed
       case .closed: throw Self.closed
       }

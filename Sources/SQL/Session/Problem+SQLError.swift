@@ -12,12 +12,14 @@ extension Problem {
   package init(_ error: SQLError, codes own: [(prefix: String, code: ErrorCode)]) {
     let state = error.state.code
     let common: [(prefix: String, code: ErrorCode)] = [
-      ("0A", .notSupported), ("25006", .readOnlyTransaction), ("40001", .serializationFailure),
+      ("0A", .notSupported), ("25006", .readOnlyTransaction), ("25P04", .deadlineExceeded),
+      ("40001", .serializationFailure),
       ("40003", .outcomeUnknown),
       ("40P01", .deadlock), ("42501", .forbidden), ("42703", .unknownColumn), ("42804", .typeMismatch),
       ("42P01", .tableNotFound),
       ("42P07", .tableExists),
-      ("53100", .diskFull), ("53200", .tooLarge), ("53", .overloaded), ("54", .tooLarge), ("55P03", .conflict),
+      ("53100", .diskFull), ("53200", .tooLarge), ("53400", .tooLarge), ("53", .overloaded), ("54", .tooLarge),
+      ("55P03", .conflict),
       ("57014", .deadlineExceeded), ("57P01", .draining), ("72", .snapshotTooOld), ("XX", .internalError),
     ]
     let code = (own + common).first { state.hasPrefix($0.prefix) }?.code ?? .invalidArgument

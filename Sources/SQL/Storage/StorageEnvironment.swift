@@ -40,6 +40,8 @@ package protocol StorageEnvironment: FunctionContext {
   var spillBytes: Int { get }
   var spillDirectory: String? { get }
   var spillSpace: MemoryPool { get }
+  /// The value of `temp_file_limit` in bytes, or nil if there is no limit.
+  var temporaryFileLimit: Int? { get }
   var traffic: DataTraffic { get set }
 }
 

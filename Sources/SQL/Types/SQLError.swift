@@ -53,6 +53,7 @@ package struct SQLState: Hashable, Sendable {
   package static let noActiveTransaction = SQLState("25P01")
   package static let inFailedTransaction = SQLState("25P02")
   package static let idleInTransactionSessionTimeout = SQLState("25P03")
+  package static let transactionTimeout = SQLState("25P04")
   package static let invalidStatementName = SQLState("26000")
   package static let triggeredDataChangeViolation = SQLState("27000")
   package static let invalidAuthorization = SQLState("28000")

@@ -64,7 +64,10 @@ final class MigratedDatabase {
     guard try has("pg_roles WHERE rolname = current_user AND rolsuper") else {
       throw CommandError.usage("the user of \(side.rawValue) is not a superuser", next: "Connect as a superuser.")
     }
-    guard side == .source else { return }
+    guard side == .source else {
+      try query("SET transaction_timeout = 0")
+      return
+    }
     guard (15...18).contains(majorVersion) else {
       throw CommandError.usage(
         "the source is PostgreSQL \(majorVersion), but must be 15 to 18", next: "Copy it with pg_dump instead.")

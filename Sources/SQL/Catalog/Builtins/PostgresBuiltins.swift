@@ -25,7 +25,11 @@ package enum PostgresBuiltins {
   private static let operatorsByName = Dictionary(grouping: operators, by: \.name)
   private static let castsBySource = Dictionary(grouping: casts, by: \.source)
   private static let parametersByName = Dictionary(
-    grouping: PostgresRows.read(PostgresRows.parameters, as: PostgresParameter.init), by: \.name.asciiLowercased)
+    grouping: PostgresRows.read(PostgresRows.parameters + "\n" + newerParameters, as: PostgresParameter.init),
+    by: \.name.asciiLowercased)
+  /// The parameters of PostgreSQL 17 that FileStore has, in the form of the generated rows.
+  private static let newerParameters =
+    "transaction_timeout;user;integer;Client Connection Defaults / Statement Behavior;ms;0;2147483647;"
   private static let roles = PostgresRows.read(PostgresRows.roles) { $0.text() }
 
   package static func type(_ oid: OID) -> PostgresType? { typesByOID[oid]?.first }

@@ -62,8 +62,10 @@ struct PropertyEditor {
   }
 
   private func set(_ name: String, to value: String, in defaults: inout SessionDefaults) throws {
-    let canonical = try Settings().setting(name, to: value).get(name).name
+    let changed = try Settings().setting(name, to: value)
+    let canonical = try changed.get(name).name
     try checkCanStore(name)
+    if changed.hasValueUnknownToOlderNodes(name) { try session.require(.third, for: "A default for \(canonical)") }
     defaults.set(canonical, to: value)
   }
 
@@ -72,7 +74,9 @@ struct PropertyEditor {
   }
 
   func apply(_ options: Syntax.DatabaseOptions, to database: DatabaseDescriptor) throws {
-    guard options.isTemplate != nil || options.allowsConnections != nil || options.connectionLimit != nil else { return }
+    guard options.isTemplate != nil || options.allowsConnections != nil || options.connectionLimit != nil else {
+      return
+    }
     try checkClusterVersion(for: options)
     guard options.allowsConnections != false || database != session.identity.database && database != .standard else {
       throw SQLError.invalidParameter("cannot disallow connections for the default or the current database")

@@ -166,6 +166,7 @@ struct RoutineDeclaration {
     try session.access.checkCanSet(name)
     let value = try values.map { try Settings.value(of: name, listing: $0) } ?? session.show(name).value
     let changed = try session.settings.current.setting(name, to: value)
+    if changed.hasValueUnknownToOlderNodes(name) { try session.require(.third, for: "SET \(name) for a routine") }
     return RoutineDescriptor.Setting(name: try changed.get(name).name, value: value)
   }
 

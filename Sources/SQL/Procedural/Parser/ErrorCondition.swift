@@ -71,7 +71,8 @@ enum ErrorCondition {
     25004=inappropriate_isolation_level_for_branch_transaction \
     25005=no_active_sql_transaction_for_branch_transaction 25006=read_only_sql_transaction \
     25007=schema_and_data_statement_mixing_not_supported 25P01=no_active_sql_transaction \
-    25P02=in_failed_sql_transaction 25P03=idle_in_transaction_session_timeout 26000=invalid_sql_statement_name \
+    25P02=in_failed_sql_transaction 25P03=idle_in_transaction_session_timeout 25P04=transaction_timeout \
+    26000=invalid_sql_statement_name \
     27000=triggered_data_change_violation 28000=invalid_authorization_specification 28P01=invalid_password \
     2B000=dependent_privilege_descriptors_still_exist 2BP01=dependent_objects_still_exist \
     2D000=invalid_transaction_termination 2F000=sql_routine_exception 2F005=function_executed_no_return_statement \

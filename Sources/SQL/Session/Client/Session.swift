@@ -123,6 +123,10 @@ package final class Session {
     return error.with(severity: .fatal)
   }
 
+  /// The time at which the session must end with `SQLError.transactionTimedOut`, or `never`. The caller has to limit its waits
+  /// for the client accordingly.
+  package var transactionDeadline: Instant { state.timer.transactionDeadline }
+
   /// Counts memory against the node's budget until the result is released. Throws 53200.
   package func reserveMemory(_ bytes: Int) throws -> AnyObject {
     let reservation = MemoryReservation(state.memory)
@@ -181,6 +185,7 @@ package final class Session {
 
   /// Rolls back the transaction, because the client is gone.
   package func close() {
+    state.timer.stopTransaction()
     finishedPortal = nil
     leaveLaneIfLarge()
     portals.removeAll()
@@ -380,6 +385,7 @@ package final class Session {
       try client.complete(tag: nil)
       return true
     }
+    try state.timer.checkTransaction()
     state.node.startStatementTimer()
     defer { state.timer.stop() }
     state.monitoring.clientStatement = statement

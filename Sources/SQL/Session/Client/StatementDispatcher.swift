@@ -73,6 +73,7 @@ final class StatementDispatcher {
     throws -> StatementResult
   {
     let isRetried = commits && blocks.isAlone && session.openTransaction().isUnused && statement.isRetryable
+    let deadline = session.timer.transactionDeadline
     while true {
       do {
         let result = try run(statement, parameters, rowsWanted: rowsWanted)
@@ -87,6 +88,10 @@ final class StatementDispatcher {
         guard try session.node.pauseBeforeRetry(since: start) else { throw error }
         session.statement.counters.retries += 1
         try session.node.perform(.refreshDirectory)
+        if deadline != .never {
+          session.openTransaction()
+          session.timer.continueTransaction(until: deadline)
+        }
       }
     }
   }

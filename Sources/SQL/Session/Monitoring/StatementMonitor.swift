@@ -96,7 +96,7 @@ package final class StatementMonitor: Sendable {
 
   func sessionCount(where isCounted: (SessionActivity.State) -> Bool) -> Int {
     let sessions: [SessionActivity] = registry.withLock { Array($0.sessions.values) }
-    return sessions.count { session in session.state.withLock { isCounted($0) } }
+    return sessions.count { session in isCounted(session.state.withLock { $0 }) }
   }
 
   package func unregister(_ number: UInt64) { registry.withLock { $0.sessions[number] = nil } }

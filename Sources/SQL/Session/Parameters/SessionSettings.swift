@@ -1,3 +1,4 @@
+import FSPrimitives
 import FSSQLFunctions
 import FSSQLTypes
 
@@ -7,6 +8,9 @@ package final class SessionSettings {
     didSet {
       planningScope = nil
       encodingObserver?(current.transcoder)
+      if current.transactionTimeout != oldValue.transactionTimeout {
+        transactionTimeoutObserver?(current.transactionTimeout)
+      }
     }
   }
   /// The values that remain after a commit, which SET LOCAL does not change.
@@ -19,6 +23,8 @@ package final class SessionSettings {
   package var version = 0
   /// Called with the client's encoding whenever the settings change.
   package var encodingObserver: ((Transcoder?) -> Void)?
+  /// Called with the value of `transaction_timeout` when that changes.
+  var transactionTimeoutObserver: ((Nanoseconds?) -> Void)?
   /// The last scope that was derived from `current`. It is dropped when that changes, so that no statement compares settings.
   var planningScope: PlanningScope?
   /// Pays for `values`.

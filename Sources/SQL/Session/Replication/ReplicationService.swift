@@ -52,7 +52,9 @@ package final class ReplicationService {
         .inFailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
     }
     session.node.host.clearCancellation()
-    // `statement_timeout` does not apply.
+    // Neither `statement_timeout` nor `transaction_timeout` limits a stream.
+    session.timer.limitsNewTransactions = false
+    defer { session.timer.limitsNewTransactions = true }
     session.node.startStatementTimer()
     session.timer.stop()
     let tag = try tracker.show(command: text) { try session.statements.run { try run(command) } }

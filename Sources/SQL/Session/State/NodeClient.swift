@@ -163,7 +163,7 @@ package final class NodeClient: StorageSession {
       if problem.mentionsStorage || problem.table.map(directory.fence(of:)) == .all {
         problem = StorageNames(cachedIn: engine).translate(problem)
       }
-      return (problem.code == .deadlineExceeded ? timer.interruption : nil) ?? SQLError(problem)
+      return (problem.code == .deadlineExceeded ? timer.interruptionAfterLateRequest : nil) ?? SQLError(problem)
     }
   }
 

@@ -68,6 +68,9 @@ package final class SessionState: CatalogContext {
     memory.owner = { [unowned self] in
       PoolOwner(role: identity.loginUser, database: identity.database.name, processID: identity.processID)
     }
+    settings.transactionTimeoutObserver = { [unowned self] timeout in
+      if currentTransaction != nil { timer.changeTransactionTimeout(to: timeout) }
+    }
   }
 
   @inline(__always) package var access: SessionAccess {

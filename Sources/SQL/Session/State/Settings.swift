@@ -53,6 +53,7 @@ package final class Settings {
   package private(set) var searchPath = ["$user", "public"]
   private(set) var statementTimeout: Nanoseconds?
   private(set) var lockTimeout: Nanoseconds?
+  private(set) var transactionTimeout: Nanoseconds?
   package private(set) var idleInTransactionTimeout: Nanoseconds?
   package private(set) var idleSessionTimeout: Nanoseconds?
   package private(set) var slowStatementThreshold: Nanoseconds?
@@ -73,6 +74,8 @@ package final class Settings {
   private(set) var traceParent: TraceParent?
   /// In bytes.
   private(set) var workMemory = 64 << 20
+  /// In bytes. Nil means no limit.
+  private(set) var temporaryFileLimit: Int?
 
   package init() {}
 
@@ -89,6 +92,7 @@ package final class Settings {
     searchPath = other.searchPath
     statementTimeout = other.statementTimeout
     lockTimeout = other.lockTimeout
+    transactionTimeout = other.transactionTimeout
     idleInTransactionTimeout = other.idleInTransactionTimeout
     idleSessionTimeout = other.idleSessionTimeout
     slowStatementThreshold = other.slowStatementThreshold
@@ -104,6 +108,7 @@ package final class Settings {
     allowsRowSecurity = other.allowsRowSecurity
     traceParent = other.traceParent
     workMemory = other.workMemory
+    temporaryFileLimit = other.temporaryFileLimit
   }
 
   /// The parameters whose changes are sent to the client.
@@ -168,9 +173,11 @@ package final class Settings {
     },
     Definition("statement_timeout", "0", duration),
     Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
+    Definition("temp_file_limit", "-1") { size($0, minimum: -1) },
+    Definition("transaction_timeout", "0", duration),
     Definition("traceparent", "") { $0.isEmpty || TraceParent($0.utf8) != nil ? $0 : nil },
     Definition("wal_sender_timeout", "1min", duration),
-    Definition("work_mem", "64MB", memory),
+    Definition("work_mem", "64MB") { size($0, minimum: 64) },
     Definition("TimeZone", "UTC") { try SQLTimeZone.find(setting: $0)?.name },
     Definition("DateStyle", "ISO, MDY") { DateStyle().applying($0) == nil ? nil : $0 },
     Definition("IntervalStyle", "postgres") { IntervalStyle(rawValue: $0.asciiLowercased)?.rawValue },
@@ -181,7 +188,6 @@ package final class Settings {
     Definition("default_tablespace", only: ""),
     Definition("password_encryption", only: "scram-sha-256"),
     Definition("standard_conforming_strings", "on", boolean),
-    Definition("transaction_timeout", only: "0"),
     Definition("xmloption", only: "content"),
     Definition("check_function_bodies", "on", boolean),
     // FileStore never gives this warning, so both values behave alike.
@@ -261,14 +267,15 @@ package final class Settings {
     milliseconds(value).map(ParameterUnit.milliseconds.text)
   }
 
-  private static func kilobytes(_ value: String) -> Int? {
+  private static func kilobytes(_ value: String, minimum: Double) -> Int? {
     ParameterUnit.kilobytes.number(in: value).flatMap {
-      (64...Double(Int32.max)).contains($0) ? Int($0.rounded()) : nil
+      (minimum...Double(Int32.max)).contains($0) ? Int($0.rounded()) : nil
     }
   }
 
-  @Sendable private static func memory(_ value: String) -> String? {
-    kilobytes(value).map { ParameterUnit.kilobytes.text(of: Double($0)) }
+  /// `minimum` is in kilobytes.
+  private static func size(_ value: String, minimum: Double) -> String? {
+    kilobytes(value, minimum: minimum).map { ParameterUnit.kilobytes.text(of: Double($0)) }
   }
 
   /// Joins the values of a SET statement. Throws 22023 if the parameter takes only one.
@@ -394,10 +401,12 @@ package final class Settings {
     case "statement_timeout": statementTimeout = timeout
     case "traceparent": traceParent = TraceParent(canonical.utf8)
     case "lock_timeout": lockTimeout = timeout
+    case "transaction_timeout": transactionTimeout = timeout
     case "idle_in_transaction_session_timeout": idleInTransactionTimeout = timeout
     case "idle_session_timeout": idleSessionTimeout = timeout
     case "log_min_duration_statement": slowStatementThreshold = canonical == "-1" ? nil : timeout ?? .zero
-    case "work_mem": workMemory = (Self.kilobytes(canonical) ?? 64) << 10
+    case "work_mem": workMemory = (Self.kilobytes(canonical, minimum: 64) ?? 64) << 10
+    case "temp_file_limit": temporaryFileLimit = Self.kilobytes(canonical, minimum: 0).map { $0 << 10 }
     case "default_transaction_isolation": isolationLevel = IsolationLevel(name: canonical) ?? .readCommitted
     case "default_transaction_read_only": isReadOnly = canonical == "on"
     default:
@@ -425,6 +434,15 @@ package final class Settings {
       return nil
     }
     return .milliseconds(UInt64(time))
+  }
+
+  /// Whether release 1.1 rejects the value that the parameter with this name has here. Storing it needs cluster version 3.
+  package func hasValueUnknownToOlderNodes(_ name: String) -> Bool {
+    switch name.asciiLowercased {
+    case "temp_file_limit": true
+    case "transaction_timeout": transactionTimeout != nil
+    default: false
+    }
   }
 
   /// The approximate memory of the changed values, in bytes.

@@ -157,6 +157,7 @@ extension StatementContext: ExecutionEnvironment {
   package var freeMemoryBytes: Int { node.memory.availableBytes }
   package var spillDirectory: String? { node.engine.spillDirectory }
   package var spillSpace: MemoryPool { node.engine.spillSpace }
+  package var temporaryFileLimit: Int? { settings.current.temporaryFileLimit }
   package var traffic: DataTraffic {
     get { node.traffic }
     set { node.traffic = newValue }

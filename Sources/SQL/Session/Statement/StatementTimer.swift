@@ -1,9 +1,12 @@
 import FSPrimitives
 import FSSQLTypes
 
-/// Decides when a client's statement has to stop: at its deadline, when the client cancels it, or when the session ends.
+/// Decides when a client's statement has to stop: at a deadline, when the client cancels it, or when the session ends.
 ///
 /// As in PostgreSQL, the statements that run inside a client's statement share its start time and its deadline.
+///
+/// The transaction has a deadline of its own, from `transaction_timeout`. It also runs between statements, and ends the session.
+/// Every wait of a statement is limited by the earlier of the two.
 ///
 /// It also counts the statement's work for the host (`WorkCounter`). A loop that checks for interrupts is thereby counted.
 package final class StatementTimer {
@@ -17,7 +20,11 @@ package final class StatementTimer {
   private let memory: MemoryAccount
   /// The start of the client's current or most recent statement, in microseconds since 2000.
   package private(set) var startTime: Int64 = 0
-  private var deadline: Instant?
+  private var statementDeadline = Instant.never
+  /// `never` between transactions, and once the transaction has failed or its commit has been requested.
+  package private(set) var transactionDeadline = Instant.never
+  /// False while the transactions that begin are not the client's, as in a replication command.
+  var limitsNewTransactions = true
   private var stepsUntilCheck = 0
   /// Zero once the statement has handled a value on which a single step can take long.
   private var checkInterval = StatementTimer.stepsBetweenChecks
@@ -34,6 +41,7 @@ package final class StatementTimer {
   /// What a unit of work counts, given the statement's largest value.
   private var weight = 1
 
+  private static var turnTimeMax: Nanoseconds { .milliseconds(250) }
   private static let stepsBetweenChecks = 32
   private static let workOfCheck = 16
   private static let unreportedWorkMax = 256
@@ -53,11 +61,11 @@ package final class StatementTimer {
   func start(at time: Int64, timeout: Nanoseconds?) {
     startTime = time
     weight = 1
-    deadline = timeout.map { host.now + $0 }
+    statementDeadline = timeout.map { host.now + $0 } ?? .never
   }
 
   package func stop() {
-    deadline = nil
+    statementDeadline = .never
     hasLargeValue = false
     hasLeftLane = false
     weight = 1
@@ -65,25 +73,62 @@ package final class StatementTimer {
     memory.releaseTransient()
   }
 
-  /// The time until the deadline, or nil if there is none.
-  var remaining: Nanoseconds? { deadline.map { $0 - host.now } }
+  // MARK: - The transaction's deadline
+
+  /// Called when a transaction begins. Without a timeout, it has no deadline.
+  @inline(__always) func startTransaction(timeout: Nanoseconds?) {
+    transactionDeadline = .never
+    if let timeout, limitsNewTransactions { transactionDeadline = host.now + timeout }
+  }
+
+  /// Called when the setting changes within a transaction. As in PostgreSQL, a timer that is running can be stopped, but not reset.
+  func changeTransactionTimeout(to timeout: Nanoseconds?) {
+    if timeout == nil || transactionDeadline == .never { startTransaction(timeout: timeout) }
+  }
+
+  /// Gives a transaction that the session retries by itself the deadline of the previous attempt.
+  func continueTransaction(until deadline: Instant) { transactionDeadline = deadline }
+
+  @inline(__always) func stopTransaction() { transactionDeadline = .never }
+
+  /// Throws 25P04 if the transaction has exceeded its time.
+  @inline(__always) func checkTransaction() throws {
+    if transactionDeadline != .never, host.now >= transactionDeadline { throw SQLError.transactionTimedOut }
+  }
+
+  // MARK: - Interruptions
+
+  @inline(__always) private var deadline: Instant { min(statementDeadline, transactionDeadline) }
+
+  /// The time until the earlier deadline, or nil if there is none.
+  var remaining: Nanoseconds? { deadline == .never ? nil : deadline - host.now }
 
   /// The error with which the statement has to stop, or nil if it may continue.
   var interruption: SQLError? {
     switch host.interruption {
     case .cancelled: SQLError(.queryCanceled, "canceling statement due to user request")
     case .terminated: .terminated
-    case nil:
-      deadline.flatMap {
-        host.now >= $0 ? SQLError(.queryCanceled, "canceling statement due to statement timeout") : nil
-      }
+    case nil: deadline == .never ? nil : timeout(at: host.now)
     }
   }
 
-  /// Throws 57014 or 57P01 if the statement has to stop.
+  /// Like `interruption`, after the node has reported that a request's time is over. The node counts `remaining` from the start of
+  /// its turn, so it can do that slightly early. A plain timeout would then let the session outlive its transaction's deadline.
+  var interruptionAfterLateRequest: SQLError? {
+    if let interruption { return interruption }
+    let isDue = transactionDeadline <= statementDeadline && transactionDeadline - host.now <= Self.turnTimeMax
+    return isDue ? .transactionTimedOut : nil
+  }
+
+  private func timeout(at now: Instant) -> SQLError? {
+    if now >= transactionDeadline { return .transactionTimedOut }
+    return now >= statementDeadline ? SQLError(.queryCanceled, "canceling statement due to statement timeout") : nil
+  }
+
+  /// Throws 57014, 57P01 or 25P04 if the statement has to stop.
   func check() throws {
     charge(work: Self.workOfCheck)
-    guard host.interruption != nil || deadline != nil else { return }
+    guard host.interruption != nil || deadline != .never else { return }
     if let interruption { throw interruption }
   }
 
@@ -95,6 +140,8 @@ package final class StatementTimer {
     charge(work: Self.stepsBetweenChecks - Self.workOfCheck)
     try check()
   }
+
+  // MARK: - Work
 
   func charge(work: Int) {
     unreportedWork += work * weight
@@ -164,8 +211,14 @@ package final class StatementTimer {
     let end = host.now + duration
     while host.now < end {
       try check()
-      host.sleep(min(end, deadline ?? end) - host.now)
+      host.sleep(min(end, deadline) - host.now)
     }
     try check()
   }
+}
+
+extension SQLError {
+  package static let transactionTimedOut = SQLError(
+    .transactionTimeout, "terminating connection due to transaction timeout"
+  ).with(severity: .fatal)
 }

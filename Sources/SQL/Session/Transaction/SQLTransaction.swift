@@ -91,6 +91,7 @@ package final class SQLTransaction {
     definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     // The mode that the statement had in an earlier transaction does not apply to this one.
     statements.current.readMode = .snapshot
+    session.timer.startTransaction(timeout: session.settings.current.transactionTimeout)
   }
 
   /// Whether `restart` can make this ended transaction as new. One that has only read and written rows qualifies.
@@ -111,6 +112,7 @@ package final class SQLTransaction {
     definitions.use(cached: node.catalog(of: database), with: session.temporary.schema)
     foreignKeys.reset()
     if !changedRows.isEmpty { changedRows.reset() }
+    session.timer.startTransaction(timeout: settings.transactionTimeout)
     statements.current.readMode = .snapshot
   }
 
@@ -508,6 +510,7 @@ package final class SQLTransaction {
   /// Rolls back what cannot be continued after an error: the work since the last savepoint, or all if there is none.
   package func abandonFailedWork() {
     guard let last = savepoints.innermost else {
+      session.timer.stopTransaction()
       storage.rollBack()
       return session.advisoryLocks.transactionEnded(hasCommitted: false)
     }
@@ -530,6 +533,9 @@ package final class SQLTransaction {
     try participants.prepareCommit(of: self, .afterCatalog)
     if storage.isolation == .serializable { try definitionReads?.validateAtCommit() }
     try participants.prepareCommit(of: self, .last)
+    // The timeout must not leave the outcome unknown.
+    try session.timer.checkTransaction()
+    session.timer.stopTransaction()
     try end(storage)
     assert(storage.beginTimestamp == nil, "the commit has ended the node's transaction")
     if definitions.isChanged {
@@ -569,5 +575,7 @@ package final class SQLTransaction {
       session.settings.version += 1
       session.settings.releaseUnusedMemory()
     }
+    // Restoring the settings may have started the timer.
+    session.timer.stopTransaction()
   }
 }

@@ -10,7 +10,15 @@ import Glibc
 /// Every operation can block, so each one first leaves the lane. Releasing the object cannot do that. The session's account lists
 /// the open files instead, and a session that has one handles all its messages on a worker thread (`Session.leaveLaneIfLarge`).
 package final class TemporaryFile {
+  package enum Purpose {
+    /// The intermediate data of a statement, a cursor or a transaction.
+    case spill
+    /// The rows of temporary tables. As in PostgreSQL, they do not count against `temp_file_limit`.
+    case table
+  }
+
   private let environment: any StorageEnvironment
+  private let purpose: Purpose
   private let account: MemoryAccount
   private let space: TemporaryFileSpace
   private var descriptor: Int32 { space.descriptor }
@@ -29,7 +37,7 @@ package final class TemporaryFile {
   private static let transformBytesMax = 1 << 30
 
   /// Throws 53100, 53000 or 58030.
-  package init(_ environment: any StorageEnvironment) throws {
+  package init(_ environment: any StorageEnvironment, for purpose: Purpose = .spill) throws {
     environment.leaveLane()
     let descriptor = open(environment.spillDirectory ?? "", Self.unnamed | O_RDWR | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw Self.failure("create") }
@@ -37,6 +45,7 @@ package final class TemporaryFile {
     let key = (0..<4).map { _ in UInt64.random(in: .min ... .max) }.withUnsafeBytes { Array($0) }
     precondition(EVP_EncryptInit_ex(cipher, EVP_aes_256_ctr(), nil, key, nil) == 1, "AES is available")
     self.environment = environment
+    self.purpose = purpose
     self.cipher = cipher
     account = environment.memory
     space = TemporaryFileSpace(
@@ -46,11 +55,12 @@ package final class TemporaryFile {
 
   deinit {
     account.temporaryFiles[descriptor] = nil
+    if purpose == .spill { account.spilledBytes -= size }
     space.free()
     EVP_CIPHER_CTX_free(cipher)
   }
 
-  /// Appends a block, which it encrypts in place. Throws 53100 if there is no space. Nothing can be appended after an error.
+  /// Appends a block, which it encrypts in place. Throws 53100 if there is no space, and 53400. Nothing can be appended after an error.
   package func append(_ block: UnsafeMutableRawBufferPointer) throws {
     guard let start = block.baseAddress else { return }
     environment.leaveLane()
@@ -83,7 +93,14 @@ package final class TemporaryFile {
   }
 
   private func reserve(_ bytes: Int) throws {
+    if purpose == .spill, let limit = environment.temporaryFileLimit, account.spilledBytes + bytes > limit {
+      throw SQLError(
+        .configurationLimitExceeded, "temporary file size exceeds temp_file_limit (\(limit >> 10)kB)",
+        hint: "Process fewer rows at a time, add an index, close unused cursors, or ask a superuser to raise the limit."
+      )
+    }
     try space.grow(by: bytes)
+    if purpose == .spill { account.spilledBytes += bytes }
     uncheckedBytes += bytes
     guard uncheckedBytes >= Self.checkIntervalBytes else { return }
     var status = statvfs()

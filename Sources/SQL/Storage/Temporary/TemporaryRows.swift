@@ -117,8 +117,8 @@ package struct TemporaryRows {
       var shared: TemporaryFile?
       for id in ids {
         try tables[id]?.spill(environment) { bytes in
-          guard bytes < Self.ownFileBytesMin else { return try TemporaryFile(environment) }
-          let file = try shared ?? TemporaryFile(environment)
+          guard bytes < Self.ownFileBytesMin else { return try TemporaryFile(environment, for: .table) }
+          let file = try shared ?? TemporaryFile(environment, for: .table)
           shared = file
           return file
         }

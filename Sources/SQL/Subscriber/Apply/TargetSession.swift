@@ -26,6 +26,7 @@ final class TargetSession {
     ("session_replication_role", "replica"), ("role", "none"), ("search_path", ""), ("client_encoding", "UTF8"),
     ("DateStyle", "ISO"), ("IntervalStyle", "postgres"), ("statement_timeout", "0"), ("lock_timeout", "0"),
     ("default_transaction_isolation", "read committed"), ("default_transaction_read_only", "off"),
+    ("transaction_timeout", "0"),
   ]
 
   /// It shares the host of `other`, which must stay idle meanwhile.

@@ -99,11 +99,13 @@ struct ParameterListing {
     "server_version": "The version of PostgreSQL's dialect, followed by that of FileStore.",
     "session_replication_role": "With replica, ordinary triggers do not fire, and foreign keys are not enforced.",
     "statement_timeout": "How long a statement may run. 0 means no limit.",
+    "temp_file_limit": "The total size of a session's temporary files, apart from temporary tables. -1 means no limit.",
     "TimeZone": "The time zone in which timestamps are read and printed.",
     "traceparent": "The distributed trace to which the following statements belong.",
     "transaction_deferrable": "Whether the current transaction is deferrable.",
     "transaction_isolation": "The isolation level of the current transaction.",
     "transaction_read_only": "Whether the current transaction is read-only.",
+    "transaction_timeout": "How long a transaction may last before its session is ended. 0 means no limit.",
     "work_mem": "The memory above which an operation such as a sort or a join spills to disk.",
   ]
 }

@@ -20,7 +20,8 @@ extension SystemTable {
           "datacl": try view.accessList(of: Securable(database)), "encoding": utf8Encoding,
           "datlocprovider": .text(icu.isNull ? "c" : "i"), "daticulocale": icu,
           "datistemplate": .bool(properties.isTemplate),
-          "datallowconn": .bool(properties.allowsConnections), "datconnlimit": .integer(properties.connectionLimit ?? -1),
+          "datallowconn": .bool(properties.allowsConnections),
+          "datconnlimit": .integer(properties.connectionLimit ?? -1),
           "dattablespace": .integer(defaultTablespace),
           "datcollate": .text(database.locale.collate), "datctype": .text(database.locale.ctype),
         ]

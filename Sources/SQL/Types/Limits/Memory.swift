@@ -24,6 +24,8 @@ package final class MemoryAccount {
   /// The temporary files that the session has open, by descriptor. Closing one can block. Iterated only where the order does not
   /// matter.
   package var temporaryFiles: [Int32: TemporaryFileSpace] = [:]
+  /// The size of those that count against `temp_file_limit`, in bytes.
+  package var spilledBytes = 0
   /// The part of `used` that pays for a value under construction.
   private var transientBytes = 0
 

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLSession
@@ -18,6 +19,8 @@ final class SQLResultWriter {
   private var message = ProtoWriter()
   private var hasColumns = false
   private var hasRows = false
+  /// Set once the session exists.
+  private var timer: StatementTimer?
 
   /// A smaller result is sent in one piece, so an error can still replace it.
   private static let chunkBytes = 256 << 10
@@ -44,6 +47,7 @@ final class SQLResultWriter {
       session = try Session(
         engine: engine, host: fiber, client: writer, user: user, database: request.database,
         parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID, credential: credential)
+      writer.timer = session?.state.timer
       try session?.payingForTransients {
         try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
       }
@@ -61,9 +65,12 @@ final class SQLResultWriter {
   private func flushIfFull() throws {
     guard output.count + message.bytes.count >= Self.chunkBytes else { return }
     if format == .messages { endMessage() }
-    guard fiber.write(exchange(&output, with: [])) else {
-      throw SQLError(.connectionFailure, "connection to client lost")
-    }
+    let bytes = exchange(&output, with: [])
+    let deadline = timer?.transactionDeadline ?? .never
+    let written =
+      deadline == .never ? (fiber.write(bytes) ? bytes.count : nil) : fiber.write(bytes[...], until: deadline)
+    guard let written else { throw SQLError(.connectionFailure, "connection to client lost") }
+    guard written == bytes.count else { throw SQLError.transactionTimedOut }
   }
 
   private func appendRow(_ row: Int, of rows: ResultRows) throws {
