@@ -53,6 +53,7 @@ package struct SQLState: Hashable, Sendable {
   package static let noActiveTransaction = SQLState("25P01")
   package static let inFailedTransaction = SQLState("25P02")
   package static let idleInTransactionSessionTimeout = SQLState("25P03")
+  package static let transactionTimeout = SQLState("25P04")
   package static let invalidStatementName = SQLState("26000")
   package static let triggeredDataChangeViolation = SQLState("27000")
   package static let invalidAuthorization = SQLState("28000")
@@ -145,7 +146,7 @@ package struct SQLState: Hashable, Sendable {
   /// Whether the error has interrupted a routine that may have written. It must then be neither ignored nor deferred, because
   /// the transaction could commit a part of the routine's work.
   package var requiresRollback = false
-  /// For 53200: whether the session alone needs more than the node's budget, so that a retry would fail too.
+  /// For 53200: whether the session alone needs more than any role can get, so that a retry would fail too.
   package var exceedsWholeBudget = false
   /// The offset of the cause in the statement's text, in bytes from 0.
   package var location: Int?
