@@ -141,7 +141,7 @@ final class Checkpointer {
   /// two more checkpoints, so further checkpoints would only consume pages.
   private func stallWantsCheckpoint(_ replica: Replica) -> Bool {
     switch replica.apply.applyStall {
-    case nil, .catalog: false
+    case nil, .catalog, .splitCopy: false
     case .memory: true
     case .space: !store.isGrowing && replica.apply.checkpointsAwaitingSpace < 2
     }
@@ -211,6 +211,13 @@ final class Checkpointer {
     handleCheckpointEffects(effects)
     if case .grown = event { applier.retryStalled { $0 == .space } }
     applier.resumeAfterFramesFreed()
+  }
+
+  /// A smaller cache may make a checkpoint due, and a larger one may hold the batch that a replica waits to apply.
+  func cacheResized() {
+    guard lane.isOpen, lane.fault == nil else { return }
+    spaceBudget.noteChange()
+    applier.retryStalled { $0 == .memory }
   }
 
   /// Grows the page file ahead of demand, or shrinks it.
