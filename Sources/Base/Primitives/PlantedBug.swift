@@ -18,6 +18,10 @@
     case forwardTwice = "forward-twice"
     /// A checkpoint's superblock is written without waiting for the sync of its pages.
     case checkpointNotSynced = "checkpoint-not-synced"
+    /// A lane repays disk space that its page file still occupies.
+    case loanIgnoresFile = "loan-ignores-file"
+    /// The page table keeps a page whose frame has gone to another lane.
+    case lentFrameStillMapped = "lent-frame-still-mapped"
     /// A snapshot is installed before checkpoints hold it.
     case snapshotNotDurable = "snapshot-not-durable"
     /// The pages of a tree that is being sent as a snapshot are reused.
@@ -59,6 +63,8 @@
     case detachedTableServed = "detached-table-served"
     /// The totals of the rows that a split will move ignore the writes to rows that were already counted.
     case tallyIgnoresWrites = "tally-ignores-writes"
+    /// The entries that are copied ahead of a split miss later changes.
+    case splitCopyIgnoresWrites = "split-copy-ignores-writes"
     /// A shard's resolved timestamp ignores prepared transactions.
     case resolvedPassesPrepared = "resolved-passes-prepared"
     /// The new shard of a split or a detach gets none of its rows' changes.

@@ -171,7 +171,7 @@ package struct LaneScheduler {
     let oracleLane = node.lanes[0]
     guard oracleLane.isAvailable, share(oracleLane.member).load == 0, let i = mainDatabase(on: node), isBusy(shards[i]),
       shards[i].bytes <= settings.splitBytes, let from = shards[i].voters.first(where: node.has),
-      from != oracleLane.member, movable(from: from).contains(i)
+      from != oracleLane.member, movable(from: from, within: node).contains(i)
     else { return false }
     move(i, from, oracleLane.member, "\(oracleLane.member.laneName) can be the lane of the timestamp oracle")
     return true
@@ -180,7 +180,7 @@ package struct LaneScheduler {
   /// Returns the shards that balancing may move away from a lane of this node.
   private func balanced(from lane: Member, of node: NodeView) -> [Int] {
     let staying = lane == node.member ? mainDatabase(on: node) : nil
-    return movable(from: lane).filter { $0 != staying }
+    return movable(from: lane, within: node).filter { $0 != staying }
   }
 
   private mutating func moveLoad(within node: NodeView) -> Bool {
@@ -213,13 +213,23 @@ package struct LaneScheduler {
     return (from.member, to.member)
   }
 
-  private func movable(from lane: Member) -> [Int] {
-    shards.indices.filter { i in
+  private func movable(from lane: Member, within node: NodeView) -> [Int] {
+    let bytesMax = copyBytesMax(on: node)
+    return shards.indices.filter { i in
       shards[i].voters.contains(lane) && isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob >= settings.coolDown
-        && (!isBusy(shards[i]) || shards[i].busyFor >= settings.coolDown)
+        && shards[i].bytes <= bytesMax && (!isBusy(shards[i]) || shards[i].busyFor >= settings.coolDown)
         && (!shards[i].hasLongTransaction || shards[i].leader != lane.node)
         && shards[i].voters.allSatisfy { nodes.host(of: $0)?.state ?? .dead < .down }
     }
+  }
+
+  /// Returns the size of the largest shard that may exist twice on the node, beside the copies of running moves. The copy's pages
+  /// may be half full. Copies of one percent of the disk are allowed even on a full node.
+  private func copyBytesMax(on node: NodeView) -> UInt64 {
+    guard node.sharesDisk, let disk = node.disk else { return .max }
+    let arriving = shards.reduce(UInt64(0)) { $0 + ($1.arriving.contains(where: node.has) ? $1.bytes : 0) }
+    let bytes = (UInt64(max(1, settings.diskShedsFrom - Int(disk.percent))) << disk.scale) / 2
+    return bytes - min(bytes, arriving)
   }
 
   private mutating func move(_ i: Int, _ from: Member, _ to: Member, _ reason: String) {

@@ -18,11 +18,12 @@ package struct StoreLimits: Sendable {
   /// The maximum number of bitmap pages in a superblock. They cover 130 million pages, or 2 TiB.
   package static let bitmapPagesMax = 1_000
 
-  /// The number of 16 KiB frames in memory. At least 256.
+  /// The number of 16 KiB frames that the store allocates, which is the size of its cache until `PageCache` resizes it.
   package var framesMax: Int
+  package static let framesMin = 256
   /// The maximum number of extra frames for a batch that does not fit even when few pages are waiting to be written.
   package static let framesBeyondMax = 8192
-  /// The maximum size of the file, in pages.
+  /// The maximum size of the file, in pages. `Store.setQuota` overrides it.
   package var pagesMax: UInt32
   /// The number of pages by which the file grows at a time.
   package var growPages: UInt32 = 1_024
@@ -34,6 +35,8 @@ package struct StoreLimits: Sendable {
   package var appendFillPercent = 95
   /// The maximum number of checkpoint page writes in flight.
   package var writesInFlightMax = 32
+  /// The number of pages of a released pin that one call frees.
+  package var releasedPagesMax = 4_096
   package var memory = PageMemory.plain
   /// For tests: the number of first accesses to a clean page, per 1000, that evict the page and miss.
   package var missChance: UInt64 = 0
@@ -45,7 +48,7 @@ package struct StoreLimits: Sendable {
   }
 
   func check() {
-    precondition(framesMax >= 256, "a store has at least 256 frames")
+    precondition(framesMax >= StoreLimits.framesMin, "a store has at least 256 frames")
     precondition(pagesMax >= 256, "the page file limit is at least 256 pages")
     precondition(
       Int(pagesMax) <= StoreLimits.bitmapPagesMax * Bitmap.bitsPerPage, "the superblock points to all bitmaps")

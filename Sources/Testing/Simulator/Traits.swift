@@ -73,11 +73,16 @@ struct Traits {
   var startsOnPartOfTheLog: Bool
   /// The page miss rate, in thousandths of all page accesses.
   var missChance: UInt64
+  /// Whether page caches shrink and grow at random. This evicts pages, so it needs a `missChance`.
+  var resizesCaches: Bool
   var checkpointLogBytes: UInt64
   /// Whether the page file is compacted continually. Otherwise, checkpoints are as rare as `checkpointLogBytes` says.
   var compactsOften: Bool
   var logBytesMax: UInt64 = 32 << 20
   var pagesMax: UInt32 = 2048
+  /// Whether the lanes of a node always contend for disk space, and whether a full disk also empties their pool.
+  var isDiskContended: Bool
+  var fullDiskEmptiesPool: Bool
   var requestsMax = 16_384
   /// The MVCC retention: zero, short enough for frequent garbage collection, or long enough to retain many versions.
   var historyRetention: Nanoseconds
@@ -99,6 +104,7 @@ struct Traits {
     operationsMin = options.operationsMin
     clients = options.clients
     compactsOften = seed % 5 < 2
+    (isDiskContended, fullDiskEmptiesPool) = (seed % 97 % 3 == 0 && options.scenario == nil, seed % 97 % 4 != 1)
     initialVoters = seed % 5 == 4 ? 5 : 3
     hasChurn = seed % 5 == 0 || seed % 5 == 3
     lanes = options.lanes ?? (options.killsLeaders || options.scenario != nil ? 1 : [1, 2, 1, 4][Int(seed % 73 % 4)])
@@ -123,6 +129,7 @@ struct Traits {
     isLogShort = seed % 3 == 1
     startsOnPartOfTheLog = seed % 3 == 0
     missChance = seed % 4 == 0 ? 0 : 20 + seed % 7 * 20
+    resizesCaches = missChance > 0 && seed % 103 % 3 == 0 && !options.killsLeaders && options.scenario == nil
     checkpointLogBytes = seed % 5 == 2 || appliesSlowly ? 16 << 10 : 192 << 10
     historyRetention = .seconds([2, 0, 10, 60][Int(seed % 4)])
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }

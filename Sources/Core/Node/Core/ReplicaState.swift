@@ -33,6 +33,8 @@ struct ReplicaApply {
   @Boxed var ahead: (index: LogIndex, cursor: EntryCursor)?
   /// The split that is being applied.
   var cut: ShardSplitter?
+  /// For the placeholder of a split's new shard: the copy that is filling its tree.
+  var copy: SplitCopy?
   /// The number of checkpoints that have finished since the next command ran out of free pages.
   var checkpointsAwaitingSpace = 0
   /// After a restart, the number of commands of the next entry that the checkpoint already contains.
@@ -44,6 +46,8 @@ struct ReplicaApply {
   /// the entry is fully applied.
   var isInBatch: Bool
   var isUnapplied = false
+  /// Whether the replica has too much to apply to be made a voter or the leader.
+  var isFarBehind = false
 
   init(recoveredIndex: LogIndex, resumeOrdinal: UInt32) {
     self.recoveredIndex = recoveredIndex
@@ -166,6 +170,7 @@ struct ReplicaSharing {
 /// The search for the largest table of a shared shard. It takes several reports if the shard has many tables, or if pages
 /// have to be loaded.
 struct SizeSurvey {
+  let begunAt: Instant
   /// The lowest ID that the survey has not reached, and the lower ones that are still to be measured.
   var next = TableID(0)
   var unmeasured: [TableID] = []

@@ -209,6 +209,7 @@ final class TurnScheduler {
   }
 
   private func work() {
+    spaceManager.reviewLoanWhenDue()
     lifecycle.followTables()
     if quorumRecovery.recovery.hasPendingShards { quorumRecovery.recoverTables() }
     changeRetention.work()
@@ -233,6 +234,7 @@ final class TurnScheduler {
       if $0.membership.membersAt != .never { membership.followMove($0) }
     }
     if lane.now >= catchUpPacer.catchingUp.turnDueAt { catchUpPacer.allowCatchingUp() }
+    applier.reportBacklogs()
     timestamps.requestTimestamps()
     reporter.sendReportsWhenDue()
     spaceManager.reclaimPages()

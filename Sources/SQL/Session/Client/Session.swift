@@ -42,6 +42,7 @@ package final class Session {
     defer { tracker.noteIdle() }
     try state.node.perform(.refreshDirectory)
     if let database, database != state.identity.database.name { try use(database) }
+    if state.identity.database == .standard { tracker.noteDatabase() }
     do {
       try InitialSettings(state.access, state.settings, state.notices, state.timer).apply(
         node: nodeDefaults, client: parameters)
@@ -57,7 +58,7 @@ package final class Session {
         .objectNotInPrerequisiteState,
         "database \"\(state.identity.database.name)\" is not currently accepting connections")
     }
-    try state.access.checkConnectionLimit()
+    try state.access.checkConnectionLimits()
     state.access.checksSearchPath = true
     state.monitoring.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.identity.database.oid)
     state.monitoring.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) }
@@ -122,6 +123,10 @@ package final class Session {
     return error.with(severity: .fatal)
   }
 
+  /// The time at which the session must end with `SQLError.transactionTimedOut`, or `never`. The caller has to limit its waits
+  /// for the client accordingly.
+  package var transactionDeadline: Instant { state.timer.transactionDeadline }
+
   /// Counts memory against the node's budget until the result is released. Throws 53200.
   package func reserveMemory(_ bytes: Int) throws -> AnyObject {
     let reservation = MemoryReservation(state.memory)
@@ -180,6 +185,7 @@ package final class Session {
 
   /// Rolls back the transaction, because the client is gone.
   package func close() {
+    state.timer.stopTransaction()
     finishedPortal = nil
     leaveLaneIfLarge()
     portals.removeAll()
@@ -379,6 +385,7 @@ package final class Session {
       try client.complete(tag: nil)
       return true
     }
+    try state.timer.checkTransaction()
     state.node.startStatementTimer()
     defer { state.timer.stop() }
     state.monitoring.clientStatement = statement

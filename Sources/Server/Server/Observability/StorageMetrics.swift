@@ -1,5 +1,6 @@
 import FSNode
 import FSPrimitives
+import FSStore
 import FSTables
 
 /// The metrics of a lane's log, page file, checkpoints and scrubbing.
@@ -31,7 +32,7 @@ struct StorageMetrics {
     page.gauge("store_pages_resident", "Pages in memory.", UInt64(store.residentPages))
     page.gauge("store_pages_dirty", "Pages changed since the last checkpoint began.", UInt64(store.dirtyPages))
     page.gauge("store_frame_bytes", "Size of the page cache.", UInt64(store.frameBytes))
-    let nearness = node.frameLocality
+    let nearness = node.pageCache.nearness
     page.gauge(
       "store_numa_regions_sampled", "Page cache regions sampled for NUMA placement.", UInt64(nearness.resident))
     page.gauge("store_numa_regions_local", "Sampled regions on the CPU's local NUMA node.", UInt64(nearness.near))
@@ -42,6 +43,11 @@ struct StorageMetrics {
     page.gauge("disk_log_bytes", "Total size of all log segments.", disk.log)
     page.gauge(
       "disk_limit_bytes", "Limit for page file and log together (setting disk-limit); 0 if unlimited.", disk.limit)
+    if disk.limit > 0 {
+      page.gauge(
+        "lane_disk_quota_bytes", "The part of disk-limit that each lane holds for its page file.",
+        by: [("lane=\"\(lane.rawValue)\"", UInt64(node.pageFileQuota * Store.pageBytes))])
+    }
     let retained = node.retained
     page.gauge("history_versions", "Old row versions retained in the MVCC history.", retained.versions)
     page.gauge("history_bytes", "Bytes of keys and values in the MVCC history.", retained.versionBytes)

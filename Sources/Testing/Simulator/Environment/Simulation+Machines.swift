@@ -48,6 +48,10 @@ extension Simulation {
     if isPaused(machine) { return queue.add(.turnEnd(machine.index, generation: generation), at: machine.pausedUntil) }
     machine.isTurnScheduled = false
     if traits.hasMinimalLoadThresholds { measureLoadWhenDue(of: machine, node) }
+    if machines[machine.host].cacheResizer?.resize(node.pageCache, isHealing: isHealing) == true {
+      counters.count(.cacheResized)
+      node.step(.cacheResized, at: machine.clock(now), into: &machine.effects)
+    }
     if node.needsTurn { node.step(.turnEnded, at: machine.clock(now), into: &machine.effects) }
     var effects = NodeEffects()
     swap(&effects, &machine.effects)
@@ -56,6 +60,7 @@ extension Simulation {
     node.checkInvariants(walkingLog: isWalkDue(machine, node))
     observe(machine, isTurnOver: true)
     shareDirectory(of: machine)
+    checkDiskLoan(of: machine, node)
     continueStopping(machine, drained: effects.drained)
     scheduleTick(machine)
   }
@@ -283,6 +288,7 @@ extension Simulation {
 private struct NoSessions: WorkloadContext {
   func client(of session: SessionID) -> (processID: Int32, user: String, isIdle: Bool)? { nil }
   func target(of key: [UInt8]) -> (lock: String, object: String?) { ("row", nil) }
+  func databaseName(ofGroup group: String) -> String? { nil }
   func tableNames(of keys: [[UInt8]], for session: SessionID) -> [(object: String, table: String)] { [] }
   var usage: [LimitUsage] { [] }
 }
