@@ -10,7 +10,7 @@ import FSPrimitives
 /// - Pages/: the layout of a page, and searching and editing within it.
 /// - Tree/: lookups, cursors, insertions, deletions and cuts.
 /// - Writes/: the two passes of a write, sorted batches, range deletions and bulk loads.
-/// - Shards/: the directory, and pinned and discarded trees.
+/// - Shards/: the directory, pinned trees and their differences, and discarded trees.
 /// - Cache/: frames, loading and eviction.
 /// - Allocation/: free space, the file's size, and compaction.
 /// - Checkpoint/: the freeze, the writes and the superblocks.

@@ -44,7 +44,7 @@ extension Store {
   }
 
   /// Whether a tree is pinned, for a snapshot that is being sent. A moved page would then occupy its old place too.
-  package var hasPinnedTrees: Bool { space.pointee.pinnedTrees > 0 }
+  package var hasPinnedTrees: Bool { space.pointee.hasPinnedTrees }
 
   /// Whether more than half of the allowed dirty pages are in use. The rest is left to clients' writes.
   package var hasManyDirtyPages: Bool { dirtyCount + frozenCount > dirtyPagesMax / 2 }

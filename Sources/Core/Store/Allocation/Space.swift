@@ -41,17 +41,17 @@ struct Space {
   /// Pages freed in the newest durable epoch. The older superblock still references them.
   private var freedOlder: [FreedPage] = []
   /// Pages that would be free if no tree were pinned (see Store+PinnedTrees.swift). They count as pending free.
-  private(set) var held: [UInt32] = []
-  private(set) var pinnedTrees = 0
-  /// Only pages born before this epoch can belong to a pinned tree.
-  private var pinnedBefore = Epoch(0)
+  private var held: [FreedPage] = []
+  /// The epochs at whose start trees were pinned, in ascending order, each with the number of those trees.
+  private var pins: [(epoch: Epoch, trees: Int)] = []
   /// Empty except during re-encryption.
   var old = OldPages()
 
   private struct FreedPage {
     let page: UInt32
-    /// Whether a pinned tree may reference the page.
-    var isPinned = false
+    var birth = Epoch(0)
+    /// The epoch of the newest pin when the page was freed. Later pins cannot reference it.
+    var lastPin = Epoch(0)
   }
 
   init(newest: Superblock, older: Superblock?) {
@@ -143,7 +143,7 @@ extension Space {
   mutating func deferFree(_ page: UInt32, birth: Epoch) {
     setLive(page, false)
     if old.count > 0 { old.remove(page) }
-    freedCurrent.append(FreedPage(page: page, isPinned: isPinned(birth)))
+    freedCurrent.append(FreedPage(page: page, birth: birth, lastPin: pins.last?.epoch ?? Epoch(0)))
     pendingFreeCount += 1
   }
 
@@ -191,8 +191,8 @@ extension Space {
   /// durable.
   mutating func frozenIsDurable() {
     for freed in freedOlder {
-      if freed.isPinned, pinnedTrees > 0 {
-        held.append(freed.page)
+      if isPinned(freed) {
+        held.append(freed)
       } else {
         makeFree(freed.page)
         pendingFreeCount -= 1
@@ -205,31 +205,36 @@ extension Space {
   /// Prevents the pages now in use from becoming free until `releaseTree`. `epoch` is the current epoch; pages born in
   /// it or later are not part of the tree.
   mutating func pinTree(before epoch: Epoch) {
-    pinnedTrees += 1
-    pinnedBefore = epoch
+    if pins.last?.epoch == epoch { pins[pins.count - 1].trees += 1 } else { pins.append((epoch, 1)) }
   }
 
-  private func isPinned(_ birth: Epoch) -> Bool {
+  var hasPinnedTrees: Bool { !pins.isEmpty }
+
+  /// Returns whether a tree was pinned during the page's life, and still is.
+  private func isPinned(_ freed: FreedPage) -> Bool {
     #if PLANTED_BUGS
       if PlantedBug.snapshotTreeNotKept.isPlanted { return false }
     #endif
-    return pinnedTrees > 0 && birth < pinnedBefore
+    return freed.birth < freed.lastPin && pins.contains { freed.birth < $0.epoch && $0.epoch <= freed.lastPin }
   }
 
-  mutating func releaseTree() {
-    precondition(pinnedTrees > 0, "a pinned tree is released once")
-    pinnedTrees -= 1
-    if pinnedTrees == 0 { freeHeld() }
+  /// Releases a tree that was pinned in `epoch`. Frees and returns the pages that no other pinned tree can reference.
+  mutating func releaseTree(before epoch: Epoch) -> [UInt32] {
+    guard let index = pins.firstIndex(where: { $0.epoch == epoch }) else {
+      preconditionFailure("a pinned tree is released once")
+    }
+    pins[index].trees -= 1
+    guard pins[index].trees == 0 else { return [] }
+    pins.remove(at: index)
+    let released = held.filter { !isPinned($0) }.map(\.page)
+    held = held.filter(isPinned)
+    for page in released { makeFree(page) }
+    pendingFreeCount -= released.count
+    return released
   }
 
   /// The number of pages held only for pinned trees.
   var heldCount: Int { held.count }
-
-  private mutating func freeHeld() {
-    for page in held { makeFree(page) }
-    pendingFreeCount -= held.count
-    held.removeAll(keepingCapacity: true)
-  }
 
   /// Drops the free pages at the end, so that the file can shrink.
   mutating func trim() {

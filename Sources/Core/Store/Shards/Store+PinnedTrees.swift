@@ -9,9 +9,12 @@ import FSPrimitives
 
 /// A shard's tree as it was at a freeze.
 package final class PinnedTree {
-  fileprivate let tree: UnsafeMutablePointer<Tree>
+  let tree: UnsafeMutablePointer<Tree>
+  /// The epoch that began with the freeze.
+  fileprivate let epoch: Epoch
 
-  fileprivate init(_ tree: Tree) {
+  fileprivate init(_ tree: Tree, before epoch: Epoch) {
+    self.epoch = epoch
     self.tree = .allocate(capacity: 1)
     self.tree.initialize(to: tree)
   }
@@ -32,15 +35,16 @@ extension Store {
     }
     precondition(tree.root.isNone || tree.root.birth < epoch, "a tree is pinned right after a freeze")
     space.pointee.pinTree(before: epoch)
-    return PinnedTree(tree)
+    return PinnedTree(tree, before: epoch)
   }
 
   /// Releases a pinned tree. Call exactly once for each.
-  package func releaseTree(_: PinnedTree) {
+  package func releaseTree(_ pinned: PinnedTree) {
     precondition(!isBatchOpen, "a pinned tree is released between batches")
     // The file may be trimmed to end before these pages, and the clock hand would then no longer reach them.
-    for page in space.pointee.held where entry(PageID(page)).pointee.state == .clean { dropFrame(entry(PageID(page))) }
-    space.pointee.releaseTree()
+    for page in space.pointee.releaseTree(before: pinned.epoch) where entry(PageID(page)).pointee.state == .clean {
+      dropFrame(entry(PageID(page)))
+    }
   }
 
   package func cursor(_ pinned: PinnedTree) -> Cursor { Cursor(self, pinned.tree) }
