@@ -95,6 +95,14 @@ import Testing
     #expect(hash("0123456789abcdef0123456789abcdef01234567", seed: 7) == 0x4efd_84c2_8a76_6ac4)
   }
 
+  @Test func sipHashMatchesTheVectorsOfItsAuthors() {
+    func hash(_ count: UInt8) -> UInt64 {
+      Array(0..<count).withUnsafeBytes { sipHash($0, key: (0x0706_0504_0302_0100, 0x0F0E_0D0C_0B0A_0908)) }
+    }
+    #expect(hash(0) == 0x726F_DB47_DD0E_0E31)
+    #expect(hash(15) == 0xA129_CA61_49BE_45E5)
+  }
+
   @Test func hashesOfDifferentBytesDiffer() {
     var seen: Set<UInt64> = []
     for count in 0..<200 {
