@@ -50,6 +50,7 @@ struct Filestored: ParsableCommand {
   var scrubEvery: String?
   @Option(help: "Rate limit for copying replicas while no write waits for them, such as 32MiB/s.") var catchUpRate:
     String?
+  @Option(help: "Maximum size of each lane's log, such as 256MiB, or auto.") var logLimit: String?
   @Option(help: "Raw device for the page file and the log, prepared by `fscluster format`.") var device: String?
   @Option(help: "Maximum disk usage, such as 50GiB.") var diskLimit: String?
   @Option(help: "File with the master key for encryption at rest.") var encryptionKeyFile: String?
@@ -89,7 +90,8 @@ struct Filestored: ParsableCommand {
       (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize), (.device, device),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
-      (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),
+      (.catchUpRate, catchUpRate), (.logLimit, logLimit), (.deadAfter, deadAfter), (.listen, listen),
+      (.advertise, advertise),
       (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
       (.otlpEndpoint, otlpEndpoint), (.otlpCA, otlpCa), (.traceSample, traceSample),
       (.subscriptionFiles, subscriptionFiles),

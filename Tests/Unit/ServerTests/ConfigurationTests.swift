@@ -209,6 +209,20 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(configuration.text.contains("catch-up-rate: \(text) "))
   }
 
+  @Test func theLogLimitReplacesTheDerivedOne() throws {
+    var raw = RawSettings()
+    try raw.readYAML(good + "\ncores: 1\ndisk-limit: 1GiB\nlog-limit: 32MiB", path: "c.yaml")
+    let configuration = try ServerConfiguration(raw)
+    #expect(configuration.diskBudget.journal.logBytesMax == 32 << 20 && configuration.diskBudget.pages == 990 * 64)
+    #expect(configuration.text.contains("log-limit: 32MiB "))
+  }
+
+  @Test(arguments: ["31MiB", "3GiB", "40000KiB", "off", "512MiB\ncores: 1\ndisk-limit: 1GiB"])
+  func anInvalidLogLimitIsRejected(text: String) {
+    let found = lines(good + "\nlog-limit: \(text)")
+    #expect(found.count == 1 && found[0].contains("log-limit"), "\(found)")
+  }
+
   @Test(arguments: ["0/s", "1023KiB/s", "17GiB/s", "32MiB", "32MB/s", "/s", "off"])
   func anInvalidCatchUpRateIsRejected(text: String) {
     let found = lines(good + "\ncatch-up-rate: \(text)")

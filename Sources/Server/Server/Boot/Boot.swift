@@ -312,7 +312,7 @@ package enum Boot {
     settings.limits.setCatchUpRate(configuration.catchUpRate)
     let memoryBudget = MemoryBudget(configuration, lanes: plan.group.count)
     memoryBudget.apply(to: &settings)
-    let budget = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores)
+    let budget = configuration.diskBudget
     var journalSettings = budget.journal
     memoryBudget.apply(to: &journalSettings)
     settings.limits.checkpointLogBytes = min(settings.limits.checkpointLogBytes, budget.logBytesMax / 4)

@@ -12,6 +12,8 @@ struct DiskBudget: Equatable {
   static let minimumLimit: UInt64 = 256 << 20
   /// The step by which a small page file grows. With the segment size, it determines the size of an empty node.
   static let growPages: UInt32 = 256
+  /// The values of `log-limit`. A segment of the smallest log still holds the largest entry.
+  static let logLimitRange: ClosedRange<UInt64> = 32 << 20...2 << 30
   private static let logBytesRange: ClosedRange<UInt64> = 64 << 20...1 << 30
   /// Lanes divide the largest log between them, but each gets at least this much if `disk-limit` allows it.
   private static let laneLogBytesMin: UInt64 = 256 << 20
@@ -25,11 +27,12 @@ struct DiskBudget: Equatable {
   /// The largest useful page cache. A checkpoint may write the whole cache next to the existing pages.
   private(set) var cacheBytesMax = UInt64.max
 
-  /// `limit` is the part of one of the node's `lanes`.
-  init(limit: UInt64?, lanes: Int = 1) {
+  /// `limit` is the part of one of the node's `lanes`. `logLimit` replaces the size of the log that follows from both.
+  init(limit: UInt64?, lanes: Int = 1, logLimit: UInt64? = nil) {
     while logBytesMax > Self.laneLogBytesMin, logBytesMax * UInt64(lanes) > Self.logBytesRange.upperBound {
       logBytesMax /= 2
     }
+    logBytesMax = logLimit ?? logBytesMax
     guard let limit else { return }
     precondition(limit >= Self.minimumLimit, "the configuration has validated disk-limit")
     while logBytesMax > Self.logBytesRange.lowerBound, logBytesMax * 4 > limit { logBytesMax /= 2 }

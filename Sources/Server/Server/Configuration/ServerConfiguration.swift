@@ -61,6 +61,8 @@ package struct ServerConfiguration: Sendable {
   package var idleSessionTimeout: Nanoseconds?
   /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
   package var catchUpRate = NodeLimits().snapshotBytesPerSecond
+  /// The size limit of each lane's log. Nil if it follows from `cores` and `disk-limit`.
+  package var logLimit: UInt64?
   /// The raw device that holds the page file and the log. Nil if they are in the data directory.
   package var device: String?
   package var diskLimit: UInt64?
@@ -131,6 +133,8 @@ package struct ServerConfiguration: Sendable {
     return max(1, min(processors, LaneID.countMax, Int(affordable)))
   }
 
+  var diskBudget: DiskBudget { DiskBudget(limit: laneDiskLimit, lanes: cores, logLimit: logLimit) }
+
   /// One lane's part of `disk-limit`.
   var laneDiskLimit: UInt64? { diskLimit.map { $0 / UInt64(cores) } }
 
@@ -199,6 +203,7 @@ package struct ServerConfiguration: Sendable {
     case .idleSessionTimeout: idleSessionTimeout = try parseIdleTime(text)
     case .subscriptionFiles: subscriptionFiles = text == "none" ? nil : text
     case .autoAnalyze: autoAnalyze = try parseSwitch(text)
+    case .logLimit: logLimit = text == "auto" ? nil : try parseLogLimit(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
     case .device: device = text == "none" ? nil : text
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
@@ -297,6 +302,13 @@ extension ServerConfiguration {
     throw ValueError("expected a rate from 1MiB/s to 16GiB/s, such as 200MiB/s")
   }
 
+  private func parseLogLimit(_ text: String) throws(ValueError) -> UInt64 {
+    if let bytes = try? parseSize(text), DiskBudget.logLimitRange.contains(bytes), bytes.isMultiple(of: 1 << 20) {
+      return bytes
+    }
+    throw ValueError("expected auto, or a whole number of MiB from 32MiB to 2GiB")
+  }
+
   /// Parses `n1=127.0.0.1:7101,n2=127.0.0.1:7102`, the form used in the environment and in flags.
   private func parsePeers(_ text: String) throws(ValueError) -> [Peer] {
     var pairs: [(String, String)] = []
@@ -364,6 +376,9 @@ extension ServerConfiguration {
       found.append("\(place(.peers)): this node, \(node), is not listed")
     }
     let forCores = cores == 1 ? "" : " for \(cores) cores; raise it, or lower `cores`"
+    if let logLimit, let laneDiskLimit, logLimit > laneDiskLimit / 4 {
+      found.append("\(place(.logLimit)): the logs of all cores must fit in a quarter of `disk-limit`")
+    }
     if let diskLimit, case let least = DiskBudget.minimumLimit * UInt64(cores), diskLimit < least {
       found.append("\(place(.diskLimit)): must be at least \(formatSize(least))\(forCores)")
     }
@@ -440,6 +455,7 @@ extension ServerConfiguration {
       case .changeRetention: formatTime(changes.retention)
       case .changeRetentionSize: formatSize(changes.retainedBytesMax)
       case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
+      case .logLimit: logLimit.map(formatSize) ?? "auto"
       case .catchUpRate: formatSize(catchUpRate) + "/s"
       case .device: device.map(formatText) ?? "none"
       case .diskLimit: diskLimit.map(formatSize) ?? "none"

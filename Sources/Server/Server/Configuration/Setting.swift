@@ -11,6 +11,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case changeRetention = "change-retention"
   case changeRetentionSize = "change-retention-size"
   case scrubEvery = "scrub-every"
+  case logLimit = "log-limit"
   case catchUpRate = "catch-up-rate"
   case device
   case diskLimit = "disk-limit"

@@ -46,7 +46,7 @@ struct MemoryBudget: Equatable {
   /// The `lanes` that run get equal parts of the pages and of most limits.
   init(_ configuration: ServerConfiguration, lanes: Int = 1) {
     (total, self.lanes) = (configuration.memory, UInt64(lanes))
-    disk = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores)
+    disk = configuration.diskBudget
     connections = UInt64(configuration.connections)
     let usualWorking = Self.workingBytes(of: total, lanes: self.lanes)
     let usualCatalogs = Self.wholeMebibytes(usualWorking / 2)
