@@ -24,6 +24,12 @@
     case snapshotTreeNotKept = "snapshot-tree-not-kept"
     /// A log restart after a snapshot is not recorded on disk.
     case snapshotNotLogged = "snapshot-not-logged"
+    /// The changes between two rounds of a transfer omit the deleted rows.
+    case roundKeepsDeletedRows = "round-keeps-deleted-rows"
+    /// A resumed transfer takes the rows that it has as equal to those of any later snapshot, from any sender.
+    case resumedTreeTrusted = "resumed-tree-trusted"
+    /// The last round of a transfer replaces the old state and log as soon as an earlier round is durable.
+    case lastRoundNotDurable = "last-round-not-durable"
 
     /// A follower acknowledges its whole log, including entries not verified against this leader's log.
     case acknowledgeUnverified = "acknowledge-unverified"

@@ -368,7 +368,9 @@ extension Node {
 
   /// Whether the page file contains rows of a snapshot that is not installed yet.
   package var hasIncomingSnapshot: Bool {
-    replicaSet.readySet.withSnapshotWork.contains { $0.receiving.incoming.map { $0.entries > 0 } ?? false }
+    replicaSet.readySet.withSnapshotWork.contains {
+      $0.receiving.incoming.map { $0.entries > 0 || $0.update != nil } ?? false
+    }
   }
 
   /// The additional page memory that the next checkpoint may need, in bytes.

@@ -162,6 +162,8 @@ package enum Notice: Equatable, Sendable {
   case snapshotAbandoned(ShardID, LogIndex)
   /// This follower started receiving a snapshot.
   case snapshotOffered(ShardID, from: NodeID, LogIndex, bytes: UInt64)
+  /// The snapshot that was just offered is built from entries that this follower already has.
+  case snapshotReuses(ShardID, ReusedEntries)
   case snapshotInstalled(ShardID, LogIndex)
   /// The received snapshot does not match the sender's offer.
   case snapshotRejected(ShardID, from: NodeID, String)

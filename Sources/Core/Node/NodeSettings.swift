@@ -139,6 +139,14 @@ package struct NodeLimits: Sendable {
   package var snapshotBytesPerSecond = defaultSnapshotBytesPerSecond
   /// Bytes of a rate-limited snapshot that are sent, or stored, in one turn. A single larger row exceeds it.
   package var snapshotPartBytes = 64 << 10
+  /// Bytes of entries that a transfer in rounds reads or changes in one turn.
+  package var snapshotScanBytes = 128 << 10
+  /// The size of a range of entries that is compared by its digest, and sent again as a whole if it differs.
+  package var snapshotRangeBytes = 4 << 10
+  /// The size of a patch for a receiver's tree. Its last edit exceeds it.
+  package var snapshotPatchBytes = 256 << 10
+  /// A returning replica with fewer bytes of entries gets a whole copy, instead of only the differences.
+  package var snapshotSeedBytesMin: UInt64 = 256 << 10
   /// The total rate at which returning followers gain on the leaders on this node while no commit waits for them. Each
   /// message counts as `RaftSettings.appendBytesMax`, even if it has a single larger entry.
   package var catchUpBytesPerSecond: UInt64 = 16 << 20

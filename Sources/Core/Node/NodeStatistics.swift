@@ -47,6 +47,12 @@ package struct NodeStatistics: Sendable {
   /// Bytes of snapshot entries.
   package var snapshotBytesSent: UInt64 = 0
   package var snapshotBytesReceived: UInt64 = 0
+  /// Bytes of entries that were not sent, because the receiver's digests showed that it has them.
+  package var snapshotBytesMatched: UInt64 = 0
+  /// Bytes of the digests that this node has sent as a receiver.
+  package var snapshotDigestBytesSent: UInt64 = 0
+  /// Snapshots that this node began to send as changes since the previous one.
+  package var snapshotRounds: UInt64 = 0
   package var snapshotsInstalled: UInt64 = 0
   package var snapshotsRejected: UInt64 = 0
   /// Replicas that were marked corrupt because of an unreadable page.

@@ -87,6 +87,10 @@ extension FuzzTarget {
     return [
       .offer(SnapshotOffer(id: 7, record: record, entries: 1, bytes: 2)),
       .request(id: 7, after: utf8("k"), bytesMax: 1 << 20), .rows(id: 7, rows), .gone(id: 7),
+      .offer(SnapshotOffer(id: 8, record: record, entries: 1, bytes: 2, round: SnapshotRound(base: 7, isFinal: true))),
+      .patchRequest(
+        id: 8, PatchRequest(token: 1, start: [], basis: .digests([RangeDigest(end: [9], bytes: 2, hash: 3)]))),
+      .patch(id: 8, SnapshotPatch(token: 1, edits: [1, 1, 9, 1, 5], end: nil)), .finished(id: 8),
     ]
   }()
 

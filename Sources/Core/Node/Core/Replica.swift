@@ -124,6 +124,13 @@ final class Replica {
       || checkpoints.checkpointsToKeep > 0
   }
 
+  /// The index after which the log is retained for the outgoing snapshot. Once later entries are released, the next round
+  /// takes their place.
+  var snapshotNeedsLogAfter: LogIndex? {
+    guard sending.hasOutgoing, let outgoing = sending.outgoing else { return nil }
+    return outgoing.round > 0 && log.reportedHeld > outgoing.record.appliedIndex ? nil : outgoing.record.appliedIndex
+  }
+
   /// Returns whether an incoming or outgoing snapshot is waiting for this page.
   func snapshotAwaitsPage(_ page: PageID) -> Bool {
     if receiving.stall == .page(page) { return true }
@@ -133,7 +140,7 @@ final class Replica {
   /// Whether progress depends on the running checkpoint finishing.
   var awaitsCheckpoint: Bool {
     apply.applyStall != nil || isDamaged || checkpoints.checkpointsToKeep > 0
-      || sending.wantsCheckpoint && raft.needsSnapshotToCommit
+      || sending.wantsCheckpoint && raft.needsSnapshotToCommit || receiving.isSettlingLastRound
   }
   /// Whether a snapshot is waiting for a checkpoint.
   var snapshotAwaitsCheckpoint: Bool { receiving.isSettling || sending.wantsCheckpoint }

@@ -242,12 +242,16 @@ final class PeerDispatcher {
     case .needed(let position): snapshotSender.snapshotNeeded(replica, position, by: node)
     case .rows(let id, let rows):
       if replica.receiving.isReceiving(id, from: node) { snapshotReceiver.take(replica, rows) }
+    case .patchRequest(let id, let request): snapshotSender.patchRequested(replica, id, request, by: node)
+    case .patch(let id, let patch):
+      if replica.receiving.isReceiving(id, from: node) { snapshotReceiver.take(replica, patch) }
+    case .finished(let id): snapshotSender.roundFinished(replica, id, by: node)
     case .rangeWanted(let id, let start, let end): salvager.rangeWanted(replica, id, from: start, before: end, by: node)
     case .range(let id, let start, let range, let point):
       salvager.rangeReceived(replica, id, from: start, range, of: point)
     case .gone(let id):
       snapshotSender.snapshotRejected(replica, id)
-      if replica.receiving.isReceiving(id, from: node), !replica.receiving.isSettling { replica.receiving.abort() }
+      if replica.receiving.isReceiving(id, from: node) { snapshotReceiver.snapshotGone(replica) }
     }
   }
 

@@ -7,6 +7,8 @@ import FSTables
 struct IncomingSnapshot {
   enum Phase: Equatable {
     case clearing
+    /// The tree's existing entries are being brought up to date (RoundReceiver.swift).
+    case updating
     case receiving
     /// Counts the checkpoints that have begun since all rows were stored, and how many of those have finished.
     case settling(begun: Int, finished: Int)
@@ -34,9 +36,71 @@ struct IncomingSnapshot {
   var donatedIn: Term?
   /// Set once the tree is complete and its catalog is being loaded.
   var catalogLoader: CatalogLoader?
+  /// Whether the tree of an earlier snapshot is the starting point, instead of being discarded.
+  var keepsTree = false
+  /// Set unless the snapshot is copied into an empty tree.
+  var update: TreeUpdate?
+  /// The time before which the snapshot is not installed, because the sender has announced another round.
+  var awaitsRoundUntil = Instant.zero
+  /// The bytes that were stored since the last checkpoint began. A restart would lose them.
+  var unsavedBytes: UInt64 = 0
+  /// The value of `unsavedBytes` at which a checkpoint is due.
+  var unsavedBytesMax = UInt64.max
 
   var hasCatalog: Bool { catalogLoader?.isFinished == true }
   var position: LogPosition { LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm) }
+
+  /// Describes the progress, for `status`.
+  var progress: String {
+    guard phase == .updating, let update else { return "\(bytes) of \(offer.bytes) bytes" }
+    if update.base != nil { return "applying the changes since the previous round" }
+    switch update.step {
+    case .seeding: return "copying the local rows"
+    case .digesting, .awaitingPatch, .applying: return "comparing the local rows"
+    case .auditing: return "\(bytes) of \(offer.bytes) bytes verified"
+    }
+  }
+
+  /// Audits and counts the tree's next entry. Returns a description of the problem if the entry is invalid.
+  mutating func count(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> String? {
+    entries += 1
+    bytes += UInt64(key.count + value.count)
+    guard case .wrong(let text) = audit.take(key: key, value: value) else { return nil }
+    return text
+  }
+
+  /// Describes how the complete tree differs from the offer.
+  var differences: [String] {
+    var found: [String] = []
+    if let update, update.base != nil {
+      if update.stateHash != offer.record.totals.stateHash { found.append("the changes lead to another state hash") }
+    } else {
+      found = audit.differences(from: offer.record.totals)
+    }
+    if entries != offer.entries { found.append("\(entries) entries, expected \(offer.entries)") }
+    if bytes != offer.bytes { found.append("\(bytes) bytes, expected \(offer.bytes)") }
+    return found
+  }
+}
+
+/// The reason why a received snapshot is unusable.
+struct InvalidSnapshotError: Error { let text: String }
+
+/// The entries with which a receiver starts a snapshot, if it does not copy all of them.
+package enum ReusedEntries: String, Equatable, Sendable {
+  case ownState = "the local replica"
+  case interruptedTransfer = "an interrupted transfer"
+  case previousRound = "the previous round"
+}
+
+/// An interrupted transfer, whose tree is kept for the next offer.
+struct SuspendedTransfer {
+  /// How long the tree is kept while the shard has a leader that offers nothing.
+  static let keptFor = Nanoseconds.seconds(60)
+
+  var until: Instant
+  /// The end of the replica's log at the interruption. A replica whose log grows again needs no snapshot.
+  let lastIndex: LogIndex
 }
 
 /// The condition that blocks storing, installing or clearing a snapshot.
@@ -54,10 +118,31 @@ struct SnapshotReceiving {
   var rejected: (from: NodeID, id: UInt64)?
   /// Whether the page file may contain a snapshot that was not installed.
   var hasLeftover = false
+  /// Set while that snapshot is kept, because the next offer may continue it.
+  @Boxed var suspended: SuspendedTransfer?
+  /// Whether a snapshot has failed verification since the last one was installed.
+  var wantsWholeCopy = false
   var stall: SnapshotStall?
   var donorOffers: [DonorOffer] = []
 
-  mutating func abort() { (incoming, hasLeftover, stall) = (nil, true, nil) }
+  /// Ends the transfer and has its tree discarded.
+  mutating func abort() { (incoming, hasLeftover, suspended, stall) = (nil, true, nil, nil) }
+
+  /// Ends the transfer, and keeps its tree for the next offer unless that tree was about to be discarded.
+  mutating func suspend(at now: Instant, lastIndex: LogIndex) {
+    let isKept = !hasIncoming || hasReusableTree
+    abort()
+    if isKept { suspended = SuspendedTransfer(until: now + SuspendedTransfer.keptFor, lastIndex: lastIndex) }
+  }
+
+  /// Whether the next snapshot can start with the incoming tree. A tree that was rejected or is damaged never qualifies.
+  var hasReusableTree: Bool {
+    guard let incoming else { return suspended != nil }
+    return incoming.phase != .clearing || incoming.keepsTree
+  }
+
+  /// Whether the changes of a later round wait for checkpoints, while the sender's log fills up.
+  var isSettlingLastRound: Bool { isSettling && incoming?.update?.base != nil && incoming?.awaitsRoundUntil == .zero }
 
   /// Whether the snapshot is complete and waits for checkpoints.
   var isSettling: Bool { if hasIncoming, case .settling = incoming?.phase { true } else { false } }
@@ -67,20 +152,20 @@ struct SnapshotReceiving {
     guard hasIncoming, let incoming else { return false }
     if case .memory = stall { return true }
     if case .settling(let begun, _) = incoming.phase { return begun < Self.checkpointsToInstall }
-    return false
+    return incoming.unsavedBytes >= incoming.unsavedBytesMax
   }
 
   func isReceiving(_ id: UInt64, from node: NodeID) -> Bool { incoming?.id == id && incoming?.from == node }
 
-  /// Accounts for stored `rows`, which end at offset `end` of the payload.
-  mutating func count(_ rows: UnsafeBufferPointer<AppendRow>, through end: Int) {
+  /// Notes that `rows` are stored, which end at offset `end` of the payload.
+  mutating func noteStored(_ rows: UnsafeBufferPointer<AppendRow>, through end: Int) {
     incoming?.offset = end
     incoming?.last = rows.last.map { [UInt8]($0.key) }
-    incoming?.entries += UInt64(rows.count)
-    incoming?.bytes += rows.reduce(0) { $0 + UInt64($1.key.count + $1.value.count) }
+    incoming?.unsavedBytes += rows.reduce(0) { $0 + UInt64($1.key.count + $1.value.count) }
   }
 
   mutating func checkpointBegan() {
+    incoming?.unsavedBytes = 0
     guard case .settling(let begun, let finished) = incoming?.phase else { return }
     incoming?.phase = .settling(begun: begun + 1, finished: finished)
   }

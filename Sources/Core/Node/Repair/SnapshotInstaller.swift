@@ -129,6 +129,7 @@ final class SnapshotInstaller {
       lane.store.replace(replica.shard, by: replica.shard.incoming, metadata: record.encoded())
       lane.store.endWrite()
       replica.receiving.incoming = nil
+      (replica.receiving.suspended, replica.receiving.wantsWholeCopy) = (nil, false)
       pageLoader.discard(replica.shard)
     }
   }

@@ -7,14 +7,14 @@ import FSStore
 // while the old tree stays in use, and then replaces the old tree atomically.
 //
 // 1. Clearing: free what an earlier snapshot left behind.
-// 2. Receiving: store the rows as they arrive.
+// 2. Receiving: store the rows as they arrive. Rows that the node already has are updated first (RoundReceiver.swift).
 // 3. Settling: all rows are stored and verified, and two checkpoints make them durable under both superblocks.
 // 4. Installed: a log record invalidates the earlier entries, the new tree replaces the old one, and the old one is
 //    freed in the background. The acknowledgement waits until the record is durable.
 //
 // A crash before the record is durable leaves the old state and log unchanged. After that, startup finds the record and
 // the new tree under either superblock, and installs the tree. The remains of a snapshot that was not installed are
-// freed after a restart, and the leader offers another.
+// kept for the leader's next offer. Before cluster version 3 they are freed.
 
 /// Requests the rows of an offered snapshot, verifies them, and stores them beside the replica's tree.
 ///
@@ -34,6 +34,7 @@ final class SnapshotReceiver {
   private let spaceManager: SpaceManager
   private let installer: SnapshotInstaller
   private let salvager: Salvager
+  private let rounds: RoundReceiver
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
@@ -50,6 +51,8 @@ final class SnapshotReceiver {
     self.spaceManager = spaceManager
     self.installer = installer
     self.salvager = salvager
+    rounds = RoundReceiver(
+      lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, installer: installer)
   }
 
   private static let requestBytes = 1 << 20
@@ -57,6 +60,10 @@ final class SnapshotReceiver {
   /// The delay before requesting again when rows arrive out of order. Unless they belong to an earlier request, a
   /// message was lost.
   private static let gapTimeout = Nanoseconds.milliseconds(50)
+
+  /// How long a complete snapshot waits for an announced round after the last offer. Installing it is correct, but the next
+  /// transfer then has to read the whole shard again.
+  private static let roundTimeout = Nanoseconds.seconds(10)
 
   private static let batchBytesMax = 64 << 10
 
@@ -67,14 +74,15 @@ final class SnapshotReceiver {
     case .diskSpace(let at), .memory(let at): return at
     case nil: break
     }
-    guard let incoming = replica.receiving.incoming else { return lane.now }
+    guard let incoming = replica.receiving.incoming else { return replica.receiving.suspended?.until ?? lane.now }
     switch incoming.phase {
     case .clearing: return lane.now
+    case .updating: return max(lane.now, incoming.update?.deadline ?? .zero)
     case .receiving: return incoming.payload.isEmpty ? incoming.retryAt : lane.now
     case .settling(_, let finished):
       guard incoming.hasCatalog else { return lane.now }
       let isReady = isSettled(replica, incoming, finished) && replica.apply.awaitedPage == nil
-      return isReady && !lane.store.isCheckpointing ? lane.now : .never
+      return isReady && !lane.store.isCheckpointing ? max(lane.now, installableAt(replica, incoming)) : .never
     }
   }
 
@@ -82,7 +90,8 @@ final class SnapshotReceiver {
     let position = LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm)
     guard !lane.isClosing, !lane.isDraining, offer.isWellFormed else { return }
     guard !offer.isEmpty else { return emptySnapshotOffered(replica, offer, by: node) }
-    if replica.isLeader, let donated = Donation.accept(offer, from: node, for: replica) {
+    if replica.isLeader, var donated = Donation.accept(offer, from: node, for: replica) {
+      donated.round = nil
       beginReceiving(replica, donated, from: node)
       replica.receiving.incoming?.donatedIn = replica.raft.term
       return
@@ -95,24 +104,86 @@ final class SnapshotReceiver {
   }
 
   private func beginReceiving(_ replica: Replica, _ offer: SnapshotOffer, from node: NodeID) {
-    if replica.receiving.isReceiving(offer.id, from: node) { return }
+    if replica.receiving.isReceiving(offer.id, from: node) { return noteRound(of: offer, replica) }
     if let rejected = replica.receiving.rejected, rejected == (node, offer.id) {
       return peerSet.send(.snapshot(replica.shard, .gone(id: offer.id)), to: node)
     }
-    // A snapshot that is already complete is as good as the offered one.
-    if replica.receiving.isSettling, let incoming = replica.receiving.incoming,
-      installer.wantsSnapshot(replica, endingAt: incoming.position)
-    {
-      return
-    }
-    guard !replicaSet.isAheadOfCatalog(offer.record, of: replica.shard),
+    guard !prefersCurrent(replica, to: offer, from: node),
+      !replicaSet.isAheadOfCatalog(offer.record, of: replica.shard),
       let audit = installer.audit(for: replica)
     else { return }
-    replica.receiving.incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, audit: audit)
-    replica.receiving.stall = nil
-    if spaceBudget.lacksSpace(for: offer.bytes) { return rejectForLackOfSpace(replica, offer) }
+    var incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, audit: audit)
+    let reused = reusableEntries(of: replica, for: offer, from: node)
+    if reused == .previousRound, let base = replica.receiving.incoming?.offer {
+      incoming.update = TreeUpdate(since: base)
+    } else if reused != nil {
+      incoming.update = TreeUpdate()
+    }
+    incoming.keepsTree = reused == .previousRound || reused == .interruptedTransfer
+    if offer.round != nil { incoming.unsavedBytesMax = lane.settings.limits.checkpointLogBytes }
+    replica.receiving.incoming = incoming
+    (replica.receiving.suspended, replica.receiving.stall) = (nil, nil)
+    noteRound(of: offer, replica)
+    let kept = incoming.keepsTree ? keptBytes(of: replica) : 0
+    if spaceBudget.lacksSpace(for: offer.bytes - min(offer.bytes, kept)) { return rejectForLackOfSpace(replica, offer) }
     lane.effects.notices.append(
       .snapshotOffered(replica.shard, from: node, offer.record.appliedIndex, bytes: offer.bytes))
+    if let reused { lane.effects.notices.append(.snapshotReuses(replica.shard, reused)) }
+  }
+
+  /// Returns whether the snapshot that is being received is as good as the offered one.
+  private func prefersCurrent(_ replica: Replica, to offer: SnapshotOffer, from node: NodeID) -> Bool {
+    guard let incoming = replica.receiving.incoming else { return false }
+    // The offer of an earlier round may arrive late.
+    if incoming.from == node, incoming.offer.round?.base == offer.id { return true }
+    guard replica.receiving.isSettling, installer.wantsSnapshot(replica, endingAt: incoming.position) else {
+      return false
+    }
+    if installer.canRestore(replica, from: incoming.position) { return true }
+    return incoming.awaitsRoundUntil == .zero && !(incoming.from == node && offer.round?.base == incoming.id)
+  }
+
+  private func reusableEntries(of replica: Replica, for offer: SnapshotOffer, from node: NodeID) -> ReusedEntries? {
+    guard let round = offer.round else { return nil }
+    if let base = round.base, replica.receiving.isReceiving(base, from: node), replica.receiving.isSettling {
+      return .previousRound
+    }
+    if replica.receiving.hasReusableTree, keptBytes(of: replica) > 0 { return .interruptedTransfer }
+    return rounds.canSeed(replica, for: offer) ? .ownState : nil
+  }
+
+  /// Returns the size of the incoming tree. If there is one, startup or the transfer has loaded its record.
+  private func keptBytes(of replica: Replica) -> UInt64 {
+    (try? lane.store.statistics(of: replica.shard.incoming))?.bytes ?? 0
+  }
+
+  /// Handles the first or a repeated offer of the snapshot that is being received.
+  private func noteRound(of offer: SnapshotOffer, _ replica: Replica) {
+    guard let round = offer.round else { return }
+    replica.receiving.incoming?.awaitsRoundUntil = round.isFinal ? .zero : lane.now + Self.roundTimeout
+    reportIfFinished(replica)
+  }
+
+  private func reportIfFinished(_ replica: Replica) {
+    guard replica.receiving.isSettling, let incoming = replica.receiving.incoming, incoming.offer.round != nil else {
+      return
+    }
+    peerSet.send(.snapshot(replica.shard, .finished(id: incoming.id)), to: incoming.from)
+  }
+
+  /// Returns the earliest time to install a complete snapshot. A replica that continues with its own log needs no further round.
+  private func installableAt(_ replica: Replica, _ incoming: IncomingSnapshot) -> Instant {
+    installer.canRestore(replica, from: incoming.position) ? .zero : incoming.awaitsRoundUntil
+  }
+
+  /// Handles the sender's release of the snapshot that is being received. A complete one no longer needs the sender.
+  func snapshotGone(_ replica: Replica) {
+    if !replica.receiving.isSettling { interrupt(replica) }
+  }
+
+  private func interrupt(_ replica: Replica) {
+    guard replica.receiving.incoming?.offer.round != nil else { return replica.receiving.abort() }
+    replica.receiving.suspend(at: lane.now, lastIndex: replica.raft.lastIndex)
   }
 
   /// Commits a removed replica's log if it leads up to the snapshot, and otherwise starts to replace it
@@ -149,6 +220,11 @@ final class SnapshotReceiver {
     peerSet.send(.snapshot(replica.shard, .gone(id: incoming.id)), to: incoming.from)
     lane.effects.notices.append(.snapshotLacksSpace(replica.shard, bytes: offer.bytes))
     replica.receiving.abort()
+  }
+
+  func take(_ replica: Replica, _ patch: SnapshotPatch) {
+    rounds.take(replica, patch)
+    applier.noteCatchUpProgress()
   }
 
   func take(_ replica: Replica, _ rows: SnapshotRows) {
@@ -194,16 +270,21 @@ final class SnapshotReceiver {
     let isWanted =
       replica.receiving.incoming?.offer.isEmpty == true
       ? replica.raft.wantsSnapshot(endingAt: position) : installer.wantsSnapshot(replica, endingAt: position)
-    guard isSalvage || isWanted else { return replica.receiving.abort() }
+    // A replica without its state still needs a snapshot, although a later one.
+    guard isSalvage || isWanted else { return replica.lacksState ? interrupt(replica) : replica.receiving.abort() }
     switch replica.receiving.incoming?.phase {
     case .clearing:
       if installer.preparing(replica, { () throws(PrepareFailure) in try clear(replica) }) {
-        replica.receiving.incoming?.phase = .receiving
+        let isUpdate = replica.receiving.incoming?.update != nil
+        replica.receiving.incoming?.phase = isUpdate ? .updating : .receiving
       }
+    case .updating:
+      do throws(InvalidSnapshotError) { try rounds.advance(replica) } catch { reject(replica, error) }
     case .receiving: storeRows(replica)
     case .settling(_, let finished):
       guard let incoming = replica.receiving.incoming, installer.preloadCatalog(of: replica, incoming) else { break }
-      if isSettled(replica, incoming, finished), !lane.store.isCheckpointing { installer.install(replica) }
+      guard isSettled(replica, incoming, finished), lane.now >= installableAt(replica, incoming) else { break }
+      if !lane.store.isCheckpointing { installer.install(replica) }
     case nil: break
     }
     if isSalvage { salvager.continueSalvage(replica) } else { requestRows(replica) }
@@ -227,8 +308,15 @@ final class SnapshotReceiver {
     )
   }
 
-  /// Frees the remains of a snapshot that was not installed.
+  /// Frees the remains of a snapshot that was not installed, unless another offer is likely.
   private func clearLeftover(_ replica: Replica) {
+    if let suspended = replica.receiving.suspended {
+      if lane.now >= suspended.until, replica.raft.leader == nil {
+        replica.receiving.suspended?.until = lane.now + SuspendedTransfer.keptFor
+      }
+      if isWorthKeeping(replica) { return }
+      replica.receiving.suspended = nil
+    }
     if installer.preparing(
       replica, { () throws(PrepareFailure) in try spaceManager.discardTree(replica.shard.incoming) })
     {
@@ -236,10 +324,19 @@ final class SnapshotReceiver {
     }
   }
 
+  private func isWorthKeeping(_ replica: Replica) -> Bool {
+    guard let suspended = replica.receiving.suspended, lane.now < suspended.until else { return false }
+    let followsLog = !replica.lacksState && replica.raft.lastIndex > suspended.lastIndex
+    return !followsLog && !replica.isRemovedFromShard && spaceBudget.state.pages == nil
+  }
+
   private func clear(_ replica: Replica) throws(PrepareFailure) {
-    try spaceManager.discardTree(replica.shard.incoming)
+    let keepsTree = replica.receiving.incoming?.keepsTree == true
+    if !keepsTree { try spaceManager.discardTree(replica.shard.incoming) }
     try lane.store.prepareShard(replica.shard.incoming)
     lane.store.createShard(replica.shard.incoming)
+    // The record of a complete snapshot would no longer describe the tree.
+    if keepsTree { lane.store.setMetadata(replica.shard.incoming, []) }
     lane.store.endWrite()
   }
 
@@ -262,9 +359,6 @@ final class SnapshotReceiver {
     } catch { reject(replica, error) }
   }
 
-  /// The reason why a received snapshot is unusable.
-  private struct InvalidSnapshotError: Error { let text: String }
-
   /// Stores the next batch of entries. Returns false, and stores none, if a page or space is missing.
   private func storeBatch(_ replica: Replica, _ payload: [UInt8], from offset: Int) throws(InvalidSnapshotError) -> Bool
   {
@@ -273,13 +367,13 @@ final class SnapshotReceiver {
       return try rows.withUnsafeBufferPointer { rows throws(InvalidSnapshotError) -> Bool in
         guard try prepare(replica, rows) else { return false }
         for row in rows {
-          if case .wrong(let text)? = replica.receiving.incoming?.audit.take(key: row.key, value: row.value) {
+          if let text = replica.receiving.incoming?.count(key: row.key, value: row.value) {
             throw InvalidSnapshotError(text: text)
           }
         }
         lane.store.append(replica.shard.incoming, rows)
         lane.store.endWrite()
-        replica.receiving.count(rows, through: end)
+        replica.receiving.noteStored(rows, through: end)
         return true
       }
     }
@@ -319,16 +413,21 @@ final class SnapshotReceiver {
   /// Verifies the totals of a complete snapshot and stores its record as the tree's metadata.
   private func settle(_ replica: Replica) throws(InvalidSnapshotError) {
     guard let all = replica.receiving.incoming else { return }
-    var wrong = all.audit.differences(from: all.offer.record.totals)
-    if all.entries != all.offer.entries { wrong.append("\(all.entries) entries, expected \(all.offer.entries)") }
-    if all.bytes != all.offer.bytes { wrong.append("\(all.bytes) bytes, expected \(all.offer.bytes)") }
+    let wrong = all.differences
     guard wrong.isEmpty else { throw InvalidSnapshotError(text: wrong.joined(separator: "; ")) }
     let isSet = installer.preparing(replica) { () throws(PrepareFailure) in
       try lane.store.prepareShard(replica.shard.incoming)
       lane.store.setMetadata(replica.shard.incoming, all.offer.record.encoded())
       lane.store.endWrite()
     }
-    if isSet { replica.receiving.incoming?.phase = .settling(begun: 0, finished: 0) }
+    guard isSet else { return }
+    replica.receiving.incoming?.phase = .settling(begun: 0, finished: 0)
+    #if PLANTED_BUGS
+      if PlantedBug.lastRoundNotDurable.isPlanted, all.update?.base != nil {
+        replica.receiving.incoming?.phase = .settling(begun: 2, finished: 2)
+      }
+    #endif
+    reportIfFinished(replica)
   }
 
   private func reject(_ replica: Replica, _ why: InvalidSnapshotError) {
@@ -337,11 +436,13 @@ final class SnapshotReceiver {
     replica.receiving.rejected = (rejected.from, rejected.id)
     peerSet.send(.snapshot(replica.shard, .gone(id: rejected.id)), to: rejected.from)
     lane.statistics.snapshotsRejected += 1
+    replica.receiving.wantsWholeCopy = true
     lane.effects.notices.append(.snapshotRejected(replica.shard, from: rejected.from, why.text))
     replica.receiving.abort()
   }
 
   func checkInvariants(of replica: Replica) {
+    rounds.checkInvariants(of: replica)
     guard replica.receiving.hasIncoming, let incoming = replica.receiving.incoming else { return }
     precondition(!incoming.offer.isEmpty || replica.isPlaceholder, "an empty snapshot never replaces rows")
     guard replica.receiving.isSettling else { return }

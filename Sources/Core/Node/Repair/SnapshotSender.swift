@@ -12,60 +12,10 @@ import FSStore
 //
 // All recipients get the same snapshot. It is abandoned, and created again later, if this node loses leadership or
 // needs the disk space of the pinned pages.
-
-/// A snapshot that this node has pinned and offers to followers.
-struct OutgoingSnapshot {
-  let id: UInt64
-  let record: ReplicaRecord
-  let tree: PinnedTree
-  var receivers: [SnapshotRecipient] = []
-  /// While the snapshot is too old for some follower, the time until which transfers in progress may continue.
-  var replaceAt: Instant?
-}
-
-/// A recipient of a snapshot and the progress of its transfer.
-struct SnapshotRecipient {
-  let node: NodeID
-  var offerAt: Instant
-  /// The requested bytes that are not sent yet. They start after the key `after`.
-  var wanted = 0
-  var after: [UInt8]?
-  /// Encoded entries that are held back until the page of the next entry is loaded.
-  var begun: [UInt8] = []
-  var begunAfter: [UInt8]?
-  var page: PageID?
-  /// The bytes of keys and values sent so far, for progress reports.
-  var sentBytes: UInt64 = 0
-}
-
-struct SnapshotSending {
-  /// The followers that have the log but need the state.
-  var needs: [SnapshotNeed] = []
-  @Boxed var outgoing: OutgoingSnapshot?
-  var hasOutgoing: Bool { !_outgoing.isNil }
-  /// Whether the tree is to be pinned at the next checkpoint.
-  var wantsCheckpoint = false
-  var count: UInt64 = 0
-  /// The earliest time for another snapshot.
-  var retryAt = Instant.zero
-  /// Until this time, recipients may be catching up on the log after the last snapshot. `followsAnother` is true if
-  /// that snapshot was created within the same period of its predecessor.
-  var catchingUpUntil = Instant.zero
-  var followsAnother = false
-
-  /// Returns whether a snapshot that closely followed another, or the log after it, is being sent.
-  func isRepeated(at now: Instant) -> Bool { followsAnother && (hasOutgoing || now < catchingUpUntil) }
-}
-
-/// A follower's request for a snapshot because it lacks its state. The request expires unless it is renewed.
-struct SnapshotNeed: Equatable {
-  let node: NodeID
-  /// A snapshot that ends before this position is of no use.
-  let position: LogPosition
-  var until: Instant
-  /// If `node` is the leader and needs a donation, its applied position (Donation.swift).
-  var leaderPosition: LogPosition?
-}
+//
+// From cluster version 3 on, a transfer has *rounds* (Docs/Decisions/0189). If the log after a snapshot is gone when the
+// recipients have finished it, the sender pins a newer one, and sends only the changes between the two. Each round is
+// shorter than the one before, until the log after one is still there.
 
 /// Sends snapshots, at a limited rate, to followers that the log can no longer bring up to date.
 ///
@@ -74,6 +24,7 @@ struct SnapshotNeed: Equatable {
 /// Invariants:
 /// - A snapshot ends at an entry boundary.
 /// - A node is listed at most once among the recipients of a snapshot.
+/// - A replica has at most two pinned trees.
 final class SnapshotSender {
   private let lane: Lane
   private let pageLoader: PageLoader
@@ -102,6 +53,11 @@ final class SnapshotSender {
   /// The same for a follower that lacks its state. It must get an offer within `Salvager.salvageAfter`.
   private static let finishingTimeBeforeRepair = Nanoseconds.seconds(1)
 
+  /// The rounds after this one ignore the rate limit. They carry only recent writes, and have to outpace them.
+  private static let pacedRoundsMax = 2
+  /// Reading entries for a patch counts towards the rate limit with this fraction of their size.
+  private static let scanDiscount = 8
+
   /// Returns the next time at which sending has work to do if no event arrives.
   func snapshotSendingDeadline(_ replica: Replica) -> Instant {
     guard replica.sending.hasOutgoing || replica.sending.wantsCheckpoint else { return .never }
@@ -111,7 +67,7 @@ final class SnapshotSender {
     }
     var earliest = outgoing.replaceAt ?? .never
     for receiver in outgoing.receivers where !(receiver.page.map(pageLoader.isLoading) ?? false) {
-      earliest = min(earliest, receiver.wanted > 0 ? rowsDueAt(replica) : receiver.offerAt)
+      earliest = min(earliest, receiver.awaitsReply ? rowsDueAt(replica) : receiver.offerAt)
     }
     return earliest
   }
@@ -135,9 +91,101 @@ final class SnapshotSender {
       if isHoldingTooMuch { replica.sending.retryAt = lane.now + Self.retryInterval }
       return endSending(replica)
     }
+    advanceRounds(replica)
     offerSnapshot(replica)
     sendRows(replica)
   }
+
+  // MARK: Rounds
+
+  /// Returns whether the log after the snapshot is complete, and is retained.
+  private func retainsLog(after outgoing: OutgoingSnapshot, of replica: Replica) -> Bool {
+    replica.snapshotNeedsLogAfter != nil
+      && lane.journal.firstIndex(of: replica.shard) <= outgoing.record.appliedIndex.next
+  }
+
+  /// Returns whether the recipient needs no further round. One that only lacks its state has a log of its own.
+  private func isFinal(_ outgoing: OutgoingSnapshot, of replica: Replica, for node: NodeID) -> Bool {
+    retainsLog(after: outgoing, of: replica)
+      || !replica.raft.membersAwaitingSnapshot.contains { $0.member.node == node }
+  }
+
+  /// Releases the previous round's tree, and requests the next round's, as soon as the recipients allow it.
+  ///
+  /// The recipients advance together, because one that is left behind has to compare its whole tree. One that makes no
+  /// requests delays the others only briefly, and none may delay commits.
+  private func advanceRounds(_ replica: Replica) {
+    guard let outgoing = replica.sending.outgoing, outgoing.round > 0 else { return }
+    if let base = outgoing.base, outgoing.receivers.allSatisfy(\.hasFinished) {
+      lane.store.releaseTree(base.tree)
+      replica.sending.outgoing?.base = nil
+      applier.spaceFreed()
+    }
+    let isNeeded = outgoing.receivers.contains { $0.hasFinished && !isFinal(outgoing, of: replica, for: $0.node) }
+    let isBusy = outgoing.receivers.contains { !$0.hasFinished && lane.now < $0.activeAt + Self.awayMax }
+    replica.sending.wantsCheckpoint = isNeeded && (!isBusy || replica.raft.needsSnapshotToCommit)
+    if replica.sending.wantsCheckpoint { spaceBudget.noteChange() }
+  }
+
+  /// Makes `next` the round after `previous`.
+  private func continueTransfer(_ previous: OutgoingSnapshot, with next: inout OutgoingSnapshot) {
+    if let base = previous.base { lane.store.releaseTree(base.tree) }
+    next.round = previous.round + 1
+    next.base = (previous.id, previous.tree)
+    next.receivers = previous.receivers.map { SnapshotRecipient(node: $0.node, at: lane.now) }
+    lane.statistics.snapshotRounds += 1
+  }
+
+  func roundFinished(_ replica: Replica, _ id: UInt64, by node: NodeID) {
+    guard let outgoing = replica.sending.outgoing, outgoing.id == id,
+      let i = outgoing.receivers.firstIndex(where: { $0.node == node })
+    else { return }
+    replica.sending.outgoing?.receivers[i].hasFinished = true
+    replica.sending.outgoing?.receivers[i].patch = nil
+  }
+
+  func patchRequested(_ replica: Replica, _ id: UInt64, _ request: PatchRequest, by node: NodeID) {
+    guard let outgoing = replica.sending.outgoing, outgoing.id == id,
+      let i = outgoing.receivers.firstIndex(where: { $0.node == node })
+    else { return peerSet.send(.snapshot(replica.shard, .gone(id: id)), to: node) }
+    if case .snapshot(let base) = request.basis, base != outgoing.base?.id {
+      // A request from a recipient that has finished is a late duplicate.
+      if !outgoing.receivers[i].hasFinished { peerSet.send(.snapshot(replica.shard, .gone(id: id)), to: node) }
+      return
+    }
+    var receiver = outgoing.receivers[i]
+    (receiver.wanted, receiver.hasFinished, receiver.activeAt) = (0, false, lane.now)
+    // The request is repeated if its reply takes long.
+    if receiver.patch?.request.token != request.token {
+      receiver.patch = PatchBuilder(request, bytesMax: lane.settings.limits.snapshotPatchBytes)
+    }
+    replica.sending.outgoing?.receivers[i] = receiver
+  }
+
+  /// Continues the recipient's patch, and sends it once it is complete. Returns the bytes that count towards the rate limit.
+  private func buildPatch(_ replica: Replica, _ receiver: inout SnapshotRecipient, _ outgoing: OutgoingSnapshot) -> Int
+  {
+    guard let builder = receiver.patch else { return 0 }
+    var budget = ScanBudget(bytesMax: lane.settings.limits.snapshotScanBytes)
+    var sent = 0
+    do throws(PageMissing) {
+      if let patch = try builder.advance(to: outgoing.tree, from: outgoing.base?.tree, lane.store, &budget) {
+        peerSet.send(.snapshot(replica.shard, .patch(id: outgoing.id, patch)), to: receiver.node)
+        sent = patch.edits.count
+        receiver.patch = nil
+        receiver.sentBytes += UInt64(sent)
+        receiver.matchedBytes += builder.matchedBytes
+        lane.statistics.snapshotBytesSent += UInt64(sent)
+        lane.statistics.snapshotBytesMatched += builder.matchedBytes
+      }
+    } catch {
+      receiver.page = error.page
+      receiver.pages.load(error, of: replica.shard, lane.store, pageLoader)
+    }
+    return sent + budget.spent / Self.scanDiscount
+  }
+
+  // MARK: Snapshots
 
   private func isDonating(_ replica: Replica) -> Bool {
     guard let need = replica.sending.needs.first, let position = need.leaderPosition else { return false }
@@ -151,19 +199,22 @@ final class SnapshotSender {
 
   /// Pins the tree for a snapshot. Must be called right after a checkpoint begins, before any change.
   func pinCheckpointToSend(_ replica: Replica) {
-    guard replica.sending.wantsCheckpoint, replica.sending.outgoing == nil, case let record = replica.record,
-      record.appliedOrdinal == 0
-    else { return }
+    guard replica.sending.wantsCheckpoint, case let record = replica.record, record.appliedOrdinal == 0 else { return }
     do throws(PageMissing) {
       let tree = try lane.store.pinTree(replica.shard)
       replica.sending.count += 1
-      replica.sending.followsAnother = lane.now < replica.sending.catchingUpUntil
+      replica.sending.followsAnother = replica.sending.hasOutgoing || lane.now < replica.sending.catchingUpUntil
       var offered = record
       offered.hardState = HardState()
       // Another lane gets the record as a value, and must get no more than a checkpoint stores.
       if offered.tally?.isStorable == false { offered.tally = nil }
-      replica.sending.outgoing = OutgoingSnapshot(
-        id: lane.boot << 24 | replica.sending.count, record: offered, tree: tree)
+      var next = OutgoingSnapshot(id: lane.boot << 24 | replica.sending.count, record: offered, tree: tree)
+      if let previous = replica.sending.outgoing {
+        continueTransfer(previous, with: &next)
+      } else if replica.isLeader, lane.catalog.clusterVersion >= .third {
+        next.round = 1
+      }
+      replica.sending.outgoing = next
       replica.sending.wantsCheckpoint = false
       lane.effects.notices.append(.snapshotMade(replica.shard, offered.appliedIndex, bytes: tree.bytes))
     } catch {
@@ -191,7 +242,7 @@ final class SnapshotSender {
   private func canReachReceiver(of replica: Replica) -> Bool {
     receivers(of: replica).contains { node in
       if peerSet.isLinkOpen(node) { return true }
-      let hasPart = replica.sending.outgoing?.receivers.contains { $0.node == node && $0.sentBytes > 0 } ?? false
+      let hasPart = replica.sending.outgoing?.receivers.contains { $0.node == node && $0.hasBegun } ?? false
       return hasPart && peerSet.wasHeard(node, within: Self.awayMax)
     }
   }
@@ -215,7 +266,7 @@ final class SnapshotSender {
   /// snapshot at once, so the others get some time to finish too, unless commits are blocked.
   private func needsReplacement(_ replica: Replica) -> Bool {
     guard let outgoing = replica.sending.outgoing else { return false }
-    let hasBegun = outgoing.receivers.contains { $0.sentBytes > 0 }
+    let hasBegun = outgoing.hasBegun
     guard let replaceAt = outgoing.replaceAt else {
       return !hasBegun && lane.journal.firstIndex(of: replica.shard) > outgoing.record.appliedIndex.next
     }
@@ -237,6 +288,7 @@ final class SnapshotSender {
       lane.effects.notices.append(.snapshotAbandoned(replica.shard, outgoing.record.appliedIndex))
     }
     lane.store.releaseTree(outgoing.tree)
+    if let base = outgoing.base { lane.store.releaseTree(base.tree) }
     replica.sending.outgoing = nil
     replica.sending.catchingUpUntil = lane.now + Self.catchingUpTime
     applier.spaceFreed()
@@ -256,16 +308,20 @@ final class SnapshotSender {
     let awaiting = receivers(of: replica).filter { !ahead.contains($0) }
     replica.sending.outgoing?.receivers.removeAll { !awaiting.contains($0.node) }
     for node in awaiting where replica.sending.outgoing?.receivers.contains(where: { $0.node == node }) == false {
-      replica.sending.outgoing?.receivers.append(SnapshotRecipient(node: node, offerAt: lane.now))
+      replica.sending.outgoing?.receivers.append(SnapshotRecipient(node: node, at: lane.now))
     }
   }
 
   /// The offer is repeated during a transfer, because a recipient that has restarted ignores rows until it has one.
   private func offerSnapshot(_ replica: Replica) {
     guard let outgoing = replica.sending.outgoing else { return }
-    for (i, receiver) in outgoing.receivers.enumerated() where lane.now >= receiver.offerAt {
-      let offer = SnapshotOffer(
+    for (i, receiver) in outgoing.receivers.enumerated() {
+      let isFinal = outgoing.round == 0 || isFinal(outgoing, of: replica, for: receiver.node)
+      guard lane.now >= receiver.offerAt || isFinal != receiver.wasOfferFinal else { continue }
+      var offer = SnapshotOffer(
         id: outgoing.id, record: outgoing.record, entries: outgoing.tree.rows, bytes: outgoing.tree.bytes)
+      if outgoing.round > 0 { offer.round = SnapshotRound(base: outgoing.base?.id, isFinal: isFinal) }
+      replica.sending.outgoing?.receivers[i].wasOfferFinal = isFinal
       peerSet.send(.snapshot(replica.shard, .offer(offer)), to: receiver.node)
       let interval = receiver.wanted > 0 ? Self.activeOfferInterval : Self.offerInterval
       replica.sending.outgoing?.receivers[i].offerAt = lane.now + interval
@@ -281,6 +337,7 @@ final class SnapshotSender {
     var receiver = outgoing.receivers[i]
     if after == nil { receiver.sentBytes = 0 }
     (receiver.wanted, receiver.after, receiver.begun, receiver.begunAfter) = (bytesMax, after, [], after)
+    (receiver.patch, receiver.hasFinished, receiver.activeAt) = (nil, false, lane.now)
     receiver.offerAt = lane.now + Self.activeOfferInterval
     replica.sending.outgoing?.receivers[i] = receiver
   }
@@ -298,17 +355,17 @@ final class SnapshotSender {
     guard lane.now >= rowsDueAt(replica), let outgoing = replica.sending.outgoing else { return }
     for i in outgoing.receivers.indices {
       var receiver = outgoing.receivers[i]
-      guard receiver.wanted > 0, !(receiver.page.map(pageLoader.isLoading) ?? false) else { continue }
+      guard receiver.awaitsReply, !(receiver.page.map(pageLoader.isLoading) ?? false) else { continue }
       receiver.page = nil
       replica.sending.outgoing?.receivers[i].begun = []  // keep the buffer uniquely referenced
-      let sent = fillRows(replica, &receiver, outgoing)
+      let sent =
+        receiver.patch == nil ? fillRows(replica, &receiver, outgoing) : buildPatch(replica, &receiver, outgoing)
       replica.sending.outgoing?.receivers[i] = receiver
       guard sent > 0 else { continue }
-      lane.statistics.snapshotBytesSent += UInt64(sent)
       // Measure from when the payload was due, so that waiting for its pages counts towards its time.
       let next =
         min(snapshotRowsAt, lane.now) + Nanoseconds(bytes: sent, perSecond: lane.settings.limits.snapshotBytesPerSecond)
-      snapshotRowsAt = isLate(receiver, outgoing) ? lane.now : max(next, lane.now)
+      snapshotRowsAt = isLate(receiver, outgoing, of: replica) ? lane.now : max(next, lane.now)
       rotateReceivers(replica, after: i)
       return
     }
@@ -316,10 +373,12 @@ final class SnapshotSender {
 
   /// Returns whether the retained log will reach its limit before the snapshot is complete. The entries after the
   /// snapshot would then be gone, and one snapshot after another would be needed.
-  private func isLate(_ receiver: SnapshotRecipient, _ outgoing: OutgoingSnapshot) -> Bool {
+  private func isLate(_ receiver: SnapshotRecipient, _ outgoing: OutgoingSnapshot, of replica: Replica) -> Bool {
+    if outgoing.round > Self.pacedRoundsMax { return true }
+    if outgoing.round > 0, !retainsLog(after: outgoing, of: replica) { return false }
     let limit = lane.settings.limits.logRetainedBytesMax / 2 * 3
     guard limit > 0, lane.journal.isLonger(than: limit / 2) else { return false }
-    return Double(lane.journal.liveBytes) / Double(limit) > Double(receiver.sentBytes)
+    return Double(lane.journal.liveBytes) / Double(limit) > Double(receiver.sentBytes + receiver.matchedBytes)
       / Double(max(1, outgoing.tree.bytes))
   }
 
@@ -330,7 +389,7 @@ final class SnapshotSender {
 
   /// Collects entries until a payload is full or a page is missing. Returns the number of bytes sent.
   private func fillRows(_ replica: Replica, _ receiver: inout SnapshotRecipient, _ outgoing: OutgoingSnapshot) -> Int {
-    let isHurried = replica.raft.needsSnapshotToCommit || isLate(receiver, outgoing)
+    let isHurried = replica.raft.needsSnapshotToCommit || isLate(receiver, outgoing, of: replica)
     let bytesMax = min(
       receiver.wanted, lane.settings.limits.payloadBytes, isHurried ? .max : lane.settings.limits.snapshotPartBytes)
     var writer = ByteWriter(continuing: receiver.begun)
@@ -356,8 +415,7 @@ final class SnapshotSender {
       note()
       receiver.begun = writer.bytes
       receiver.page = error.page
-      pageLoader.load(error, for: .shard(replica.shard))
-      for ahead in lane.store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
+      receiver.pages.load(error, of: replica.shard, lane.store, pageLoader)
       return 0
     }
   }
@@ -380,6 +438,7 @@ final class SnapshotSender {
     receiver.begunAfter = receiver.after
     if receiver.wanted == 0 { receiver.offerAt = lane.now + Self.activeOfferInterval }
     peerSet.send(.snapshot(replica.shard, .rows(id: id, rows)), to: receiver.node)
+    lane.statistics.snapshotBytesSent += UInt64(max(1, payload.count))
     return max(1, payload.count)
   }
 
@@ -420,5 +479,7 @@ final class SnapshotSender {
     guard replica.sending.hasOutgoing, let outgoing = replica.sending.outgoing else { return }
     precondition(outgoing.record.appliedOrdinal == 0, "a snapshot ends at an entry boundary")
     precondition(Set(outgoing.receivers.map(\.node)).count == outgoing.receivers.count, "recipients are distinct")
+    precondition(outgoing.base == nil || outgoing.round > 1, "only a later round has a base")
+    precondition(outgoing.round > 0 || !replica.sending.wantsCheckpoint, "only a round is followed by another")
   }
 }

@@ -32,7 +32,9 @@ package struct CheckpointAudit {
     pages = verifyStore(&source, superblock) { shard, key, value in
       value.withUnsafeBytes { trees.take(shard, key: key, value: $0) }
     }
-    (entries, problems) = (trees.entries, trees.problems)
+    // A snapshot that is not complete may mix the entries of several states.
+    let incomplete = pages.shards.filter { $0.shard.isIncoming && $0.metadata.isEmpty }.map(\.shard)
+    (entries, problems) = (trees.entries, trees.problems.filter { !incomplete.contains($0.tree) }.map(\.text))
     // A tree without a record is a partly received snapshot, or a shard that the log creates again.
     for tree in pages.shards where !tree.metadata.isEmpty && !trees.isDropped(tree.shard) {
       check(tree, against: trees.audits[tree.shard] ?? StateAudit())
@@ -55,7 +57,7 @@ package struct CheckpointAudit {
 private struct TreeAudits {
   private(set) var audits: [ShardID: StateAudit] = [:]
   private(set) var entries = 0
-  private(set) var problems: [String] = []
+  private(set) var problems: [(tree: ShardID, text: String)] = []
 
   func isDropped(_ tree: ShardID) -> Bool {
     tree.receiving != ShardID.system && audits[ShardID.system]?.catalog.shard(tree.receiving) == nil
@@ -71,6 +73,6 @@ private struct TreeAudits {
     }
     guard case .wrong(let text)? = audits[tree]?.take(key: key, value: value), problems.count < 1000 else { return }
     let digits = Hex.encode(key.prefix(32))
-    problems.append("shard \(tree.rawValue), key \(digits)\(key.count > 32 ? "…" : ""): \(text)")
+    problems.append((tree, "shard \(tree.rawValue), key \(digits)\(key.count > 32 ? "…" : ""): \(text)"))
   }
 }

@@ -181,6 +181,9 @@ enum Startup {
       }
       let replica = makeReplica(settings, shard, state, log, checkpointed: stored.records[shard], now)
       replica.receiving.hasLeftover = stored.incoming.contains(shard.incoming) && log?.installed == nil
+      if replica.receiving.hasLeftover, system.catalog.clusterVersion >= .third {
+        replica.receiving.suspend(at: now, lastIndex: replica.raft.lastIndex)
+      }
       if let damage = found.damage, log?.installed == nil, !replica.lacksState {
         guard replica.raft.configuration.voters.contains(where: { $0 != settings.me }) else { throw .record(damage) }
         replica.corruption = ReplicaCorruption(text: damage, nextRequestAt: now, salvageAt: now + Salvager.salvageAfter)

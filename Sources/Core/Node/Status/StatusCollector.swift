@@ -177,8 +177,7 @@ final class StatusCollector {
     if let incoming = replica.receiving.incoming,
       replica === lane.system && lane.settings.me.node.isHost || replica.members.isVoter(lane.settings.me)
     {
-      limits.append(
-        "\(shard): receiving a snapshot from \(incoming.from): \(incoming.bytes) of \(incoming.offer.bytes) bytes")
+      limits.append("\(shard): receiving a snapshot from \(incoming.from): \(incoming.progress)")
     }
     return limits
   }
@@ -188,7 +187,9 @@ final class StatusCollector {
       let receiver = outgoing.receivers.first(where: { $0.node == follower.member.node })
     else { return "preparing a snapshot" }
     if !peerSet.isLinkOpen(receiver.node) { return "a snapshot is ready, but the node is unreachable" }
-    return "sending a snapshot: \(receiver.sentBytes) of \(outgoing.tree.bytes) bytes sent"
+    if outgoing.round > 1 { return "sending a snapshot: \(receiver.sentBytes) bytes sent in round \(outgoing.round)" }
+    let matched = receiver.matchedBytes > 0 ? ", and \(receiver.matchedBytes) already there" : ""
+    return "sending a snapshot: \(receiver.sentBytes) of \(outgoing.tree.bytes) bytes sent\(matched)"
   }
 
   private func replicaStatus(_ replica: Replica) -> ReplicaStatus {

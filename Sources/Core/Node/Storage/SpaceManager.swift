@@ -148,7 +148,7 @@ final class SpaceManager {
       !journal.isLonger(than: lane.settings.limits.logRetainedBytesMax / 2 * 3)
       || replica.sending.isRepeated(at: lane.now) && journal.canWriteAnotherSegment
     guard isRetained, journal.hasSpaceForDeletes else { return nil }
-    let needed = [replica.sending.outgoing?.record.appliedIndex, replica.raft.minLiveMatchIndex].compactMap { $0 }.min()
+    let needed = [replica.snapshotNeedsLogAfter, replica.raft.minLiveMatchIndex].compactMap { $0 }.min()
     return needed.map { $0 == .zero ? .zero : $0.previous }
   }
 

@@ -46,6 +46,8 @@ extension PeerMessage {
   /// An estimate of the encoded size, for sizing buffers. It is sufficient for the messages on the write path.
   var byteCountGuess: Int {
     if case .snapshot(_, .rows(_, let rows)) = self { return rows.payload.count + 1024 }
+    if case .snapshot(_, .patch(_, let patch)) = self { return patch.edits.count + 1024 }
+    if case .snapshot(_, .patchRequest(_, let request)) = self { return request.digestBytes + 1024 }
     if case .raft(let message) = self { return message.byteCountGuess }
     return 256
   }

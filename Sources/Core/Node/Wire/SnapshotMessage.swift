@@ -16,6 +16,12 @@ import FSStore
 //                                     ◄─────────  needed (the receiver lacks its state)
 //     gone                            ─────────►  (the sender has released the snapshot)
 //                                     ◄─────────  gone (the receiver rejects it; the sender creates another)
+//
+// If the offer has a round, a receiver that already has entries requests patches for them first (SnapshotPatch.swift).
+//
+//                                     ◄─────────  patchRequest(digests of ranges, or the previous snapshot)
+//     patch(edits)                    ─────────►  applies them, and requests the next
+//                                     ◄─────────  finished (it waits for a final offer, or for the next round)
 
 package enum SnapshotMessage: Equatable, Sendable {
   case offer(SnapshotOffer)
@@ -24,6 +30,10 @@ package enum SnapshotMessage: Equatable, Sendable {
   case request(id: UInt64, after: [UInt8]?, bytesMax: UInt32)
   case rows(id: UInt64, SnapshotRows)
   case gone(id: UInt64)
+  case patchRequest(id: UInt64, PatchRequest)
+  case patch(id: UInt64, SnapshotPatch)
+  /// The receiver has verified all entries of a snapshot that was offered with a round.
+  case finished(id: UInt64)
   /// The replica lacks its state and needs a snapshot that ends at or after this position. A former member sends
   /// the end of its log, and is offered an empty snapshot.
   case needed(LogPosition)
@@ -42,6 +52,8 @@ package struct SnapshotOffer: Equatable, Sendable {
   /// The number of entries in the tree. `bytes` is the total size of their keys and values.
   package var entries: UInt64
   package var bytes: UInt64
+  /// Set if the sender transfers in rounds, which needs cluster version 3.
+  package var round: SnapshotRound?
 }
 
 /// Consecutive entries of the shard's tree, in key order.
@@ -63,16 +75,18 @@ package struct SnapshotRows: Equatable, Sendable {
 private enum SnapshotKind: UInt8 {
   case offer = 1
   case request, rows, gone, needed, rangeWanted, range
+  case roundOffer, patchRequest, patch, finished
 }
 
 extension SnapshotMessage {
   func encode(into writer: inout ByteWriter) {
     switch self {
     case .offer(let offer):
-      begin(.offer, offer.id, &writer)
+      begin(offer.round == nil ? .offer : .roundOffer, offer.id, &writer)
       writer.writeSized(offer.record.encoded())
       writer.writeVarint(offer.entries)
       writer.writeVarint(offer.bytes)
+      offer.round?.encode(into: &writer)
     case .request(let id, let after, let bytesMax):
       begin(.request, id, &writer)
       writer.writeOptional(after)
@@ -85,6 +99,13 @@ extension SnapshotMessage {
       writer.write(rows.isLast)
       writer.writeSized(rows.payload)
     case .gone(let id): begin(.gone, id, &writer)
+    case .patchRequest(let id, let request):
+      begin(.patchRequest, id, &writer)
+      request.encode(into: &writer)
+    case .patch(let id, let patch):
+      begin(.patch, id, &writer)
+      patch.encode(into: &writer)
+    case .finished(let id): begin(.finished, id, &writer)
     case .needed(let position):
       begin(.needed, position.index.rawValue, &writer)
       writer.writeVarint(position.term.rawValue)
@@ -115,10 +136,12 @@ extension SnapshotMessage {
     guard let kind = SnapshotKind(rawValue: try reader.read()) else { throw .invalid("unknown snapshot message") }
     let id: UInt64 = try reader.read()
     switch kind {
-    case .offer:
+    case .offer, .roundOffer:
       let record = try ReplicaRecord(decoding: try reader.readOwned(limit: PeerLimits.textBytesMax))
-      self = .offer(
-        SnapshotOffer(id: id, record: record, entries: try reader.readVarint(), bytes: try reader.readVarint()))
+      var offer = SnapshotOffer(
+        id: id, record: record, entries: try reader.readVarint(), bytes: try reader.readVarint())
+      if kind == .roundOffer { offer.round = try SnapshotRound(from: &reader) }
+      self = .offer(offer)
     case .request:
       let after = try reader.readOptionalBytes()
       let bytes = try reader.readVarint()
@@ -136,6 +159,9 @@ extension SnapshotMessage {
         id: id,
         SnapshotRows(after: after, payload: payload, checksum: checksum, endsRequest: endsRequest, isLast: isLast))
     case .gone: self = .gone(id: id)
+    case .patchRequest: self = .patchRequest(id: id, try PatchRequest(from: &reader))
+    case .patch: self = .patch(id: id, try SnapshotPatch(from: &reader))
+    case .finished: self = .finished(id: id)
     case .needed:
       let term = try reader.readVarint()
       guard id <= PeerLimits.indexMax, term <= PeerLimits.termMax else { throw .invalid("log position out of range") }

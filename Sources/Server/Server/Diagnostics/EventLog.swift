@@ -98,7 +98,7 @@ extension Notice {
       .disk
     case .linkFailed, .linkWorkerFailed, .linkCopiesAgain, .failover: .replication
     case .snapshotMade, .snapshotAbandoned, .snapshotOffered, .snapshotInstalled, .snapshotRejected, .stateDiverged,
-      .replicaCorrupt, .salvage, .replicaRestored, .statesDiffer, .scrubDamage:
+      .snapshotReuses, .replicaCorrupt, .salvage, .replicaRestored, .statesDiffer, .scrubDamage:
       .repair
     }
   }

@@ -143,6 +143,15 @@ struct NodeMetrics {
     page.counter("snapshot_sent_bytes_total", "Bytes of snapshots sent to other nodes.", statistics.snapshotBytesSent)
     page.counter("snapshot_received_bytes_total", "Bytes of snapshots received.", statistics.snapshotBytesReceived)
     page.counter(
+      "snapshot_matched_bytes_total", "Bytes of snapshots that were not sent because the receiver had them.",
+      statistics.snapshotBytesMatched)
+    page.counter(
+      "snapshot_digest_bytes_total", "Bytes of digests sent to find the differences from a snapshot.",
+      statistics.snapshotDigestBytesSent)
+    page.counter(
+      "snapshot_rounds_total", "Further rounds of snapshot transfers, which send only changes.",
+      statistics.snapshotRounds)
+    page.counter(
       "snapshots_installed_total", "Snapshots installed on this node.", statistics.snapshotsInstalled)
     page.counter(
       "corrupt_replicas_total", "Corrupt replicas that had to be rebuilt from the leader.",

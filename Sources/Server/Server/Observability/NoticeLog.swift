@@ -72,6 +72,8 @@ struct NoticeLog {
       log.info(
         "receiving snapshot",
         metadata: ["shard": "\(shard)", "from": "\(node)", "applied": "\(index)", "bytes": "\(bytes)"])
+    case .snapshotReuses(let shard, let entries):
+      log.info("receiving only the differences", metadata: ["shard": "\(shard)", "from": "\(entries.rawValue)"])
     case .snapshotInstalled(let shard, let index):
       log.info("installed snapshot", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .snapshotRejected(let shard, let node, let text):

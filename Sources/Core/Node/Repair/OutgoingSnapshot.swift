@@ -1,0 +1,80 @@
+import FSPrimitives
+import FSRaft
+import FSStore
+
+/// A snapshot that this node has pinned and offers to followers.
+struct OutgoingSnapshot {
+  let id: UInt64
+  let record: ReplicaRecord
+  let tree: PinnedTree
+  var receivers: [SnapshotRecipient] = []
+  /// While the snapshot is too old for some follower, the time until which transfers in progress may continue.
+  var replaceAt: Instant?
+  /// The number of the round, from 1, or 0 if this is the only one because the cluster version or a donation requires that.
+  var round = 0
+  /// The snapshot of the previous round, until all recipients have finished this one.
+  var base: (id: UInt64, tree: PinnedTree)?
+
+  /// Whether a recipient would lose work if the snapshot were abandoned.
+  var hasBegun: Bool { base != nil || receivers.contains(where: \.hasBegun) }
+}
+
+/// A recipient of a snapshot and the progress of its transfer.
+struct SnapshotRecipient {
+  let node: NodeID
+  var offerAt: Instant
+  /// The requested bytes that are not sent yet. They start after the key `after`.
+  var wanted = 0
+  var after: [UInt8]?
+  /// Encoded entries that are held back until the page of the next entry is loaded.
+  var begun: [UInt8] = []
+  var begunAfter: [UInt8]?
+  var page: PageID?
+  /// The bytes of keys and values sent so far, for progress reports.
+  var sentBytes: UInt64 = 0
+  /// The bytes of keys and values that the recipient already had.
+  var matchedBytes: UInt64 = 0
+  /// The reply to its last `PatchRequest`, while that is being collected.
+  var patch: PatchBuilder?
+  /// The time of its last request, or at which it became a recipient.
+  var activeAt: Instant
+  /// Whether it has verified all entries.
+  var hasFinished = false
+  /// The value of `SnapshotRound.isFinal` in the last offer.
+  var wasOfferFinal = true
+  let pages = PageRing()
+
+  init(node: NodeID, at now: Instant) { (self.node, offerAt, activeAt) = (node, now, now) }
+
+  var hasBegun: Bool { sentBytes > 0 || matchedBytes > 0 || patch != nil || hasFinished }
+  var awaitsReply: Bool { wanted > 0 || patch != nil }
+}
+
+struct SnapshotSending {
+  /// The followers that have the log but need the state.
+  var needs: [SnapshotNeed] = []
+  @Boxed var outgoing: OutgoingSnapshot?
+  var hasOutgoing: Bool { !_outgoing.isNil }
+  /// Whether the tree is to be pinned at the next checkpoint. With `outgoing`, that begins the next round.
+  var wantsCheckpoint = false
+  var count: UInt64 = 0
+  /// The earliest time for another snapshot.
+  var retryAt = Instant.zero
+  /// Until this time, recipients may be catching up on the log after the last snapshot. `followsAnother` is true if
+  /// that snapshot was created within the same period of its predecessor.
+  var catchingUpUntil = Instant.zero
+  var followsAnother = false
+
+  /// Returns whether a snapshot that closely followed another, or the log after it, is being sent.
+  func isRepeated(at now: Instant) -> Bool { followsAnother && (hasOutgoing || now < catchingUpUntil) }
+}
+
+/// A follower's request for a snapshot because it lacks its state. The request expires unless it is renewed.
+struct SnapshotNeed: Equatable {
+  let node: NodeID
+  /// A snapshot that ends before this position is of no use.
+  let position: LogPosition
+  var until: Instant
+  /// If `node` is the leader and needs a donation, its applied position (Donation.swift).
+  var leaderPosition: LogPosition?
+}
