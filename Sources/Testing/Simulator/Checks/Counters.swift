@@ -30,6 +30,7 @@ enum InterestingState: Int, CaseIterable {
   case segmentAllocationFailed, growthFailed, writesRejected
   case rotFound, rotRewritten, replicaCorrupt, replicaRestored, logLost, logDamageReported
   case snapshotMade, snapshotAbandoned, snapshotInstalled, crashDuringSnapshot, startWithSnapshot
+  case transferRound, transferResumed, transferOfDifferences
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
   case tableDetached
@@ -169,6 +170,9 @@ enum InterestingState: Int, CaseIterable {
     case .snapshotInstalled: "snapshot installed"
     case .crashDuringSnapshot: "crash before a received snapshot is installed"
     case .startWithSnapshot: "received snapshot installed at startup"
+    case .transferRound: "further round of a snapshot transfer"
+    case .transferResumed: "interrupted snapshot transfer resumed"
+    case .transferOfDifferences: "returning replica compared with a snapshot"
     case .groupQuiescent: "leader of a quiescent group"
     case .quiescentLeaderDied: "crash of the leader of a quiescent group"
     case .jointAppended: "joint configuration"

@@ -112,6 +112,9 @@ extension Simulation {
       counters.count(.snapshotMade)
       snapshotTimes[shard] = machine.node.map { bytes * 1_000_000_000 / $0.settings.limits.snapshotBytesPerSecond }
     case .snapshotOffered: if random.chance(1, outOf: 3) { crashSoonIfEnabled(machine, within: 400) }
+    case .snapshotReuses(_, .previousRound): counters.count(.transferRound)
+    case .snapshotReuses(_, .interruptedTransfer): counters.count(.transferResumed)
+    case .snapshotReuses(_, .ownState): counters.count(.transferOfDifferences)
     case .snapshotInstalled: if random.chance(1, outOf: 3) { crashSoonIfEnabled(machine, within: 20) }
     case .removed: counters.count(.removalLearned)
     case .snapshotAbandoned: counters.count(.snapshotAbandoned)

@@ -180,6 +180,13 @@ extension Simulation {
       (limits.logRetainedBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
       if options.seed % 5 < 2 { limits.snapshotPartBytes = 2 << 10 }
     }
+    // In most seeds, even a small shard is compared, in many ranges and patches.
+    if options.seed % 97 % 4 > 0 {
+      (limits.snapshotSeedBytesMin, limits.snapshotRangeBytes) = (0, 256)
+      (limits.snapshotPatchBytes, limits.snapshotScanBytes) = (
+        2_048 << Int(options.seed % 4), 4_096 << Int(options.seed % 5)
+      )
+    }
     // In most seeds, a checkpoint writes its pages one at a time, paced by log growth and time.
     if options.seed % 4 != 1 { limits.checkpointPagesAtOnce = 1 }
     var settings = NodeSettings(

@@ -166,6 +166,16 @@ extension Scenario {
       18, "crash-during-snapshot", shows: [.crashDuringSnapshot, .startWithSnapshot],
       traits: { ($0.isLogShort, $0.hasTargetedCrashes) = (true, true) },
       script: { $0.every(5, .isolate(.follower, .seconds(3))) }),
+    Scenario(
+      18, "catch-up-in-rounds", shows: [.transferRound, .transferResumed, .transferOfDifferences, .snapshotInstalled],
+      traits: { ($0.isLogShort, $0.hasTargetedCrashes, $0.isSteady, $0.keys) = (true, true, true, 150) },
+      script: {
+        // Every other time, the sender dies just after the follower has returned.
+        for second in stride(from: 3, to: $0.duration.rawValue / 1_000_000_000 - 5, by: 5) {
+          $0.at(second, .isolate(.follower, .seconds(3)))
+          if second % 2 == 0 { $0.at(second + 3, .crash(.leader, .atOnce, restartAfter: .milliseconds(200))) }
+        }
+      }),
     Scenario(19, "log-is-gone", shows: [.snapshotInstalled], outageMax: failover, traits: { $0.isLogShort = true }) {
       $0.every(8, .crash(.node(2), .atOnce, restartAfter: .seconds(4)))
     },
