@@ -114,11 +114,13 @@ package final class Node {
   let repair: ReplicaRepair
   let consistencyChecker: ConsistencyChecker
   let scrubber: Scrubber
+  let splitCopier: SplitCopier
   let placementAdvisor: PlacementAdvisor
   let jobRunner: JobRunner
   let sharedShards: SharedShards
   let lifecycle: ShardLifecycle
   let tableDropper: TableDropper
+  let detachPolicy: DetachPolicy
   let reporter: ShardReporter
   let membership: Membership
   let laneRegistration: LaneRegistration
@@ -230,9 +232,12 @@ package final class Node {
     scrubber = Scrubber(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, applier: applier,
       snapshotSender: snapshotSender, checkpointer: checkpointer, repair: repair)
+    splitCopier = SplitCopier(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, applier: applier,
+      checkpointer: checkpointer)
     placementAdvisor = PlacementAdvisor(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
-      leadership: leadership)
+      leadership: leadership, splitCopier: splitCopier)
     jobRunner = JobRunner(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       raftDriver: raftDriver, leadership: leadership, timestamps: timestamps, proposer: proposer,
@@ -242,13 +247,14 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, rerouter: rerouter,
       raftDriver: raftDriver, applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer,
       spaceManager: spaceManager, repair: repair, jobRunner: jobRunner, sharedShards: sharedShards,
-      logs: opened.shards.logs)
+      splitCopier: splitCopier, logs: opened.shards.logs)
     tableDropper = TableDropper(lane: lane, renderer: renderer, router: router, proposer: proposer)
+    detachPolicy = DetachPolicy(
+      lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity, peerSet: peerSet)
     reporter = ShardReporter(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
       peerSet: peerSet, router: router, rerouter: rerouter, leadership: leadership, lifecycle: lifecycle,
-      detachPolicy: DetachPolicy(
-        lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity, peerSet: peerSet))
+      detachPolicy: detachPolicy)
     membership = Membership(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
       leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)
@@ -269,7 +275,7 @@ package final class Node {
       failover: failover,
       resharding: ReshardingAdmission(
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
-        participant: transactions.participant, lockDrain: lockDrain))
+        participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier))
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       rerouter: rerouter, raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender,
@@ -337,6 +343,7 @@ package final class Node {
     case .diagnosticAnswered(let query, let reply): diagnostics.answered(query, reply)
     case .journal(let event): raftDriver.journalStep(event)
     case .checkpoint(let event): checkpointer.checkpointStep(event)
+    case .cacheResized: checkpointer.cacheResized()
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
     case .scrubReadFailed(let read, let errno): scrubber.scrubReadFailed(read, errno)
     case .peerMemoryWritten(let isDurable): fencing.peerMemoryWriteFinished(isDurable: isDurable)

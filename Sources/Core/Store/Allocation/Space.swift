@@ -40,12 +40,20 @@ struct Space {
   private var freedFrozen: [FreedPage] = []
   /// Pages freed in the newest durable epoch. The older superblock still references them.
   private var freedOlder: [FreedPage] = []
-  /// Pages that would be free if no tree were pinned (see Store+PinnedTrees.swift). They count as pending free.
-  private var held: [FreedPage] = []
-  /// The epochs at whose start trees were pinned, in ascending order, each with the number of those trees.
-  private var pins: [(epoch: Epoch, trees: Int)] = []
+  /// The pinned trees (see Store+PinnedTrees.swift), in ascending order of their epochs.
+  private var pins: [Pin] = []
+  /// Pages that a pin held until it ended. They count as pending free until `takeReleased` returns them.
+  private var released: [FreedPage] = []
   /// Empty except during re-encryption.
   var old = OldPages()
+
+  /// The trees that were pinned at the start of one epoch.
+  private struct Pin {
+    let epoch: Epoch
+    var trees = 1
+    /// Pages that would be free if no tree were pinned. They count as pending free.
+    var held: [FreedPage] = []
+  }
 
   private struct FreedPage {
     let page: UInt32
@@ -190,14 +198,7 @@ extension Space {
   /// Frees the pages that only the overwritten superblock referenced. Call when the frozen epoch's superblock is
   /// durable.
   mutating func frozenIsDurable() {
-    for freed in freedOlder {
-      if isPinned(freed) {
-        held.append(freed)
-      } else {
-        makeFree(freed.page)
-        pendingFreeCount -= 1
-      }
-    }
+    for freed in freedOlder { freeUnlessPinned(freed) }
     freedOlder.removeAll(keepingCapacity: true)
     swap(&freedOlder, &freedFrozen)
   }
@@ -205,36 +206,48 @@ extension Space {
   /// Prevents the pages now in use from becoming free until `releaseTree`. `epoch` is the current epoch; pages born in
   /// it or later are not part of the tree.
   mutating func pinTree(before epoch: Epoch) {
-    if pins.last?.epoch == epoch { pins[pins.count - 1].trees += 1 } else { pins.append((epoch, 1)) }
+    if pins.last?.epoch == epoch { pins[pins.count - 1].trees += 1 } else { pins.append(Pin(epoch: epoch)) }
   }
 
   var hasPinnedTrees: Bool { !pins.isEmpty }
 
-  /// Returns whether a tree was pinned during the page's life, and still is.
-  private func isPinned(_ freed: FreedPage) -> Bool {
-    #if PLANTED_BUGS
-      if PlantedBug.snapshotTreeNotKept.isPlanted { return false }
-    #endif
-    return freed.birth < freed.lastPin && pins.contains { freed.birth < $0.epoch && $0.epoch <= freed.lastPin }
+  private mutating func freeUnlessPinned(_ freed: FreedPage) {
+    if let index = newestPin(of: freed) { return pins[index].held.append(freed) }
+    makeFree(freed.page)
+    pendingFreeCount -= 1
   }
 
-  /// Releases a tree that was pinned in `epoch`. Frees and returns the pages that no other pinned tree can reference.
-  mutating func releaseTree(before epoch: Epoch) -> [UInt32] {
+  /// Returns the index of the newest pin that was made during the page's life.
+  private func newestPin(of freed: FreedPage) -> Int? {
+    #if PLANTED_BUGS
+      if PlantedBug.snapshotTreeNotKept.isPlanted { return nil }
+    #endif
+    guard freed.birth < freed.lastPin else { return nil }
+    return pins.lastIndex { freed.birth < $0.epoch && $0.epoch <= freed.lastPin }
+  }
+
+  /// Releases a tree that was pinned in `epoch`.
+  mutating func releaseTree(before epoch: Epoch) {
     guard let index = pins.firstIndex(where: { $0.epoch == epoch }) else {
       preconditionFailure("a pinned tree is released once")
     }
     pins[index].trees -= 1
-    guard pins[index].trees == 0 else { return [] }
-    pins.remove(at: index)
-    let released = held.filter { !isPinned($0) }.map(\.page)
-    held = held.filter(isPinned)
-    for page in released { makeFree(page) }
-    pendingFreeCount -= released.count
-    return released
+    guard pins[index].trees == 0 else { return }
+    let held = pins.remove(at: index).held
+    if released.isEmpty { released = held } else { released += held }
   }
 
   /// The number of pages held only for pinned trees.
-  var heldCount: Int { held.count }
+  var heldCount: Int { pins.reduce(0) { $0 + $1.held.count } }
+
+  var hasReleased: Bool { !released.isEmpty }
+
+  /// Frees one of the released pages, unless another pin holds it too. Returns it, or nil if none is left.
+  mutating func takeReleased() -> UInt32? {
+    guard let freed = released.popLast() else { return nil }
+    freeUnlessPinned(freed)
+    return freed.page
+  }
 
   /// Drops the free pages at the end, so that the file can shrink.
   mutating func trim() {

@@ -207,6 +207,9 @@ extension Simulation {
     if traits.hasMinimalLoadThresholds { settings.placement.minimizeLoadThresholds() }
     // Small steps make a tally overlap with writes and faults.
     settings.limits.tallyStepBytes = options.seed % 3 == 0 ? 64 << 10 : 4 << 10
+    settings.limits.splitCopyStepBytes = options.seed % 4 == 0 ? 64 << 10 : 256
+    if options.seed % 5 < 2 { settings.limits.splitCopyBacklogMax = 2 }
+    if options.seed % 7 < 2 { settings.limits.leaderBacklogBytesMax = 2 << 10 }
     (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))
     if traits.hasLabels {
       (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.host % 2)", "z\(machine.host % 4)")
@@ -255,8 +258,10 @@ extension Simulation {
   }
 
   private func storeLimits() -> StoreLimits {
-    var limits = StoreLimits(framesMax: 2048, pagesMax: traits.pagesMax)
+    var limits = StoreLimits(
+      framesMax: traits.resizesCaches ? CacheResizer.framesAtStart : 2048, pagesMax: traits.pagesMax)
     limits.growPages = 16
+    if options.seed % 3 == 1 { limits.releasedPagesMax = 2 }
     limits.missChance = traits.missChance
     limits.missSeed = random.next()
     return limits
