@@ -40,20 +40,26 @@ struct Space {
   private var freedFrozen: [FreedPage] = []
   /// Pages freed in the newest durable epoch. The older superblock still references them.
   private var freedOlder: [FreedPage] = []
-  /// Pages that would be free if no tree were pinned (see Store+PinnedTrees.swift). They count as pending free.
-  private(set) var held: [UInt32] = []
-  /// Pages that were held until the last pin ended. They count as pending free until `takeReleased` returns them.
-  private(set) var released: [UInt32] = []
-  private(set) var pinnedTrees = 0
-  /// Only pages born before this epoch can belong to a pinned tree.
-  private var pinnedBefore = Epoch(0)
+  /// The pinned trees (see Store+PinnedTrees.swift), in ascending order of their epochs.
+  private var pins: [Pin] = []
+  /// Pages that a pin held until it ended. They count as pending free until `takeReleased` returns them.
+  private var released: [FreedPage] = []
   /// Empty except during re-encryption.
   var old = OldPages()
 
+  /// The trees that were pinned at the start of one epoch.
+  private struct Pin {
+    let epoch: Epoch
+    var trees = 1
+    /// Pages that would be free if no tree were pinned. They count as pending free.
+    var held: [FreedPage] = []
+  }
+
   private struct FreedPage {
     let page: UInt32
-    /// Whether a pinned tree may reference the page.
-    var isPinned = false
+    var birth = Epoch(0)
+    /// The epoch of the newest pin when the page was freed. Later pins cannot reference it.
+    var lastPin = Epoch(0)
   }
 
   init(newest: Superblock, older: Superblock?) {
@@ -145,7 +151,7 @@ extension Space {
   mutating func deferFree(_ page: UInt32, birth: Epoch) {
     setLive(page, false)
     if old.count > 0 { old.remove(page) }
-    freedCurrent.append(FreedPage(page: page, isPinned: isPinned(birth)))
+    freedCurrent.append(FreedPage(page: page, birth: birth, lastPin: pins.last?.epoch ?? Epoch(0)))
     pendingFreeCount += 1
   }
 
@@ -192,14 +198,7 @@ extension Space {
   /// Frees the pages that only the overwritten superblock referenced. Call when the frozen epoch's superblock is
   /// durable.
   mutating func frozenIsDurable() {
-    for freed in freedOlder {
-      if freed.isPinned, pinnedTrees > 0 {
-        held.append(freed.page)
-      } else {
-        makeFree(freed.page)
-        pendingFreeCount -= 1
-      }
-    }
+    for freed in freedOlder { freeUnlessPinned(freed) }
     freedOlder.removeAll(keepingCapacity: true)
     swap(&freedOlder, &freedFrozen)
   }
@@ -207,33 +206,47 @@ extension Space {
   /// Prevents the pages now in use from becoming free until `releaseTree`. `epoch` is the current epoch; pages born in
   /// it or later are not part of the tree.
   mutating func pinTree(before epoch: Epoch) {
-    pinnedTrees += 1
-    pinnedBefore = epoch
+    if pins.last?.epoch == epoch { pins[pins.count - 1].trees += 1 } else { pins.append(Pin(epoch: epoch)) }
   }
 
-  private func isPinned(_ birth: Epoch) -> Bool {
+  var hasPinnedTrees: Bool { !pins.isEmpty }
+
+  private mutating func freeUnlessPinned(_ freed: FreedPage) {
+    if let index = newestPin(of: freed) { return pins[index].held.append(freed) }
+    makeFree(freed.page)
+    pendingFreeCount -= 1
+  }
+
+  /// Returns the index of the newest pin that was made during the page's life.
+  private func newestPin(of freed: FreedPage) -> Int? {
     #if PLANTED_BUGS
-      if PlantedBug.snapshotTreeNotKept.isPlanted { return false }
+      if PlantedBug.snapshotTreeNotKept.isPlanted { return nil }
     #endif
-    return pinnedTrees > 0 && birth < pinnedBefore
+    guard freed.birth < freed.lastPin else { return nil }
+    return pins.lastIndex { freed.birth < $0.epoch && $0.epoch <= freed.lastPin }
   }
 
-  mutating func releaseTree() {
-    precondition(pinnedTrees > 0, "a pinned tree is released once")
-    pinnedTrees -= 1
-    guard pinnedTrees == 0 else { return }
-    if released.isEmpty { swap(&released, &held) } else { released += exchange(&held, with: []) }
+  /// Releases a tree that was pinned in `epoch`.
+  mutating func releaseTree(before epoch: Epoch) {
+    guard let index = pins.firstIndex(where: { $0.epoch == epoch }) else {
+      preconditionFailure("a pinned tree is released once")
+    }
+    pins[index].trees -= 1
+    guard pins[index].trees == 0 else { return }
+    let held = pins.remove(at: index).held
+    if released.isEmpty { released = held } else { released += held }
   }
 
   /// The number of pages held only for pinned trees.
-  var heldCount: Int { held.count }
+  var heldCount: Int { pins.reduce(0) { $0 + $1.held.count } }
 
-  /// Frees one of the released pages and returns it, or nil if none is left.
+  var hasReleased: Bool { !released.isEmpty }
+
+  /// Frees one of the released pages, unless another pin holds it too. Returns it, or nil if none is left.
   mutating func takeReleased() -> UInt32? {
-    guard let page = released.popLast() else { return nil }
-    makeFree(page)
-    pendingFreeCount -= 1
-    return page
+    guard let freed = released.popLast() else { return nil }
+    freeUnlessPinned(freed)
+    return freed.page
   }
 
   /// Drops the free pages at the end, so that the file can shrink.

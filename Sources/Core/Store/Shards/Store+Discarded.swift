@@ -74,7 +74,7 @@ extension Store {
   }
 
   /// False when `reclaim` has nothing to do.
-  package var mayHaveDiscarded: Bool { discardedCount != 0 || !space.pointee.released.isEmpty }
+  package var mayHaveDiscarded: Bool { discardedCount != 0 || space.pointee.hasReleased }
 
   /// Frees up to `pagesMax` pages of discarded trees, each in its own batch, and returns true if none remain. Throws if
   /// a page must be loaded or space is short; some pages may have been freed by then. It also frees some of the pages

@@ -9,9 +9,12 @@ import FSPrimitives
 
 /// A shard's tree as it was at a freeze.
 package final class PinnedTree {
-  fileprivate let tree: UnsafeMutablePointer<Tree>
+  let tree: UnsafeMutablePointer<Tree>
+  /// The epoch that began with the freeze.
+  fileprivate let epoch: Epoch
 
-  fileprivate init(_ tree: Tree) {
+  fileprivate init(_ tree: Tree, before epoch: Epoch) {
+    self.epoch = epoch
     self.tree = .allocate(capacity: 1)
     self.tree.initialize(to: tree)
   }
@@ -32,13 +35,13 @@ extension Store {
     }
     precondition(tree.root.isNone || tree.root.birth < epoch, "a tree is pinned right after a freeze")
     space.pointee.pinTree(before: epoch)
-    return PinnedTree(tree)
+    return PinnedTree(tree, before: epoch)
   }
 
   /// Releases a pinned tree. Call exactly once for each. A large tree may hold millions of pages, most of which `reclaim` frees later.
-  package func releaseTree(_: PinnedTree) {
+  package func releaseTree(_ pinned: PinnedTree) {
     precondition(!isBatchOpen, "a pinned tree is released between batches")
-    space.pointee.releaseTree()
+    space.pointee.releaseTree(before: pinned.epoch)
     freeReleasedPages()
   }
 
