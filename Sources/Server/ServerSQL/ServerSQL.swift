@@ -11,9 +11,10 @@
 // # Components
 //
 // - Sessions/: the list of a lane's sessions, what connects each to its node and its client, and what all lanes share.
-// - Fibers/: the scheduling of sessions on the lane and on worker threads.
+// - Fibers/: the scheduling of sessions on the lanes and on worker threads.
+// - Placement/: which lanes a session uses, and its moves between them.
 // - Containment/: ending only the session after a trap, and counting the memory that it leaks.
-// - PostgreSQL/: logins and connections of PostgreSQL's protocol, and their moves between lanes.
+// - PostgreSQL/: logins and connections of PostgreSQL's protocol.
 // - Requests/: statements over HTTP and gRPC, and `GET /v1/warnings`.
 // - RowAPI/: the calls of the row API on tables of SQL.
 // - Access/: the requests about tokens, the audit log and restores, and the background work of access control.
@@ -22,6 +23,6 @@
 //
 // # Invariants
 //
-// 1. A session uses the node, its client's handler and the rest of its lane only on the lane's thread.
+// 1. A session uses a node, its client's handler and the rest of a lane only on that lane's thread.
 // 2. It changes their state only in a `CriticalSection`, so a contained trap leaves them consistent.
 // 3. `PendingSQLWork` counts exactly the ready fibers and the direct writes in progress. The lane calls for neither without them.
