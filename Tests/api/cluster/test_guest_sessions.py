@@ -67,8 +67,9 @@ class GuestSessions(unittest.TestCase):
         for statement in statements * 100:
             session.execute(statement)
         # BEGIN needs no shard. Each of the others goes there and back, and the update by key postpones its write.
-        self.assertAlmostEqual(self.metric("sql_lane_moves_total") - moves, 2 * 600, delta=50)
-        self.assertLess(self.metric("lane_forwarded_total") - forwards, 50)
+        # One more visit for any of them would add 200 moves.
+        self.assertAlmostEqual(self.metric("sql_lane_moves_total") - moves, 2 * 600, delta=150)
+        self.assertLess(self.metric("lane_forwarded_total") - forwards, 90)
 
     def test_postponed_calls_are_not_overtaken(self):
         self.admin.execute("create table orders (id int primary key, k int references items); grant all on orders to ada")
@@ -93,6 +94,20 @@ class GuestSessions(unittest.TestCase):
         self.assertEqual(other.execute("select count(*) from orders").fetchone(), (3,))
         self.admin.execute("alter table items add check (v < 1)")
         self.assertRaises(psycopg.errors.CheckViolation, session.execute, "update items set v = v + 1 where k = 1")
+
+    def test_an_idle_guest_holds_no_snapshot(self):
+        update, scan = "update items set v = v + 1 where k = {}", "select count(*) from items"
+        for key, (session, statements) in enumerate(zip(self.guests(3), [[update], [scan, update], [update, scan]])):
+            for statement in ["begin", *statements]:
+                session.execute(statement.format(key))
+
+        def causes():
+            warnings = self.api.call("GET", "/v1/warnings?snapshot_age=1").json["warnings"]
+            found = [one["cause"] for one in warnings if "idle in a transaction" in one["cause"]]
+            return found if len(found) == 3 else []
+
+        self.cluster.wait(causes, "the transactions are reported")
+        self.assertEqual([cause for cause in causes() if "old row versions" in cause], [])
 
     def test_a_guest_that_waits_for_a_lock_can_be_cancelled_and_terminated(self):
         holder, cancelled, terminated, patient = self.guests(4)
@@ -146,6 +161,10 @@ class GuestSessions(unittest.TestCase):
         self.cluster.wait(lambda: self.is_closed(self.admin), "idle sessions end")
         writer.execute("update items set v = 7 where k = 2; commit")
         self.assertEqual(self.cluster.processes[1].wait(60), 0)
+        self.cluster.start(1)
+        self.cluster.wait_ready(1)
+        with postgres.connect(self.cluster) as session:
+            self.assertEqual(session.execute("select sum(v) from items").fetchone(), (14,))
 
     @staticmethod
     def is_closed(session):

@@ -151,7 +151,11 @@ extension StorageTransaction {
   }
 
   /// See `SessionCall.passFence`.
-  package func passFence(of table: TableID) { applyOrDefer(.passFence(table)) }
+  package func passFence(of table: TableID) {
+    // A postponed lock may have yet to begin the transaction.
+    if state.hasPostponedCalls, beginTimestamp == nil { prepareShortRequest() }
+    applyOrDefer(.passFence(table))
+  }
 
   // MARK: - Prefetching
 

@@ -282,9 +282,10 @@ package final class StorageTransaction {
       guard mayBeginWithoutSnapshot, let id = local.beginWithoutSnapshot(in: slot, user: session.loginUser) else {
         return false
       }
+      let holdsNothing = !state.holdsSnapshot || state.hasReleasedSnapshots
       noteBeginWithoutSnapshot(id)
       // The guest would otherwise have to come back at the end of the statement, only to release the begin timestamp.
-      if isGuest, !state.holdsSnapshot {
+      if isGuest, holdsNothing {
         local.releaseSnapshot(in: slot)
         state.hasReleasedSnapshots = true
       }
@@ -302,6 +303,7 @@ package final class StorageTransaction {
     assert(isolation == .readCommitted, "only read committed begins without a snapshot")
     assert(beginTimestamp == nil, "the node's transaction begins once")
     state.beginTimestamp = id
+    state.hasReleasedSnapshots = false
     if localSnapshot == nil { state.needsSnapshot = true }
   }
 
