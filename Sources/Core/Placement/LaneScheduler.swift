@@ -10,7 +10,7 @@ import FSRaft
 /// counts on every replica, because otherwise the leadership change of one move would cause the next.
 ///
 /// Every commit needs a timestamp from the oracle, which is in lane 0 of its node. So a node's *main database*, the busiest or else
-/// the largest, belongs in lane 0. Balancing never moves it away, and it moves there while it is small (Docs/Decisions/0186).
+/// the largest, belongs in lane 0. Balancing leaves it there, and it moves there while it is small (Docs/Decisions/0186).
 package struct LaneScheduler {
   private struct Share {
     var load = 0
@@ -26,6 +26,8 @@ package struct LaneScheduler {
 
   /// The moves between lanes that may run on one node. Each is a snapshot that the node's own disk also writes.
   private static let movesPerNode = 8
+  /// A database that was busy within this time is expected to be busy again.
+  private static let quietTime = Nanoseconds.seconds(3_600)
 
   /// `shards` must be sorted by table and then by key.
   package init(nodes: [NodeView], shards: [ShardView], settings: PlacementSettings) {
@@ -177,6 +179,12 @@ package struct LaneScheduler {
     return true
   }
 
+  /// Whether the next burst of load would bring a shard back to this lane.
+  private func wouldReturn(_ i: Int, to lane: Member) -> Bool {
+    lane.node.isHost && shards[i].isDatabase && shards[i].bytes <= settings.splitBytes
+      && shards[i].sinceBusy < Self.quietTime
+  }
+
   /// Returns the shards that balancing may move away from a lane of this node.
   private func balanced(from lane: Member, of node: NodeView) -> [Int] {
     let staying = lane == node.member ? mainDatabase(on: node) : nil
@@ -198,8 +206,10 @@ package struct LaneScheduler {
   private mutating func moveWeight(within node: NodeView) -> Bool {
     guard let (from, to) = extremes(of: node, \.weight), case let gap = share(from).weight - share(to).weight,
       gap > share(from).weight / 10,
-      let i = balanced(from: from, of: node).filter({ !isBusy(shards[$0]) && weight(shards[$0]) <= gap * 2 / 3 })
-        .max(by: { (alignment($0, with: to), shards[$0].bytes) < (alignment($1, with: to), shards[$1].bytes) })
+      let i = balanced(from: from, of: node).filter({
+        !isBusy(shards[$0]) && weight(shards[$0]) <= gap * 2 / 3 && !wouldReturn($0, to: from)
+      })
+      .max(by: { (alignment($0, with: to), shards[$0].bytes) < (alignment($1, with: to), shards[$1].bytes) })
     else { return false }
     move(i, from, to, "\(from.laneName) has more replicas or bytes than \(to.laneName)")
     return true

@@ -107,6 +107,12 @@ private struct World {
     world.converge()
     #expect(world.shards[1].voters == members("n1", "n2", "n3"))
 
+    // It stays between two bursts of load.
+    (world.shards[1].load, world.shards[1].sinceBusy) = (0, .seconds(60))
+    world.converge()
+    #expect(world.shards[1].voters == members("n1", "n2", "n3"))
+    world.shards[1].load = 5_000
+
     // A second busy database gets a lane of its own, also if it is the busier one.
     world.shards[0].load = 6_000
     world.converge()

@@ -36,6 +36,16 @@ import Testing
     #expect(moves([95, 90, 20], leader: 1) == [2, 2, 2, 2])
   }
 
+  @Test func aLaneThatHasNeededReliefAttractsNoSessionsForAWhile() {
+    var loads = [90, 0].map { SessionPlacement.LaneLoad(percent: $0, connections: 0) }
+    var leading = SessionPlacement(own: LaneID(0), mode: .auto, loads: loads, activeCount: 2)
+    #expect(leading.takeDestination(leader: LaneID(0), isActive: true) == LaneID(1))
+    #expect(leading.pauses.map(\.lane) == [LaneID(0)])
+    loads[0] = SessionPlacement.LaneLoad(percent: 45, connections: 1, attracts: false)
+    var other = SessionPlacement(own: LaneID(1), mode: .auto, loads: loads, activeCount: 1)
+    #expect(other.takeDestination(leader: LaneID(0), isActive: true) == nil)
+  }
+
   @Test func spreadSessionsLeaveTheirLeaderAndNeverReturn() {
     #expect(moves([10, 0, 90], leader: 0, mode: .spread, sessions: 4, areActive: false) == [1, 2, 1, 2])
     #expect(moves([10, 0, 0], leader: 1, mode: .spread).isEmpty)

@@ -32,6 +32,8 @@ package final class LaneGroup: Sendable {
     package let isServing = Atomic(false)
     /// A moving average of the share of time in which the lane works.
     package let utilizationPercent = Atomic(0)
+    /// Until when the lane attracts no SQL connections, in nanoseconds of the monotonic clock.
+    package let attractsSessionsAt = Atomic<UInt64>(0)
     /// `PolicyLease.readAt` in nanoseconds, or zero.
     package let policyReadAt = Atomic<UInt64>(0)
     /// When the lane last called `Lanes.checkOthers`, in nanoseconds of the monotonic clock. Zero until it has started.

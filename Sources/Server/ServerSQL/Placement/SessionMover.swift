@@ -35,7 +35,9 @@ final class SessionMover {
     let candidates = connections.clientConnections.filter { $0.postgreSQL?.hasSession == true }.shuffled()
     let loads = slots.map { slot -> SessionPlacement.LaneLoad? in
       guard slot.isServing.load(ordering: .relaxed) else { return nil }
-      return .init(percent: slot.utilizationPercent.load(ordering: .relaxed), connections: slot.connectionCount)
+      return .init(
+        percent: slot.utilizationPercent.load(ordering: .relaxed), connections: slot.connectionCount,
+        attracts: slot.attractsSessionsAt.load(ordering: .relaxed) <= now.nanoseconds)
     }
     var placement = SessionPlacement(
       own: lanes.own, mode: sql.shared.sessionLanes, loads: loads,
@@ -60,6 +62,9 @@ final class SessionMover {
       if case let lane = storageLane ?? lanes.own, lane != fiber.storageLane {
         fiber.propose(SessionMove(storageLane: lane))
       }
+    }
+    for (lane, time) in placement.pauses {
+      _ = slots[lane.index].attractsSessionsAt.max((now + time).nanoseconds, ordering: .relaxed)
     }
     for lane in outdated {
       lanes.run(in: lane) { _ = $0.clients.access.lease.isConfirmed(since: now, at: $0.clients.now) }

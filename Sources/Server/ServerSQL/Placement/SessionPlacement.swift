@@ -9,8 +9,8 @@ import FSServer
 ///                         up to 70 %          one does, because the effect of each must be measured first
 ///     this lane is at least 85 % busy         a quarter of its active connections move to the lanes that are up to 50 % busy
 ///
-/// The last rule is needed because the sessions of an idle pool all gather in one lane before their load begins. The gap between
-/// the thresholds keeps connections from moving back and forth.
+/// The last rule is needed because the sessions of an idle pool all gather in one lane before their load begins. A lane that has
+/// needed relief attracts nothing for a minute, because a few heavy sessions would otherwise move back and forth.
 ///
 /// With `spread`, only the last rule applies. In addition, connections leave the leading lane if the node has two or more others.
 struct SessionPlacement {
@@ -18,6 +18,8 @@ struct SessionPlacement {
   struct LaneLoad {
     var percent: Int
     var connections: Int
+    /// False during one of the `pauses`.
+    var attracts = true
   }
 
   private let own: LaneID
@@ -28,10 +30,14 @@ struct SessionPlacement {
   private var vacancies: [Int]
   /// How many more connections leave to relieve this lane.
   private var reliefCount = 0
+  /// The lanes that should attract no connections for a while, as a result of this round.
+  private(set) var pauses: [(lane: LaneID, time: Nanoseconds)] = []
 
   private static let sparePercentMax = 50
   private static let busyPercentMax = 70
   private static let saturatedPercent = 85
+  private static let measuringTime = Nanoseconds.seconds(2)
+  private static let pauseAfterRelief = Nanoseconds.seconds(60)
 
   /// `loads` has an element for each lane. `activeCount` is the number of this lane's sessions that have had input since the last
   /// round.
@@ -40,7 +46,7 @@ struct SessionPlacement {
     self.mode = mode
     self.loads = loads
     vacancies = loads.map { load in
-      guard mode == .auto, let percent = load?.percent else { return 0 }
+      guard mode == .auto, load?.attracts == true, let percent = load?.percent else { return 0 }
       return percent <= Self.sparePercentMax ? Int.max : percent <= Self.busyPercentMax ? 1 : 0
     }
     // A single session would only take its load along.
@@ -53,6 +59,7 @@ struct SessionPlacement {
   mutating func takeDestination(leader: LaneID?, isActive: Bool) -> LaneID? {
     if let leader, leader != own, leader.index < vacancies.count, vacancies[leader.index] > 0 {
       vacancies[leader.index] -= 1
+      if vacancies[leader.index] == 0 { pauses.append((leader, Self.measuringTime)) }
       return leader
     }
     if mode == .spread, leader == own, loads.count(where: { $0 != nil }) > 2 {
@@ -60,7 +67,9 @@ struct SessionPlacement {
     }
     guard isActive, reliefCount > 0 else { return nil }
     reliefCount -= 1
-    return takeEmptiestLane(except: leader, percentMax: Self.sparePercentMax)
+    let lane = takeEmptiestLane(except: leader, percentMax: Self.sparePercentMax)
+    if lane != nil { pauses.append((own, Self.pauseAfterRelief)) }
+    return lane
   }
 
   /// Returns the other lane with the fewest connections, and counts one more for it.
