@@ -23,7 +23,7 @@ package struct CacheShares: Equatable, Sendable {
 
 /// A request for frames, from one lane to another.
 package struct CacheRequest: Equatable, Sendable {
-  /// What the lender may give up for it, from the cheapest to the most expensive.
+  /// The frames that the lender may use for it, from the cheapest to the most expensive.
   enum Source: Sendable {
     /// Frames that hold no page.
     case unused
