@@ -34,6 +34,7 @@ class SharedCache(test_limits.NodeCase):
         """Creates a database whose table has at least `size` bytes of pages. Returns a connection and the number of rows."""
         self.connect().execute(f"create database {name}")
         connection = self.connect(dbname=name)
+        connection.execute("set enable_result_cache = off")
         connection.execute("create table t (k int primary key, v text)")
         # A leaf holds at most this many rows.
         rows = int(size / PAGE * (PAGE // (ROW_BYTES + 40)))
