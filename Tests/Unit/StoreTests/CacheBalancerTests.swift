@@ -87,6 +87,18 @@ private final class LaneWorld {
     for lane in world.lanes { lane.store.checkInvariants() }
   }
 
+  @Test func occasionalMissesDoNotKeepTheCacheFromFollowingTheLoad() throws {
+    let world = try LaneWorld()
+    try world.scan([2_400, 0, 0, 0])
+    var loads: [Int] = []
+    for round in 0..<16 {
+      // Each of these rows needs a new frame.
+      try world.lanes[0].put(numbered(PagedRows.count + round), PagedRows.value(round))
+      loads.append(try world.scan([0, 0, 1_900, 0], pace: .milliseconds(1))[2])
+    }
+    #expect(loads.last == 0, "\(loads) \(world.capacities)")
+  }
+
   @Test func lanesThatAllLackFramesGetEqualShares() throws {
     let world = try LaneWorld()
     try world.scan([2_400, 0, 0, 0])
@@ -154,7 +166,7 @@ private final class LaneWorld {
     let lane = world.lanes[1]
     func prepareBatch() throws {
       defer { lane.store.endWrite() }
-      for row in 0..<150 {
+      for row in 0..<100 {
         try numbered(row).withUnsafeBytes { key in
           try lane.prepare { () throws(PrepareFailure) in try lane.store.prepareWrite(shard, key, valueCount: 1) }
         }
@@ -164,7 +176,12 @@ private final class LaneWorld {
     #expect(throws: PrepareFailure.outOfMemory) { try prepareBatch() }
     #expect(!lane.store.allowLargeBatch())
     for _ in 0..<10 { world.step() }
-    guard isLenderHung else { return try prepareBatch() }
+    guard isLenderHung else {
+      try prepareBatch()
+      world.rest(seconds: 1)
+      #expect(lane.cache.capacity < LaneWorld.shares.equal && !lane.store.allowLargeBatch(), "the next batch waits too")
+      return
+    }
     #expect(!lane.store.allowLargeBatch())
     world.step(CacheBalancer.growthTimeout)
     #expect(lane.store.allowLargeBatch())

@@ -86,10 +86,12 @@ package final class CacheBalancer {
   package func observe(at now: Instant) -> Bool {
     observeAt = now + Self.observeInterval
     let beginsWindow = demand.observe(cache, at: now)
-    if demand.hasShortage, shortageSince == nil { shortageSince = now }
+    if demand.shortage > cache.capacity, shortageSince == nil { shortageSince = now }
     updateExpectedGrowth(at: now)
     if now >= idleTimeRaisedAt + Self.idleTimeMemory { idleTime = Self.idleTimeRange.lowerBound }
     guard demand.deficit(of: cache) > 0 else { return beginsWindow }
+    // An occasional miss must not let a lane hold on to what it has borrowed for an earlier load.
+    if cache.capacity > shares.equal, demand.isLight(for: cache) { return beginsWindow }
     let becomesShort = now >= shortUntil
     shortUntil = now + Self.shortTime
     if let lentAt = idlePagesLentAt.take(), now < lentAt + idleTime + idleTime {

@@ -51,7 +51,8 @@ struct CacheDemand {
     return beginsWindow
   }
 
-  var hasShortage: Bool { current.shortage > 0 || previous.shortage > 0 }
+  /// The largest capacity that a batch has recently needed in vain, or zero.
+  var shortage: Int { max(current.shortage, previous.shortage) }
 
   /// The number of frames that should stay unused.
   var reserve: Int { min(reserveMax, current.framesTaken + previous.framesTaken) }
@@ -60,7 +61,13 @@ struct CacheDemand {
   func capacityForWrites(_ cache: PageCache) -> Int {
     let isWriting = current.pagesDirtied + previous.pagesDirtied >= Self.pagesDirtiedMin
     // A batch fails at its first reservation that does not fit, so it probably needs more than it has asked for.
-    return max(isWriting ? cache.capacityForDirtyPages : 0, max(current.shortage, previous.shortage) * 3 / 2)
+    return max(isWriting ? cache.capacityForDirtyPages : 0, shortage * 3 / 2)
+  }
+
+  /// Returns whether the cache replaces so few of its pages that it could do with fewer.
+  func isLight(for cache: PageCache) -> Bool {
+    let framesTakenMax = min(CacheShares.step, max(16, cache.capacity / 256))
+    return current.framesTaken + previous.framesTaken < framesTakenMax && capacityForWrites(cache) <= cache.capacity
   }
 
   /// Returns the number of frames that the cache lacks.

@@ -38,13 +38,8 @@ package struct PageCache {
   /// - Parameter numaNode: The NUMA node of the store that gets the frames.
   package func shrink(by count: Int, for numaNode: Int = 0) -> FrameChunk {
     let wanted = max(0, min(count, capacity - capacityMin))
-    let end = Int(store.space.pointee.pageCount)
-    var visits = 0
-    while unusedFrames < wanted, visits < Self.visitsMax {
-      let hand = store.sweepHand
-      guard store.reclaimFrame() else { break }
-      visits += store.sweepHand > hand ? store.sweepHand - hand : max(1, store.sweepHand + end - hand)
-    }
+    var visitsLeft = Self.visitsMax
+    while unusedFrames < wanted, store.reclaimFrame(visitsLeft: &visitsLeft) {}
     // A stale `LeafHint` must not be checked against a frame that holds another store's page.
     store.structureVersion &+= 1
     var chunk = store.frames.pointee.remove(min(wanted, unusedFrames))
@@ -135,5 +130,5 @@ extension PageCache {
   }
 
   /// Sets whether a batch that does not fit waits for the cache to grow, instead of exceeding its capacity.
-  func setExpectsGrowth(_ expectsGrowth: Bool) { store.state.pointee.expectsGrowth = expectsGrowth }
+  package func setExpectsGrowth(_ expectsGrowth: Bool) { store.state.pointee.expectsGrowth = expectsGrowth }
 }

@@ -120,7 +120,8 @@ extension Store {
     if frames.pointee.allocatedCount < state.pointee.largeBatchFrames, let frame = frames.pointee.takeBeyond() {
       return frame
     }
-    let isReclaimed = reclaimFrame()
+    var visitsLeft = Int.max
+    let isReclaimed = reclaimFrame(visitsLeft: &visitsLeft)
     guard let frame = isReclaimed ? frames.pointee.take() : frames.pointee.takeBeyond() else {
       preconditionFailure("dirty, frozen and pinned pages leave a frame free")
     }
@@ -133,10 +134,12 @@ extension Store {
 
   /// Evicts the next clean, unpinned page that was not used recently, and returns false if there is none. This is the
   /// clock algorithm (Corbató, 1968) with counters, as in Smith's GCLOCK (1978).
-  func reclaimFrame() -> Bool {
+  /// - Parameter visitsLeft: The number of page table entries that it may still visit.
+  func reclaimFrame(visitsLeft: inout Int) -> Bool {
     let end = Int(space.pointee.pageCount)
     var chances = Store.chancesMax
-    for _ in 0..<PageUse.roundsMax * max(end, 1) {
+    for _ in 0..<min(visitsLeft, PageUse.roundsMax * max(end, 1)) {
+      visitsLeft &-= 1
       sweepHand = sweepHand + 1 < end ? sweepHand + 1 : 2
       guard sweepHand < end, mayEvict(table + sweepHand) else { continue }
       guard chances > 0, table[sweepHand].use.survivesSweep() else {

@@ -19,12 +19,15 @@ struct CacheResizer {
     let before = cache.capacity
     let excess = before - Self.framesAtStart
     if isHealing {
+      cache.setExpectsGrowth(false)
       if excess > 0 { shrink(cache, by: excess) } else if excess < 0 { grow(cache) }
     } else if random.chance(1, outOf: 200) {
+      cache.setExpectsGrowth(false)
       if excess < 0 || random.chance(1, outOf: 2) { grow(cache) }
     } else if random.chance(1, outOf: 400) {
       _ = cache.evictIdlePages(atMost: Int(random.below(64)))
       shrink(cache, by: Int(random.below(UInt64(before))))
+      cache.setExpectsGrowth(cache.capacity < Self.framesAtStart)
     }
     guard cache.capacity != before else { return false }
     cache.checkInvariants()
