@@ -177,7 +177,7 @@ final class Applier {
 
   /// Reports the followers that are far behind with applying, or no longer are. A new leader serves nothing until it has applied
   /// its log, so a planned transfer must not choose them. Called at the end of a turn.
-  @inline(__always) func reportBacklogs() { if !unapplied.isEmpty { unapplied.forEach(reportBacklog) } }
+  @inline(__always) func reportBacklogs() { for replica in unapplied { reportBacklog(of: replica) } }
 
   private func reportBacklog(of replica: Replica) {
     let bytesMax = lane.settings.limits.leaderBacklogBytesMax / (replica.apply.isFarBehind ? 2 : 1)
