@@ -17,7 +17,7 @@ import Testing
   /// A cluster with one follower, `away`, that can be isolated while the table changes.
   private final class World {
     let harness: Harness
-    let away: Harness.Machine
+    private(set) var away: Harness.Machine
     private var writes = 0
 
     init(isFinalized: Bool = true, _ change: (inout NodeLimits) -> Void = { _ in }) throws {
@@ -29,7 +29,8 @@ import Testing
         3, limits: limits, resources: .init(segmentBytes: 64 << 10, logBytesMax: 4 << 20, cacheBytesMax: 0))
       _ = try harness.elect()
       if isFinalized { harness.finalize() }
-      let table = #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
+      let table =
+        #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"],"replicas":9}"#
       harness.request(try harness.elect(), .createTable(body: Array(table.utf8)))
       let leader = try harness.elect()
       self.harness = harness
@@ -74,6 +75,17 @@ import Testing
       }
       try #require(
         Bool(false), "\(away.node.ownStatus().limits) \(away.notices.suffix(8))", sourceLocation: sourceLocation)
+    }
+
+    /// Adds a fourth node, which takes the place of `away`.
+    func addNode() throws {
+      away = try harness.join(4)
+      let record = NodeRecord(node: away.identity.node, incarnation: away.identity.incarnation, address: "n4:1")
+      try #require(harness.reply(harness.request(try harness.leader(), .setNode(record)))?.status == 204)
+      harness.pass(.milliseconds(100))
+      harness.connect()
+      let change = Operation.changeMembers(.nodes(add: [record.node], remove: []))
+      try #require(harness.reply(harness.request(try harness.leader(), change))?.status == 202)
     }
 
     func restart(_ machine: Harness.Machine) throws {
@@ -199,6 +211,19 @@ import Testing
     try world.expectCaughtUp()
     #expect(world.reused.first == .interruptedTransfer)
     #expect(world.received - before < Self.shardBytes * 3 / 5)
+  }
+
+  @Test func aJoiningNodeResumesAfterItsRestartAndThatOfTheSender() throws {
+    let world = try World { $0.snapshotBytesPerSecond = Self.shardBytes / 6 }
+    try world.put(0..<Self.rows)
+    try world.addNode()
+    try world.wait { world.received > Self.shardBytes / 3 }
+    try world.restart(try world.harness.leader())
+    try world.wait { world.received > Self.shardBytes * 3 / 4 }
+    try world.restart(world.away)
+    try world.expectCaughtUp()
+    #expect(world.reused.count { $0 == .interruptedTransfer } >= 2, "\(world.reused)")
+    #expect(world.received < Self.shardBytes / 2)
   }
 
   @Test(arguments: [false, true]) func aLaterRoundResumesAfterARestart(ofSender: Bool) throws {
