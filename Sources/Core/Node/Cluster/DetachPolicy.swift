@@ -82,11 +82,8 @@ final class DetachPolicy {
 
   // MARK: - Size
 
-  /// The disk space that this lane's pages use or can grow into.
-  var spaceBytes: UInt64 {
-    let disk = spaceBudget.diskBytes
-    return disk.used + disk.free
-  }
+  /// The disk space for pages: the node's if its lanes share it, and otherwise this lane's.
+  var spaceBytes: UInt64 { spaceBudget.capacityBytes }
 
   /// The size of the rows at which an SQL database loses its largest table.
   var databaseBytesMax: UInt64 {

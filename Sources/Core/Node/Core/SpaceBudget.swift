@@ -227,6 +227,13 @@ final class SpaceBudget {
       free: UInt64(node.availablePages(onFileSystem: fileSystemPages)) * bytesPerPage)
   }
 
+  /// The used and free space for pages together. If the lanes share their space it is the node's, so that it does not shrink
+  /// as another lane fills.
+  var capacityBytes: UInt64 {
+    guard let node = loan.pooledSpace else { return diskBytes.used + diskBytes.free }
+    return UInt64(node.livePages + node.availablePages(onFileSystem: fileSystemPages)) * UInt64(Store.pageBytes)
+  }
+
   /// The pages of the file system's free space that this lane can get. The driver measures one lane's equal part.
   private var fileSystemPages: Int {
     Int(fileSystemFreeBytes / UInt64(Store.pageBytes)) * (loan.pooledSpace?.laneCount ?? 1)

@@ -34,7 +34,7 @@ package struct DiskLedger: Sendable {
   package struct Request: Equatable, Sendable {
     /// False for a lane that keeps its equal part, because it does not know yet that the cluster is at version 3.
     package var isBorrowing: Bool
-    /// What the lane holds in any case. Except in its first request, this is at most what it holds already.
+    /// What the lane holds in any case. Except at startup, this is at most what it holds already.
     package var kept: Int
     /// What the lane wants to hold. It repays anything above this.
     package var wanted: Int

@@ -13,7 +13,8 @@ import FSTables
 ///
 /// The store counts the rest of the pool as free space too. That is safe because the lane borrows before each decision
 /// about space: afterwards it either holds all of the above, or the pool is empty. A write is thus rejected only if the
-/// whole node lacks space, and two lanes never promise the same page to their logs.
+/// whole node lacks space, and two lanes never count on the same page for their reserves or their unapplied commands. Only
+/// the worst case of a very large command is not held in full, as long as the pool has twice that.
 ///
 /// Before cluster version 3 the lane keeps its equal part. Release 1.1 would reject writes to a larger file.
 ///
@@ -38,6 +39,8 @@ final class DiskLoan {
   /// The largest needs of the commands that were admitted since the last review, and of older ones that may be unapplied.
   private var promised = (recent: 0, older: 0)
   private var isFileSystemScarce = false
+  /// Whether the lane has taken its reserve for deletes, which it gets once after startup even from an empty pool.
+  private var hasReserveForDeletes = false
   private var agingAt = Instant.zero
   private var hasForgottenNeed = false
 
@@ -47,7 +50,7 @@ final class DiskLoan {
   private static let minimumParts = 16
   /// A command is cut to fit into one of this many parts of the pool.
   private static let commandParts = 4
-  /// The most that is held for one command: a batch of 1000 rows. Larger estimates are far above what applying reserves.
+  /// The most that is held for one command while the pool is ample. A load's estimates would otherwise empty the pool.
   private static let promisedMax = 8192
 
   /// `finalized` is the cluster version that the data directory records.
@@ -82,7 +85,8 @@ final class DiskLoan {
   /// Borrows for a command that needs at most `commandPages`, and returns the result of `check`, which decides whether the
   /// command fits. If it does, the lane holds the pages until its log has been applied.
   func admit(commandPages: Int, unapplied: Int, check: () -> Problem?) -> Problem? {
-    let commandPages = min(commandPages, Self.promisedMax)
+    let isPoolAmple = 2 * commandPages <= Int(store.quota.pagesMax) - held
+    let commandPages = isPoolAmple ? min(commandPages, Self.promisedMax) : commandPages
     let (heldBefore, needWithCommand) = (held, need(unapplied: unapplied, commandPages: commandPages))
     if needWithCommand > heldBefore { settle(need: needWithCommand) }
     guard let problem = check() else {
@@ -131,6 +135,11 @@ final class DiskLoan {
     let isAdequate = (need...need + 2 * demand.growthStep).contains(held)
     var request = DiskLedger.Request(
       isBorrowing: true, kept: max(minimum, demand.occupied), wanted: isAdequate ? held : need + demand.growthStep)
+    if !hasReserveForDeletes, store.knowsUsage {
+      let free = store.freeSpace
+      request.kept = max(request.kept, pages.livePages + free.lowest + free.high - free.low)
+      hasReserveForDeletes = true
+    }
     #if PLANTED_BUGS
       if PlantedBug.loanIgnoresFile.isPlanted { request.kept = minimum }
     #endif

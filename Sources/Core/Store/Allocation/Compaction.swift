@@ -36,6 +36,9 @@ package struct PageFileUsage: Equatable, Sendable {
 }
 
 extension Store {
+  /// Whether the bitmaps are loaded.
+  package var knowsUsage: Bool { space.pointee.awaited.isEmpty }
+
   /// Valid once the bitmaps are loaded.
   package var usage: PageFileUsage {
     let (live, pendingFree, held) = (space.pointee.liveCount, space.pointee.pendingFreeCount, space.pointee.heldCount)

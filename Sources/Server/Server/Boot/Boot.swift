@@ -327,8 +327,9 @@ package enum Boot {
     var limits = StoreLimits(framesMax: frames, pagesMax: budget.pages)
     limits.growPages = DiskBudget.growPages
     settings.diskPool = plan.diskPool.access(for: lane.id.lane)
-    // A lane beyond `cores` may still have what it borrowed before the restart.
-    if lane.id.lane.index >= configuration.cores { limits.pagesMax = plan.diskPool.lanePagesMax }
+    if lane.id.lane.index >= configuration.cores {
+      limits.pagesMax = budget.retiringPages(fileBytes: directory.pagesBytes)
+    }
     let spareBytes = StoreLimits.framesBeyondMax * Store.pageBytes
     let bufferBytes = PageFile.readsMax * Store.pageBytes + journalSettings.blockMemoryBytes
     let memory = ResidentMemory(

@@ -41,6 +41,13 @@ struct DiskBudget: Equatable {
     cacheBytesMax = limit - Self.overheadBytes
   }
 
+  /// Returns the limit of the page file of a lane beyond `cores`. The file may still have what the lane borrowed before the
+  /// restart, and must take writes until its replicas have moved.
+  func retiringPages(fileBytes: UInt64) -> UInt32 {
+    let withFile = Int(fileBytes) / Store.pageBytes + Int(pages) / 8
+    return max(pages, UInt32(min(withFile, DiskLedger.lanePagesMax)))
+  }
+
   var segmentBytes: UInt64 { min(Self.segmentBytesMax, logBytesMax / 16) }
 
   var journal: JournalSettings {

@@ -18,15 +18,12 @@ final class SharedDiskPool: Sendable {
     }
   }
 
-  /// The most that one lane could hold.
-  let lanePagesMax: UInt32
   private let laneCount: Int
   private let ledger: Mutex<DiskLedger>
 
   init(laneCount: Int, pagesPerLane: UInt32) {
     let pages = laneCount * Int(pagesPerLane)
     self.laneCount = laneCount
-    lanePagesMax = UInt32(min(pages, DiskLedger.lanePagesMax))
     ledger = Mutex(DiskLedger(laneCount: laneCount, pages: pages))
   }
 

@@ -1,6 +1,5 @@
 import FSPlacement
 import FSPrimitives
-import FSStore
 import Testing
 
 import struct FSTables.ClusterVersion
@@ -8,6 +7,7 @@ import struct FSTables.VersionRange
 
 @testable import FSAPI
 @testable import FSNode
+@testable import FSStore
 
 /// Lanes that borrow their disk space from one pool. A cluster of one node stands for each lane.
 @Suite struct DiskLoanTests {
@@ -80,11 +80,12 @@ import struct FSTables.VersionRange
       return try request(.put(RowPath(table: table, key: Array("\(nextKey)".utf8)), body: body, .none), in: lane)
     }
 
-    /// Writes to the lanes in turn until each has rejected a write, and checks the limit after every write.
+    /// Writes to the lanes in turn until each has rejected a write for lack of pages, and checks the limit after every write.
     func fill(_ lanes: [Int], table: String = "a") throws {
       var open = lanes
       for _ in 0..<limit where !open.isEmpty {
-        open = try open.filter { try write(in: $0, table: table) == nil }
+        open = try open.filter { try write(in: $0, table: table) == nil || node($0).shortage == .cap }
+        if open.contains(where: { node($0).shortage == .cap }) { pass(.milliseconds(250)) }
         try #require(filePages.reduce(0, +) <= limit, "\(filePages)")
       }
       for lane in lanes { #expect(node(lane).shortage == .pages, "lane \(lane) of \(filePages)") }
@@ -102,12 +103,14 @@ import struct FSTables.VersionRange
 
   @Test func oneLaneTakesMostOfTheSpaceAndKeepsItAfterARestart() throws {
     let lanes = try Lanes(4)
+    let capacity = lanes.node(1).spaceBudget.capacityBytes
     try lanes.fill([0])
     #expect(lanes.livePages(0) > 2 * Lanes.partPages, "\(lanes.livePages(0)) of \(lanes.filePages)")
     #expect(try lanes.write(in: 1) == nil, "a lane keeps its minimum")
     lanes.pass(.seconds(1))
     let reports = (0..<4).map { lanes.node($0).spaceBudget.diskUse }
     #expect(reports.allSatisfy { $0.percent >= 90 }, "the scheduler sees a full node: \(reports)")
+    #expect(lanes.node(1).spaceBudget.capacityBytes >= capacity, "the size at which a database is detached stays")
     try lanes.restart(limit: lanes.limit)
     try lanes.fill([1, 2, 3, 0])
     #expect(lanes.livePages(0) > 2 * Lanes.partPages)
@@ -157,15 +160,24 @@ import struct FSTables.VersionRange
   }
 
   /// The worst case of the batch is several times what the lane holds.
-  @Test func aLargeBatchBorrowsAtOnceAndReturnsItsSpaceWhenAnotherLaneNeedsIt() throws {
+  @Test func aLargeBatchBorrowsAtOnceAndRepaysOnceItIsApplied() throws {
     let lanes = try Lanes(4)
     let puts = (0..<100).map { #"{"op":"put","table":"a","key":\#($0),"row":{"s":"x"}}"# }.joined(separator: ",")
     #expect(lanes.node(0).pageFileQuota < 400)
     #expect(try lanes.request(.batch(body: Array(#"{"operations":[\#(puts)]}"#.utf8)), in: 0) == nil)
-    let grown = lanes.filePages[0]
+    #expect(lanes.node(0).pageFileQuota > 800)
+    lanes.pass(.seconds(3))
+    #expect(lanes.node(0).pageFileQuota < 400)
+  }
+
+  @Test func aLaneReturnsWhatItPreallocatedForALargeCommandWhenAnotherNeedsIt() throws {
+    let lanes = try Lanes(3)
+    #expect(throws: PrepareFailure.self) { try lanes.node(0).lane.store.reserve(0, keepsFree: 500) }
+    lanes.pass(.seconds(6))
+    #expect(lanes.filePages[0] > 500, "the pool is ample")
     try lanes.fill([1])
     lanes.pass(.seconds(8))
-    #expect(lanes.filePages[0] < min(grown, 300), "\(grown) before, now \(lanes.filePages)")
+    #expect(lanes.filePages[0] < 300, "\(lanes.filePages)")
     #expect(try lanes.write(in: 1) == nil)
   }
 }
