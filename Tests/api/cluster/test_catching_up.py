@@ -103,6 +103,7 @@ class LargeShard(unittest.TestCase):
         print(f"joined in {time.monotonic() - began:.0f} s: {received() / MIB:.0f} MiB received, {rounds:.0f} further rounds, "
               f"{written / MIB:.0f} MiB written meanwhile")
         self.assertEqual(cluster.member(4, via=cluster.leader()), "voter")
+        self.assertGreater(rounds, 0)
         self.assertGreaterEqual(written, self.SHARD_BYTES / 4, "the clients have not outrun the log; lower CATCH_UP_RATE")
         # A changed row is sent again with its old version, or with the neighbour that shares its digest.
         self.assertLess(received(), 1.15 * self.SHARD_BYTES + 2 * written)
@@ -116,12 +117,19 @@ class LargeShard(unittest.TestCase):
             self.cluster.kill(node)
             self.cluster.start(node)
 
-        def restart_receiver():
-            self.received_before_restart = self.cluster.metric(4, RECEIVED)
-            restart(4)
-            self.cluster.wait(lambda: self.cluster.metric(4, "filestore_snapshot_digest_bytes_total") > 0, "n4 resumes", 300)
+        def matched():
+            return sum(self.cluster.metric(node, "filestore_snapshot_matched_bytes_total") for node in (1, 2, 3))
 
-        self.join_under_load([(0.4, lambda: restart(self.cluster.leader_of("t"))), (0.8, restart_receiver)])
+        def restart_sender():
+            restart(self.cluster.leader_of("t"))
+            self.cluster.wait(lambda: matched() > 0.2 * self.SHARD_BYTES, "half of what n4 has is not sent again", 300, pause=0.2)
+
+        def restart_receiver():
+            self.received_before_restart, before = self.cluster.metric(4, RECEIVED), matched()
+            restart(4)
+            self.cluster.wait(lambda: matched() > before + 0.35 * self.SHARD_BYTES, "half of what n4 has is not sent again", 300, pause=0.2)
+
+        self.join_under_load([(0.4, restart_sender), (0.85, restart_receiver)])
 
     def test_a_returning_replica_gets_only_what_has_changed_from_any_leader(self):
         cluster = self.cluster

@@ -245,7 +245,8 @@ final class PeerDispatcher {
     case .patchRequest(let id, let request): snapshotSender.patchRequested(replica, id, request, by: node)
     case .patch(let id, let patch):
       if replica.receiving.isReceiving(id, from: node) { snapshotReceiver.take(replica, patch) }
-    case .finished(let id): snapshotSender.roundFinished(replica, id, by: node)
+    case .finished(let id): snapshotSender.progressReported(replica, id, hasFinished: true, by: node)
+    case .working(let id): snapshotSender.progressReported(replica, id, hasFinished: false, by: node)
     case .rangeWanted(let id, let start, let end): salvager.rangeWanted(replica, id, from: start, before: end, by: node)
     case .range(let id, let start, let range, let point):
       salvager.rangeReceived(replica, id, from: start, range, of: point)

@@ -96,11 +96,25 @@ package enum ReusedEntries: String, Equatable, Sendable {
 /// An interrupted transfer, whose tree is kept for the next offer.
 struct SuspendedTransfer {
   /// How long the tree is kept while the shard has a leader that offers nothing.
-  static let keptFor = Nanoseconds.seconds(60)
+  private static let keptFor = Nanoseconds.seconds(60)
 
-  var until: Instant
+  let since: Instant
+  /// The time to discard the tree or, without a leader, to check again.
+  private(set) var until: Instant
+  private var hasLeader = false
   /// The end of the replica's log at the interruption. A replica whose log grows again needs no snapshot.
   let lastIndex: LogIndex
+
+  init(at now: Instant, lastIndex: LogIndex) {
+    (since, until) = (now, now + Self.keptFor)
+    self.lastIndex = lastIndex
+  }
+
+  /// Postpones `until`, unless the shard had a leader at the previous call too.
+  mutating func note(hasLeader: Bool, at now: Instant) {
+    if !hasLeader || !self.hasLeader { until = now + Self.keptFor }
+    self.hasLeader = hasLeader
+  }
 }
 
 /// The condition that blocks storing, installing or clearing a snapshot.
@@ -132,10 +146,10 @@ struct SnapshotReceiving {
   mutating func suspend(at now: Instant, lastIndex: LogIndex) {
     let isKept = !hasIncoming || hasReusableTree
     abort()
-    if isKept { suspended = SuspendedTransfer(until: now + SuspendedTransfer.keptFor, lastIndex: lastIndex) }
+    if isKept { suspended = SuspendedTransfer(at: now, lastIndex: lastIndex) }
   }
 
-  /// Whether the next snapshot can start with the incoming tree. A tree that was rejected or is damaged never qualifies.
+  /// Whether the next snapshot can start with the incoming tree. One that is waiting to be discarded does not qualify.
   var hasReusableTree: Bool {
     guard let incoming else { return suspended != nil }
     return incoming.phase != .clearing || incoming.keepsTree

@@ -12,7 +12,7 @@ struct OutgoingSnapshot {
   var replaceAt: Instant?
   /// The number of the round, from 1, or 0 if this is the only one because the cluster version or a donation requires that.
   var round = 0
-  /// The snapshot of the previous round, until all recipients have finished this one.
+  /// The snapshot of the previous round, while a recipient needs it.
   var base: (id: UInt64, tree: PinnedTree)?
 
   /// Whether a recipient would lose work if the snapshot were abandoned.
@@ -36,17 +36,21 @@ struct SnapshotRecipient {
   var matchedBytes: UInt64 = 0
   /// The reply to its last `PatchRequest`, while that is being collected.
   var patch: PatchBuilder?
-  /// The time of its last request, or at which it became a recipient.
+  /// The time of its last request or report, or at which it became a recipient.
   var activeAt: Instant
   /// Whether it has verified all entries.
   var hasFinished = false
+  /// Whether it has reported any progress with this snapshot.
+  var hasReported = false
+  /// Whether it has the previous round, and gets the changes since then.
+  var needsBase = false
   /// The value of `SnapshotRound.isFinal` in the last offer.
   var wasOfferFinal = true
   let pages = PageRing()
 
   init(node: NodeID, at now: Instant) { (self.node, offerAt, activeAt) = (node, now, now) }
 
-  var hasBegun: Bool { sentBytes > 0 || matchedBytes > 0 || patch != nil || hasFinished }
+  var hasBegun: Bool { sentBytes > 0 || patch != nil || hasReported }
   var awaitsReply: Bool { wanted > 0 || patch != nil }
 }
 

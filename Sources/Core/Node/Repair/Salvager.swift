@@ -54,6 +54,8 @@ final class Salvager {
 
   /// How long the leader has to offer a snapshot. The delay doubles after each attempt, up to a factor of 64.
   static let salvageAfter = Nanoseconds.seconds(3)
+  /// How long the leader has to resume a transfer. This covers an election, or its pause after a shortage of space.
+  private static let resumptionTimeout = Nanoseconds.seconds(8)
   private static let donorTimeout = Nanoseconds.milliseconds(500)
   private static let gapTimeout = Nanoseconds.seconds(10)
   private static let salvagePause = Nanoseconds.milliseconds(100)
@@ -66,6 +68,8 @@ final class Salvager {
       replica.corruption?.salvageAt = lane.now + Nanoseconds(Self.salvageAfter.rawValue << min(6, lost.salvages))
       return
     }
+    // A salvage would discard the tree of an interrupted transfer.
+    if let suspended = replica.receiving.suspended, lane.now < suspended.since + Self.resumptionTimeout { return }
     guard lane.now >= lost.salvageAt, !lost.isDivergent, !lane.isDraining, let audit = installer.audit(for: replica),
       let tree = try? lane.store.statistics(of: replica.shard)
     else { return }

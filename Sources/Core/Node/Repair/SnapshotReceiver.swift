@@ -77,7 +77,7 @@ final class SnapshotReceiver {
     guard let incoming = replica.receiving.incoming else { return replica.receiving.suspended?.until ?? lane.now }
     switch incoming.phase {
     case .clearing: return lane.now
-    case .updating: return max(lane.now, incoming.update?.deadline ?? .zero)
+    case .updating: return max(lane.now, incoming.update.map(rounds.deadline) ?? .zero)
     case .receiving: return incoming.payload.isEmpty ? incoming.retryAt : lane.now
     case .settling(_, let finished):
       guard incoming.hasCatalog else { return lane.now }
@@ -161,14 +161,17 @@ final class SnapshotReceiver {
   private func noteRound(of offer: SnapshotOffer, _ replica: Replica) {
     guard let round = offer.round else { return }
     replica.receiving.incoming?.awaitsRoundUntil = round.isFinal ? .zero : lane.now + Self.roundTimeout
-    reportIfFinished(replica)
+    reportProgress(replica)
   }
 
-  private func reportIfFinished(_ replica: Replica) {
-    guard replica.receiving.isSettling, let incoming = replica.receiving.incoming, incoming.offer.round != nil else {
-      return
+  /// Tells the sender whether to wait with the next round. It must not wait for a node that has no space.
+  private func reportProgress(_ replica: Replica) {
+    guard let incoming = replica.receiving.incoming, incoming.offer.round != nil else { return }
+    if replica.receiving.isSettling {
+      return peerSet.send(.snapshot(replica.shard, .finished(id: incoming.id)), to: incoming.from)
     }
-    peerSet.send(.snapshot(replica.shard, .finished(id: incoming.id)), to: incoming.from)
+    if case .diskSpace = replica.receiving.stall { return }
+    peerSet.send(.snapshot(replica.shard, .working(id: incoming.id)), to: incoming.from)
   }
 
   /// Returns the earliest time to install a complete snapshot. A replica that continues with its own log needs no further round.
@@ -310,10 +313,8 @@ final class SnapshotReceiver {
 
   /// Frees the remains of a snapshot that was not installed, unless another offer is likely.
   private func clearLeftover(_ replica: Replica) {
-    if let suspended = replica.receiving.suspended {
-      if lane.now >= suspended.until, replica.raft.leader == nil {
-        replica.receiving.suspended?.until = lane.now + SuspendedTransfer.keptFor
-      }
+    if replica.receiving.suspended != nil {
+      replica.receiving.suspended?.note(hasLeader: replica.raft.leader != nil, at: lane.now)
       if isWorthKeeping(replica) { return }
       replica.receiving.suspended = nil
     }
@@ -427,7 +428,7 @@ final class SnapshotReceiver {
         replica.receiving.incoming?.phase = .settling(begun: 2, finished: 2)
       }
     #endif
-    reportIfFinished(replica)
+    reportProgress(replica)
   }
 
   private func reject(_ replica: Replica, _ why: InvalidSnapshotError) {

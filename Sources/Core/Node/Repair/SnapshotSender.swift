@@ -14,8 +14,8 @@ import FSStore
 // needs the disk space of the pinned pages.
 //
 // From cluster version 3 on, a transfer has *rounds* (Docs/Decisions/0189). If the log after a snapshot is gone when the
-// recipients have finished it, the sender pins a newer one, and sends only the changes between the two. Each round is
-// shorter than the one before, until the log after one is still there.
+// recipients have finished it, the sender pins a newer one, and sends only the changes between the two. If that is
+// faster than the clients write, the rounds get shorter, until the log after one is still there.
 
 /// Sends snapshots, at a limited rate, to followers that the log can no longer bring up to date.
 ///
@@ -53,10 +53,8 @@ final class SnapshotSender {
   /// The same for a follower that lacks its state. It must get an offer within `Salvager.salvageAfter`.
   private static let finishingTimeBeforeRepair = Nanoseconds.seconds(1)
 
-  /// The rounds after this one ignore the rate limit. They carry only recent writes, and have to outpace them.
+  /// The changes of later rounds ignore the rate limit. They are recent writes, and have to outpace the next ones.
   private static let pacedRoundsMax = 2
-  /// Reading entries for a patch counts towards the rate limit with this fraction of their size.
-  private static let scanDiscount = 8
 
   /// Returns the next time at which sending has work to do if no event arrives.
   func snapshotSendingDeadline(_ replica: Replica) -> Instant {
@@ -112,11 +110,11 @@ final class SnapshotSender {
 
   /// Releases the previous round's tree, and requests the next round's, as soon as the recipients allow it.
   ///
-  /// The recipients advance together, because one that is left behind has to compare its whole tree. One that makes no
-  /// requests delays the others only briefly, and none may delay commits.
+  /// The recipients advance together, because one that is left behind has to compare its whole tree. One that is
+  /// silent delays the others only briefly, and none may delay commits.
   private func advanceRounds(_ replica: Replica) {
     guard let outgoing = replica.sending.outgoing, outgoing.round > 0 else { return }
-    if let base = outgoing.base, outgoing.receivers.allSatisfy(\.hasFinished) {
+    if let base = outgoing.base, !outgoing.receivers.contains(where: \.needsBase) {
       lane.store.releaseTree(base.tree)
       replica.sending.outgoing?.base = nil
       applier.spaceFreed()
@@ -132,16 +130,22 @@ final class SnapshotSender {
     if let base = previous.base { lane.store.releaseTree(base.tree) }
     next.round = previous.round + 1
     next.base = (previous.id, previous.tree)
-    next.receivers = previous.receivers.map { SnapshotRecipient(node: $0.node, at: lane.now) }
+    next.receivers = previous.receivers.map { before in
+      var receiver = SnapshotRecipient(node: before.node, at: lane.now)
+      receiver.needsBase = before.hasFinished
+      return receiver
+    }
     lane.statistics.snapshotRounds += 1
   }
 
-  func roundFinished(_ replica: Replica, _ id: UInt64, by node: NodeID) {
+  func progressReported(_ replica: Replica, _ id: UInt64, hasFinished: Bool, by node: NodeID) {
     guard let outgoing = replica.sending.outgoing, outgoing.id == id,
       let i = outgoing.receivers.firstIndex(where: { $0.node == node })
     else { return }
-    replica.sending.outgoing?.receivers[i].hasFinished = true
-    replica.sending.outgoing?.receivers[i].patch = nil
+    var receiver = outgoing.receivers[i]
+    (receiver.hasFinished, receiver.hasReported, receiver.activeAt) = (hasFinished, true, lane.now)
+    if hasFinished { (receiver.patch, receiver.needsBase) = (nil, false) }
+    replica.sending.outgoing?.receivers[i] = receiver
   }
 
   func patchRequested(_ replica: Replica, _ id: UInt64, _ request: PatchRequest, by node: NodeID) {
@@ -158,6 +162,7 @@ final class SnapshotSender {
     // The request is repeated if its reply takes long.
     if receiver.patch?.request.token != request.token {
       receiver.patch = PatchBuilder(request, bytesMax: lane.settings.limits.snapshotPatchBytes)
+      receiver.needsBase = if case .snapshot = request.basis { true } else { false }
     }
     replica.sending.outgoing?.receivers[i] = receiver
   }
@@ -182,7 +187,7 @@ final class SnapshotSender {
       receiver.page = error.page
       receiver.pages.load(error, of: replica.shard, lane.store, pageLoader)
     }
-    return sent + budget.spent / Self.scanDiscount
+    return sent + budget.pacedBytes
   }
 
   // MARK: Snapshots
@@ -337,7 +342,8 @@ final class SnapshotSender {
     var receiver = outgoing.receivers[i]
     if after == nil { receiver.sentBytes = 0 }
     (receiver.wanted, receiver.after, receiver.begun, receiver.begunAfter) = (bytesMax, after, [], after)
-    (receiver.patch, receiver.hasFinished, receiver.activeAt) = (nil, false, lane.now)
+    (receiver.patch, receiver.needsBase) = (nil, false)
+    (receiver.hasFinished, receiver.activeAt) = (false, lane.now)
     receiver.offerAt = lane.now + Self.activeOfferInterval
     replica.sending.outgoing?.receivers[i] = receiver
   }
@@ -374,7 +380,7 @@ final class SnapshotSender {
   /// Returns whether the retained log will reach its limit before the snapshot is complete. The entries after the
   /// snapshot would then be gone, and one snapshot after another would be needed.
   private func isLate(_ receiver: SnapshotRecipient, _ outgoing: OutgoingSnapshot, of replica: Replica) -> Bool {
-    if outgoing.round > Self.pacedRoundsMax { return true }
+    if outgoing.round > Self.pacedRoundsMax, receiver.needsBase { return true }
     if outgoing.round > 0, !retainsLog(after: outgoing, of: replica) { return false }
     let limit = lane.settings.limits.logRetainedBytesMax / 2 * 3
     guard limit > 0, lane.journal.isLonger(than: limit / 2) else { return false }

@@ -21,6 +21,7 @@ import FSStore
 //
 //                                     ◄─────────  patchRequest(digests of ranges, or the previous snapshot)
 //     patch(edits)                    ─────────►  applies them, and requests the next
+//                                     ◄─────────  working (in reply to each repeated offer)
 //                                     ◄─────────  finished (it waits for a final offer, or for the next round)
 
 package enum SnapshotMessage: Equatable, Sendable {
@@ -34,6 +35,8 @@ package enum SnapshotMessage: Equatable, Sendable {
   case patch(id: UInt64, SnapshotPatch)
   /// The receiver has verified all entries of a snapshot that was offered with a round.
   case finished(id: UInt64)
+  /// The receiver has not finished, but makes progress. It sends no requests while it reads its own entries.
+  case working(id: UInt64)
   /// The replica lacks its state and needs a snapshot that ends at or after this position. A former member sends
   /// the end of its log, and is offered an empty snapshot.
   case needed(LogPosition)
@@ -75,7 +78,7 @@ package struct SnapshotRows: Equatable, Sendable {
 private enum SnapshotKind: UInt8 {
   case offer = 1
   case request, rows, gone, needed, rangeWanted, range
-  case roundOffer, patchRequest, patch, finished
+  case roundOffer, patchRequest, patch, finished, working
 }
 
 extension SnapshotMessage {
@@ -106,6 +109,7 @@ extension SnapshotMessage {
       begin(.patch, id, &writer)
       patch.encode(into: &writer)
     case .finished(let id): begin(.finished, id, &writer)
+    case .working(let id): begin(.working, id, &writer)
     case .needed(let position):
       begin(.needed, position.index.rawValue, &writer)
       writer.writeVarint(position.term.rawValue)
@@ -162,6 +166,7 @@ extension SnapshotMessage {
     case .patchRequest: self = .patchRequest(id: id, try PatchRequest(from: &reader))
     case .patch: self = .patch(id: id, try SnapshotPatch(from: &reader))
     case .finished: self = .finished(id: id)
+    case .working: self = .working(id: id)
     case .needed:
       let term = try reader.readVarint()
       guard id <= PeerLimits.indexMax, term <= PeerLimits.termMax else { throw .invalid("log position out of range") }

@@ -37,7 +37,7 @@ import Testing
       away = try #require(harness.machines.first { $0 !== leader })
     }
 
-    private func path(_ row: Int) -> RowPath { RowPath(table: "t", key: Array("row-\(10_000 + row)".utf8)) }
+    func path(_ row: Int) -> RowPath { RowPath(table: "t", key: Array("row-\(10_000 + row)".utf8)) }
 
     func put(_ rows: some Sequence<Int>, bytes: Int = rowBytes) throws {
       for row in rows {
@@ -68,8 +68,10 @@ import Testing
       harness.isolated = []
     }
 
-    func wait(sourceLocation: SourceLocation = #_sourceLocation, until condition: () throws -> Bool) throws {
-      for _ in 0..<2_000 {
+    func wait(seconds: Int = 40, sourceLocation: SourceLocation = #_sourceLocation, until condition: () throws -> Bool)
+      throws
+    {
+      for _ in 0..<50 * seconds {
         if try condition() { return }
         harness.pass(.milliseconds(20))
       }
@@ -96,8 +98,10 @@ import Testing
     var installed: Int {
       away.notices.count { if case .snapshotInstalled(Harness.rows, _) = $0 { true } else { false } }
     }
-    var reused: [ReusedEntries] {
-      away.notices.compactMap { if case .snapshotReuses(Harness.rows, let entries) = $0 { entries } else { nil } }
+    var reused: [ReusedEntries] { Self.reused(by: away) }
+
+    static func reused(by machine: Harness.Machine) -> [ReusedEntries] {
+      machine.notices.compactMap { if case .snapshotReuses(Harness.rows, let entries) = $0 { entries } else { nil } }
     }
 
     /// Waits until the follower has caught up, and checks its rows and that nothing is left of the transfer.
@@ -245,7 +249,8 @@ import Testing
   }
 
   @Test(arguments: [false, true]) func aReturningReplicaGetsOnlyWhatHasChanged(afterRestarts: Bool) throws {
-    let world = try World()
+    // Each range has one row, because the shard is small.
+    let world = try World { $0.snapshotRangeBytes = Self.rowBytes / 2 }
     try world.put(0..<Self.rows)
     try world.withoutFollower {
       try world.put(100..<103)
@@ -256,7 +261,7 @@ import Testing
     }
     try world.expectCaughtUp()
     #expect(world.installed == 1 && world.reused == [.ownState], "\(world.reused)")
-    #expect(world.received < Self.shardBytes / 20)
+    #expect(world.received < 6 * Self.rowBytes)
     #expect(world.harness.machines.map(\.node.statistics.snapshotBytesMatched).reduce(0, +) > Self.shardBytes * 3 / 4)
   }
 
@@ -303,10 +308,51 @@ import Testing
     let leader = try world.harness.leader()
     leader.node.checkpointer.requestCheckpoints(2)
     world.harness.pass(.seconds(2))
-    leader.node.lane.store.evictAll()
+    let store = leader.node.lane.store
+    store.evictAll()
+    func readFirstRows() {
+      for row in 1..<10 {
+        #expect(world.harness.reply(world.harness.request(leader, .get(world.path(row), columns: nil)))?.status == 200)
+      }
+    }
+    readFirstRows()
+    let cached = store.statistics.residentPages
     world.harness.isolated = []
     try world.wait { world.installed > 0 }
-    #expect(leader.node.lane.store.statistics.residentPages < PageRing.pagesMax + 30)
+    #expect(store.statistics.residentPages < cached + PageRing.pagesMax + 20)
+    let misses = leader.node.statistics.pageMisses
+    readFirstRows()
+    #expect(leader.node.statistics.pageMisses == misses)
+  }
+
+  /// Each of the returning replica's passes over its tree takes longer than the sender waits for a silent recipient.
+  @Test func theNextRoundWaitsForARecipientThatReadsItsOwnTree() throws {
+    let world = try World { ($0.snapshotBytesPerSecond, $0.snapshotSeedBytesMin) = (1_000, 0) }
+    let returning = world.away
+    try world.put(0..<50)
+    try world.withoutFollower {}
+    world.harness.isolated = [returning.identity.node.rawValue]
+    try world.addNode()
+    try world.wait(seconds: 200) { world.received > 90_000 }
+    let leader = try world.harness.leader()
+    try world.wait {
+      try world.put([0])
+      return leader.node.rows.snapshotNeedsLogAfter == nil
+    }
+    world.harness.isolated = []
+    try world.wait(seconds: 200) { world.installed > 0 }
+    #expect(world.reused == [.previousRound], "\(world.reused)")
+    let reused = World.reused(by: returning)
+    #expect(reused.first == .ownState && !reused.contains(.interruptedTransfer), "\(reused)")
+    try world.expectCaughtUp()
+  }
+
+  @Test func aSuspendedTransferIsKeptForAMinuteWithALeader() {
+    var suspended = SuspendedTransfer(at: .zero, lastIndex: .zero)
+    for (second, hasLeader): (UInt64, Bool) in [(1, false), (58, true), (100, true)] {
+      suspended.note(hasLeader: hasLeader, at: .zero + .seconds(second))
+    }
+    #expect(suspended.until == .zero + .seconds(118))
   }
 
   @Test func aRoundHasItsGoldenBytes() throws {
@@ -319,7 +365,8 @@ import Testing
     }
     func number(_ value: UInt8) -> [UInt8] { [value, 0, 0, 0, 0, 0, 0, 0] }
     func joined(_ parts: [UInt8]...) -> [UInt8] { parts.flatMap { $0 } }
-    guard case .offer(var offer) = PeerSamples.snapshots[0] else { return }
+    var offer = try #require(
+      PeerSamples.snapshots.compactMap { if case .offer(let offer) = $0 { offer } else { nil } }.first)
     let plain = try encoded(.offer(offer))
     offer.round = SnapshotRound(base: 5, isFinal: false)
     #expect(try encoded(.offer(offer)) == joined([8], Array(plain.dropFirst()), [0, 1], number(5)))
@@ -333,6 +380,7 @@ import Testing
       try encoded(.patch(id: 6, patch))
         == joined([10], number(6), number(2), [1, 1, 7], [0xAF, 0xC1, 0x61, 0x2E], [4, 1, 9, 1, 5]))
     #expect(try encoded(.finished(id: 6)) == joined([11], number(6)))
+    #expect(try encoded(.working(id: 6)) == joined([12], number(6)))
     var edits = ByteWriter()
     var hasher = RangeHasher(token: 2)
     ([7, 8] as [UInt8]).withUnsafeBytes { bytes in

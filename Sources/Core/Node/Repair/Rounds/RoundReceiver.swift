@@ -1,3 +1,4 @@
+import DequeModule
 import FSEncoding
 import FSPrimitives
 import FSRaft
@@ -35,15 +36,14 @@ final class TreeUpdate {
   fileprivate(set) var stateHash: UInt64
   fileprivate(set) var step = Step.seeding(nil)
   fileprivate let pages = PageRing()
+  /// Whether it is in the queue of `RoundReceiver`.
+  fileprivate var isQueued = false
 
   /// Creates an update by comparison.
   init() { (base, stateHash) = (nil, 0) }
 
   /// Creates an update of a tree that was verified to be the snapshot `base`.
   init(since base: SnapshotOffer) { (self.base, stateHash) = (base.id, base.record.totals.stateHash) }
-
-  /// The next time at which there is work if no message arrives.
-  var deadline: Instant { if case .awaitingPatch(_, let retryAt) = step { retryAt } else { .zero } }
 }
 
 /// Summarizes consecutive ranges of the incoming tree for one request.
@@ -100,7 +100,9 @@ struct DigestCollector {
 ///
 /// It owns `IncomingSnapshot.update`.
 ///
-/// Invariant: only the reply to the latest request is applied, so a patch always meets the tree that it was made for.
+/// Invariants:
+/// - Only the reply to the latest request is applied, so a patch always meets the tree that it was made for.
+/// - All updates of the lane together take one step in a turn.
 final class RoundReceiver {
   private let lane: Lane
   private let store: Store
@@ -110,6 +112,10 @@ final class RoundReceiver {
   private let installer: SnapshotInstaller
 
   private var tokenCount: UInt64 = 0
+  /// The updates that are ready for a step, in the order in which they take it. Each is listed once.
+  private var queue: Deque<(replica: Replica, update: TreeUpdate)> = []
+  /// The earliest time for the next step. All shards share one rate limit.
+  private var nextStepAt = Instant.zero
 
   init(lane: Lane, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet, installer: SnapshotInstaller) {
     self.lane = lane
@@ -141,17 +147,47 @@ final class RoundReceiver {
     update.step = .applying(PatchApplier(patch, to: replica.shard.incoming))
   }
 
+  /// Returns the next time at which the update has work to do if no message arrives.
+  func deadline(of update: TreeUpdate) -> Instant {
+    if case .awaitingPatch(_, let retryAt) = update.step { retryAt } else { nextStepAt }
+  }
+
+  /// Returns whether the update may take a step now. Otherwise it keeps its place in the queue.
+  private func takeTurn(_ replica: Replica, _ update: TreeUpdate) -> Bool {
+    if !update.isQueued { queue.append((replica, update)) }
+    update.isQueued = true
+    while let first = queue.first, first.replica.isGone || first.replica.receiving.incoming?.update !== first.update {
+      queue.removeFirst()
+    }
+    guard lane.now >= nextStepAt, queue.first?.update === update else { return false }
+    queue.removeFirst()
+    update.isQueued = false
+    return true
+  }
+
   /// Does the work of one turn. In the end the transfer is in the phase `receiving`, with the remaining entries to copy.
   ///
   /// - Throws: If the sender's patches or entries are invalid.
   func advance(_ replica: Replica) throws(InvalidSnapshotError) {
     guard let update = replica.receiving.incoming?.update else { return }
+    if case .awaitingPatch(let request, let retryAt) = update.step {
+      if lane.now >= retryAt { send(request, replica, update) }
+      return
+    }
+    guard takeTurn(replica, update) else { return }
     var budget = ScanBudget(bytesMax: lane.settings.limits.snapshotScanBytes)
+    // The sender has already paced a patch.
+    let isPaced = if case .applying = update.step { false } else { true }
+    defer {
+      let pause = Nanoseconds(
+        bytes: isPaced ? budget.pacedBytes : 0, perSecond: lane.settings.limits.snapshotBytesPerSecond)
+      nextStepAt = lane.now + max(pause, Nanoseconds(1))
+    }
     switch update.step {
     case .seeding where update.base != nil: requestPatch(replica, update, from: [])
     case .seeding(let scan): seed(replica, update, scan, &budget)
     case .digesting(let collector): digest(replica, update, collector, &budget)
-    case .awaitingPatch(let request, let retryAt): if lane.now >= retryAt { send(request, replica, update) }
+    case .awaitingPatch: break
     case .applying(let applier): try apply(replica, update, applier, &budget)
     case .auditing(let scan): try audit(replica, update, scan, &budget)
     }

@@ -15,6 +15,8 @@ struct ScanBudget {
   init(bytesMax: Int) { self.bytesMax = bytesMax }
 
   var isExhausted: Bool { spent >= bytesMax }
+  /// What the work counts towards `catch-up-rate`. Reading entries may be eight times as fast as sending them.
+  var pacedBytes: Int { spent / 8 }
 
   mutating func spend(_ bytes: Int) { spent += bytes }
 }
