@@ -55,22 +55,30 @@ final class LeadershipTransfer {
       return router.finish(
         handle, Reply(Problem(.conflict, "\(node) is still restoring its replica of this shard. Retry shortly.")))
     }
-    if isApplying(target, in: replica) {
-      let text = "\(node) is still applying this shard's log, and could not serve requests yet. Retry shortly."
-      return router.finish(handle, Reply(Problem(.conflict, text)))
-    }
+    if rejectsBacklog(of: target, in: replica, handle) { return }
     guard let deadline = router.requests[handle]?.deadline else { return }
     router.setStage(.transferring, of: handle)
     // The last quarter of the request's time is left for the transfer and the reply.
     let waitingTime = Nanoseconds((deadline - lane.now).rawValue / 4 * 3)
-    afterLockHolders(of: replica, until: lane.now + waitingTime, isMandatory: false) { [router, raftDriver] outcome in
+    afterLockHolders(of: replica, until: lane.now + waitingTime, isMandatory: false) { [unowned self] outcome in
       guard router.requests[handle]?.stage == .transferring else { return }
-      guard outcome == .timedOut else { return raftDriver.stepRaft(replica, .transferRequested(target)) }
+      guard outcome == .timedOut else {
+        if rejectsBacklog(of: target, in: replica, handle) { return }
+        return raftDriver.stepRaft(replica, .transferRequested(target))
+      }
       let text =
         "Transactions still hold locks in shard \(replica.shard.rawValue), and a transfer would abort them. "
         + "Retry when they have ended. `fscluster transactions` lists them."
       router.finish(handle, Reply(Problem(.conflict, text)))
     }
+  }
+
+  /// Rejects a request for a transfer if its target has too much to apply, and returns whether it did.
+  private func rejectsBacklog(of target: Member, in replica: Replica, _ handle: RequestHandle) -> Bool {
+    guard isApplying(target, in: replica) else { return false }
+    let text = "\(target.node) is still applying this shard's log, and could not serve requests yet. Retry shortly."
+    router.finish(handle, Reply(Problem(.conflict, text)))
+    return true
   }
 
   /// Calls `transfer` when the shard has no locks, or at the deadline. Unless that starts a transfer, locks are granted again.
@@ -124,8 +132,10 @@ final class LeadershipTransfer {
     return others.first(where: { $0.node > node }) ?? others.first
   }
 
+  /// A follower with the largest backlog reports `busy` instead of `applying`.
   private func isApplying(_ member: Member, in replica: Replica) -> Bool {
-    replica.raft.followers.contains { $0.member == member && $0.capacity == .applying }
+    lane.catalog.clusterVersion >= .third
+      && replica.raft.followers.contains { $0.member == member && ($0.capacity == .applying || $0.capacity == .busy) }
   }
 
   /// Returns whether a draining node should wait for another node to take over the shard. That does not help if the
@@ -173,7 +183,8 @@ final class LeadershipTransfer {
       of: replica, until: lane.now + Self.plannedTime, isMandatory: reason == .leaving && isMoveUrgent(replica)
     ) {
       [unowned self] outcome in
-      if outcome == .closed { startTransfer(replica, to: target.member, because: reason) }
+      guard outcome == .closed, !isApplying(target.member, in: replica) else { return }
+      startTransfer(replica, to: target.member, because: reason)
     }
   }
 

@@ -40,6 +40,15 @@ import Testing
     #expect(try world.execute(transfer).problem == nil && follower.node.rows.isLeader)
   }
 
+  @Test func aTransferToABusyFollowerIsRejected() throws {
+    let world = try world()
+    let follower = try stallFollower(in: world)
+    follower.node.raftDriver.stepRaft(follower.node.rows, .capacityChanged(.busy))
+    try world.fill(1)
+    let reply = try world.execute(.transferLeadership(Harness.rows, to: follower.identity.node))
+    #expect(reply.problem?.detail.contains("still applying") == true)
+  }
+
   @Test func aStoppingLeaderChoosesAnotherFollower() throws {
     let world = try world()
     let leader = try #require(world.harness.machines.first { $0.node.rows.isLeader })
