@@ -160,15 +160,21 @@ final class PlacementAdvisor {
       }
       // The rows can go only to replicas on the same nodes.
       if configuration == Configuration(voters: initialVoters.map(Member.init)),
-        !splitCopier.lacksSpace(toSplit: replica)
+        canCopyRecords(of: replica)
       {
         return request
       }
-    case .tally: if !splitCopier.lacksSpace(toSplit: replica) { return request }
+    case .tally: if canCopyRecords(of: replica) { return request }
     case .freeze: if size.rows + size.rest <= mergedBytesMax { return request }
     case .fence, .absorb: return request
     }
     return SplitMergeCommand(.fence, epoch: request.epoch)
+  }
+
+  /// Before cluster version 3, the followers may run release 1.1, which copies the records while it applies nothing else.
+  private func canCopyRecords(of replica: Replica) -> Bool {
+    (lane.catalog.clusterVersion >= .third || replica.machine.totals.idempotency.bytes <= 128 << 20)
+      && !splitCopier.lacksSpace(toSplit: replica)
   }
 
   /// The size of the largest shard that can be merged into its neighbour.

@@ -175,6 +175,7 @@ final class SplitCopier {
       guard wait(for: error, preparation) else { return releaseSpace(of: preparation) }
     }
     let copy = preparation.copy
+    if copy?.hasReadAll == true { preparation.failedAttempts = 0 }
     preparation.status = copy?.hasReadAll == true ? .ready : .copying(bytes: copy?.copiedBytes ?? 0)
   }
 

@@ -34,6 +34,7 @@ package final class SplitCopy {
 
   /// Sums over the child's tree.
   struct Totals {
+    var entries: UInt64 = 0
     var bytes: UInt64 = 0
     var hash: UInt64 = 0
     var changeBytes: UInt64 = 0
@@ -42,6 +43,7 @@ package final class SplitCopy {
     mutating func count(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, isRemoved: Bool = false) {
       let size = UInt64(key.count + value.count)
       let share = entryHash(key: key, value: value)
+      entries = isRemoved ? entries - 1 : entries + 1
       bytes = isRemoved ? bytes - size : bytes + size
       hash = isRemoved ? hash &- share : hash &+ share
       if key[0] == ChangeKey.kind { changeBytes = isRemoved ? changeBytes - size : changeBytes + size }
@@ -57,6 +59,8 @@ package final class SplitCopy {
     case range(from: [UInt8], to: [UInt8])
     /// A chunk of old versions, which can have any size, was deleted. The child has the same entries, so their totals are known.
     case versions(to: [UInt8], count: UInt64, bytes: UInt64, hash: UInt64)
+    /// The deleted chunk included everything that has been copied.
+    case all
   }
 
   private static let end = [TransactionKey.intentKind]
@@ -146,7 +150,9 @@ package final class SplitCopy {
 
   private func noteDeletion(from: [UInt8], to: [UInt8], _ range: Staging.DroppedRange) {
     guard from[0] > StateKey.rowKind, from.lexicographicallyPrecedes(next) else { return }
-    if next.lexicographicallyPrecedes(to) {
+    if from == [HistoryKey.retainedKind], next.lexicographicallyPrecedes(to) {
+      backlog = [.all]
+    } else if next.lexicographicallyPrecedes(to) {
       backlog.append(.range(from: from, to: next))
     } else if from == [HistoryKey.retainedKind], !hasChangedVersion(before: to) {
       backlog.append(.versions(to: to, count: range.rows, bytes: range.bytes, hash: range.hash))
@@ -206,8 +212,12 @@ package final class SplitCopy {
         if deleted > 0 { continue }
       case .versions(let to, let count, let bytes, let hash):
         try deleteRange(from: [HistoryKey.retainedKind], to: to, count: count, bytes: bytes, store)
+        totals.entries -= count
         totals.bytes -= bytes
         totals.hash &-= hash
+      case .all:
+        try deleteRange(from: [HistoryKey.retainedKind], to: next, count: totals.entries, bytes: totals.bytes, store)
+        totals = Totals()
       }
       replayedCount += 1
     }

@@ -106,7 +106,7 @@ import Testing
     try expectEqualReplicas(world)
   }
 
-  @Test func aReplicaThatRestartsWithAPartialCopyGetsTheSameState() throws {
+  @Test func aReplicaThatRestartsDuringASplitGetsTheSameState() throws {
     let world = try world()
     for number in 0..<20 { try write(number, to: world) }
     let holder = try startWaitingSplit(world)
