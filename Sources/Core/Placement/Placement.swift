@@ -41,6 +41,8 @@ package struct PlacementSettings: Sendable {
   /// size, the limit follows the disk space.
   package var databaseBytesMax: UInt64?
   package var saturatedFor = Nanoseconds.seconds(60)
+  /// How long a database must have exceeded a third of the smallest node's space. A disk may be full only for a while.
+  package var oversizedFor = Nanoseconds.seconds(600)
   /// The maximum size of a shard that is merged into its left neighbor. It is unavailable while its data moves.
   package var mergeBytes: UInt64 = 4 << 20
   /// The requests per second at which a shard counts as busy.

@@ -48,9 +48,13 @@ final class DetachPolicy {
       return nil
     }
     let table = largestTable(of: replica)
-    // The limit is too low until all lanes of a node that has just started have reported their space.
-    let isConfirmed = replica.sizeSurvey.map { lane.now - $0.begunAt >= lane.settings.placement.coolDown } ?? false
-    return isConfirmed || !isDatabase ? table : nil
+    guard isDatabase, lane.settings.placement.databaseBytesMax == nil, lane.catalog.clusterVersion >= .third else {
+      return table
+    }
+    guard let survey = replica.sizeSurvey, lane.now - survey.begunAt >= lane.settings.placement.oversizedFor else {
+      return nil
+    }
+    return table
   }
 
   // MARK: - Load
@@ -98,12 +102,12 @@ final class DetachPolicy {
     return placement.databaseBytes(smallestNodeBytes: smallestNodeBytes)
   }
 
-  /// Any node may have to take the shard. A node's space is the most that one of its lanes has reported.
+  /// Any responsive node may have to take the shard. A node's space is the most that one of its lanes has reported.
   private var smallestNodeBytes: UInt64 {
     var hosts = [lane.settings.me.node.host]
     var sizes = [spaceBytes]
     for peer in peerSet.peers {
-      guard let bytes = peer.spaceBytes else { continue }
+      guard let bytes = peer.spaceBytes, peerSet.isHeard(peer.node) else { continue }
       if let index = hosts.firstIndex(of: peer.node.host) {
         sizes[index] = max(sizes[index], bytes)
       } else if lane.system.raft.configuration.membership(of: peer.node.host) != nil {
@@ -117,7 +121,8 @@ final class DetachPolicy {
   /// Continues the survey. Returns its result once it is complete, if that table is large enough to be split.
   private func largestTable(of replica: Replica) -> TableID? {
     let catalog = replica.machine.catalog
-    var survey = replica.sizeSurvey ?? SizeSurvey(begunAt: lane.now)
+    var survey = SizeSurvey(term: replica.raft.term, begunAt: lane.now)
+    if let earlier = replica.sizeSurvey, earlier.term == survey.term { survey = earlier }
     for table in catalog.tableIndex.tables(from: survey.next, limit: Self.measuredMax - survey.unmeasured.count) {
       if table.description.autoSplits, !table.description.isParent { survey.unmeasured.append(table.id) }
       survey.next = TableID(table.id.rawValue + 1)

@@ -170,6 +170,7 @@ struct ReplicaSharing {
 /// The search for the largest table of a shared shard. It takes several reports if the shard has many tables, or if pages
 /// have to be loaded.
 struct SizeSurvey {
+  let term: Term
   let begunAt: Instant
   /// The lowest ID that the survey has not reached, and the lower ones that are still to be measured.
   var next = TableID(0)

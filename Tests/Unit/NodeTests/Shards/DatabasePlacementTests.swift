@@ -83,6 +83,7 @@ import Testing
     let world = try ShardTests.World(more: #","colocation":"sql.db""#) {
       $0.placement.splitBytes = 100_000
       $0.placement.coolDown = .milliseconds(200)
+      $0.placement.oversizedFor = .seconds(4)
       $0.pagesMax = { $0 == 3 ? 1024 : 3072 }
     }
     try world.execute(.transferLeadership(ShardID(100), to: NodeID(1)))
@@ -103,7 +104,8 @@ import Testing
     #expect(world.harness.machines.allSatisfy { $0.node.detachPolicy.databaseBytesMax == third })
     let rows = Int(third) / 64_000
     #expect(try !isDetached(world, afterFilling: 0..<rows - 2))
-    #expect(try isDetached(world, afterFilling: rows - 2..<rows + 2))
+    #expect(try !isDetached(world, afterFilling: rows - 2..<rows + 2), "a brief excess detaches nothing")
+    #expect(try isDetached(world, afterFilling: 0..<0))
   }
 
   @Test func beforeClusterVersion3NoNodeReportsItsSpace() throws {
