@@ -3,7 +3,7 @@ import FSPrimitives
 
 // How a guest keeps SQL's work off the lane of its shard (Docs/Decisions/0186).
 //
-// A statement that finds its rows by key needs the shard only for a moment. So the session postpones each call whose result it can do
+// A statement that finds its rows by key needs the shard only briefly. So the session postpones each call whose result it can do
 // without, makes all of them when it first needs a row, and then returns to its home lane:
 //
 //     home lane       plan, keys ─┐                                               ┌─ new row, result
