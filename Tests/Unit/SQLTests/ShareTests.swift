@@ -131,6 +131,26 @@ private final class Holder {
     }
   }
 
+  @Test func aRoleNearItsShareIsReportedBeforeALargerOne() {
+    let sessions = [Holder(pool, "large", in: "other"), Holder(pool, "first"), Holder(pool, "second")]
+    withExtendedLifetime(sessions) {
+      sessions[0].take(30 << 20)
+      sessions[1].take(25 << 20)
+      sessions[2].take(24 << 20)
+      #expect(!sessions[2].take(20 << 20))
+      #expect(pool.largestHolder?.role == "second")
+    }
+  }
+
+  @Test func temporaryFilesLeaveAPartOfASmallDisk() throws {
+    let claim = PoolClaim(on: pool, for: PoolOwner(role: "ann", database: "filestore", processID: 1))
+    let space = TemporaryFileSpace(descriptor: -1, claim: claim)
+    defer { space.free() }
+    try space.grow(by: 8 << 20)
+    try space.checkShareOfDisk(freeBytes: 3 << 20)
+    #expect(throws: SQLError.self) { try space.checkShareOfDisk(freeBytes: 2 << 20) }
+  }
+
   @Test func threadsThatCompeteStayWithinTheLimit() async {
     let pool = pool
     let peak = await withTaskGroup(of: Int.self) { group in

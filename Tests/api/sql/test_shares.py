@@ -89,15 +89,15 @@ class Memory(ShareCase):
 
 class Limits(ShareCase):
     def test_temp_file_limit_applies_to_both_protocols(self):
-        self.admin.execute("alter role greedy set temp_file_limit = '256kB'; alter role all set work_mem = '64kB'")
-        sort = SORT.replace("100000", "20000")
+        self.admin.execute("alter role greedy set temp_file_limit = '128kB'; alter role all set work_mem = '64kB'")
+        sort = SORT.replace("100000", "10000")
         greedy = self.login("greedy")
         self.assertEqual(self.outcome(greedy, sort), "53400")
         self.assertEqual(self.outcome(greedy, "set temp_file_limit = -1"), "42501")
         with self.assertRaisesRegex(psycopg.OperationalError, "permission denied"):
             self.login("greedy", options="-c temp_file_limit=-1")
         self.assertEqual(self.post("greedy", sort), ("too-large", "53400"))
-        self.assertEqual(self.post("modest", sort), [[20000]])
+        self.assertEqual(self.post("modest", sort), [[10000]])
 
     def test_transaction_timeout_ends_a_session_whatever_it_does(self):
         self.admin.execute("""create table t (k int primary key, v int); insert into t select g, 0 from generate_series(0, 9) g;

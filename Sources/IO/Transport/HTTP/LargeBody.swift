@@ -1,7 +1,7 @@
 /// A body that is too large to be copied in one turn, which is therefore shared with the caller as an array.
 ///
 /// A request is appended to an array of its announced length. A response is a queue of arrays, which are moved to the stream's
-/// buffer a piece at a time. The body is charged to `BodyBudget.chargeLargeBody` for as long as this object exists.
+/// buffer a piece at a time. The body is charged for as long as this object exists.
 final class LargeBody {
   /// What has arrived of a request.
   private(set) var bytes: [UInt8] = []
@@ -10,24 +10,25 @@ final class LargeBody {
   private var parts: [[UInt8]] = []
   private var offset = 0
   private var chargedBytes = 0
-  private let budget: BodyBudget
+  /// See `BodyBudget.chargeLargeBody`.
+  private let chargeBytes: (Int) -> Void
 
   /// A response up to this size is copied as a whole.
   static let copiedBytesMax = 4 << 20
 
   /// `capacity` is the length of a request, or 0 for a response. Its memory is touched only as it arrives.
-  init(capacity: Int, _ budget: BodyBudget) {
+  init(capacity: Int, charge chargeBytes: @escaping (Int) -> Void) {
     self.capacity = capacity
-    self.budget = budget
+    self.chargeBytes = chargeBytes
     bytes.reserveCapacity(capacity)
     charge(capacity)
   }
 
-  deinit { budget.chargeLargeBody(-chargedBytes) }
+  deinit { chargeBytes(-chargedBytes) }
 
   private func charge(_ count: Int) {
     chargedBytes += count
-    budget.chargeLargeBody(count)
+    chargeBytes(count)
   }
 
   /// Returns false if the request would exceed its length.

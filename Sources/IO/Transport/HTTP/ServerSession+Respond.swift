@@ -95,7 +95,7 @@ extension ServerSession {
   }
 
   @inline(never) private func share(_ bytes: [UInt8], with slot: UnsafeMutablePointer<StreamSlot>) {
-    let body = largeResponses[slot.pointee.index] ?? LargeBody(capacity: 0, budget)
+    let body = largeResponses[slot.pointee.index] ?? LargeBody(capacity: 0, charge: budget.chargeLargeBody)
     body.enqueue(bytes)
     largeResponses[slot.pointee.index] = body
     slot.pointee.flags.insert(.largeResponse)

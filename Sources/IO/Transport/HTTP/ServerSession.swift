@@ -190,10 +190,11 @@ extension ServerSession {
     dropBody(handle)
   }
 
-  /// Accepts `.announcesLargeBody`. The request's `body` will be empty, and `largeBody` returns it instead.
-  package func acceptLargeBody(_ handle: StreamHandle) {
+  /// Accepts `.announcesLargeBody`. The request's `body` will be empty, and `largeBody` returns it instead. `charge` takes
+  /// the place of `BodyBudget.chargeLargeBody` for this body.
+  package func acceptLargeBody(_ handle: StreamHandle, charge: ((Int) -> Void)? = nil) {
     guard let slot = slab.find(handle), let length = slot.pointee.contentLength else { return }
-    let body = LargeBody(capacity: Int(length), budget)
+    let body = LargeBody(capacity: Int(length), charge: charge ?? budget.chargeLargeBody)
     guard body.append(slot.pointee.body.bytes) else { return reject(slot, .bodyTooLarge) }
     dropBody(handle)
     largeRequests[slot.pointee.index] = body

@@ -85,6 +85,8 @@ final class StatementDispatcher {
           session.nested.allowsRetry(ofStatementAt: start)
         else { throw error }
         session.notices.pending = []
+        // The deadline also limits the pause. After an error, ending the statement's transaction stops the timer.
+        session.timer.continueTransaction(until: deadline)
         guard try session.node.pauseBeforeRetry(since: start) else { throw error }
         session.statement.counters.retries += 1
         try session.node.perform(.refreshDirectory)

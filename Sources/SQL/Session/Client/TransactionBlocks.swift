@@ -53,6 +53,8 @@ final class TransactionBlocks {
 
   func rollBack() {
     session.currentTransaction.take()?.rollBack()
+    // The timer also runs between the attempts of a statement, when there is no transaction.
+    session.timer.stopTransaction()
     status = .idle
     endings += 1
   }

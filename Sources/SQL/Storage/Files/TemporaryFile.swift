@@ -107,6 +107,7 @@ package final class TemporaryFile {
     guard fstatvfs(descriptor, &status) == 0, status.f_bavail * status.f_frsize >= Self.freeBytesMin else {
       throw SQLError(.diskFull, "the disk has too little free space for temporary files")
     }
+    try space.checkShareOfDisk(freeBytes: Int(status.f_bavail * status.f_frsize) - Int(Self.freeBytesMin))
     uncheckedBytes = 0
   }
 

@@ -17,9 +17,9 @@ package struct StatementBudget: Sendable {
 /// Each role and each database is limited to its share (`PoolUsage`). Sessions take bytes through a `PoolClaim`, in pieces that are
 /// large enough for one lock to serve all lanes. The counters are atomic only so that they can be read without that lock.
 ///
-/// Invariant: a claim never raises the total above `limit`. Only `overdraw` and the superusers' reserve can.
+/// Invariant: `PoolClaim.take` never raises the total above `limit`. Only `overdraw` and the superusers' reserve can.
 package final class MemoryPool: Sendable {
-  /// The role that holds the most, for reports.
+  /// For reports: the largest of the roles that are near their shares, or else of all roles.
   package struct LargestHolder: Sendable {
     package let role: String
     /// As one of the role's largest sessions sees it.
@@ -58,7 +58,6 @@ package final class MemoryPool: Sendable {
   let superuserBytes: Int
   /// Excludes the reserve.
   fileprivate let total = Atomic(0)
-  private let overdrawn = Atomic(0)
   private let usedReserve = Atomic(0)
   /// Iterated only if followed by a sort.
   private let entries = SessionMutex([Holder: Entry]())
@@ -77,19 +76,8 @@ package final class MemoryPool: Sendable {
     return total <= limit / 4 ? shareMax - total : nil
   }
 
-  // MARK: - Bytes without an owner
-
-  /// Counts memory that is already in use, also beyond the limit. A negative number releases it.
-  package func overdraw(_ bytes: Int) {
-    overdrawn.add(bytes, ordering: .relaxed)
-    total.add(bytes, ordering: .relaxed)
-  }
-
-  /// How much more the callers of `overdraw` should use. Together, they have the share of one role.
-  package var availableWithoutOwner: Int {
-    let held = overdrawn.load(ordering: .relaxed)
-    return PoolUsage(limit: limit, total: total.load(ordering: .relaxed), database: held, role: held).available
-  }
+  /// Counts memory that is already in use and has no owner, also beyond the limit. A negative number releases it.
+  package func overdraw(_ bytes: Int) { total.add(bytes, ordering: .relaxed) }
 
   // MARK: - The superusers' reserve
 
@@ -127,26 +115,22 @@ package final class MemoryPool: Sendable {
   package var largestHolder: LargestHolder? {
     let entries: [Holder: Entry] = entries.withLock { $0 }
     func bytes(of holder: Holder) -> Int { entries[holder]?.counter.value ?? 0 }
-    var roles: [(bytes: Int, name: String)] = []
     var sessions: [(owner: PoolOwner, bytes: Int)] = []
-    for (holder, entry) in entries {
-      switch holder {
-      case .role(let name): roles.append((entry.counter.value, name))
-      case .session(let owner): sessions.append((owner, entry.counter.value))
-      case .database: break
-      }
+    for case (.session(let owner), let entry) in entries where entry.counter.value > 0 {
+      sessions.append((owner, entry.counter.value))
     }
-    guard let role = roles.max(by: { ($0.bytes, $0.name) < ($1.bytes, $1.name) }) else { return nil }
-    sessions.removeAll { $0.owner.role != role.name || $0.bytes == 0 }
     sessions.sort { ($1.bytes, $0.owner.processID) < ($0.bytes, $1.owner.processID) }
-    guard let largest = sessions.first else { return nil }
-    let usage = PoolUsage(
-      limit: limit, total: total.load(ordering: .relaxed), database: bytes(of: .database(largest.owner.database)),
-      role: role.bytes)
-    let wasRejected = entries[.role(role.name)]?.counter.wasRejected.load(ordering: .relaxed) == true
-    return LargestHolder(
-      role: role.name, usage: usage, isNearShare: wasRejected || usage.role >= usage.roleShare / 10 * 9,
-      sessions: sessions)
+    let holders = Dictionary(grouping: sessions) { $0.owner.role }.map { role, sessions in
+      let usage = PoolUsage(
+        limit: limit, total: total.load(ordering: .relaxed), database: bytes(of: .database(sessions[0].owner.database)),
+        role: bytes(of: .role(role)))
+      let wasRejected = entries[.role(role)]?.counter.wasRejected.load(ordering: .relaxed) == true
+      return LargestHolder(
+        role: role, usage: usage, isNearShare: wasRejected || usage.role >= usage.roleShare / 10 * 9, sessions: sessions
+      )
+    }
+    let near = holders.filter { $0.isNearShare }
+    return (near.isEmpty ? holders : near).max { ($0.usage.role, $0.role) < ($1.usage.role, $1.role) }
   }
 }
 
@@ -206,6 +190,9 @@ package final class PoolClaim: Sendable {
   }
 
   package func give(_ bytes: Int) { pool.locked { count(-bytes) } }
+
+  /// Counts bytes that are already in use, also beyond the share. A negative number releases them.
+  package func overdraw(_ bytes: Int) { pool.locked { count(bytes) } }
 
   /// Charges bytes of this claim to another one, also beyond its share.
   func transfer(_ bytes: Int, to other: PoolClaim) {

@@ -36,7 +36,9 @@ package struct PoolUsage: Equatable, Sendable {
   var holdsHalfOfShare: Bool { role > 0 && role >= roleShare / 2 }
 
   /// Whether a request fails because of what other roles hold in the same database.
-  private func exceedsDatabaseShare(_ bytes: Int) -> Bool { database > 2 * role && database + bytes > databaseShare }
+  private func exceedsDatabaseShare(_ bytes: Int) -> Bool {
+    database > 2 * role && bytes > (databaseShare - database) / 6 * 5
+  }
 
   /// Returns the error for a request of `bytes` that exceeds `available`. `resource` names the pool, as in "memory for SQL".
   package func error(

@@ -24,6 +24,18 @@ package final class TemporaryFileSpace: @unchecked Sendable {
     size += bytes
   }
 
+  /// Throws 53100 if the role or the database exceeds its share of a disk on which `freeBytes` remain for temporary files. A disk
+  /// can be much smaller than the pool's limit.
+  package func checkShareOfDisk(freeBytes: Int) throws {
+    let held = claim.usage
+    let usage = PoolUsage(limit: held.total + freeBytes, total: held.total, database: held.database, role: held.role)
+    guard usage.role > usage.roleShare else { return }
+    throw usage.error(
+      .diskFull, "temporary files are too large", resource: "free disk space", requested: usage.role - usage.roleShare,
+      by: claim.owner,
+      hint: "Process fewer rows at a time, close unused cursors, drop temporary tables, or enlarge the disk.")
+  }
+
   /// Deletes the file, which can block. Call it once.
   package func free() {
     close(descriptor)

@@ -5,7 +5,7 @@ import FSTransport
 /// Decides which requests may have a body over the general limit: the put and the patch of one row of a table of SQL, outside
 /// a transaction (Docs/Decisions/0104).
 ///
-/// Such a body counts against the memory of SQL's statements. It stays in its stream while the request passes admission control and
+/// Such a body counts against its user's share of the memory for SQL. It stays in its stream while the request passes admission control and
 /// the node with an empty body, so it is never copied on the lane or sent to a peer. `SQLTableDispatcher` then adds it.
 final class LargeUploads {
   private let access: AccessControl
@@ -26,8 +26,11 @@ final class LargeUploads {
     if let problem = identities.problem(view, connection) {
       return session.rejectLargeBody(handle, problem == .awaitsPolicy ? .overBudget : .bodyTooLarge)
     }
-    guard length <= memory.availableWithoutOwner else { return session.rejectLargeBody(handle, .overBudget) }
-    session.acceptLargeBody(handle)
+    // The database is not known yet, so all bodies count as one further database.
+    let claim = PoolClaim(
+      on: memory, for: PoolOwner(role: identities.user(view, connection), database: "", processID: 0))
+    guard length <= claim.usage.available else { return session.rejectLargeBody(handle, .overBudget) }
+    session.acceptLargeBody(handle) { claim.overdraw($0) }
   }
 
   private func isSuitable(_ view: RequestView) -> Bool {

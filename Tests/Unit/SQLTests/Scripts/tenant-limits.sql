@@ -1,5 +1,5 @@
 -- temp_file_limit
-show temp_file_limit
+select current_setting('temp_file_limit')
 > -1
 set temp_file_limit = 2048
 > SET
