@@ -37,7 +37,7 @@ import struct FSTables.VersionRange
       var limits = NodeLimits()
       (limits.compaction.interval, limits.compaction.pagesMin) = (.seconds(1), 32)
       for lane in 0..<count {
-        var resources = Harness.Resources()
+        var resources = Harness.Resources(logBytesMax: 64 << 20)
         resources.pagesMax = { _ in UInt32(Self.partPages) }
         resources.versions = { _ in VersionRange(version...ClusterVersion.third) }
         resources.diskPool = { [ledger] _ in Access(ledger, lane: lane) }
@@ -80,12 +80,11 @@ import struct FSTables.VersionRange
       return try request(.put(RowPath(table: table, key: Array("\(nextKey)".utf8)), body: body, .none), in: lane)
     }
 
-    /// Writes to the lanes in turn until each has rejected a write for lack of pages, and checks the limit after every write.
+    /// Writes to the lanes in turn until each has rejected a write, and checks the limit after every write.
     func fill(_ lanes: [Int], table: String = "a") throws {
       var open = lanes
       for _ in 0..<limit where !open.isEmpty {
-        open = try open.filter { try write(in: $0, table: table) == nil || node($0).shortage == .cap }
-        if open.contains(where: { node($0).shortage == .cap }) { pass(.milliseconds(250)) }
+        open = try open.filter { try write(in: $0, table: table) == nil }
         try #require(filePages.reduce(0, +) <= limit, "\(filePages)")
       }
       for lane in lanes { #expect(node(lane).shortage == .pages, "lane \(lane) of \(filePages)") }
