@@ -333,12 +333,13 @@ import Testing
     try world.withoutFollower {}
     world.harness.isolated = [returning.identity.node.rawValue]
     try world.addNode()
-    try world.wait(seconds: 200) { world.received > 90_000 }
+    try world.wait(seconds: 200) { world.received > 80_000 }
     let leader = try world.harness.leader()
     try world.wait {
-      try world.put([0])
+      try world.put([0, 0, 0, 0, 0])
       return leader.node.rows.snapshotNeedsLogAfter == nil
     }
+    try #require(world.installed == 0 && leader.node.rows.sending.hasOutgoing)
     world.harness.isolated = []
     try world.wait(seconds: 200) { world.installed > 0 }
     #expect(world.reused == [.previousRound], "\(world.reused)")
