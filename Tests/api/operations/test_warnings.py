@@ -9,7 +9,7 @@ import unittest
 
 import marks
 import postgres
-from client import NODES, Database, TransactionCase
+from client import NODES, Database, TransactionCase, retrying
 from cluster import FSCLUSTER
 
 # Creating a subscription leaves a temporary one with an older cursor, which lasts for `change-retention`.
@@ -102,8 +102,10 @@ class Warnings(Case):
             statement.result()
 
     def test_a_chain_leads_through_an_advisory_lock_to_a_unique_value(self):
-        head, pid = self.connect(
-            1, "create schema hr", "create table hr.people (k int primary key, email text unique)", "begin", "insert into hr.people values (1, 'a')")
+        head, pid = self.connect(1, "create schema hr", "create table hr.people (k int primary key, email text unique)")
+        # On the leader, the insert locks its row directly, so its request has only the key of the index.
+        retrying(self.client.call, "POST", f"/v1/shards/{self.database.shards('hr.people')[0]['id']}/leader", {"to": "n2"})
+        head.execute("begin; insert into hr.people values (1, 'a')")
         middle, middle_pid = self.connect(2, "select pg_advisory_lock(7)")
         last, last_pid = self.connect(3)
         lock = self.waiting(last, "select pg_advisory_lock(7)")

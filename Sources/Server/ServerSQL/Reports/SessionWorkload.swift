@@ -113,7 +113,7 @@ struct SessionWorkload: ClientWorkload {
     let objects = sql.engine.catalog(of: database)
     let tables = keys.compactMap { key -> TableDescriptor? in
       switch classify(key) {
-      case .data(let stored): return objects.table(storedIn: stored)
+      case .data(let stored): return objects.table(owning: stored)
       case .definition(let oid, database.catalogName):
         guard case .table(let table)? = objects.relation(oid) else { return nil }
         return table
