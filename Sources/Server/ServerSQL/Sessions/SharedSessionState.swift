@@ -38,8 +38,9 @@ package final class SharedSessionState: SQLProvider {
     resultCacheBytes = sqlBytes / 16
     planCacheBytes = sqlBytes / 16
     let superuserBytes = sqlBytes / 32
-    statementBudget = StatementBudget(
-      bytes: sqlBytes - resultCacheBytes - planCacheBytes - superuserBytes, superuserBytes: superuserBytes)
+    // One role must be able to store the largest value, so its share gets these bytes. That share is 25/32 of the pool (`PoolUsage`).
+    let roleBytes = sqlBytes - resultCacheBytes - planCacheBytes - superuserBytes
+    statementBudget = StatementBudget(bytes: roleBytes / 25 * 32, superuserBytes: superuserBytes)
     traps = TrapLedger(statementBudget.memory)
     trapInjector = settings.faults ? TrapInjector() : nil
     self.auditQueue = auditQueue
