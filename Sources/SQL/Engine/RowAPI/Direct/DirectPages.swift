@@ -34,12 +34,14 @@ final class DirectPages {
     guard try transaction.isCatalogKnownToBeLatest() else { throw Declined() }
     let printer = ResponsePrinter(table: table.facade, columns: columns, format: .json)
     var reply = Reply(outcome: .result)
-    printer.openList(&reply.body)
     var count = 0
     let stepValues = Self.stepRows * table.allPositions.count
     let rest = try visitRows(in: range, limit: limit ?? TableLimits.scanRowsDefault, at: snapshot) { row in
       if count == 0 {
-        reply.body.reserveCapacity(min(bytesMax, 2 * block.byteCount))
+        // The last term is for the cursor, which has two bounds in base64.
+        reply.body.reserveCapacity(
+          min(bytesMax, 2 * block.byteCount) + 2 * (range.lower.count + range.upper.count) + 128)
+        printer.openList(&reply.body)
       } else {
         guard reply.body.count < min(bytesMax, RowReads.pageBytes) else { return false }
         printer.separate(&reply.body)
@@ -51,6 +53,7 @@ final class DirectPages {
       if count % Self.stepRows == 0 { DirectLimits.endStep(on: node, values: stepValues, bytes: 0) }
       return true
     }
+    if count == 0 { printer.openList(&reply.body) }
     let cursor = rest.map { ScanCursor($0).encoded(layout.stored) }
     printer.closeList(cursor: cursor, &reply.body)
     guard reply.body.count <= TableLimits.pageBytesMax else { throw Declined() }
