@@ -184,7 +184,7 @@ package enum Boot {
       try LaneGroup(
         count: laneCount, activeCount: configuration.cores, eventLog: eventLog, auditQueue: auditQueue, sql: sql)
     }
-    let lanePages = DiskBudget(limit: configuration.laneDiskLimit, lanes: configuration.cores).pages
+    let lanePages = configuration.diskBudget.pages
     let diskPool = SharedDiskPool(laneCount: configuration.cores, pagesPerLane: lanePages)
     return LanePlan(configuration: configuration, group: group, limits: edge, diskPool: diskPool, hello: hello)
   }
