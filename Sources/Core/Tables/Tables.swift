@@ -66,6 +66,7 @@
 //     Colocation     SharedTableCommands
 //     Datacenters    LinkCommands, ReplicatedRowWriter
 //     Upgrades       UpgradeCommands
+//     Settings       SettingCommands
 //
 // # Invariants
 //

@@ -1,6 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
+import FSTables
 import Testing
 
 @testable import FSServer

@@ -177,7 +177,7 @@ final class HookDispatcher: NodeHooks {
       return transactions.participant.commandApplied(replica, handle, id, response)
     case .transactionsPending: transactions.participant.drain(replica)
     // The other nodes serve and reject requests by their own catalogs.
-    case .linkSet, .upgradeApplied:
+    case .linkSet, .upgradeApplied, .settingApplied:
       lane.tasks.soon { if replica.isLeader { self.raftDriver.stepRaft(replica, .commitUrgent) } }
     case .tableRetained(let table): tableDropper.tableRemoved(table)
     default: break

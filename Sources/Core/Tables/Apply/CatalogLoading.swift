@@ -150,6 +150,7 @@ extension Catalog {
       return clusterVersion = version
     }
     if let lease = LaneLease(settingName: name, value: value) { return set(lease) }
+    if let command = SettingCommand(rowName: name, json: value) { return set(command) }
     let prefix = SystemTables.firstTableSetting.utf8
     guard name.starts(with: prefix), let number = UInt8(String(decoding: name.dropFirst(prefix.count), as: UTF8.self))
     else { return }

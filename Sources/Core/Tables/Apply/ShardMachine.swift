@@ -292,6 +292,7 @@ import FSStore
     case .subscription: return try SubscriptionCommands(area: area).subscription(&reader, version)
     case .upgrade: return try UpgradeCommands(area: area, newestVersion: newestVersion).upgrade(&reader, version)
     case .laneLease: return try LaneLeaseCommands(area: area).laneLease(&reader, version)
+    case .setting: return try SettingCommands(area: area).setting(&reader, version)
     case .markTime: return try ChangeCapture(area: area).markTime(&reader, version)
     case .link: return try LinkCommands(area: area).link(&reader, version)
     }
@@ -455,6 +456,7 @@ extension Catalog {
     case .laneLeaseSet(let lease): set(lease)
     case .laneLeaseExpired(let id): removeLaneLease(id)
     case .clusterVersionSet(let version): clusterVersion = version
+    case .settingChanged(let command): set(command)
     case .changeHorizonSet(let timestamp): changeHorizon = timestamp
     case .linkSet(let record): link = record
     case .spanSet, .fenceSet, .tableTotalsSet, .changeTotalsSet: break

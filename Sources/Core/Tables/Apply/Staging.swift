@@ -54,6 +54,7 @@ struct Staging {
     case laneLeaseSet(LaneLease)
     case laneLeaseExpired(Timestamp)
     case clusterVersionSet(ClusterVersion)
+    case settingChanged(SettingCommand)
     indirect case linkSet(LinkRecord)
     case changeTotalsSet(ChangeTotals)
     // These occur only in user shards.

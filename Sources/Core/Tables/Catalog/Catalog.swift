@@ -26,6 +26,7 @@ import FSStore
     @exclusivity(unchecked) var wasLinked = false
     @exclusivity(unchecked) var leaseTerm: UInt64?
     var clusterVersion = ClusterVersion.first
+    var clusterSettings = ClusterSettings()
     @exclusivity(unchecked) var directory = ShardDirectory()
     var nextTable = TableID.firstUserTable
     /// The first table id allocated in each generation after the first, in no particular order.
@@ -45,6 +46,7 @@ import FSStore
       (link, isFenced, wasLinked) = (other.link, other.isFenced, other.wasLinked)
       leaseTerm = other.leaseTerm
       clusterVersion = other.clusterVersion
+      clusterSettings = other.clusterSettings
       laneLeases = other.laneLeases
       fenceMarkers = other.fenceMarkers
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
@@ -126,6 +128,8 @@ import FSStore
     get { parts.clusterVersion }
     set { ensureUnique(); parts.clusterVersion = newValue }
   }
+  /// The cluster settings that are set. Only the system catalog has any.
+  package var clusterSettings: ClusterSettings { parts.clusterSettings }
   /// Nil if the cluster has never been linked to another.
   package internal(set) var link: LinkRecord? {
     get { parts.link }
@@ -312,6 +316,12 @@ import FSStore
   mutating func set(_ lease: LaneLease) {
     removeLaneLease(lease.id)
     laneLeases.insert(lease, at: laneLeases.partition { $0.id >= lease.id })
+  }
+
+  mutating func set(_ command: SettingCommand) {
+    ensureUnique()
+    parts.clusterSettings[command.setting] = command.value
+    generation += 1
   }
 
   mutating func removeLaneLease(_ id: Timestamp) { laneLeases.removeAll { $0.id == id } }

@@ -9,7 +9,8 @@ import FSSchema
 //                         8 set node, 9 pin, 10 release, 11 close, 12 hold, 13 idempotent, 14 expire, 15 job,
 //                         16 split or merge, 17 join, 18 stage part, 19 check part, 20 conclude batch,
 //                         21 write part, 22 renew, 23 transaction, 24 expire records, 25 shared table, 26 capture,
-//                         27 subscription, 28 mark time, 29 link, 73 upgrade, 92 lane lease
+//                         27 subscription, 28 mark time, 29 link, 73 upgrade, 92 lane lease,
+//                         94 setting
 //
 //     operation:          one operation
 //     batch:     2, …     count, operations
@@ -45,6 +46,7 @@ import FSSchema
 //     link:      …        a `LinkCommand`
 //     upgrade:   …        an `UpgradeCommand`
 //     lane lease: 29      a `LaneLeaseCommand`
+//     setting:   …        a `SettingCommand`
 //
 // An operation:
 //
@@ -91,6 +93,7 @@ enum CommandKind: UInt8 {
   case link = 29
   case upgrade = 73
   case laneLease = 92
+  case setting = 94
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {

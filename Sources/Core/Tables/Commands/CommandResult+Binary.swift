@@ -133,6 +133,7 @@ extension CommandResult {
     case .purged: writer.write(45 as UInt8)
     case .captured: writer.write(46 as UInt8)
     case .laneLeaseApplied: writer.write(92 as UInt8)
+    case .settingApplied: writer.write(94 as UInt8)
     case .upgradeApplied: writer.write(73 as UInt8)
     case .upgradeOutdated: writer.write(74 as UInt8)
     case .fenced: writer.write(49 as UInt8)
@@ -211,6 +212,7 @@ extension CommandResult {
     case 45: self = .purged
     case 46: self = .captured
     case 92: self = .laneLeaseApplied
+    case 94: self = .settingApplied
     case 73: self = .upgradeApplied
     case 74: self = .upgradeOutdated
     case 49: self = .fenced

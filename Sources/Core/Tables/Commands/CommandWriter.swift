@@ -432,6 +432,14 @@ package struct CommandWriter {
     (bytes, operations) = (writer.bytes, 1)
   }
 
+  package mutating func setting(_ command: SettingCommand) {
+    begin(.setting)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    bytes = writer.bytes
+    operations = 1
+  }
+
   package mutating func markTime(_ time: DateTime) {
     begin(.markTime)
     bytes.appendLittleEndian(time.microseconds)

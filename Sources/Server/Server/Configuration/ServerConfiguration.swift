@@ -2,9 +2,9 @@ import FSNode
 import FSPlacement
 import FSPrimitives
 import FSRing
+import FSTables
 
 import enum FSSchema.TableLimits
-import struct FSTables.VersionRange
 
 /// The effective settings of one node: parsed, validated and completed with defaults.
 package struct ServerConfiguration: Sendable {
@@ -97,9 +97,6 @@ package struct ServerConfiguration: Sendable {
 
   private static let required: [Setting] = [.cluster, .node, .data, .ca, .certificate, .key, .peers]
   static let busyPollRange: ClosedRange<UInt64> = 1...1000
-  static let catchUpRateRange: ClosedRange<UInt64> = 1 << 20...16 << 30
-  static let deadAfterRange: ClosedRange<Nanoseconds> = .seconds(5) ... .seconds(168 * 3600)
-  static let longTimeRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(168 * 3600)
   static let scrubEveryRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(8760 * 3600)
 
   /// Validates everything that can be checked without opening a file, and reports all errors together. The
@@ -190,26 +187,31 @@ package struct ServerConfiguration: Sendable {
     case .zone: zone = try parseLabel(text)
     case .preferLeading: preferLeading = try parseSwitch(text)
     case .balance: balance = try parseSwitch(text)
-    case .databaseShardSize: databaseShardSize = try parseDatabaseShardSize(text)
-    case .deadAfter: deadAfter = try parseDeadTime(text)
+    case .databaseShardSize: databaseShardSize = try parseOptional(text, as: .databaseShardSize)
+    case .deadAfter: deadAfter = Nanoseconds(try ClusterSetting.deadAfter.parse(text))
     case .otlpEndpoint: try tracing.setEndpoint(text)
     case .otlpCA: tracing.authorityFile = text == "none" ? nil : text
     case .traceSample: try tracing.setSampleRatio(text)
     case .busyPoll: busyPoll = try parseBusyPoll(text)
-    case .historyRetention: historyRetention = try parseLongTime(text)
-    case .transactionIdleTimeout: transactions.idleTimeout = try parseLongTime(text)
-    case .transactionTimeout: transactions.timeout = try parseLongTime(text)
+    case .historyRetention: historyRetention = Nanoseconds(try ClusterSetting.historyRetention.parse(text))
+    case .transactionIdleTimeout:
+      transactions.idleTimeout = Nanoseconds(try ClusterSetting.transactionIdleTimeout.parse(text))
+    case .transactionTimeout: transactions.timeout = Nanoseconds(try ClusterSetting.transactionTimeout.parse(text))
     case .transactionSize: transactions.writtenBytesMax = Int(clamping: try parseSize(text))
-    case .changeRetention: changes.retention = try parseLongTime(text)
+    case .changeRetention: changes.retention = Nanoseconds(try ClusterSetting.changeRetention.parse(text))
     case .changeRetentionSize: changes.retainedBytesMax = try parseSize(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
     case .slowStatement: slowStatement = try parseSlowStatement(text)
-    case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout = try parseIdleTime(text)
-    case .idleSessionTimeout: idleSessionTimeout = try parseIdleTime(text)
+    case .idleInTransactionSessionTimeout:
+      idleInTransactionSessionTimeout = try parseOptional(text, as: .idleInTransactionSessionTimeout).map {
+        Nanoseconds($0)
+      }
+    case .idleSessionTimeout:
+      idleSessionTimeout = try parseOptional(text, as: .idleSessionTimeout).map { Nanoseconds($0) }
     case .subscriptionFiles: subscriptionFiles = text == "none" ? nil : text
     case .autoAnalyze: autoAnalyze = try parseSwitch(text)
     case .logLimit: logLimit = text == "auto" ? nil : try parseLogLimit(text)
-    case .catchUpRate: catchUpRate = try parseRate(text)
+    case .catchUpRate: catchUpRate = try ClusterSetting.catchUpRate.parse(text)
     case .device: device = text == "none" ? nil : text
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
     case .encryptionKeyFile: encryptionKeyFile = text == "none" ? nil : text
@@ -271,27 +273,10 @@ extension ServerConfiguration {
     return .microseconds(time)
   }
 
-  private func parseLongTime(_ text: String) throws(ValueError) -> Nanoseconds {
-    if let time = parseTime(text), Self.longTimeRange.contains(time) { return time }
-    throw ValueError("expected a duration from 1s to 168h, such as 30s, 5m or 2h")
-  }
-
-  /// Returns nil for `off`.
-  private func parseIdleTime(_ text: String) throws(ValueError) -> Nanoseconds? {
-    if text == "off" { return nil }
-    if let time = parseTime(text), Self.longTimeRange.contains(time) { return time }
-    throw ValueError("expected `off` or a duration from 1s to 168h, such as 30s, 5m or 2h")
-  }
-
-  private func parseDatabaseShardSize(_ text: String) throws(ValueError) -> UInt64? {
-    if text == "auto" { return nil }
-    if let bytes = try? parseSize(text), bytes >= PlacementSettings().splitBytes { return bytes }
-    throw ValueError("expected auto, or a size of at least 64MiB, such as 100GiB")
-  }
-
-  private func parseDeadTime(_ text: String) throws(ValueError) -> Nanoseconds {
-    if let time = parseTime(text), Self.deadAfterRange.contains(time) { return time }
-    throw ValueError("expected a duration from 5s to 168h, such as 90s, 5m or 2h")
+  /// Returns nil for `off` and `auto`.
+  private func parseOptional(_ text: String, as setting: ClusterSetting) throws(ValueError) -> UInt64? {
+    let value = try setting.parse(text)
+    return value == 0 ? nil : value
   }
 
   /// Parses `off` or a duration of at least one second.
@@ -304,18 +289,8 @@ extension ServerConfiguration {
   /// Parses `off`, or a duration that may also be given in milliseconds.
   private func parseSlowStatement(_ text: String) throws(ValueError) -> Nanoseconds? {
     if text == "off" { return nil }
-    let time = text.hasSuffix("ms") ? UInt32(text.dropLast(2)).map { .milliseconds(UInt64($0)) } : parseTime(text)
-    if let time, time <= .seconds(3600) { return time }
+    if let time = parseShortTime(text), time <= .seconds(3600) { return time }
     throw ValueError("expected `off` or a duration from 0ms to 1h, such as 250ms or 2s")
-  }
-
-  /// Parses a size per second, such as `32MiB/s`.
-  private func parseRate(_ text: String) throws(ValueError) -> UInt64 {
-    if text.hasSuffix("/s"), let bytes = try? parseSize(String(text.dropLast(2))), Self.catchUpRateRange.contains(bytes)
-    {
-      return bytes
-    }
-    throw ValueError("expected a rate from 1MiB/s to 16GiB/s, such as 200MiB/s")
   }
 
   private func parseLogLimit(_ text: String) throws(ValueError) -> UInt64 {

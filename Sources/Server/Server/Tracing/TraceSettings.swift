@@ -1,4 +1,5 @@
 import FSRing
+import FSTables
 
 /// The settings `otlp-endpoint`, `otlp-ca` and `trace-sample`.
 package struct TraceSettings: Equatable, Sendable {
