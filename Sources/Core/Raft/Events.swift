@@ -27,6 +27,9 @@ package enum RaftEvent: Equatable, Sendable {
   /// The sender of a snapshot that ends with this entry knows that it is committed. The replica commits it if the log
   /// has the entry, and adopts its term if that is newer.
   case knownCommitted(LogPosition)
+  /// The leader of the current term has reported this commit index outside an append. A follower commits as much of it as it has
+  /// verified.
+  case leaderCommitted(LogIndex)
   /// This replica's capacity has changed.
   case capacityChanged(CapacityLevel)
   /// The connection to this member broke, so in-flight messages are probably lost.

@@ -43,6 +43,12 @@ extension RaftGroup {
     if append.entries.isEmpty || through <= log.durableIndex { acknowledge(into: &effects) }
   }
 
+  func handleLeaderCommitted(_ index: LogIndex, into effects: inout RaftEffects) {
+    guard case .follower(let following) = state else { return }
+    let committed = min(index, following.verified)
+    if committed > log.commitIndex { commit(through: committed, into: &effects) }
+  }
+
   /// Accepts the sender as the leader of its term and records the newest values from the append.
   private func follow(
     _ message: RaftMessage, _ append: Append, into effects: inout RaftEffects

@@ -15,6 +15,7 @@ extension RaftGroup {
     case .entriesGone(let request): handleGone(request)
     case .snapshotInstalled(let mark): handleInstalled(mark, into: &effects)
     case .knownCommitted(let position): handleKnownCommitted(position, into: &effects)
+    case .leaderCommitted(let index): handleLeaderCommitted(index, into: &effects)
     case .readRequested(let id): handleReadRequested(id, into: &effects)
     case .transferRequested(let target): handleTransferRequested(target, into: &effects)
     case .ownRemovalAllowed: if isReadyForOwnRemoval { advanceMembership(allowsOwnRemoval: true, into: &effects) }
