@@ -189,6 +189,8 @@
     case localSnapshotOldCatalog = "local-snapshot-old-catalog"
     /// A statement takes a local snapshot although its transaction has a snapshot for all statements.
     case localSnapshotAtRepeatableRead = "local-snapshot-at-repeatable-read"
+    /// A read from a follower's replica uses a read index that was requested before the read began.
+    case replicaReadOldIndex = "replica-read-old-index"
     /// Direct reads check the lease against the time of the node's last step.
     case directReadOldClock = "direct-read-old-clock"
     /// A schema change commits while other nodes still have a lease on the catalog's version.

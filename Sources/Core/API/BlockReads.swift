@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSTables
 
-/// The direct reads that copy many rows into a block (Docs/Decisions/0099). They succeed only if this lane leads the shard.
+/// The direct reads that copy many rows into a block (Docs/Decisions/0099). The conditions are those of `LocalReads`.
 ///
 /// They read committed rows, and do not see the transaction's own writes. Those of a serializable transaction are declined. The
 /// block must not be full, and its limits bound the work of a call.

@@ -2,7 +2,8 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// The direct reads of a session (Docs/Decisions/0089). They succeed only if this lane leads the shard.
+/// The direct reads of a session (Docs/Decisions/0089). They succeed only if this lane leads the shard, or for a read at a
+/// snapshot if it has a follower that is complete through that timestamp (Docs/Decisions/0196).
 ///
 /// A nil timestamp reads the latest version. A visitor gets pointers into a page, so it must neither call the node nor let the
 /// session wait or leave the lane. Reads of a serializable transaction are declined, and so are gets in a table in which the

@@ -83,6 +83,9 @@ extension Operation {
       writer.write(UInt8(50))
       call.encode(into: &writer)
     case .latestVersion: writer.write(UInt8(21))
+    case .readIndex(let request):
+      writer.write(UInt8(96))
+      request.encode(into: &writer)
     case .takeTimestamps(let count):
       writer.write(UInt8(22))
       writer.writeVarint(UInt64(count))
@@ -202,6 +205,7 @@ extension Operation {
     case 29: self = .renewSnapshot(Timestamp(try reader.read()), milliseconds: try reader.read())
     case 20: self = .listSnapshots
     case 21: self = .latestVersion
+    case 96: self = .readIndex(try ReadIndexRequest(from: &reader))
     case 39: self = .linkActivity
     case 50: self = .lease(try LeaseCall(from: &reader))
     case 22:

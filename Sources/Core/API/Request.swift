@@ -83,6 +83,8 @@ package enum Operation: Equatable, Sendable {
   case listSubscriptions(name: String?)
   /// Returns the version of the last command that the leader has applied.
   case latestVersion
+  /// Returns the commit index of a shard's leader, so that a follower can serve linearizable reads.
+  case readIndex(ReadIndexRequest)
   /// Allocates this many consecutive timestamps. Served by the system shard.
   case takeTimestamps(UInt32)
   case batch(body: [UInt8])
@@ -136,7 +138,7 @@ package enum Operation: Equatable, Sendable {
       .describeTable, .linkActivity, .lease,
       .listShards, .listSnapshots, .listSubscriptions, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
-    case .diagnostics: false
+    case .diagnostics, .readIndex: false
     case .scoped(_, let operation): operation.isWrite
     case .shardAdmin(_, let command): command.isWrite
     case .transaction(let call): call.isWrite

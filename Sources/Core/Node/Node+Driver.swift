@@ -147,12 +147,15 @@ extension Node {
   /// Returns a table's description, as of this node's applied state.
   package func table(named name: String) -> Table? { lane.catalog.table(named: name) }
 
-  /// Returns the lane of this node that leads the first shard of a table, or nil if none is known to.
-  package func leadingLane(ofTable name: String) -> LaneID? {
+  /// Returns the lane of this node in which sessions can read the first shard of a table directly: its leader, or else a follower.
+  /// Returns nil if there is none.
+  package func servingLane(ofTable name: String) -> LaneID? {
     guard let table = lane.catalog.table(named: name),
-      let leader = replicaSet.replica(lane.catalog.firstShard(of: table.id))?.leader
+      let replica = replicaSet.replica(lane.catalog.firstShard(of: table.id))
     else { return nil }
-    return leader.host == lane.settings.me.node.host ? leader.lane : nil
+    let host = lane.settings.me.node.host
+    if let leader = replica.leader, leader.host == host { return leader.lane }
+    return replicaSet.offersReads(replica) ? replica.member(on: host)?.lane : nil
   }
 
   /// Whether this lane has applied its own admission to the cluster, and so has a catalog that can serve clients.

@@ -17,6 +17,7 @@
 //     Cluster, Repair, Storage, Startup    background work, recovery
 //     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
+//     ReplicaReads                         linearizable reads on followers
 //     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
@@ -47,7 +48,7 @@
 //
 // While its lease is valid and all committed entries are applied, the leader serves reads directly from its applied
 // state. Otherwise Raft confirms the leadership with a read-index round, and the read waits until that index is
-// applied.
+// applied. A follower asks the leader for that index, and then reads its own replica (`ReplicaReader`).
 //
 // # Invariants
 //
@@ -292,7 +293,10 @@ package final class Node {
       historyGC: historyGC, transactions: transactions, sessions: sessions, checkpointer: checkpointer,
       salvager: salvager, consistencyChecker: consistencyChecker, placementAdvisor: placementAdvisor,
       jobRunner: jobRunner, sharedShards: sharedShards, lifecycle: lifecycle, tableDropper: tableDropper,
-      membership: membership, statusCollector: statusCollector, requestDispatcher: requestDispatcher)
+      membership: membership, statusCollector: statusCollector, requestDispatcher: requestDispatcher,
+      replicaReader: ReplicaReader(
+        lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router,
+        raftDriver: raftDriver, readPath: readPath, client: transactions.client, coordinator: transactions.coordinator))
     turns = TurnScheduler(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, fencing: fencing, liveness: liveness, router: router,
       terminator: terminator, raftDriver: raftDriver, leadership: leadership, timestamps: timestamps,

@@ -18,6 +18,14 @@ package struct NodeStatistics: Sendable {
   package var entriesApplied: UInt64 = 0
   package var reads: UInt64 = 0
   package var readRounds: UInt64 = 0
+  /// The reads that a follower has served from its own replica instead of forwarding them: those of the row API, and those of SQL and
+  /// of transactions. A session's direct calls are not included.
+  package var replicaRowReads: UInt64 = 0
+  package var replicaTransactionReads: UInt64 = 0
+  /// The reads that went to the leader after all, because the replica lagged, was being repaired or could not decide.
+  package var replicaReadsDeclined: UInt64 = 0
+  /// The requests for a read index that followers on this lane have sent.
+  package var readIndexRequests: UInt64 = 0
   /// The requests for timestamps that this node has answered as the oracle.
   package var oracleRequests: UInt64 = 0
   /// The rows that splits and detaches have read while their shard was blocked.

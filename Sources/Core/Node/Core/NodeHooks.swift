@@ -23,6 +23,8 @@ protocol NodeHooks: AnyObject {
   func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool
   /// Executes a request that has been routed to this node.
   func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest)
+  /// Offers a request that is about to be forwarded to the leader. Returns true if a replica of this node takes it.
+  func readFromReplica(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool
   /// Holds the calls of the row API that the driver's SQL engine serves.
   var sqlTables: SQLTableRequests { get }
   /// Delivers the reply to a request that a component has made.
@@ -56,6 +58,8 @@ protocol NodeHooks: AnyObject {
   /// Raft has rejected an entry that contained internal commands.
   func internalCommandsRejected()
 
+  /// Continues a read from a follower's replica that has waited for a page.
+  func resumeReplicaRead(_ handle: RequestHandle)
   /// Runs a transaction's read on the applied state.
   func read(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> ShardResponse
   /// Makes a request wait until another transaction's intents are resolved.

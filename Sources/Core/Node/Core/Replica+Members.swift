@@ -44,6 +44,9 @@ extension Replica {
     return report.configuration
   }
 
+  /// Returns the lane of a node that is a member of the shard, or nil if the node has no replica.
+  func member(on host: NodeID) -> NodeID? { members.members.first { $0.node.host == host }?.node }
+
   /// Returns whether the shard's leader has reported a committed configuration with only members of `cluster`.
   func hasSettledMembers(in cluster: Configuration) -> Bool {
     shard == ShardID.system

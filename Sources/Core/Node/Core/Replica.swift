@@ -170,6 +170,7 @@ final class Replica {
   func replaceState(_ record: ReplicaRecord, _ machine: ShardMachine, keepsLog: Bool) {
     precondition(proposals.appended.isEmpty, "a leader never installs a snapshot")
     if !keepsLog { installed += 1 }
+    if !isLeader { forgetClosing() }
     self.machine = machine
     (appliedIndex, appliedTerm) = (record.appliedIndex, record.appliedTerm)
     (isPlaceholder, membership.placeholderCheckAt, apply.cut) = (record.isPlaceholder, .never, nil)

@@ -244,6 +244,7 @@ final class ReplicaSet {
     switch operation {
     case .transferLeadership(let shard, _), .shardAdmin(let shard, _):
       return replica(shard) == nil ? lane.system.shard : shard
+    case .readIndex(let request): return replica(request.shard) == nil ? lane.system.shard : request.shard
     default:
       let catalog = lane.catalog
       guard let table = catalog.table(of: operation) else { return lane.system.shard }
@@ -290,6 +291,22 @@ final class ReplicaSet {
       sums.changeBytes += totals.changes.bytes
     }
     return sums
+  }
+
+  /// Returns whether the followers of a shard serve linearizable reads at all (Docs/Decisions/0196).
+  func offersReads(_ replica: Replica) -> Bool {
+    lane.catalog.clusterVersion >= .third && replica !== lane.system && !lane.isFenced
+  }
+
+  /// Returns whether a follower's applied state can be read now. That says nothing about how current the state is.
+  func canReadFollower(_ replica: Replica) -> Bool {
+    guard offersReads(replica), !replica.isLeader, !replica.isGone, replica.isReadable, !replica.lacksState,
+      !replica.receiving.hasIncoming, !replica.apply.isInBatch, replica.apply.cut == nil, lane.fault == nil,
+      !lane.isClosing
+    else { return false }
+    // After a quorum recovery, the shard may have missed a split or a merge for good. See `isUnrecoverable`.
+    return Generation(of: replica.raft.term) == .zero || replica.machine.isShared
+      || replica.machine.span.epoch >= lane.catalog.shard(replica.shard)?.span.epoch ?? 0
   }
 
   /// Returns whether this leader's shard is unrecoverable: no survivor had its rows, or the last split or merge that

@@ -97,7 +97,7 @@ struct WriteBarrier {
   var index = LogIndex.zero
 }
 
-/// The state of `ReadPath` for one replica.
+/// The state of `ReadPath` and `ReadIndexClient` for one replica.
 struct ReplicaReads {
   /// The closed timestamp: every command up to it is applied or never will be. `closing` lists later timestamps, each
   /// with the index that must be applied to close it.
@@ -106,6 +106,8 @@ struct ReplicaReads {
   /// Requests that wait until an index is applied.
   var waitingForApply: [(index: LogIndex, handle: RequestHandle)] = []
   var freshness = Freshness()
+  /// The earliest time at which a follower that has lagged requests a read index again.
+  var readIndexAllowedAt = Instant.zero
 }
 
 /// The state of `HistoryGC` for one replica.

@@ -79,6 +79,18 @@ final class ShardActivity {
     if keySampler.isOn { sampleKey(replica, operation) }
   }
 
+  /// Counts the reads for which a follower has requested a read index, beyond the one that `countLoad` has counted.
+  func countLoad(_ replica: Replica, ofReadIndex request: ReadIndexRequest) {
+    replica.place.requests &+= request.readCount - 1
+    replica.place.remoteRequests &+= request.readCount - 1
+    noteBusy(replica)
+  }
+
+  /// Samples the key of a read that a follower has served. The leader measures the shard's load.
+  func countReplicaRead(_ replica: Replica, _ operation: Operation) {
+    if keySampler.isOn { sampleKey(replica, operation) }
+  }
+
   /// Counts a direct call of a session. It is not sampled for a split, because a session cannot follow its rows to another lane.
   @inline(__always) func countDirectCall(_ replica: Replica) {
     replica.place.requests &+= 1

@@ -21,6 +21,7 @@ final class HookDispatcher: NodeHooks {
   private let leadership: LeadershipTransfer
   private let timestamps: TimestampClient
   private let readPath: ReadPath
+  private let replicaReader: ReplicaReader
   private let proposer: Proposer
   private let writePath: WritePath
   private let applier: Applier
@@ -47,7 +48,8 @@ final class HookDispatcher: NodeHooks {
     checkpointer: Checkpointer, salvager: Salvager, consistencyChecker: ConsistencyChecker,
     placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, sharedShards: SharedShards, lifecycle: ShardLifecycle,
     tableDropper: TableDropper, membership: Membership, statusCollector: StatusCollector,
-    requestDispatcher: RequestDispatcher
+    requestDispatcher: RequestDispatcher,
+    replicaReader: ReplicaReader
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -61,6 +63,7 @@ final class HookDispatcher: NodeHooks {
     self.leadership = leadership
     self.timestamps = timestamps
     self.readPath = readPath
+    self.replicaReader = replicaReader
     self.proposer = proposer
     self.writePath = writePath
     self.applier = applier
@@ -94,6 +97,12 @@ final class HookDispatcher: NodeHooks {
     guard lane.tracer.isActive else { return requestDispatcher.runHere(replica, handle, request) }
     lane.tracer.within(handle) { requestDispatcher.runHere(replica, handle, request) }
   }
+
+  func readFromReplica(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+    replicaReader.take(handle, request, at: replica)
+  }
+
+  func resumeReplicaRead(_ handle: RequestHandle) { replicaReader.run(handle) }
 
   func internalReply(_ origin: Origin, _ reply: Reply) {
     switch origin {
@@ -227,6 +236,8 @@ final class HookDispatcher: NodeHooks {
       router.routeWaiting(replica)
       leadership.becameLeader(replica)
     case .leaderKnown(let leader, let term):
+      // A follower's local snapshots must not be newer than its leader's, which `HistoryGC` compares with the oldest one.
+      if !replica.isLeader { replica.forgetClosing() }
       lane.routesGeneration += 1
       lane.effects.notices.append(.leaderChanged(replica.shard, leader?.node, term))
       if leader != nil { router.tableGotLeader(replica) }

@@ -215,6 +215,9 @@ final class PeerDispatcher {
     guard let replica = replicaSet.replica(shard),
       replica.isLeader || lane.fault != nil || operation.isTransactionCall
         || router.oracleRoute.relays(operation, of: node)
+        // `ReplicaReader` passes reads to the lane that has its node's replica.
+        || node.host == lane.settings.me.node.host && operation.unscoped.readsRowsOfOneTable
+          && replicaSet.canReadFollower(replica)
     else {
       return peerSet.send(.forwardReply(id: id, .notLeader(replicaSet.replica(shard)?.leader)), to: node)
     }

@@ -20,6 +20,11 @@ import FSTables
 //
 // The result is an ordinary timestamp. Reads at it stay correct after a split or a change of leader, but it may be arbitrarily
 // stale for rows that were in another shard when it was taken.
+//
+// # Followers
+//
+// A read at a snapshot needs no leader if the state is complete through that timestamp, so a follower serves it too. `ReplicaReader`
+// gets the statement its snapshot, and brings the replica that far. Only the leader reads the latest version directly.
 
 /// Serves the direct reads of sessions. Each method declines unless this lane can serve the read now.
 ///
@@ -80,6 +85,27 @@ final class DirectReads {
     guard let timestamp else { return replica }
     if timestamp > replica.latestVersion, timestamp > replica.latestTimestamp() { return nil }
     return system.machine.catalog.arrives(StateKey.table(of: key), after: timestamp) ? nil : replica
+  }
+
+  /// Like `leader(of:at:)`, for a read that a follower may serve too.
+  @inline(__always) private func replica(of key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> Replica? {
+    if let replica = leader(of: key, at: timestamp) { return replica }
+    return timestamp.flatMap { follower(of: key, at: $0) }
+  }
+
+  @inline(never) private func follower(of key: UnsafeRawBufferPointer, at timestamp: Timestamp) -> Replica? {
+    guard let replica = replicaSet.replica(shard(of: key)), replicaSet.canReadFollower(replica),
+      replica.machine.owns(key), timestamp <= replica.latestTimestamp(),
+      !system.machine.catalog.arrives(StateKey.table(of: key), after: timestamp)
+    else { return nil }
+    return replica
+  }
+
+  private func follower(ofWhole table: TableID) -> Replica? {
+    guard let replica = replicaSet.replica(lane.catalog.firstShard(of: table)), replicaSet.canReadFollower(replica),
+      replica.machine.ownsWhole(table)
+    else { return nil }
+    return replica
   }
 
   private func shard(of key: UnsafeRawBufferPointer) -> ShardID {
@@ -158,7 +184,9 @@ final class DirectReads {
   func isUnchanged(_ tables: [TableID], during period: ClosedRange<Timestamp>) -> Bool? {
     if system.machine.catalog.arrives(anyOf: tables, after: period.lowerBound) { return false }
     for table in tables {
-      guard let replica = leader(ofWhole: table), period.upperBound <= replica.latestTimestamp() else { return nil }
+      guard let replica = leader(ofWhole: table) ?? follower(ofWhole: table),
+        period.upperBound <= replica.latestTimestamp()
+      else { return nil }
       replica.machine.trackChanges(after: max(replica.latestVersion, period.upperBound))
       guard let isUnchanged = reader(replica).isUnchanged(table, during: period) else { return nil }
       lane.statistics.reads += 1
@@ -172,7 +200,7 @@ final class DirectReads {
 
   /// See `DirectReader.row`.
   func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> DirectRow {
-    guard let replica = leader(of: key, at: timestamp) else { return .declined }
+    guard let replica = replica(of: key, at: timestamp) else { return .declined }
     let row = reader(replica).row(key, at: timestamp)
     switch row {
     case .declined: break
@@ -191,7 +219,7 @@ final class DirectReads {
       previous = known
     }
     return key.withBytes { bytes in
-      guard let replica = leader(of: bytes, at: timestamp) else { return false }
+      guard let replica = replica(of: bytes, at: timestamp) else { return false }
       switch reader(replica).row(bytes, at: timestamp) {
       case .declined: return false
       case .missing: return row == nil
@@ -214,7 +242,7 @@ final class DirectReads {
   /// See `DirectReader.rows`.
   func rows(_ keys: RowBlock, from start: Int, at timestamp: Timestamp, into block: RowBlock) -> Int {
     let first = keys.key(at: start)
-    guard let replica = leader(of: first, at: timestamp) else { return start }
+    guard let replica = replica(of: first, at: timestamp) else { return start }
     let bytesBefore = block.byteCount
     let end = reader(replica).rows(keys, from: start, at: timestamp, with: cursor, into: block)
     if end > start { count(replica, first, isScan: false, bytes: block.byteCount - bytesBefore) }
@@ -223,7 +251,7 @@ final class DirectReads {
 
   /// See `DirectReader.scan`.
   func scan(_ range: BorrowedRange, at timestamp: Timestamp, into block: RowBlock) -> DirectScan {
-    guard let replica = leader(of: range.lower, at: timestamp) else { return .declined }
+    guard let replica = replica(of: range.lower, at: timestamp) else { return .declined }
     let bytesBefore = block.byteCount
     let outcome = reader(replica).scan(range, at: timestamp, with: cursor, into: block)
     if case .declined = outcome { return outcome }

@@ -108,6 +108,7 @@ final class ReadPath {
     case .snapshot(let snapshot, _): timestamp = snapshot
     case .shard(let request): timestamp = request.readTimestamp
     case .changes(let request): timestamp = request.readTimestamp
+    case .readIndex(let request): timestamp = request.closing
     default:
       // The reply reports the shard's latest timestamp, at which a stream then reads its further pages.
       guard lane.catalog.wasLinked, request.operation.supportsSnapshots else { return false }
@@ -169,6 +170,7 @@ final class ReadPath {
   /// Runs a request for which the applied state is current enough. Writes arrive here if they needed a current catalog.
   func runRead(_ handle: RequestHandle) {
     guard let request = router.requests[handle] else { return }
+    if request.replicaRead == .waitingForPage { return lane.hooks.resumeReplicaRead(handle) }
     guard let replica = replicaSet.replica(request.shard), router.isHere(request), !replica.lacksState else {
       return router.route(handle)
     }
@@ -209,7 +211,7 @@ final class ReadPath {
     }
   }
 
-  private func waitForPage(_ missing: PageMissing, _ handle: RequestHandle) {
+  func waitForPage(_ missing: PageMissing, _ handle: RequestHandle) {
     let user = PageUser.shard(router.requests[handle]?.shard ?? system.shard)
     pageLoader.load(missing, for: user)
     let ahead = store.takeReadAhead()
@@ -267,6 +269,7 @@ final class ReadPath {
         var reply = Reply(outcome: .result)
         reply.snapshot = replica.latestVersion
         return reply
+      case .readIndex(let request): return replyWithReadIndex(replica, request)
       case .takeTimestamps(let count): return timestamps.performTakeTimestamps(count)
       case .snapshot(let version, let read):
         reads.snapshot = version
@@ -375,6 +378,38 @@ final class ReadPath {
     default: break
     }
     return reply
+  }
+
+  // MARK: - Replica reads
+
+  /// The leader has been confirmed like that of any other read. The reply has no result if followers must not serve reads.
+  @inline(never) private func replyWithReadIndex(_ replica: Replica, _ request: ReadIndexRequest) -> Reply {
+    guard !lane.isFenced, !replicaSet.isUnrecoverable(replica),
+      let answer = ReadIndex(for: request, at: replica, now: lane.now)
+    else { return Reply(outcome: .done) }
+    activity.countLoad(replica, ofReadIndex: request)
+    // `HistoryGC` must see the local snapshots that the follower takes.
+    if lane.now >= replica.history.advanceAt { replicaSet.touch(replica) }
+    return answer.reply
+  }
+
+  /// Executes a read of the row API on a follower that has applied a read index. Returns nil if the leader has to decide.
+  func replyAtFollower(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) throws(PageMissing)
+    -> Reply?
+  {
+    guard !replica.machine.isClosed, !needsTimestampCheck(replica, request),
+      !mayHaveFences(replica) || request.fenceRejection(by: replica.machine, lane.catalog) == nil
+    else { return nil }
+    var partial = router.takePartial(of: handle) ?? PartialRead()
+    do throws(PageMissing) {
+      let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
+      blocker = nil
+      return reply.problem == nil || reply.problem?.code == .rowNotFound || reply.responseBytesNeeded != nil
+        ? reply : nil
+    } catch {
+      router.setPartial(partial, of: handle)
+      throw error
+    }
   }
 
   // MARK: - Follower reads

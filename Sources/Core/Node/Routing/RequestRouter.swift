@@ -52,6 +52,9 @@ final class RequestRouter {
   }
   func setPrepared(_ handle: RequestHandle, _ isPrepared: Bool = true) { requests.setPrepared(handle, isPrepared) }
   func setResent(_ handle: RequestHandle) { requests.setResent(handle) }
+  func setReplicaRead(_ state: ReplicaReadState, of handle: RequestHandle) {
+    requests.setReplicaRead(state, of: handle)
+  }
   func setPartial(_ partial: PartialRead, of handle: RequestHandle) { requests.setPartial(partial, of: handle) }
   func takePartial(of handle: RequestHandle) -> PartialRead? { requests.takePartial(of: handle) }
 
@@ -224,6 +227,7 @@ final class RequestRouter {
     if request.isDirect, leader.host != lane.settings.me.node.host {
       return redirect(handle, with: .redirection(of: request.operation, to: leader.host))
     }
+    if lane.hooks.readFromReplica(replica, handle, request) { return }
     forward(handle, request, to: leader)
   }
 

@@ -53,6 +53,8 @@ enum RequestStage: Equatable {
   case waitingForApply(LogIndex)
   /// Runs locally once the staleness of the applied state is known.
   case waitingForFreshness
+  /// `ReplicaReader` runs the read on this follower once the replica is current enough.
+  case waitingForReadIndex
   /// Runs again when the page is loaded.
   case waitingForPage(PageID)
   /// A large batch waits for its turn, or for its next step. Nothing was executed.
@@ -129,6 +131,7 @@ struct PendingRequest {
   /// Whether the client must be redirected instead of the request being forwarded.
   var isDirect = false
   var rewrites: Rewrites = []
+  var replicaRead = ReplicaReadState.untried
   /// See `Request.responseBytesMax`.
   var responseBytesMax = Int.max
 }
@@ -210,6 +213,8 @@ struct RequestTable {
   /// Like `self[handle]?.origin`, without copying the request.
   func origin(of handle: RequestHandle) -> Origin? { holds(handle) ? slots[handle.slot].request?.origin : nil }
 
+  func stage(of handle: RequestHandle) -> RequestStage? { holds(handle) ? slots[handle.slot].request?.stage : nil }
+
   /// A slot's generation matches the handle exactly while the request occupies the slot.
   private func holds(_ handle: RequestHandle) -> Bool {
     handle.slot < slots.count && self.handle(handle.slot) == handle
@@ -244,6 +249,11 @@ struct RequestTable {
     precondition(operation.byteCount == self[handle]?.operation.byteCount, "a request's size does not change")
     slots[handle.slot].request?.operation = operation
     slots[handle.slot].request?.rewrites.insert(rewrite)
+  }
+
+  mutating func setReplicaRead(_ state: ReplicaReadState, of handle: RequestHandle) {
+    guard holds(handle) else { return }
+    slots[handle.slot].request?.replicaRead = state
   }
 
   mutating func setResent(_ handle: RequestHandle) {

@@ -82,7 +82,7 @@ extension RequestStage {
     switch self {
     case .waitingForLeader, .waitingForTable, .transferring: "leader wait"
     case .waitingForRoute: "route wait"
-    case .waitingForRead, .waitingForFreshness: "raft read index"
+    case .waitingForRead, .waitingForFreshness, .waitingForReadIndex: "raft read index"
     case .waitingForApply: SpanName.apply
     case .waitingForPage: SpanName.pageRead
     case .waitingToStage, .waitingToForward, .waitingForTurn: "queue wait"

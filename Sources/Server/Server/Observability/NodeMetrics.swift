@@ -38,6 +38,16 @@ struct NodeMetrics {
     page.counter("entries_applied_total", "Log entries applied on this node.", statistics.entriesApplied)
     page.counter("reads_total", "Reads served from the applied state.", statistics.reads)
     page.counter("read_rounds_total", "Reads that needed a quorum round to confirm leadership.", statistics.readRounds)
+    page.counter(
+      "replica_reads_total", "Linearizable reads that a follower served from its own replica.",
+      statistics.replicaRowReads + statistics.replicaTransactionReads)
+    page.counter(
+      "replica_reads_declined_total",
+      "Reads that a follower left to the leader, because it lagged or could not decide.",
+      statistics.replicaReadsDeclined)
+    page.counter(
+      "read_index_requests_total", "Requests for a leader's commit index, each for one or more replica reads.",
+      statistics.readIndexRequests)
     page.counter("oracle_requests_total", "Requests that the timestamp oracle answered.", statistics.oracleRequests)
     page.counter(
       "split_rows_read_total", "Rows that splits and detaches read while their shard was blocked.",

@@ -49,7 +49,7 @@ final class SessionMover {
         continue
       }
       fiber.withdrawMove()
-      let leader = node.leadingLane(ofTable: catalog)
+      let leader = node.servingLane(ofTable: catalog)
       let storageLane = storageLane(of: fiber, catalog: catalog, at: now)
       if let lane = placement.takeDestination(leader: leader, isActive: connection.lastReceived > since) {
         // A policy from before the login may lack the session's role or token, and the lane would then end the session.

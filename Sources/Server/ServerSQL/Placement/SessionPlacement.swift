@@ -55,7 +55,8 @@ struct SessionPlacement {
     }
   }
 
-  /// Returns the lane to which a connection should move, or nil if it stays. `leader` is nil if another node leads its database.
+  /// Returns the lane to which a connection should move, or nil if it stays. `leader` is the lane with this node's replica of
+  /// its database, even if that is only a follower, and nil if there is none.
   mutating func takeDestination(leader: LaneID?, isActive: Bool) -> LaneID? {
     if let leader, leader != own, leader.index < vacancies.count, vacancies[leader.index] > 0 {
       vacancies[leader.index] -= 1

@@ -6,8 +6,9 @@ import FSTables
 
 /// Finds the lane of this node in which the sessions of a database should have their transactions (Docs/Decisions/0186).
 ///
-/// That is the lane that leads the database's shard, because reads and locks are direct calls there. If the database has tables in
-/// other shards, `GuestTrial` decides for each session.
+/// That is the lane that leads the database's shard, because reads and locks are direct calls there. On another node it is the
+/// lane with the follower, which serves the reads (Docs/Decisions/0196). If the database has tables in other shards, `GuestTrial`
+/// decides for each session.
 final class StorageLanes {
   private let node: Node
   private let lanes: Lanes
@@ -21,10 +22,10 @@ final class StorageLanes {
     self.lanes = lanes
   }
 
-  /// Returns nil if no serving lane of this node leads the database. `name` is that of the stored table with its catalog.
+  /// Returns nil if no serving lane of this node has a replica of the database. `name` is that of the stored table with its catalog.
   func lane(forCatalog name: String) -> LaneID? {
-    guard lanes.count > 1, let leader = node.leadingLane(ofTable: name), lanes.isServing(leader) else { return nil }
-    return leader
+    guard lanes.count > 1, let lane = node.servingLane(ofTable: name), lanes.isServing(lane) else { return nil }
+    return lane
   }
 
   func hasSeveralShards(catalog name: String) -> Bool {

@@ -25,6 +25,7 @@ enum InterestingState: Int, CaseIterable {
   case leaderDeposed, logTruncated, logReadBack, segmentReused, followerHeldBack
   case olderSuperblockOpened, pageFileCompacted, reencrypted, cacheResized
   case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
+  case replicaRowRead, replicaReadDeclined, replicaTransactionRead
   case followerRead, replyReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, pinnedRead, pinnedReleased
   case segmentAllocationFailed, growthFailed, writesRejected
@@ -199,6 +200,9 @@ enum InterestingState: Int, CaseIterable {
     case .doubtResolved: "unknown outcome resolved by idempotency key"
     case .redirected: "client redirected to the leader"
     case .followerRead: "follower read"
+    case .replicaRowRead: "replica read of the row API"
+    case .replicaTransactionRead: "replica read of SQL or a transaction"
+    case .replicaReadDeclined: "replica read left to the leader"
     case .snapshotRead: "historical read repeated"
     case .snapshotTooOld: "read timestamp too old"
     case .pinnedRead: "pinned snapshot read"
@@ -256,6 +260,7 @@ extension SimulationCounters {
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
       + (hasFeed ? [] : InterestingState.ofChanges) + (hasSQL ? [] : InterestingState.ofSQL)
       + (hasLanes ? [] : [.movedBetweenLanes, .laneDeleted])
+    if !hasSQL, !hasTransactions { excluded.append(.replicaTransactionRead) }
     if !hasSpreadSessions { excluded.append(.sessionChangedLane) }
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
     let excused = (InterestingState.ofScenarios + ofLinks + excluded + [.cutOffFollowerChecked]).map {

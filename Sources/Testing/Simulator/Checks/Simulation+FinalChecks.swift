@@ -214,6 +214,9 @@ extension Simulation {
     counters.states[InterestingState.batchStaged.rawValue] += statistics.batchesStaged
     counters.states[InterestingState.twoPhaseCommit.rawValue] += statistics.twoPhaseCommits
     counters.states[InterestingState.transactionAbandoned.rawValue] += statistics.transactionsAbandoned
+    counters.states[InterestingState.replicaRowRead.rawValue] += statistics.replicaRowReads
+    counters.states[InterestingState.replicaTransactionRead.rawValue] += statistics.replicaTransactionReads
+    counters.states[InterestingState.replicaReadDeclined.rawValue] += statistics.replicaReadsDeclined
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds
     counters.scrubbedPages += statistics.scrubbedPages

@@ -132,10 +132,10 @@ final class SQLConnection {
     return received
   }
 
-  /// Makes the lane that leads the session's database its storage lane, if that is on the same node and the session is idle.
+  /// Makes the lane that has the node's replica of the session's database its storage lane, if the session is idle.
   func followLeadingLane() {
     guard isUsable, helperCount == 0, tableService == nil, let session, session.status == .idle, session.canChangeLane,
-      let lane = machine.node?.leadingLane(ofTable: session.catalogName), lane != machine.id.lane,
+      let lane = machine.node?.servingLane(ofTable: session.catalogName), lane != machine.id.lane,
       case let next = clients.world.machine(named: machine.id.host.with(lane)), next.isUp, next.node?.isOpen == true
     else { return }
     // The lanes of a real node have one clock, but a simulated fault can set one back.

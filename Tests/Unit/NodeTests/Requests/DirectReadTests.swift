@@ -218,7 +218,6 @@ import Testing
 
   @Test func anotherNodeGetsASnapshotAndFollowsAnIndexWithOneRequest() throws {
     let world = try World()
-    world.harness.finalize()
     let row = world.key(world.a, 4)
     let encodedKey = Array(row.dropFirst(StateKey.rowPrefixBytes))
     try world.write([(world.key(world.b, 1), [UInt8(encodedKey.count)] + encodedKey)])

@@ -396,8 +396,10 @@ final class TransactionParticipant {
       let owned = checks.prefix { replica.machine.owns($0.key) }
       let locked = owned.compactMap { check in check.mode.map { (key: check.key, mode: $0) } }
       if !locked.isEmpty, let conflict = held(by: id, in: replica).firstLost(among: locked) { return conflict }
-    case .takeSnapshot(let read):
-      guard replica.isLeader, !lane.catalog.isFenced else { return .declined }
+    case .takeSnapshot(var read):
+      guard !lane.catalog.isFenced else { return .declined }
+      // Only this lane's sessions read a follower, and they follow an index by direct calls.
+      if !replica.isLeader { read.indexedTable = nil }
       let latest = replica.latestTimestamp()
       guard !lane.catalog.arrives(anyOf: read.tables, after: latest) else { return .declined }
       replica.machine.trackChanges(after: latest)
