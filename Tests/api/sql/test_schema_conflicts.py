@@ -1,5 +1,6 @@
-"""Tests which concurrent work conflicts with a schema change at repeatable read or serializable, on two of three nodes."""
+"""Tests which concurrent work conflicts with a schema change, on two of three nodes."""
 
+import concurrent.futures
 import itertools
 import unittest
 
@@ -86,6 +87,43 @@ class SchemaConflicts(unittest.TestCase):
         for level, (concurrent, change) in zip(itertools.cycle(LEVELS), RELATED):
             with self.subTest(level=level, concurrent=concurrent, change=change), self.assertRaises(psycopg.errors.SerializationFailure):
                 self.race(level, concurrent, change)
+
+
+class CreationOnAFollower(unittest.TestCase):
+    """There, CREATE TABLE takes its locks before it needs them (Docs/Decisions/0203)."""
+
+    CREATION = """create table t (id serial primary key, a text unique, b int constraint given unique, c int unique, d int unique,
+                                  e int unique, parent int references p)"""
+
+    def test_it_sees_the_change_for_which_it_has_waited(self):
+        database = Database(self.addCleanup)
+        cluster = database.cluster
+        other = self.enterContext(postgres.connect(cluster))
+        other.execute("create table first ()")
+        own = self.enterContext(postgres.connect(cluster, node=cluster.follower("pg_catalog.catalog")))
+        pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        relations = "select relname from pg_class where relnamespace = 's'::regnamespace and relname like 't\\_%' order by 1"
+        keys = ["t_a_key", "t_c_key", "t_d_key", "t_e_key"]
+        for change, expected in [
+            ("create view t as select 1", psycopg.errors.DuplicateTable),
+            ("create view given as select 1", psycopg.errors.DuplicateTable),
+            ("create view t_pkey as select 1", [*keys, "t_id_seq", "t_pkey", "t_pkey1"]),
+            ("create view t_id_seq as select 1", [*keys, "t_id_seq", "t_id_seq1", "t_pkey"]),
+            ("alter table p drop constraint p_pkey", psycopg.errors.UndefinedObject),
+            ("drop schema s cascade", psycopg.errors.InvalidSchemaName),
+        ]:
+            with self.subTest(change):
+                other.execute("drop schema if exists s cascade; create schema s; set search_path = s; create table p (id int primary key)")
+                own.execute("set search_path = s")
+                with other.transaction():
+                    other.execute(change)
+                    creation = pool.submit(own.execute, self.CREATION)
+                    database.wait(database.lock_waits, "the creation waits")
+                if isinstance(expected, list):
+                    creation.result()
+                    self.assertEqual([name for name, in other.execute(relations)], expected)
+                else:
+                    self.assertRaises(expected, creation.result)
 
 
 if __name__ == "__main__":

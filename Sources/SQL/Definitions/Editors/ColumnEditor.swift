@@ -32,7 +32,7 @@ struct ColumnEditor {
     throw SQLError(.duplicateColumn, "column name \"\(name)\" conflicts with a system column name")
   }
 
-  private static func serialType(_ type: Syntax.TypeName) -> SQLType? {
+  static func serialType(_ type: Syntax.TypeName) -> SQLType? {
     type.name.schema == nil ? serialTypes[type.name.name] : nil
   }
 

@@ -27,8 +27,7 @@ struct ConstraintEditor {
     case .unique(let syntax) where table.isPartitioned && syntax.conflicts?.kind == .exclusion:
       throw SQLError.unsupported("an exclusion constraint on a partitioned table")
     case .unique(let syntax):
-      var index = try IndexEditor(editor).define(
-        syntax, on: table, label: syntax.conflicts?.kind == .exclusion ? "excl" : "key")
+      var index = try IndexEditor(editor).define(syntax, on: table, label: syntax.constraintLabel)
       let isRedundant = table.allIndexes.contains {
         $0.columns.map(\.id) == index.columns.map(\.id) && $0.nullsAreDistinct == index.nullsAreDistinct
           && $0.included == index.included && $0.hasTiming(of: index)

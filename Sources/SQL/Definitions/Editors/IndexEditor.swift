@@ -73,9 +73,8 @@ struct IndexEditor {
     try Self.check(binder.rule(for: index, of: table, columns: ids))
     try CollationEditor.assignCollators(to: &index, boundAs: binder.rule(for: index, of: table, columns: ids), binder)
     try editor.depend(on: index.usedObjects)
-    let parts = syntax.columns.map { $0.value.columnName?.name ?? "expr" } + syntax.included.map(\.name)
     (index.name, index.oid) = (
-      try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : parts, label),
+      try editor.claimName(syntax.name, of: table, label == "pkey" ? [] : syntax.nameParts, label),
       try editor.allocateOID(in: table.oid)
     )
     return index
@@ -236,4 +235,11 @@ struct IndexEditor {
       try editor.rebuilder.fill(table.indexes[position], of: table)
     }
   }
+}
+
+extension Syntax.Index {
+  /// The middle parts of a generated name.
+  var nameParts: [String] { columns.map { $0.value.columnName?.name ?? "expr" } + included.map(\.name) }
+  /// The last part of the generated name of a unique or exclusion constraint.
+  var constraintLabel: String { conflicts?.kind == .exclusion ? "excl" : "key" }
 }

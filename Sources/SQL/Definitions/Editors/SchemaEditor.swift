@@ -27,6 +27,8 @@ struct SchemaEditor {
   private let hasShortSteps: Bool
   /// Set within `batchingStorage`.
   private(set) var storageBatch: StorageBatch?
+  /// Set during CREATE TABLE if each lock would be a request.
+  private var creationLocks: CreationLocks?
 
   /// The OIDs that one autonomous transaction reserves. The number doubles while no other session takes any.
   private static let oidsPerReservation = 16...256
@@ -66,18 +68,34 @@ struct SchemaEditor {
     try transaction.confirmCatalog()
   }
 
+  /// Like `begin`, for a new table. Returns the editor for the statement.
+  private func beginCreation(_ command: String) throws -> SchemaEditor {
+    try transaction.checkWritable(command)
+    try node.requireCatalog(of: transaction.database)
+    var editor = self
+    editor.creationLocks = try CreationLocks(transaction)
+    if let locks = editor.creationLocks { try locks.confirmCatalog() } else { try transaction.confirmCatalog() }
+    return editor
+  }
+
   func run(_ definition: Syntax.Definition) throws -> CommandTag {
     let outer = exchange(&statement.routineAccess, with: RoutineAccess(during: definition))
     defer { statement.routineAccess = outer }
+    // Copied and inherited constraints can be validated, which reads the table.
+    if case .createTable(let name, let columns, let likes, let constraints, let partitioning, let ifNotExists) =
+      definition,
+      likes.isEmpty, partitioning.parent == nil
+    {
+      try beginCreation(definition.tag).batchingStorage { editor in
+        try TableEditor(editor).create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)
+      }
+      return CommandTag(definition.tag)
+    }
     try begin(definition.tag)
     let tables = TableEditor(self)
     switch definition {
     case .createTable(let name, let columns, let likes, let constraints, let partitioning, let ifNotExists):
-      func create(_ editor: SchemaEditor) throws {
-        try TableEditor(editor).create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)
-      }
-      // Copied and inherited constraints can be validated, which reads the table.
-      try likes.isEmpty && partitioning.parent == nil ? batchingStorage(create) : create(self)
+      try tables.create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)
     case .createTypedTable(let name, let type, let columns, let constraints, let partitioning, let ifNotExists):
       try tables.create(
         name, columns, [], constraints, partitioning, of: TypedTables(self).lockType(type), ifNotExists: ifNotExists)
@@ -148,7 +166,10 @@ struct SchemaEditor {
     let rows = (keys.compactMap(nameOfImplicitTable) + keys).map(table.key)
     beginStep()
     if keys.count > Self.laneKeysMax || node.engine.policyBytes > Self.lanePolicyBytesMax { node.leaveLane() }
-    if !transaction.locks.holdsCatalogRows(rows, mode.mode) { try transaction.lockCatalogRows(rows, mode) }
+    if creationLocks?.holds(keys, mode.mode) != true, !transaction.locks.holdsCatalogRows(rows, mode.mode) {
+      creationLocks?.noteOtherLock()
+      try transaction.lockCatalogRows(rows, mode)
+    }
     try refreshNames()
     let stored = transaction.stored
     let isChanged = !LockMode.share.covers(mode.mode)
@@ -190,7 +211,7 @@ struct SchemaEditor {
     guard hasShortSteps, storage.isolation == .readCommitted, storage.outer == nil else { return try refresh() }
     node.updateDirectory()
     try transaction.renewSnapshot()
-    try transaction.confirmLatestCatalog()
+    if let creationLocks { try creationLocks.confirmCatalog() } else { try transaction.confirmLatestCatalog() }
   }
 
   /// The right to a relation that a schema change requires.
@@ -314,7 +335,10 @@ struct SchemaEditor {
       lock.mode = schemaLock.mode
       if let mode = schemaLock.commitMode { transaction.locks.upgradeAtCommit(oid, to: mode) }
     }
-    try transaction.lockCatalogRows([transaction.catalogTable().key(key)], lock)
+    if creationLocks?.takeUnwritten(key) != true {
+      if creationLocks?.holds([key], lock.mode) == false { creationLocks?.noteOtherLock() }
+      try transaction.lockCatalogRows([transaction.catalogTable().key(key)], lock)
+    }
     try DefinitionWriter(transaction).write(key, value, source: source)
   }
 
@@ -351,7 +375,10 @@ struct SchemaEditor {
   /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
   func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
     let schema = try creationSchema(for: name)
-    _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema.oid))], SessionLock(.share))
+    if creationLocks?.holds([.object(schema.oid)], .share) != true {
+      creationLocks?.noteOtherLock()
+      _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema.oid))], SessionLock(.share))
+    }
     try lock([.name(schema: schema.oid, name.name)])
     guard names.catalog.schema(schema.oid) != nil else {
       throw SQLError(.invalidSchemaName, "schema \"\(schema.name)\" does not exist")
@@ -368,6 +395,14 @@ struct SchemaEditor {
     guard type != nil || names.catalog.relation(named: name.name, in: schema.oid) != nil else { return schema }
     try skip(SQLError(.duplicateTable, "relation \"\(name.name)\" already exists"), if: ifNotExists)
     return nil
+  }
+
+  /// Locks the name of a new table together with the names of its parts, if that saves requests. Each still has to be claimed.
+  func lockNames(ofTable name: Syntax.Name, parts: (_ schema: OID) -> [String]) throws {
+    guard let creationLocks, case let schema = try creationSchema(for: name).oid, !schema.isTemporary else { return }
+    let isNew = names.catalog.relation(named: name.name, in: schema) == nil
+    try creationLocks.lockNames([name.name] + (isNew ? parts(schema) : []), in: schema)
+    try refreshNames()
   }
 
   /// Throws the error, or reports it as a notice for IF EXISTS and IF NOT EXISTS.
@@ -400,6 +435,13 @@ struct SchemaEditor {
   /// Reserves the given name, or else a generated one, for an index or a sequence of a table.
   func claimName(_ given: String?, of table: TableDescriptor, _ columns: [String], _ label: String) throws -> String {
     try refreshNames()
+    let name = given ?? generatedName(inTable: table.name, schema: table.schema, columns, label)
+    _ = try claim(Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: name))
+    return name
+  }
+
+  /// Returns a name for an index or a sequence that no relation has now.
+  func generatedName(inTable table: String, schema: OID, _ columns: [String], _ label: String) -> String {
     // As in PostgreSQL, a repeated part gets a number: `t_lower_lower1_idx`.
     var parts: [String] = []
     for column in columns {
@@ -407,10 +449,7 @@ struct SchemaEditor {
       for number in 1...columns.count where parts.contains(part) { part = column + String(number) }
       parts.append(part)
     }
-    let name =
-      given ?? chooseName(table.name, parts, label) { names.catalog.relation(named: $0, in: table.schema) != nil }
-    _ = try claim(Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: name))
-    return name
+    return chooseName(table, parts, label) { names.catalog.relation(named: $0, in: schema) != nil }
   }
 
   // MARK: - OIDs and storage
@@ -421,6 +460,14 @@ struct SchemaEditor {
   /// temporary.
   func allocateOID(count: Int = 1, in container: OID? = nil) throws -> OID {
     if container?.isTemporary == true { return try session.temporary.allocateOID(count: count) }
+    let oid = try takeReservedOID(count: count)
+    if let reserved = transaction.changes.reserved {
+      try creationLocks?.lockNewRows(of: oid, followedBy: reserved.unused)
+    }
+    return oid
+  }
+
+  private func takeReservedOID(count: Int) throws -> OID {
     if let oid = transaction.changes.reserved?.take(count) { return oid }
     let key = try transaction.catalogTable().key(.allocator)
     var size = Self.oidsPerReservation.lowerBound
@@ -432,7 +479,7 @@ struct SchemaEditor {
     let (taken, storage) = try node.autonomously { (try reserveOIDs(count: max(count, size), in: $0), $0) }
     session.lastReservation = OIDReservation(taken.oids, token: taken.token, key: key, version: storage.commitTimestamp)
     transaction.changes.reserved = session.lastReservation
-    return try allocateOID(count: count)
+    return try takeReservedOID(count: count)
   }
 
   /// The database's part of the names of its stored tables.

@@ -22,6 +22,7 @@ struct TableEditor {
     _ name: Syntax.Name, _ listed: [Syntax.Column], _ likes: [Syntax.Like], _ constraints: [Syntax.Constraint],
     _ partitioning: Syntax.Partitioning, of type: TypeDescriptor? = nil, ifNotExists: Bool
   ) throws {
+    try editor.lockNames(ofTable: name) { namesOfParts(ofTable: name.name, in: $0, listed, constraints) }
     guard try isNeeded(name, ifNotExists: ifNotExists) else { return }
     let columnEditor = ColumnEditor(editor)
     let parent: TableDescriptor? = try partitioning.parent.map {
@@ -56,6 +57,27 @@ struct TableEditor {
       try ConstraintEditor(editor).add(constraint, to: oid, isEmpty: true)
     }
     if partitioning.key != nil { try PartitionRequirements.checkConstraints(of: editor.lockTable(oid)) }
+  }
+
+  /// Returns the names that the sequences and indexes of a new table will probably get.
+  private func namesOfParts(
+    ofTable table: String, in schema: OID, _ columns: [Syntax.Column], _ constraints: [Syntax.Constraint]
+  ) -> [String] {
+    var names: [String] = []
+    for column in columns where ColumnEditor.serialType(column.type) != nil || column.identity != nil {
+      names.append(editor.generatedName(inTable: table, schema: schema, [column.name.name], "seq"))
+    }
+    for constraint in constraints {
+      switch constraint.kind {
+      case .primaryKey(let index):
+        names.append(index.name ?? editor.generatedName(inTable: table, schema: schema, [], "pkey"))
+      case .unique(let index):
+        names.append(
+          index.name ?? editor.generatedName(inTable: table, schema: schema, index.nameParts, index.constraintLabel))
+      case .check, .foreignKey: break
+      }
+    }
+    return names
   }
 
   /// Checks the right to create a table. Returns false if the name is taken and `ifNotExists` is set; the definition is then

@@ -32,7 +32,9 @@ struct CatalogCommit {
     let needsValidation = storage.isolation != .readCommitted
     if needsValidation { try transaction.reloadCatalog() }
     storage.beginStatement()
-    let row = try lockVersion()
+    let expectedLogKey = logKey(after: CatalogVersion(row: transaction.stored.version))
+    let locksLogEarly = storage.needsRequest(toLock: expectedLogKey)
+    let row = try lockVersion(followedBy: locksLogEarly ? expectedLogKey : nil)
     guard row != DatabaseOccupancy.sealedVersion else { throw SQLError.dropped(transaction.database) }
     if needsValidation, row != transaction.stored.version { try checkForConflicts(entries) }
     try growth?.checkCommit(onto: row, load: latestCatalog)
@@ -42,8 +44,8 @@ struct CatalogCommit {
     // The timestamp alone could recur in a cluster that was restored from a backup.
     let version = CatalogVersion(unique: "\(storage.beginTimestamp ?? .zero)/\(node.host.random())", number: number)
     if let entry = CatalogLogEntry(from: previous, to: version, keys: entries) {
-      let key = table.key(CatalogLogEntry.key(ofVersion: number))
-      _ = try storage.lock([key], Self.lock)
+      let key = logKey(after: previous)
+      if !locksLogEarly || key != expectedLogKey { _ = try storage.lock([key], Self.lock) }
       try storage.write([(key, KeyValueTable.row(entry.json))])
     }
     let written = KeyValueTable.row(Array(version.text.utf8))
@@ -67,10 +69,21 @@ struct CatalogCommit {
     }
   }
 
+  private func logKey(after version: CatalogVersion) -> [UInt8] {
+    table.key(CatalogLogEntry.key(ofVersion: (version.number ?? 0) + 1))
+  }
+
   /// Locks the version so that it can be written, and returns its row. No lane has a lease on it afterwards.
-  func lockVersion() throws -> [UInt8]? {
+  ///
+  /// The same request locks `logKey`. Only the holder of the version locks a row of the log, so that cannot deadlock.
+  func lockVersion(followedBy logKey: [UInt8]? = nil) throws -> [UInt8]? {
     let key = table.key(.version)
-    let version = try storage.lock([key], Self.lock)[0]
+    let version =
+      if let logKey {
+        try storage.execute([.lock([key], Self.lock), .lock([logKey], Self.lock)])[0].rows[0]
+      } else {
+        try storage.lock([key], Self.lock)[0]
+      }
     // The lock prevents new leases.
     try storage.execute([.revokeLeases(key)])
     return version

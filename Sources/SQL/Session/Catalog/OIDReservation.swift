@@ -13,7 +13,7 @@ package final class OIDReservation {
   package let token: String
   /// The number of OIDs, including those that have been used.
   package let size: Int
-  private var unused: Range<OID>
+  package private(set) var unused: Range<OID>
   /// The allocator's state key, and the commit that has written it.
   private let key: [UInt8]
   private let version: Timestamp?

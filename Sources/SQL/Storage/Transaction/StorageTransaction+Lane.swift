@@ -1,4 +1,5 @@
 import FSAPI
+import FSTables
 
 // How a session on a worker thread reaches its node (Docs/Decisions/0185).
 //
@@ -22,6 +23,11 @@ extension StorageTransaction {
     let local = session.local ?? session.returnToLane()
     if state.hasPostponedCalls, let local { executePostponedCalls(local) }
     return local
+  }
+
+  /// Whether the lock on this row would be a request, because another lane leads its shard or the session makes no direct calls.
+  package func needsRequest(toLock key: [UInt8]) -> Bool {
+    localForShortCall()?.route(to: StateKey.table(of: key), at: key) != .here
   }
 
   /// Precedes a request for a few rows, after which the session should not move to a worker again.
