@@ -12,7 +12,7 @@ LAYERS = [
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
     ["Transactions", "TableFences"],
-    ["Sessions", "TableLocks", "Changes"],
+    ["Sessions", "TableLocks", "Changes", "ReplicaReads"],
     ["Datacenters", "Failover", "Upgrades"],
     ["Storage", "Repair", "Cluster", "Startup"],
     ["Status", "Diagnostics"],
