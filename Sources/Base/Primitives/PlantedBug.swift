@@ -161,6 +161,8 @@
     case reserveOutlivesCounter = "reserve-outlives-counter"
     /// A node hands out reserved values of a sequence without knowing that it still leads the counter's shard.
     case reserveOutlivesLeader = "reserve-outlives-leader"
+    /// A leader closes a read's timestamp although a request in flight may still give its commands earlier ones.
+    case closeIgnoresRequests = "close-ignores-requests"
     /// A shared plan is used with a catalog other than the one for which it was made.
     case planIgnoresCatalog = "plan-ignores-catalog"
     /// A plan that was made with uncommitted schema changes is shared.

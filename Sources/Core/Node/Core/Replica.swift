@@ -225,9 +225,9 @@ final class Replica {
   /// Bytes of commands that are not in the log yet.
   var batchedBytes: Int { proposals.batch.byteCount + proposals.unstampedBytes }
 
-  /// Excludes all of the replica's batches from the current or last timestamp request.
+  /// Excludes all of the replica's batches from the timestamp requests in flight.
   func clearTimestampRequests() {
-    for position in proposals.unstamped.indices { proposals.unstamped[position].isRequested = false }
+    for position in proposals.unstamped.indices { proposals.unstamped[position].request = 0 }
   }
 
   /// Discards the commands that are not in the log yet, and returns their requests.
@@ -278,8 +278,8 @@ final class Replica {
   /// Closes `timestamp` once `index` is applied. No new command gets a timestamp up to it, and all that have one are in
   /// the log up to `index`.
   func close(through timestamp: Timestamp, at index: LogIndex) {
-    if reads.closing.last?.through == index { reads.closing.removeLast() }
-    reads.closing.append((index, timestamp))
+    let earlier = reads.closing.last?.through == index ? reads.closing.removeLast().timestamp : .zero
+    reads.closing.append((index, max(earlier, timestamp)))
   }
 
   /// Forgets the closed timestamps after a loss of leadership, because the next leader may have assigned them to
@@ -323,8 +323,8 @@ struct UnstampedBatch {
   let handles: [RequestHandle?]
   /// The batch's share of `ReplicaProposals.patchedPages`.
   let patchedPages: Int
-  /// Whether the timestamp request in flight covers this batch.
-  var isRequested = false
+  /// The number of the last timestamp request that has covered this batch, or 0.
+  var request: UInt64 = 0
 }
 
 struct AppendedEntry {

@@ -108,10 +108,11 @@ final class HookDispatcher: NodeHooks {
     switch origin {
     case .freshness(let shard, let sentAt):
       replicaSet.replica(shard).map { readPath.handleFreshnessReply($0, reply, sentAt: sentAt) }
-    case .timestamps:
-      guard let grant = timestamps.handleTimestampReply(reply) else { return }
-      let last = proposer.proposeGranted(grant)
-      for handle in grant.reads { readPath.resumeTimestampRead(handle, through: last) }
+    case .timestamps(let number):
+      timestamps.handleReply(to: number, reply) { grant in
+        let last = proposer.proposeGranted(grant)
+        for read in grant.reads { readPath.resumeTimestampRead(read.handle, through: read.issued ?? last) }
+      }
     case .closing(let shard): tableDropper.shardClosed(shard, reply)
     case .job(let id, let term): jobRunner.handleJobReply(id, term, reply)
     case .sharing(let shard): sharedShards.handleReply(shard, reply)

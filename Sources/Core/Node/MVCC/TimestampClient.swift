@@ -5,45 +5,60 @@ import FSPrimitives
 import FSRaft
 
 // While this node leads the system shard and holds its lease, commands get their timestamps from the local oracle.
-// Otherwise the node sends one request for the batches of all its shards.
+// Otherwise the node sends one request for the new batches of all its shards, at the end of a turn.
 //
-//     turn 1: batches a, b ──► request |a| + |b| + 1 ───────────► first
-//     turn 2: batch c waits                                        a, b are proposed, with first, first + |a|
-//     turn 3: request |c| + 1 …
+//     turn 1: batches a, b ──► request 1 for |a| + |b| + 1 ───────► a, b are proposed, with first, first + |a|
+//     turn 2: batch c ───────────► request 2 for |c| + 1 ───────────► c is proposed
 //
-// One request is in flight at a time, and it covers only the commands that existed when it was sent. A write that
-// starts after another one was acknowledged on any node therefore has the greater timestamp, and every later request
-// returns timestamps greater than all that this node has seen. The last timestamp of each reply is for snapshot reads:
-// by then, every older command is in the log.
+// A request covers only the commands that existed when it was sent. A write that starts after another one was acknowledged on any
+// node therefore has the greater timestamp. The last timestamp of each reply is for snapshot reads: by then, every older command is in
+// the log.
+//
+// Several requests can be in flight, and one may overtake another on its way to the oracle. Replies are therefore used in the order of
+// their requests, and only if their timestamps ascend. Otherwise, or if a request fails, all that are in flight are abandoned, and the
+// next one covers their batches.
+//
+// A timestamp that the oracle has already issued can be closed without a request (Docs/Decisions/0193). Every request that is sent
+// from now on returns greater ones, so the read waits only for those in flight that cover batches of its shard.
 //
 // A partial partition can separate this node from the oracle while both reach a third node and remain leaders. A
 // request that gets no reply is therefore retried through another node.
 
-struct TimestampRequests {
-  /// The replicas with finished batches.
-  var replicas: [Replica] = []
-  /// Reads that wait for their timestamp to be closed: those covered by the request in flight, and those for the next
-  /// request.
-  var inFlightReads: [RequestHandle] = []
-  var reads: [RequestHandle] = []
-  var isInFlight = false
-  /// When the request in flight was last sent.
-  var sentAt = Instant.zero
+/// A request to the oracle whose reply has not been used yet.
+private struct TimestampRequest {
+  /// Increases with each request, from 1.
+  let number: UInt64
+  let count: Int
+  /// When it was last sent.
+  var sentAt: Instant
+  /// The reads that continue after the reply.
+  var reads: [TimestampGrant.Read]
+  /// Set if it has arrived before the reply to an earlier request.
+  var reply: Reply?
 }
 
 /// The oracle's reply to a timestamp request, with the batches and reads that waited for it.
 struct TimestampGrant {
+  struct Read {
+    let handle: RequestHandle
+    /// The read's timestamp, if the oracle is known to have issued it. It may be later than those of the reply.
+    var issued: Timestamp?
+  }
+
+  /// The number of the request, as in `UnstampedBatch.request`.
+  let request: UInt64
   let first: Timestamp
   /// Whether clients' writes with these timestamps fail.
   let isFenced: Bool
   let replicas: [Replica]
-  let reads: [RequestHandle]
+  let reads: [Read]
 }
 
 /// Gets timestamps for batches and reads: from the local oracle on the system shard's leader, otherwise by request.
 ///
 /// Invariants:
-/// - At most one timestamp request is in flight, and `inFlightReads` lists only its reads.
+/// - At most `requestsMax` requests are in flight, and their numbers are consecutive.
+/// - The timestamps of successive grants ascend.
 /// - Only flagged user shards wait for timestamps.
 final class TimestampClient {
   private let lane: Lane
@@ -52,11 +67,26 @@ final class TimestampClient {
   private let router: RequestRouter
 
   private var oracle = TimestampOracle()
-  private var pending = TimestampRequests()
+  /// The replicas with finished batches.
+  private var replicas: [Replica] = []
+  /// The reads that wait for the next request.
+  private var reads: [RequestHandle] = []
+  /// Whether a batch or a read may be waiting that no request covers.
+  private var needsRequest = false
+  /// Oldest first.
+  private var inFlight: Deque<TimestampRequest> = []
+  private var lastNumber: UInt64 = 0
+  /// The last timestamp that was granted while the requests in flight were on their way.
+  private var lastGranted = Timestamp.zero
+  /// Set while `handleReply` passes on grants, which can make further replies arrive.
+  private var isGranting = false
   /// Counts the timestamps that each node uses, so that the oracle can move to the node with the most writes.
   private var census = WriteCensus(at: .zero)
   /// Whether the oracle has served anything but the system shard since `takeActivity`.
   private var hasServed = false
+
+  /// With this many in flight, a batch waits for at most a quarter of a round trip under a steady load.
+  private static let requestsMax = 4
 
   init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter) {
     self.lane = lane
@@ -143,83 +173,140 @@ final class TimestampClient {
   /// Queues the replica's batches for the next timestamp request. The system shard instead gets its timestamps once it
   /// has committed an entry.
   func awaitTimestamps(_ replica: Replica) {
-    guard replica !== system, !replica.proposals.awaitsTimestamps else { return }
+    guard replica !== system else { return }
+    needsRequest = true
+    guard !replica.proposals.awaitsTimestamps else { return }
     replica.proposals.awaitsTimestamps = true
-    pending.replicas.append(replica)
+    replicas.append(replica)
   }
 
   /// Queues a read whose timestamp is not yet known to be closed.
   func awaitReadTimestamp(_ handle: RequestHandle) {
     router.setStage(.waitingForTimestamp, of: handle)
-    pending.reads.append(handle)
+    reads.append(handle)
+    needsRequest = true
   }
 
-  /// Sends a timestamp request if one is needed and none is in flight. Called at the end of a turn.
-  func requestTimestamps() {
-    guard !pending.isInFlight, !pending.replicas.isEmpty || !pending.reads.isEmpty else { return }
+  /// Queues a read at a timestamp that the oracle has issued, if a batch of its shard may still get an earlier one. Otherwise returns
+  /// false, and all commands up to that timestamp are in the log.
+  func awaitEarlierBatches(of replica: Replica, _ handle: RequestHandle, issued: Timestamp) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.closeIgnoresRequests.isPlanted { return false }
+    #endif
+    let newest = replica.proposals.unstamped.reduce(0) { max($0, $1.request) }
+    guard newest > 0 else { return false }
+    guard let position = position(ofRequest: newest) else {
+      // The request was abandoned, or its batches are being proposed.
+      awaitReadTimestamp(handle)
+      return true
+    }
+    router.setStage(.waitingForTimestamp, of: handle)
+    inFlight[position].reads.append(TimestampGrant.Read(handle: handle, issued: issued))
+    return true
+  }
+
+  private func position(ofRequest number: UInt64) -> Int? {
+    guard let oldest = inFlight.first?.number, number >= oldest else { return nil }
+    return Int(number - oldest)
+  }
+
+  /// Sends a timestamp request if one is needed, and not too many are in flight. Called at the end of a turn.
+  @inline(__always) func requestTimestamps() {
+    if needsRequest, inFlight.count < Self.requestsMax { sendRequest() }
+  }
+
+  private func sendRequest() {
+    needsRequest = false
     pruneWaiters()
-    guard !pending.replicas.isEmpty || !pending.reads.isEmpty else { return }
+    let number = lastNumber + 1
     var count = 1
-    for replica in pending.replicas {
+    for replica in replicas {
       var credit = replicaSet.windowCredit(of: replica)
       for position in replica.proposals.unstamped.indices {
-        let more = replica.proposals.unstamped[position].handles.count
-        guard credit > 0, count + more <= TimestampOracle.countMax else { break }
-        replica.proposals.unstamped[position].isRequested = true
+        if !isCovered(replica.proposals.unstamped[position].request) {
+          let more = replica.proposals.unstamped[position].handles.count
+          guard credit > 0, count + more <= TimestampOracle.countMax else { break }
+          replica.proposals.unstamped[position].request = number
+          count += more
+        }
         credit -= replica.proposals.unstamped[position].payload.count
-        count += more
       }
     }
-    (pending.inFlightReads, pending.reads) = (pending.reads, [])
-    (pending.isInFlight, pending.sentAt) = (true, lane.now)
+    guard count > 1 || !reads.isEmpty else { return }
+    // This request reaches the oracle after all earlier replies have left it.
+    if inFlight.isEmpty { lastGranted = .zero }
+    lastNumber = number
+    inFlight.append(
+      TimestampRequest(
+        number: number, count: count, sentAt: lane.now,
+        reads: exchange(&reads, with: []).map { TimestampGrant.Read(handle: $0) }))
     router.admit(
       PendingRequest(
-        origin: .timestamps, deadline: lane.now + .seconds(2), shard: system.shard,
+        origin: .timestamps(number), deadline: lane.now + .seconds(2), shard: system.shard,
         operation: .takeTimestamps(UInt32(count)),
         stage: .waitingForLeader))
   }
 
-  /// Resends an overdue request through another peer. Called once per heartbeat interval. Any of the replies is valid,
+  /// Returns whether the request with this number is in flight. A batch that an abandoned one has covered needs another.
+  private func isCovered(_ request: UInt64) -> Bool { position(ofRequest: request) != nil }
+
+  /// Resends overdue requests through another peer. Called once per heartbeat interval. Any of the replies is valid,
   /// because all were produced after the request was first sent.
   func retryThroughPeer() {
     router.oracleRoute.expireDetour()
-    guard pending.isInFlight, !system.isLeader, lane.now - pending.sentAt >= lane.settings.raft.electionTimeoutMin
-    else {
-      return
-    }
-    pending.sentAt = lane.now
+    guard let oldest = inFlight.first, !system.isLeader,
+      lane.now - oldest.sentAt >= lane.settings.raft.electionTimeoutMin
+    else { return }
+    for position in inFlight.indices { inFlight[position].sentAt = lane.now }
     router.tryNextDetour()
   }
 
   /// Removes the waiters that need no timestamps: former leaders, replicas without window credit, and expired reads.
   private func pruneWaiters() {
-    for replica in pending.replicas
-    where replica.proposals.unstamped.isEmpty || replicaSet.windowCredit(of: replica) <= 0 {
+    for replica in replicas {
+      if let request = replica.proposals.unstamped.first?.request,
+        isCovered(request) || replicaSet.windowCredit(of: replica) > 0
+      {
+        continue
+      }
       replica.proposals.awaitsTimestamps = false
     }
-    pending.replicas.removeAll { !$0.proposals.awaitsTimestamps }
-    pending.reads.removeAll { router.requests[$0]?.stage != .waitingForTimestamp }
+    replicas.removeAll { !$0.proposals.awaitsTimestamps }
+    reads.removeAll { router.requests[$0]?.stage != .waitingForTimestamp }
   }
 
-  /// Handles the oracle's reply. Returns nil if it has no timestamps, in which case the next turn retries.
-  func handleTimestampReply(_ reply: Reply) -> TimestampGrant? {
-    pending.isInFlight = false
-    let (replicas, reads) = (pending.replicas, pending.inFlightReads)
-    pending.inFlightReads = []
-    guard let first = reply.snapshot else {
-      pending.reads = reads + pending.reads
-      // The next request may cover fewer batches.
-      for replica in replicas { replica.clearTimestampRequests() }
-      return nil
+  /// Handles the oracle's reply to a request, and calls `use` for each reply that is now due. After a failure, the next turn retries.
+  func handleReply(to number: UInt64, _ reply: Reply, use: (TimestampGrant) -> Void) {
+    guard let position = position(ofRequest: number) else { return }
+    inFlight[position].reply = reply
+    guard !isGranting else { return }
+    isGranting = true
+    defer { isGranting = false }
+    while let reply = inFlight.first?.reply {
+      guard let first = reply.snapshot, first > lastGranted else { return abandonRequests() }
+      let request = inFlight.removeFirst()
+      lastGranted = first + UInt64(request.count - 1)
+      use(
+        TimestampGrant(
+          request: request.number, first: first, isFenced: !reply.body.isEmpty,
+          replicas: exchange(&replicas, with: []), reads: request.reads))
     }
-    pending.replicas = []
-    return TimestampGrant(first: first, isFenced: !reply.body.isEmpty, replicas: replicas, reads: reads)
+  }
+
+  private func abandonRequests() {
+    reads = inFlight.flatMap { $0.reads.map(\.handle) } + reads
+    inFlight.removeAll()
+    needsRequest = true
   }
 
   func checkInvariants() {
-    precondition(pending.isInFlight || pending.inFlightReads.isEmpty, "in-flight reads belong to a request in flight")
+    precondition(inFlight.count <= Self.requestsMax, "the requests in flight are limited")
+    if let oldest = inFlight.first {
+      precondition(oldest.number + UInt64(inFlight.count - 1) == lastNumber, "the latest requests are in flight")
+      if case .some = oldest.reply { preconditionFailure("a reply waits only for an earlier one") }
+    }
     precondition(
-      pending.replicas.allSatisfy { $0.proposals.awaitsTimestamps && $0 !== system },
+      replicas.allSatisfy { $0.proposals.awaitsTimestamps && $0 !== system },
       "only flagged user shards wait for timestamps")
   }
 }

@@ -176,7 +176,7 @@ final class ReadPath {
     }
     if request.operation.isWrite { return lane.hooks.writeConfirmed(replica, handle, request) }
     if replica.apply.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
-    if needsTimestampCheck(replica, request) { return timestamps.awaitReadTimestamp(handle) }
+    if needsTimestampCheck(replica, request) { return closeTimestamp(of: request, replica, handle) }
     if case .shard(let read) = request.operation, lane.budget.defers(read) { return waitForTurn(handle) }
     if mayHaveFences(replica), let reply = request.fenceRejection(by: replica.machine, lane.catalog) {
       return router.finish(handle, reply)
@@ -481,10 +481,25 @@ final class ReadPath {
     router.requests.handles { $0.shard == replica.shard && $0.stage == .waitingForFreshness }
   }
 
+  /// Starts to close the timestamp of a read that is newer than the applied state.
+  ///
+  /// A transaction's timestamp comes from the oracle, or its coordinator has checked that it is earlier than one that does. Any other
+  /// may be in the future, so only a new timestamp from the oracle can be closed for it. A local oracle costs nothing, and closes more.
+  @inline(never) private func closeTimestamp(of request: PendingRequest, _ replica: Replica, _ handle: RequestHandle) {
+    guard case .shard(let shardRequest) = request.operation, let issued = shardRequest.readTimestamp, replica.isLeader, !system.isLeader
+    else { return timestamps.awaitReadTimestamp(handle) }
+    guard !timestamps.awaitEarlierBatches(of: replica, handle, issued: issued) else { return }
+    read(handle, closing: issued, at: replica)
+  }
+
   /// Continues a read once it is certain that no new command of its shard can get a timestamp up to `timestamp`.
   func resumeTimestampRead(_ handle: RequestHandle, through timestamp: Timestamp) {
     guard let request = router.requests[handle], request.stage == .waitingForTimestamp else { return }
     guard let replica = replicaSet.replica(request.shard), replica.isLeader else { return router.route(handle) }
+    read(handle, closing: timestamp, at: replica)
+  }
+
+  private func read(_ handle: RequestHandle, closing timestamp: Timestamp, at replica: Replica) {
     let last = replica.raft.lastIndex
     replica.close(through: timestamp, at: last)
     router.setPrepared(handle)

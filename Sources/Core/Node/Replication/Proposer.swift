@@ -159,8 +159,8 @@ final class Proposer {
       guard let first = timestamps.takeTimestamps(count, for: replica) else {
         return timestamps.awaitTimestamps(replica)
       }
-      // The request in flight would give the following batches older timestamps than this one.
-      if replica.proposals.unstamped[0].isRequested { replica.clearTimestampRequests() }
+      // A request in flight would give the following batches older timestamps than this one.
+      if replica.proposals.unstamped[0].request != 0 { replica.clearTimestampRequests() }
       proposeFirst(of: replica, first, isFenced: lane.isFenced)
     }
   }
@@ -224,7 +224,7 @@ final class Proposer {
     for replica in replicas {
       replica.proposals.awaitsTimestamps = false
       if replica.isGone { continue }
-      while let batch = replica.proposals.unstamped.first, batch.isRequested {
+      while let batch = replica.proposals.unstamped.first, batch.request == grant.request {
         proposeFirst(of: replica, next, isFenced: grant.isFenced)
         next = next + UInt64(batch.handles.count)
       }

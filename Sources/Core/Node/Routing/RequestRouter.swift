@@ -165,7 +165,7 @@ final class RequestRouter {
   /// Returns whether a node that has left the system shard still serves the request. It may lead user shards until they
   /// have moved.
   private func isServedAfterRemoval(_ request: PendingRequest) -> Bool {
-    request.origin == .timestamps || replicaSet.replica(request.shard)?.isLeader == true
+    request.origin.isTimestampRequest || replicaSet.replica(request.shard)?.isLeader == true
   }
 
   /// Runs a request locally, forwards it, or makes it wait for a leader. The request must not have been executed.
@@ -219,7 +219,7 @@ final class RequestRouter {
       tracer.removed(handle, nil, at: lane.now)
       return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
     }
-    if system.isRemovedWithoutLeader, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
+    if system.isRemovedWithoutLeader, !request.origin.isTimestampRequest { return finish(handle, Reply(.removed)) }
     let relay = if case .timestamps = request.origin { oracleRoute.relay } else { NodeID?.none }
     guard let leader = relay ?? replica.leader, leader != lane.settings.me.node, peerSet.isLinkOpen(leader) else {
       return setStage(.waitingForLeader, of: handle)
@@ -462,7 +462,7 @@ final class RequestRouter {
 
   // MARK: - Changes of leader and detours to the oracle
 
-  /// Sends the pending timestamp request again through the next peer.
+  /// Sends the pending timestamp requests again through the next peer.
   func tryNextDetour() {
     oracleRoute.takeNextDetour()
     for handle in requests.handles(where: { if case .timestamps = $0.origin { true } else { false } }) { route(handle) }

@@ -12,8 +12,8 @@ enum Origin: Equatable, Sendable {
   case peer(NodeID, id: UInt64)
   /// This node, probing the shard leader's latest version. `sentAt` is the time of the probe.
   case freshness(ShardID, sentAt: Instant)
-  /// This node, requesting timestamps.
-  case timestamps
+  /// This node, with its numbered request for timestamps.
+  case timestamps(UInt64)
   /// This node as the system shard's leader, closing a shard of a dropped table to further commands.
   case closing(ShardID)
   /// This node as the system shard's leader, running a step of a job in the given term.
@@ -29,6 +29,7 @@ enum Origin: Equatable, Sendable {
   case call(UInt64, isEssential: Bool)
 
   var isRemote: Bool { if case .peer = self { true } else { false } }
+  var isTimestampRequest: Bool { if case .timestamps = self { true } else { false } }
 
   var isInternal: Bool {
     switch self {
