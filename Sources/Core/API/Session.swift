@@ -52,9 +52,14 @@ package enum SessionCall: Sendable {
   case lock([[UInt8]], SessionLock)
   /// Reads the start of a range at the snapshot. The result is `page`.
   case scan(KeyRange, limit: Int, ReadValidation)
+  /// Reads the first of some ranges of one table at the snapshot, with one request to each of their shards. The limit applies to
+  /// each request. The result is `pages`.
+  case scanRanges([KeyRange], limit: Int, ReadValidation)
   /// Runs a program on the start of each range, in parallel and at the snapshot. It does not see the transaction's own writes.
-  /// The result is `evaluated`.
+  /// A limit that is a multiple of `ScanResult.countMax` allows that many results for each range. The result is `evaluated`.
   case evaluate([KeyRange], ScanProgram, limit: Int)
+  /// Divides a range at some of the boundaries of its shards. It needs no transaction. The result is `parts`.
+  case divide(KeyRange)
   /// Asks whether ascending ranges have the same committed rows at this timestamp and at the snapshot. The result is `unchanged`,
   /// which is false if that is not certain.
   case checkUnchanged([KeyRange], since: Timestamp)
@@ -119,7 +124,7 @@ extension SessionCall {
   /// Whether the call only reads, and does so at the transaction's snapshot.
   package var usesSnapshot: Bool {
     switch self {
-    case .get, .scan, .evaluate, .checkUnchanged, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
+    case .get, .scan, .scanRanges, .evaluate, .checkUnchanged, .expect(_, _, .snapshot), .inspect(_, .snapshot): true
     default: false
     }
   }
@@ -132,6 +137,7 @@ extension SessionCall {
       keys.contains { tables.contains(StateKey.table(of: $0)) }
     case .expect(let key, _, _): tables.contains(StateKey.table(of: key))
     case .scan(let range, _, _): tables.contains(StateKey.table(of: range.lower))
+    case .scanRanges(let ranges, _, _): tables.contains(StateKey.table(of: ranges[0].lower))
     default: false
     }
   }
@@ -242,6 +248,9 @@ package enum SessionResult: Sendable {
   case rows([[UInt8]?])
   /// The rest is nil if the range is exhausted.
   case page([KeyedRow], rest: KeyRange?)
+  indirect case pages(ScannedRanges)
+  /// In scan order.
+  case parts([KeyRange])
   /// One element for each range.
   case evaluated([EvaluatedRange])
   case unchanged(Bool)
@@ -274,8 +283,49 @@ package struct RunProgress: Sendable {
   }
 }
 
+/// The rows of the first of some ranges.
+package struct ScannedRanges: Sendable {
+  /// In the order of the ranges.
+  package private(set) var rows: [KeyedRow] = []
+  /// The number of ranges that were read to their end.
+  package private(set) var completed = 0
+  /// What is left of the next range, if a part of it was read.
+  package private(set) var rest: KeyRange?
+
+  package init() {}
+
+  /// A page of one range.
+  package init(_ page: [KeyedRow], rest: KeyRange?) {
+    rows = page
+    completed = rest == nil ? 1 : 0
+    self.rest = rest
+  }
+
+  /// Reads ranges with `scan` until they have `limit` rows or fill a response, or one of them is incomplete.
+  package init(
+    _ ranges: [KeyRange], limit: Int, scan: (KeyRange, _ limit: Int) throws -> (rows: [KeyedRow], rest: KeyRange?)
+  ) rethrows {
+    var bytes = 0
+    while completed < ranges.count, rest == nil, rows.count < limit, bytes < TransactionLimits.responseBytes {
+      let page = try scan(ranges[completed], limit - rows.count)
+      for row in page.rows { bytes += row.key.count + row.row.count }
+      append(page.rows, rest: page.rest)
+    }
+  }
+
+  /// Adds a page of the next range.
+  package mutating func append(_ page: [KeyedRow], rest: KeyRange?) {
+    precondition(self.rest == nil, "only the last range is incomplete")
+    rows += page
+    self.rest = rest
+    if rest == nil { completed += 1 }
+  }
+}
+
 package struct EvaluatedRange: Sendable {
   package var result: ScanResult
+  /// The results that follow it, if the limit has allowed several.
+  package var laterResults: [ScanResult] = []
   /// The part of the range that was examined.
   package var covered: KeyRange
   /// The remainder in scan order, divided at some of the boundaries of its shards.

@@ -34,6 +34,7 @@ extension ShardRequest {
     case .stage(let run): run.entries.count / 4 + 1
     case .commit(let writes, let checks): writes.count + checks.count
     case .scan(_, let limit, _): limit
+    case .scanRanges(let ranges, let limit, _): max(ranges.count, limit)
     case .evaluate, .checkRange: Self.rangeRows
     default: 1
     }
@@ -50,6 +51,8 @@ extension ShardResponse {
       (.evaluated(_, let covered), .evaluate(let range, _, _, _)):
       covered == range ? 1 : ShardRequest.rangeRows
     case (.page(let rows, _), _): rows.count
+    case (.pages(let pages, _), _): pages.reduce(pages.count) { $0 + $1.count }
+    case (.evaluatedPages(let results, _), _): results.count * ShardRequest.rangeRows
     default: 1
     }
   }

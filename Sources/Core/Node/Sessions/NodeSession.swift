@@ -265,6 +265,8 @@ final class NodeSession: LocalSession {
     switch (call, result) {
     case (.get(let keys), _), (.inspect(let keys, _), _), (.lock(let keys, _), _): keys
     case (.scan(let range, _, _), .page(let rows, _)): [range.lower] + rows.map(\.key)
+    case (.scanRanges(let ranges, _, _), .pages(let scanned)):
+      ranges.prefix(max(1, scanned.completed)).map(\.lower) + scanned.rows.map(\.key)
     case (.takeLeaderSnapshot(let read), .leaderSnapshot): [StateKey.rowPrefix(read.tables[0])]
     case (_, .evaluated(let ranges)): ranges.map(\.covered.lower)
     default: []
@@ -280,6 +282,7 @@ extension SessionCall {
       .takeLeaderSnapshot, .revokeLeases, .refreshDirectory, .lockTable, .lockSchemaKey, .awaitHolders,
       .raiseSchemaEpoch, .raiseFence, .lowerFence, .expireFreshness, .readRecords, .sequence, .awaitRuns:
       true
+    case .scanRanges: true
     // A release has begun before it can be cancelled, and continues in the background.
     case .advisory(.acquire), .advisory(.release): true
     case .perform(let operation): !operation.isWrite

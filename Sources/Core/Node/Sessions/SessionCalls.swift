@@ -47,6 +47,12 @@ final class SessionCalls {
   private var deadline: Instant { lane.now + Self.callTime }
   private var tableChanger: TableChanger { TableChanger(lane: lane, client: client, callTime: Self.callTime) }
 
+  private func rangeCalls(_ transaction: Transaction, _ slot: TransactionSlot, until deadline: Instant) -> RangeCalls {
+    RangeCalls(
+      lane: lane, client: client, transaction: transaction, snapshot: slot.snapshot,
+      generation: transaction.buffer.generation(of: slot.command), deadline: deadline)
+  }
+
   func execute(_ call: SessionCall, in slot: TransactionSlot, _ limits: Limits, then done: @escaping Completion) {
     func finish(_ problem: Problem?) { done(problem.map { .failure(.problem($0)) } ?? .success(.done)) }
     switch call {
@@ -83,6 +89,7 @@ final class SessionCalls {
       slot.releaseSnapshot()
       finish(nil)
     case .getLatest(let keys): getLatest(keys, until: min(deadline, limits.statement), then: done)
+    case .divide(let range): done(.success(.parts(lane.catalog.divide(range, countMax: ShardClient.fanOut))))
     case .createTable(let description): tableChanger.create(description, then: finish)
     case .dropTable(let name): tableChanger.drop(name, then: finish)
     case .lowerFence(let table, let level, let since):
@@ -226,17 +233,14 @@ final class SessionCalls {
       ) {
         deliver($0.map { .page($0.rows, rest: $0.rest) }.mapError(SessionFailure.problem))
       }
+    case .scanRanges(let ranges, let limit, let validation):
+      let isTracked = validation == .always || validation == .ifSerializable && transaction.tracksReads
+      rangeCalls(transaction, slot, until: readDeadline).scan(ranges, limit: limit, isTracked: isTracked, then: deliver)
     case .evaluate(let ranges, let program, let limit):
-      evaluate(program, on: ranges, limit: limit, at: slot.snapshot, in: transaction, until: readDeadline, then: done)
+      rangeCalls(transaction, slot, until: readDeadline).evaluate(program, on: ranges, limit: limit, then: done)
     case .checkUnchanged(let ranges, let since):
-      let (period, deadline) = (
-        min(since, slot.snapshot)...max(since, slot.snapshot), min(readDeadline, lane.now + Self.checkTime)
-      )
-      client.forEach(ranges.flatMap { lane.catalog.divide($0, countMax: ShardClient.fanOut) }) {
-        self.checkUnchanged($0, during: period, in: transaction, until: deadline, then: $1)
-      } then: {
-        done(.success(.unchanged($0 == nil)))
-      }
+      rangeCalls(transaction, slot, until: min(readDeadline, lane.now + Self.checkTime))
+        .checkUnchanged(ranges, since: since, then: done)
     case .setAnchor(let key):
       transaction.anchor = transaction.anchor ?? key
       finish(nil)
@@ -289,7 +293,7 @@ final class SessionCalls {
     case .commitOnce(let write, let result): commit(transaction, as: write, result, then: done)
     case .commit: preconditionFailure("`commit(in:)` executes this call")
     case .begin, .beginWithoutSnapshot, .join, .perform, .takeLeaderSnapshot, .getLatest, .createTable, .dropTable,
-      .refreshDirectory, .lowerFence, .sequence, .advisory, .releaseSnapshot:
+      .refreshDirectory, .lowerFence, .sequence, .advisory, .releaseSnapshot, .divide:
       preconditionFailure("these calls need no transaction")
     }
   }
@@ -488,41 +492,6 @@ final class SessionCalls {
         let next = min(pause + pause, Self.revocationPauseMax)
         self.revokeLeases(on: key, in: transaction, limits, pause: next, until: deadline, then: done)
       }
-    }
-  }
-
-  // MARK: - Ranges
-
-  private func evaluate(
-    _ program: ScanProgram, on ranges: [KeyRange], limit: Int, at timestamp: Timestamp, in transaction: Transaction,
-    until deadline: Instant, then done: @escaping Completion
-  ) {
-    var parts = ranges.map { EvaluatedRange(ScanResult(), covered: $0, rest: []) }
-    client.forEach(Array(ranges.indices)) { [self] position, next in
-      let request = transaction.request(.evaluate(ranges[position], program, limit: limit, at: timestamp))
-      client.send(request, until: deadline) { [self] response in
-        guard case .success(.evaluated(let result, let covered)) = response else {
-          return next(client.problem(response, for: request))
-        }
-        if transaction.tracksReads { transaction.reads.add(covered, countMax: lane.settings.transactions.readSetMax) }
-        let rest = ranges[position].rest(after: covered).map { lane.catalog.divide($0, countMax: ShardClient.fanOut) }
-        parts[position] = EvaluatedRange(result, covered: covered, rest: rest ?? [])
-        next(nil)
-      }
-    } then: {
-      done($0.map { .failure(.problem($0)) } ?? .success(.evaluated(parts)))
-    }
-  }
-
-  private func checkUnchanged(
-    _ range: KeyRange, during period: ClosedRange<Timestamp>, in transaction: Transaction, until deadline: Instant,
-    then done: @escaping ShardClient.Completion
-  ) {
-    let request = transaction.request(.checkTable(range, since: period.lowerBound, through: period.upperBound))
-    client.send(request, until: deadline) { [self] response in
-      guard case .success(.page(_, let covered)) = response else { return done(client.problem(response, for: request)) }
-      guard let rest = range.rest(after: covered) else { return done(nil) }
-      checkUnchanged(rest, during: period, in: transaction, until: deadline, then: done)
     }
   }
 

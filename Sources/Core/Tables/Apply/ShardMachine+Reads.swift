@@ -110,6 +110,7 @@ extension ShardMachine {
     switch action {
     case .get(let keys, _): keys.contains { fence(of: StateKey.table(of: $0)) == .all }
     case .scan(let range, _, _): fence(of: StateKey.table(of: range.lower)) == .all
+    case .scanRanges(let ranges, _, _): fence(of: StateKey.table(of: ranges[0].lower)) == .all
     case .lock(let lock): lock.rows.contains { fence(of: StateKey.table(of: $0.key)) != .open }
     default: false
     }

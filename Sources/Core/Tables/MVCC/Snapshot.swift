@@ -60,13 +60,13 @@ struct Snapshot {
   }
 
   /// Calls `visit` with the state key and the stored value of the first rows of the snapshot. Returns the part of the range
-  /// that it has covered.
+  /// that it has covered. It replaces the contents of `block`, which must keep keys.
   func visitRows(
-    in range: KeyRange, limit: Int, bytesMax: Int, _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+    in range: KeyRange, limit: Int, bytesMax: Int, with block: RowBlock = RowBlock(keepsKeys: true),
+    readsAhead: Bool = true, _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
   ) throws(PageMissing) -> KeyRange {
-    let block = RowBlock(keepsKeys: true)
     block.begin(RowBlock.Limits(rows: max(1, limit), bytes: max(1, bytesMax), lookups: BlockScanner.requestLookupsMax))
-    let covered = try read(range, into: block, keepsHeaders: true)
+    let covered = try read(range, into: block, keepsHeaders: true, readsAhead: readsAhead)
     for index in 0..<block.count { visit(block.key(at: index), block.row(at: index)) }
     return covered
   }

@@ -24,25 +24,38 @@ struct ScanEvaluator {
       return .blocked(by: other.id, key: other.lowest)
     }
     let runner = ScanRunner(program, cells: cells, limit: limit, seed: timestamp.rawValue)
-    let rest = try run(runner, of: program, on: here, limit: limit, applied.snapshot(at: timestamp))
+    var left = RowBlock.Limits(
+      rows: program.rowsPerRequest, bytes: program.bytesPerRequest, lookups: BlockScanner.requestLookupsMax)
+    let snapshot = applied.snapshot(at: timestamp)
+    let resultRows = min(limit, ScanResult.countMax)
+    var rest = try run(runner, on: here, limit: resultRows, snapshot, within: &left, isFirst: true)
+    var results = [runner.takeResult()]
+    // Further results share the limits on the work of the request.
+    var bytes = results[0].byteCount
+    while let range = rest, results.count < limit / resultRows, bytes < TransactionLimits.responseBytes / 2 {
+      rest = try run(runner, on: range, limit: resultRows, snapshot, within: &left, isFirst: false)
+      guard rest != range else { break }
+      results.append(runner.takeResult())
+      bytes += results[results.count - 1].byteCount
+    }
     var covered = here
     if let rest {
       if here.isDescending { covered.lower = rest.upper } else { covered.upper = rest.lower }
     }
-    return .evaluated(runner.takeResult(), covered: covered)
+    return results.count == 1 ? .evaluated(results[0], covered: covered) : .evaluatedPages(results, covered: covered)
   }
 
-  /// Adds blocks to the runner's result until it is full, or the request has examined enough. Returns the rest of the range.
-  private func run(_ runner: ScanRunner, of program: ScanProgram, on range: KeyRange, limit: Int, _ snapshot: Snapshot)
-    throws(PageMissing) -> KeyRange?
-  {
+  /// Adds blocks to the runner's result until it is full, or the request has examined enough. Returns the rest of the range. Only
+  /// the first result of a request waits for a page.
+  private func run(
+    _ runner: ScanRunner, on range: KeyRange, limit: Int, _ snapshot: Snapshot, within left: inout RowBlock.Limits,
+    isFirst: Bool
+  ) throws(PageMissing) -> KeyRange? {
     let block = RowBlock(keepsKeys: true)
-    var left = RowBlock.Limits(
-      rows: program.rowsPerRequest, bytes: program.bytesPerRequest, lookups: BlockScanner.requestLookupsMax)
     // With a small limit, the first rows may suffice.
     var blockRows = limit
     var rest = range
-    var hasProgress = false
+    var hasProgress = !isFirst
     // Once the result is half full, much of another block would be read in vain.
     while left.rows > 0, left.bytes > 0, left.lookups > 0, !runner.isFull, 2 * runner.rowCount <= limit {
       block.begin(RowBlock.Limits(rows: min(blockRows, left.rows), bytes: left.bytes, lookups: left.lookups))

@@ -56,7 +56,7 @@ struct TableLockLookup {
       case .check(let checks, _, _): checks.map(\.key)
       case .write(let write): [write.key] + write.rows.map(\.key)
       case .commit(let writes, let checks): writes.map(\.key) + checks.map(\.key)
-      case .scan, .evaluate, .checkRange, .checkTable, .lockTable, .readRecords, .stage: [request.key]
+      case .scan, .scanRanges, .evaluate, .checkRange, .checkTable, .lockTable, .readRecords, .stage: [request.key]
       case .takeSnapshot, .leaseVersion, .revokeLeases, .changeFence: []
       case .checkActive, .decide, .abort, .resolve, .forget, .releaseTable, .raiseSchemaEpoch, .sequence: []
       }

@@ -20,6 +20,11 @@ extension ShardRequest {
       range.encode(into: &writer)
       writer.writeVarint(UInt64(limit))
       writer.writeTimestamp(timestamp)
+    case .scanRanges(let ranges, let limit, let timestamp):
+      writer.write(130 as UInt8)
+      writer.writeList(ranges) { $1.encode(into: &$0) }
+      writer.writeVarint(UInt64(limit))
+      writer.writeTimestamp(timestamp)
     case .lock(let lock):
       writer.write(3 as UInt8)
       lock.encode(into: &writer)
@@ -127,6 +132,10 @@ extension ShardRequest.Action {
     case 2:
       let (range, limit) = (try KeyRange(from: &reader), try reader.readCount(1...TableLimits.scanRowsMax))
       self = .scan(range, limit: limit, at: try reader.readTimestamp() ?? .zero)
+    case 130:
+      let ranges = try reader.readList(1...TransactionLimits.keysMax, KeyRange.init(from:))
+      let limit = try reader.readCount(1...TableLimits.scanRowsMax)
+      self = .scanRanges(ranges, limit: limit, at: try reader.readTimestamp() ?? .zero)
     case 3: self = .lock(try LockRequest(from: &reader))
     case 4:
       let checks = try reader.readList(1...TransactionLimits.keysMax, RowCheck.init(from:))
@@ -158,8 +167,8 @@ extension ShardRequest.Action {
     case 12: self = .forget(try reader.readKey())
     case 13:
       let (range, program) = (try KeyRange(from: &reader), try ScanProgram(from: &reader))
-      self = .evaluate(
-        range, program, limit: try reader.readCount(1...ScanResult.countMax), at: try reader.readTimestamp() ?? .zero)
+      let limit = try reader.readCount(1...TransactionLimits.resultsMax * ScanResult.countMax)
+      self = .evaluate(range, program, limit: limit, at: try reader.readTimestamp() ?? .zero)
     case 77: self = .lockTable(try reader.readKey(), anchor: try reader.readKey(), generation: try reader.read())
     case 78: self = .releaseTable(try reader.readKey())
     case 92:
@@ -309,6 +318,14 @@ extension ShardResponse {
       writer.write(15 as UInt8)
       result.encode(into: &writer)
       covered.encode(into: &writer)
+    case .pages(let pages, let covered):
+      writer.write(130 as UInt8)
+      writer.writeList(pages) { $0.writeRows($1) }
+      covered.encode(into: &writer)
+    case .evaluatedPages(let results, let covered):
+      writer.write(131 as UInt8)
+      writer.writeList(results) { $1.encode(into: &$0) }
+      covered.encode(into: &writer)
     case .checked(let count):
       writer.write(3 as UInt8)
       writer.writeVarint(UInt64(count))
@@ -373,6 +390,14 @@ extension ShardResponse {
     case 2:
       let rows = try reader.readRows()
       self = .page(rows, covered: try KeyRange(from: &reader))
+    case 130:
+      let pages = try reader.readList(1...TransactionLimits.keysMax) { (reader) throws(DecodeError) in
+        try reader.readRows()
+      }
+      self = .pages(pages, covered: try KeyRange(from: &reader))
+    case 131:
+      let results = try reader.readList(2...TransactionLimits.resultsMax, ScanResult.init(from:))
+      self = .evaluatedPages(results, covered: try KeyRange(from: &reader))
     case 3: self = .checked(try reader.readCount(1...TransactionLimits.keysMax))
     case 4:
       let count = try reader.readCount(0...TransactionLimits.writtenRowsMax)

@@ -11,7 +11,10 @@ package struct ShardRequest: Equatable, Sendable {
     case get([[UInt8]], at: Timestamp?)
     /// Reads at most `limit` rows from the start of a range.
     case scan(KeyRange, limit: Int, at: Timestamp)
-    /// Runs a program on the committed rows at the start of a range, until it has returned `limit` rows.
+    /// Like `scan` for each of some ranges of one table, until they have `limit` rows together. It needs cluster version 3.
+    case scanRanges([KeyRange], limit: Int, at: Timestamp)
+    /// Runs a program on the committed rows at the start of a range, until it has returned `limit` rows. From cluster version 3 on,
+    /// the limit may be that of several results.
     indirect case evaluate(KeyRange, ScanProgram, limit: Int, at: Timestamp)
     /// Locks rows, waiting if necessary, and reads their latest versions.
     case lock(LockRequest)
@@ -80,6 +83,7 @@ package struct ShardRequest: Equatable, Sendable {
     switch action {
     case .get(let keys, _): keys[0]
     case .scan(let range, _, _), .evaluate(let range, _, _, _): range.lower
+    case .scanRanges(let ranges, _, _): ranges[0].lower
     case .checkRange(let range, _, _), .checkTable(let range, _, _): range.lower
     case .lock(let lock): lock.rows[0].key
     case .check(let checks, _, _): checks[0].key
@@ -100,10 +104,11 @@ package struct ShardRequest: Equatable, Sendable {
   /// The position in the table at which the request starts.
   package var place: KeyPlace { scannedRange?.beginning ?? .at(Array(key.dropFirst(StateKey.rowPrefixBytes))) }
 
-  /// The range whose rows the request reads.
+  /// The first range whose rows the request reads.
   package var scannedRange: KeyRange? {
     switch action {
     case .scan(let range, _, _), .evaluate(let range, _, _, _): range
+    case .scanRanges(let ranges, _, _): ranges[0]
     case .takeSnapshot(let read): read.range
     default: nil
     }
@@ -113,7 +118,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var isWrite: Bool {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
-    case .takeSnapshot, .leaseVersion, .revokeLeases: false
+    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
     case .changeFence: true
     }
@@ -131,6 +136,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var readTimestamp: Timestamp? {
     switch action {
     case .get(_, let timestamp), .check(_, _, let timestamp): timestamp
+    case .scanRanges(_, _, let timestamp): timestamp
     case .scan(_, _, let timestamp), .evaluate(_, _, _, let timestamp): timestamp
     case .checkRange(_, _, let timestamp), .checkTable(_, _, let timestamp): timestamp
     default: nil
@@ -141,6 +147,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var byteCount: Int {
     switch action {
     case .get(let keys, _): keys.reduce(64) { $0 + $1.count }
+    case .scanRanges(let ranges, _, _): ranges.reduce(64) { $0 + $1.lower.count + $1.upper.count }
     case .evaluate(_, let program, _, _): 64 + 32 * program.registerCount
     case .takeSnapshot(let read): read.byteCount
     case .lock(let lock): lock.rows.reduce(64) { $0 + $1.key.count }
@@ -318,6 +325,8 @@ package enum TransactionLimits {
   package static let keysMax = 1_000
   /// A read stops after the row that takes it beyond this many bytes.
   package static let responseBytes = 1 << 20
+  /// The results of a scan program in one response.
+  package static let resultsMax = 16
   /// The entries that one scan or range check may examine.
   static let examinedMax = 4_000
   /// The intents that one command resolves. Each takes up to five changes to the tree.

@@ -7,8 +7,12 @@ package enum ShardResponse: Hashable, Sendable {
   case rows([RowState], ShardID)
   /// For `scan`, `checkRange` and `checkTable`: the part of the range that was examined, and for a scan the rows in it.
   case page([KeyedRow], covered: KeyRange)
+  /// For `scanRanges`: the rows of the first ranges, at least one, and the part of the last of these that was examined.
+  indirect case pages([[KeyedRow]], covered: KeyRange)
   /// For `evaluate`.
   indirect case evaluated(ScanResult, covered: KeyRange)
+  /// For `evaluate`, if the limit allows several results and there are that many. They are in scan order.
+  indirect case evaluatedPages([ScanResult], covered: KeyRange)
   /// For `check`: the number of rows that were confirmed, at least one.
   case checked(Int)
   /// For `write`: the number of rows that were stored, and the command's timestamp.

@@ -29,6 +29,8 @@ struct TransactionReader {
       return try get(keys, at: timestamp, request)
     case .scan(let range, let limit, let timestamp):
       return applied.state.canRead(at: timestamp) ? try scan(range, limit: limit, at: timestamp, request) : tooOld
+    case .scanRanges(let ranges, let limit, let timestamp):
+      return applied.state.canRead(at: timestamp) ? try scan(ranges, limit: limit, at: timestamp, request) : tooOld
     case .evaluate(let range, let program, let limit, let timestamp):
       guard applied.state.canRead(at: timestamp) else { return tooOld }
       return try evaluator.evaluate(program, on: range, limit: limit, at: timestamp, request)
@@ -218,9 +220,51 @@ struct TransactionReader {
     return (writes, covered)
   }
 
-  private func scan(_ whole: KeyRange, limit: Int, at timestamp: Timestamp, _ request: ShardRequest)
+  /// Reads the ranges in order, as far as they begin in this shard. They share the limits of one scan.
+  private func scan(_ ranges: [KeyRange], limit: Int, at timestamp: Timestamp, _ request: ShardRequest)
     throws(PageMissing) -> ShardResponse
   {
+    let table = request.table
+    func isHere(_ range: KeyRange) -> Bool {
+      StateKey.table(of: range.lower) == table && (applied.span.isWhole || range.beginning.isIn(applied.span))
+    }
+    let block = RowBlock(keepsKeys: true)
+    var pages: [[KeyedRow]] = []
+    var lastCovered = ranges[0]
+    var left = RowBlock.Limits(
+      rows: limit, bytes: TransactionLimits.responseBytes, lookups: BlockScanner.requestLookupsMax)
+    for range in ranges {
+      guard pages.isEmpty || left.rows > 0 && left.bytes > 0 && left.lookups > 0 && isHere(range) else { break }
+      let response: ShardResponse
+      do throws(PageMissing) {
+        response = try scan(range, limit: left.rows, at: timestamp, request, with: block, readsAhead: pages.isEmpty)
+      } catch {
+        guard pages.isEmpty else { break }
+        for later in ranges.dropFirst() where isHere(later) {
+          guard later.lower.withBytes({ applied.store.noteReadAhead(applied.shard, $0) }) else { break }
+        }
+        throw error
+      }
+      guard case .page(let rows, let covered) = response else {
+        if pages.isEmpty { return response }
+        break
+      }
+      pages.append(rows)
+      lastCovered = covered
+      guard range.rest(after: covered) == nil else { break }
+      // Intents may have hidden rows of the block, or added others.
+      left.rows -= max(rows.count, block.count)
+      left.bytes -= rows.reduce(0) { $0 + $1.key.count + $1.row.count }
+      left.lookups -= block.lookups
+    }
+    return .pages(pages, covered: lastCovered)
+  }
+
+  /// Afterwards, `block` shows how much was read. For `readsAhead`, see `Snapshot.read`.
+  private func scan(
+    _ whole: KeyRange, limit: Int, at timestamp: Timestamp, _ request: ShardRequest,
+    with block: RowBlock = RowBlock(keepsKeys: true), readsAhead: Bool = true
+  ) throws(PageMissing) -> ShardResponse {
     let here = whole.divided(by: applied.span).here
     var authors: [Author] = []
     for participant in try transactions.participants() {
@@ -241,7 +285,7 @@ struct TransactionReader {
       let written = authors.isEmpty ? (writes: [], covered: here) : try writes(of: authors, in: here, limit: intentsMax)
       var rows: [KeyedRow] = []
       let covered = try applied.snapshot(at: visible).visitRows(
-        in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes
+        in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes, with: block, readsAhead: readsAhead
       ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
       let needsMoreIntents = intentsMax < limit && covered == written.covered && covered != here
       guard needsMoreIntents else { return .page(covered.overlay(rows, with: written.writes), covered: covered) }

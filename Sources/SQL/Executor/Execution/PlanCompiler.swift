@@ -21,6 +21,8 @@ final class PlanCompiler {
   private var copiesRenamedColumns = false
   /// The columns that are needed of the node that is being compiled.
   private(set) var demand = ColumnDemand(nil)
+  /// Whether all rows of the inputs of that node are read, or for a scan all of its own.
+  private var readsToEnd = false
   /// The key columns of the scans so far that look up one primary key. Never iterated.
   private(set) var pointScans: Set<ColumnID> = []
 
@@ -35,7 +37,8 @@ final class PlanCompiler {
   /// Returns an operator whose output has exactly these columns of the plan, in this order, optionally under other ids.
   func compile(_ plan: Plan, returning columns: [ColumnID], as renamed: [ColumnID]? = nil) throws -> Operator {
     let outer = exchange(&demand, with: ColumnDemand(columns))
-    defer { demand = outer }
+    let outerReadsToEnd = exchange(&readsToEnd, with: false)
+    defer { (demand, readsToEnd) = (outer, outerReadsToEnd) }
     let root = try compile(plan)
     root.rename(to: root.output.renaming(columns, to: renamed ?? columns))
     return root
@@ -78,7 +81,9 @@ final class PlanCompiler {
     try context.environment.checkInterrupt()
     let consumer = demand
     demand = ColumnDemand(plan, below: consumer)
-    defer { demand = consumer }
+    let isReadToEnd = readsToEnd
+    readsToEnd = plan.readsInputsToEnd(ifReadToEnd: isReadToEnd)
+    defer { (demand, readsToEnd) = (consumer, isReadToEnd) }
     let compiled = measured(try makeOperator(plan), as: plan)
     guard context.runsRowByRow, plan.usesSessionState else { return compiled }
     // A modification limits its input itself, so that it can write many rows at once.
@@ -96,7 +101,7 @@ final class PlanCompiler {
     case .scan(let scan):
       if let tree = scan.partitions { return try PartitionScanOperator(scan, tree, self) }
       if scan.access.isOnePrimaryKey { pointScans.insert(scan.keyColumn) }
-      return try TableScanOperator(scan, expressions(for: VectorSet([])))
+      return try TableScanOperator(scan, isReadToEnd: readsToEnd, expressions(for: VectorSet([])))
     case .catalogScan(let scan): return try CatalogScanOperator(scan, expressions(for: VectorSet([])))
     case .functions(let calls, let ordinality):
       return try FunctionScanOperator(calls, ordinality: ordinality, expressions(for: VectorSet([])))
@@ -294,6 +299,16 @@ final class PlanCompiler {
 }
 
 extension Plan {
+  /// Whether the node is expected to read all rows of its inputs. That only affects how far scans read ahead.
+  fileprivate func readsInputsToEnd(ifReadToEnd isReadToEnd: Bool) -> Bool {
+    switch operation {
+    case .aggregate, .sort: isReadToEnd || presortedKeys == 0
+    case .scan, .barrier, .filter, .project, .projectSet, .window, .distinct: isReadToEnd
+    case .join(let join): isReadToEnd && !join.isLateral
+    default: false
+    }
+  }
+
   /// Whether a statement cannot rely on this plan to compute only the rows that are asked for.
   fileprivate var mayBeReadAhead: Bool {
     switch operation {

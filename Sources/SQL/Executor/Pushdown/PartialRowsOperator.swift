@@ -36,7 +36,7 @@ final class PartialRowsOperator: Operator {
     keys = Array(output.vectors.prefix(keyValues.count))
     states = Array(output.vectors.dropFirst(keyValues.count))
 
-    scan = try TableScanOperator(plan, plans.expressions(for: VectorSet([])))
+    scan = try TableScanOperator(plan, isReadToEnd: true, plans.expressions(for: VectorSet([])))
     let rows = plans.expressions(for: scan.output)
     rowConditions = try Conjunction(partial.conditions, rows)
     rowArguments = try ExpressionList(partial.partials.map { $0.argument }, rows)

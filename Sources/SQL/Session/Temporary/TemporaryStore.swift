@@ -141,6 +141,13 @@ final class TemporaryStore {
       let page = try (earlier ?? rows).scan(range, limit: limit)
       node.charge(work: Self.rowWork + 4 * page.rows.count)
       return .page(page.rows, rest: page.rest)
+    case .scanRanges(let ranges, let limit, _):
+      let scanned = try ScannedRanges(ranges, limit: limit) { range, limit in
+        let page = try (earlier ?? rows).scan(range, limit: limit)
+        node.charge(work: Self.rowWork + 4 * page.rows.count)
+        return (page.rows, page.rest)
+      }
+      return .pages(scanned)
     case .write(let changes):
       for change in changes where isTemporary(change.key) { try write(change.key, change.row) }
     case .stage(let runs, let firstNumber):
@@ -238,6 +245,7 @@ extension SessionCall {
       keys.contains(where: isTemporary)
     case .expect(let key, _, _), .awaitHolders(let key, _), .sequence(let key, _): isTemporary(key)
     case .scan(let range, _, _): isTemporary(range.lower)
+    case .scanRanges(let ranges, _, _): isTemporary(ranges[0].lower)
     case .write(let changes): changes.contains { isTemporary($0.key) }
     case .stage(let runs, _): runs.contains { !$0.isEmpty && $0.table.isTemporary }
     default: false

@@ -27,7 +27,9 @@ package struct DataTraffic {
     case .states(let states): for state in states { bytes += state.row?.count ?? 0 }
     case .rows(let rows): for row in rows { bytes += row?.count ?? 0 }
     case .page(let rows, _): for row in rows { bytes += row.key.count + row.row.count }
-    case .evaluated(let ranges): for range in ranges { bytes += range.result.byteCount }
+    case .pages(let scanned): for row in scanned.rows { bytes += row.key.count + row.row.count }
+    case .evaluated(let ranges):
+      for range in ranges { bytes += range.laterResults.reduce(range.result.byteCount) { $0 + $1.byteCount } }
     case .leaderSnapshot(_, let target, let indexedRows):
       if let target { count(target) }
       if !indexedRows.isEmpty { count(.page(indexedRows, rest: nil)) }

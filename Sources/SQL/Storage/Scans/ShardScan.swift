@@ -4,6 +4,14 @@ import FSSQLTypes
 import FSTables
 
 /// Runs a `ScanProgram` on a range, on several shards at a time. Results are returned in scan order.
+///
+/// How far it reads ahead depends on what is known about its consumer (Docs/Decisions/0193):
+///
+/// | The consumer | Shards in a request | Results in a request |
+/// |---|---|---|
+/// | Reads all rows | `widthMax` | `TransactionLimits.resultsMax` from each shard |
+/// | Asks for whole batches | 1, and then twice as many each time | About as many as it has read |
+/// | Asks for fewer rows | The same | 1 from each shard |
 package final class ShardScan {
   /// A part of the range, usually within one shard.
   private struct Part {
@@ -16,19 +24,24 @@ package final class ShardScan {
   private let layout: TableLayout
   private let environment: any StorageEnvironment
   private var parts: ArraySlice<Part>
-  /// The number of parts that the next request reads. It starts small, in case the consumer stops early.
-  private var width = 1
+  /// The number of parts that the next request reads. 
+  private var width: Int
   private let memory: MemoryReservation
+  private let isReadToEnd: Bool
 
   private static let widthMax = 8
   private static let waitingBytesMax = 12 << 20
 
-  package init(_ program: ScanProgram, on range: KeyRange, _ layout: TableLayout, _ environment: any StorageEnvironment)
-  {
+  package init(
+    _ program: ScanProgram, on range: KeyRange, isReadToEnd: Bool, _ layout: TableLayout,
+    _ environment: any StorageEnvironment
+  ) {
+    self.isReadToEnd = isReadToEnd
     self.program = program
     self.layout = layout
     self.environment = environment
-    parts = [Part(rest: range)]
+    parts = (isReadToEnd ? environment.storage.divide(range) : [range]).map { Part(rest: $0) }[...]
+    width = isReadToEnd ? Self.widthMax : 1
     memory = MemoryReservation(environment.memory)
   }
 
@@ -38,8 +51,10 @@ package final class ShardScan {
   package var rest: KeyRange? { parts.first?.rest }
 
   /// Returns the next result, which has up to about `limit` rows and may be empty. It sends at most one request.
-  package func next(limit: Int) throws -> ScanResult {
-    if parts.first?.results.isEmpty == true { try fetch(limit: limit) }
+  ///
+  /// - Parameter resultsRead: The number of results that the consumer has read, also from earlier scans of the range.
+  package func next(limit: Int, resultsRead: Int) throws -> ScanResult {
+    if parts.first?.results.isEmpty == true { try fetch(limit: limit, resultsRead: resultsRead) }
     let result = parts.isEmpty ? nil : parts[parts.startIndex].results.popFirst()
     while let first = parts.first, first.results.isEmpty, first.rest == nil { parts.removeFirst() }
     guard result?.hasInvalidRow != true else { throw layout.corruption }
@@ -47,7 +62,7 @@ package final class ShardScan {
   }
 
   /// Continues the first part, and later ones as long as their waiting results need little memory.
-  private func fetch(limit: Int) throws {
+  private func fetch(limit: Int, resultsRead: Int) throws {
     try environment.checkInterrupt()
     let waiting = parts.reduce(0) { $1.results.reduce($0) { $0 + 64 + $1.byteCount } }
     memory.releaseAll()
@@ -57,9 +72,14 @@ package final class ShardScan {
     let active = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
       .prefix(max(1, min(width, partsMax)))
     width = min(2 * width, Self.widthMax)
-    let ranges = try environment.storage.evaluate(active.map { $0.range }, program, limit: limit)
+    var results = 1
+    if limit >= ScanResult.countMax, partsMax > 0 {
+      results = min(isReadToEnd ? .max : max(1, resultsRead / active.count), TransactionLimits.resultsMax)
+    }
+    let ranges = try environment.storage.evaluate(active.map { $0.range }, program, limit: results * limit)
     for (part, range) in zip(active, ranges).reversed() {
       if !range.result.isEmpty { parts[part.index].results.append(range.result) }
+      for result in range.laterResults where !result.isEmpty { parts[part.index].results.append(result) }
       parts[part.index].rest = range.rest.first
       parts.insert(contentsOf: range.rest.dropFirst().map { Part(rest: $0) }, at: part.index + 1)
     }

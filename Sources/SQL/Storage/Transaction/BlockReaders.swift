@@ -76,13 +76,13 @@ package final class RangeReader {
   private var validation = ReadValidation.never
   private var allowsDirectReads = false
   private var access = DirectAccess()
-  /// The number of ranges that one request reads. It grows while ranges turn out to be short.
-  private var rangesPerRequest = 0
+  /// The number of ranges for the next request, as the previous one suggests. Nil before the first.
+  private var rangesPerRequest: Int?
+  /// The rows that requests have returned in this run.
+  private var requestedRows = 0
 
-  private static let firstRangesPerRequest = 4
-  private static let rangesPerRequestMax = 32
-  /// A request reads one more range for each so many rows that are wanted.
-  private static let rowsPerRange = 16
+  private static let firstRangesMin = 4
+  private static let pageRowsMax = 8_000
 
   package init() {}
 
@@ -92,7 +92,8 @@ package final class RangeReader {
     swap(&ranges, &taken)
     self.validation = validation
     allowsDirectReads = validation != .always && !storage.hasWritten(to: table)
-    rangesPerRequest = Self.firstRangesPerRequest
+    rangesPerRequest = nil
+    requestedRows = 0
   }
 
   package func reset() {
@@ -152,23 +153,24 @@ package final class RangeReader {
     }
   }
 
-  /// Reads up to `rowsMax` rows of each of the next ranges. The pages after an incomplete one are dropped.
+  /// Like `read`, with one round trip to the shards of the next ranges.
+  ///
+  /// At first, each range is expected to have one row. A consumer that wants whole batches gets as many rows as it has already read, so
+  /// pages double, and at most half of them are read in vain.
   package func request(rowsMax: Int, into block: RowBlock, _ storage: StorageTransaction) throws {
-    let end = min(ranges.count, next + min(rangesPerRequest, 1 + rowsMax / Self.rowsPerRange))
-    rangesPerRequest = min(2 * rangesPerRequest, Self.rangesPerRequestMax)
+    let limit = rowsMax < SQLLimits.batchRowsMax ? rowsMax : max(rowsMax, min(requestedRows, Self.pageRowsMax))
+    let wanted = min(rangesPerRequest ?? max(rowsMax, Self.firstRangesMin), TransactionLimits.keysMax)
+    let count = min(wanted, ranges.count - next)
     if access.isShort { storage.prepareShortRequest() }
-    let results = try storage.execute(ranges[next..<end].map { .scan($0, limit: rowsMax, validation) })
+    let scanned = try storage.scan(ranges[next..<next + count], limit: limit, validation)
     block.begin()
-    for result in results {
-      let page = result.page
-      storage.session.charge(work: 2 * page.rows.count)
-      for row in page.rows { append(key: row.key, row: row.row, to: block, storage) }
-      advance(to: page.rest)
-      guard page.rest == nil else {
-        rangesPerRequest = 1
-        break
-      }
-    }
+    storage.session.charge(work: 2 * scanned.rows.count + scanned.completed)
+    for row in scanned.rows { append(key: row.key, row: row.row, to: block, storage) }
+    isInLongRange = false
+    next += scanned.completed
+    if let rest = scanned.rest { ranges[next] = rest }
+    requestedRows += scanned.rows.count
+    rangesPerRequest = scanned.completed == count ? 4 * count : 2 * scanned.completed + 1
     access.isShort = block.count <= StorageTransaction.shortCallRowsMax
   }
 }

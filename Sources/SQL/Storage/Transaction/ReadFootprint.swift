@@ -81,7 +81,7 @@ extension SessionCall {
     switch self {
     case .get(let keys): keys.map { KeyRange(only: $0) }
     case .scan(let range, _, _): [range]
-    case .evaluate(let ranges, _, _): ranges
+    case .scanRanges(let ranges, _, _), .evaluate(let ranges, _, _): ranges
     default: nil
     }
   }

@@ -53,7 +53,7 @@ extension StorageTransaction {
       let table = StateKey.table(of: range.lower)
       return hasWritten(to: table) ? nil : (.range(range, limit: limit), table)
     case .evaluate(let ranges, let program, let limit) where ranges.count == 1:
-      return (.program(ranges[0], program, limit: limit), StateKey.table(of: ranges[0].lower))
+      return (.program(ranges[0], program, limit: min(limit, ScanResult.countMax)), StateKey.table(of: ranges[0].lower))
     default: return nil
     }
   }

@@ -255,6 +255,31 @@ extension StorageTransaction {
     }
   }
 
+  /// Reads the first of some ranges of one table, as `SessionCall.scanRanges` does.
+  func scan(_ ranges: ArraySlice<KeyRange>, limit: Int, _ validation: ReadValidation) throws -> ScannedRanges {
+    guard ranges.count > 1 else {
+      // This call can travel with the request for a local snapshot.
+      let page = try execute([.scan(ranges[ranges.startIndex], limit: limit, validation)])[0].page
+      return ScannedRanges(page.rows, rest: page.rest)
+    }
+    guard case .pages(let scanned) = try execute([.scanRanges(Array(ranges), limit: limit, validation)])[0] else {
+      preconditionFailure("the call returns pages")
+    }
+    return scanned
+  }
+
+  /// Divides a range at some of the boundaries of its shards, as far as the node knows them.
+  func divide(_ range: KeyRange) -> [KeyRange] {
+    if let local = session.local {
+      guard case .dependsOnKey = local.route(to: StateKey.table(of: range.lower), at: nil) else { return [range] }
+    }
+    // A failure is left for the next read to report.
+    guard case .parts(let parts)? = session.send(SessionRequest(slot, [.divide(range)])).results.first else {
+      return [range]
+    }
+    return parts
+  }
+
   /// Runs a program on the start of each range, as `SessionCall.evaluate` does.
   package func evaluate(_ ranges: [KeyRange], _ program: ScanProgram, limit: Int) throws -> [EvaluatedRange] {
     guard case .evaluated(let evaluated) = try execute([.evaluate(ranges, program, limit: limit)])[0] else {
@@ -291,6 +316,8 @@ extension StorageTransaction {
         for key in keys { validatedTables.insert(StateKey.table(of: key)) }
       case .scan(let range, _, let validation) where validation != .never:
         validatedTables.insert(StateKey.table(of: range.lower))
+      case .scanRanges(let ranges, _, let validation) where validation != .never:
+        validatedTables.insert(StateKey.table(of: ranges[0].lower))
       case .evaluate(let ranges, _, _):
         for range in ranges { validatedTables.insert(StateKey.table(of: range.lower)) }
       default: break

@@ -210,6 +210,15 @@ final class MemoryHost: SessionHost {
       return .page(
         Array(rows.prefix(limit)),
         rest: rows.count > limit ? range.rest(after: range.through(rows[limit - 1].key)) : nil)
+    case .scanRanges(let ranges, let limit, let validation):
+      let scanned = ScannedRanges(ranges, limit: limit) { range, limit in
+        guard case .page(let rows, let rest)? = execute(.scan(range, limit: limit, validation), &transaction) else {
+          preconditionFailure("a scan returns a page")
+        }
+        return (rows, rest)
+      }
+      return .pages(scanned)
+    case .divide(let range): return .parts([range])
     case .evaluate(let ranges, let program, let limit):
       return .evaluated(ranges.map { node.evaluate(program, on: $0, limit: limit) })
     case .checkUnchanged(let ranges, let since):

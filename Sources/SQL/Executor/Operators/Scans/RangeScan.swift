@@ -35,8 +35,14 @@ final class RangeScan {
   private(set) var runsProgram = false
   private var blockBytesMax = Int.max
   private var seed: UInt64 = 0
+  private let isReadToEnd: Bool
+  /// The requests for whole batches that the shards have served in this run.
+  private var resultsRead = 0
 
-  init(_ decoder: BlockDecoder) { self.decoder = decoder }
+  init(_ decoder: BlockDecoder, isReadToEnd: Bool) {
+    self.decoder = decoder
+    self.isReadToEnd = isReadToEnd
+  }
 
   /// Takes the ranges, of which there is at least one. There must be only one if there is a program.
   func begin(
@@ -62,6 +68,7 @@ final class RangeScan {
     program = nil
     runsProgram = false
     blockBytesMax = .max
+    resultsRead = 0
   }
 
   var isFinished: Bool { reader.isFinished && !decoder.hasRows }
@@ -84,7 +91,7 @@ final class RangeScan {
     decoder.beginBlock()
     if try !reader.readDirectly(rowsMax: rowsMax, bytesMax: blockBytesMax, into: decoder.block, storage) {
       if let program {
-        let shards = ShardScan(program, on: reader.current, decoder.columns.layout, environment)
+        let shards = ShardScan(program, on: reader.current, isReadToEnd: isReadToEnd, decoder.columns.layout, environment)
         state = .shards(shards)
         return try next(from: shards, rowsMax: rowsMax, into: vectors, environment)
       }
@@ -138,7 +145,8 @@ final class RangeScan {
   )
     throws -> Step
   {
-    let result = try shards.next(limit: rowsMax)
+    let result = try shards.next(limit: rowsMax, resultsRead: resultsRead)
+    if rowsMax >= Batch.sizeMax { resultsRead += 1 }
     // The rest may be read directly again, for example because the request has loaded the missing pages.
     if !shards.hasSeveralParts {
       reader.advance(to: shards.rest)

@@ -43,6 +43,8 @@ final class TableScanOperator: Operator {
   private let isSmall: Bool
   private let rowLock: LockMode?
   private let isIndexOnly: Bool
+  /// Whether the consumer is known to read all rows, so that none is read ahead in vain.
+  private let isReadToEnd: Bool
   /// The table or the index whose scans are counted, and its counters from the first run on. A combination counts its own.
   private let countedRelation: OID?
   private var usage: UsageCounters?
@@ -73,7 +75,7 @@ final class TableScanOperator: Operator {
 
   /// The compiler has no input. The rows of a partition are not kept for later runs, because there can be any number of small ones.
   /// `given` replaces the source of the scan's access.
-  init(_ scan: Scan, isPartition: Bool = false, keysFrom given: (any KeySource)? = nil, _ compiler: ExpressionCompiler)
+  init(_ scan: Scan, isPartition: Bool = false, isReadToEnd: Bool = false, keysFrom given: (any KeySource)? = nil, _ compiler: ExpressionCompiler)
     throws
   {
     let output = VectorSet(scan.outputColumns)
@@ -89,6 +91,7 @@ final class TableScanOperator: Operator {
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
     rowLock = scan.rowLock.map { LockMode($0) }
     isIndexOnly = scan.isIndexOnly
+    self.isReadToEnd = isReadToEnd
     let counted = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
     countedRelation = given == nil && scan.access.combination == nil ? counted : nil
     let ignoresKeys = scan.access.isWhole && !scan.access.providesOrder
@@ -197,7 +200,7 @@ final class TableScanOperator: Operator {
       state = .entries(reader)
     } else {
       let decoder = try blockDecoder()
-      let scan = rangeScan ?? RangeScan(decoder)
+      let scan = rangeScan ?? RangeScan(decoder, isReadToEnd: isReadToEnd)
       rangeScan = scan
       scan.begin(&keys.ranges, program: program, .ifSerializable, environment)
       state = .ranges(scan)
