@@ -150,6 +150,14 @@ extension SessionCall {
     }
   }
 
+  /// Whether the call may wait for another transaction's lock of any kind.
+  package var mayWaitForLock: Bool {
+    switch self {
+    case .advisory, .lockTable, .lockSchemaKey, .awaitHolders, .awaitRuns: true
+    default: locks
+    }
+  }
+
   /// Whether the call neither locks nor writes. A slot with a local snapshot can execute it without a transaction.
   package var onlyReads: Bool {
     switch self {

@@ -74,6 +74,8 @@ final class StatementDispatcher {
   {
     let isRetried = commits && blocks.isAlone && session.openTransaction().isUnused && statement.isRetryable
     let deadline = session.timer.transactionDeadline
+    session.sequences.beginStatement()
+    defer { session.sequences.endStatement(session.node) }
     while true {
       do {
         let result = try run(statement, parameters, rowsWanted: rowsWanted)
@@ -226,6 +228,7 @@ final class StatementDispatcher {
       return StatementResult(tag: "SET CONSTRAINTS")
     case .lock(let tables, let mode, let waits):
       try blocks.requireTransaction("LOCK TABLE")
+      session.node.synchronizations &+= 1
       try withCatalog { try definitions.lock(tables, mode: mode, waits: waits, session) }
       return StatementResult(tag: "LOCK TABLE")
     case .subscription(let command):

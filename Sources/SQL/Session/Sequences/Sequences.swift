@@ -47,12 +47,27 @@ package final class Sequences {
 
   /// Increases whenever the transaction's locks may have been released.
   private var period: UInt64 = 0
+  private let batches = SequenceBatches()
 
   private static let cachedMax: Int64 = 10_000
   /// As in PostgreSQL, the latest definition applies at every isolation level.
   private static var descriptorLock: SessionLock { SessionLock(.share, ignoresSnapshot: true) }
 
   package init() {}
+
+  // MARK: - Statements
+
+  /// Lets a client's statement take values in advance. `endStatement` must follow before the client gets a reply.
+  @inline(__always) func beginStatement() { batches.isEnabled = true }
+
+  @inline(__always) func endStatement(_ node: NodeClient) {
+    batches.isEnabled = false
+    if !batches.isEmpty { batches.giveBackAll(node) }
+  }
+
+  private func epoch(_ node: NodeClient) -> SequenceBatches.Epoch {
+    SequenceBatches.Epoch(period: period, synchronizations: node.synchronizations)
+  }
 
   // MARK: - Definitions and locks
 
@@ -144,9 +159,15 @@ package final class Sequences {
     if stock.values.count == 0 {
       let wanted = max(Int(min(sequence.descriptor.cache, Self.cachedMax)), expected + 1)
       let count = min(wanted, SequenceOperation.countMax)
-      stock.values =
-        try keepsLock
-        ? Self.take(count, from: sequence, transaction.node) : takeWithoutLock(count, from: &sequence, transaction)
+      if !batches.isEmpty, count == 1,
+        let value = batches.takeOne(of: sequence.key, by: sequence.rule, in: epoch(transaction.node))
+      {
+        stock.values = value
+      } else if keepsLock {
+        stock.values = try take(count, from: sequence, transaction.node)
+      } else {
+        stock.values = try takeWithoutLock(count, from: &sequence, transaction)
+      }
       stock.rule = sequence.rule
     }
     guard let value = stock.values.removeFirst(following: stock.rule) else { throw sequence.descriptor.exhausted }
@@ -167,8 +188,11 @@ package final class Sequences {
     wait.skipsExisting = true
     while true {
       let used = sequence
-      let values = try Self.take(count, from: used, transaction.node)
+      let values = try take(count, from: used, transaction.node)
       if used.lockedIn == period { return values }
+      // This wait is a part of taking the values, and does not end their batch.
+      let synchronizations = transaction.node.synchronizations
+      defer { transaction.node.synchronizations = synchronizations }
       sequence = try update(used, to: transaction.storage.lock(key: used.descriptorKey, wait), transaction)
       if sequence.descriptor.counter == used.descriptor.counter, sequence.rule == used.rule { return values }
     }
@@ -186,12 +210,17 @@ package final class Sequences {
   }
 
   /// Takes `count` values, or all that are left.
-  private static func take(_ count: Int, from sequence: Resolved, _ node: NodeClient) throws -> SequenceValues {
-    let operation = SequenceOperation.take(sequence.rule, count: count)
-    if let values = (node.host.local ?? node.returnToLane())?.execute(operation, onCounter: sequence.key) {
-      return values
+  private func take(_ count: Int, from sequence: Resolved, _ node: NodeClient) throws -> SequenceValues {
+    if !batches.contains(sequence.key) {
+      let operation = SequenceOperation.take(sequence.rule, count: count)
+      if let values = (node.host.local ?? node.returnToLane())?.execute(operation, onCounter: sequence.key) {
+        return values
+      }
+      guard !sequence.descriptor.oid.isTemporary, batches.canAdd(node) else {
+        return try Self.send(operation, to: sequence.key, node)
+      }
     }
-    return try send(operation, to: sequence.key, node)
+    return try batches.request(count, of: sequence.key, by: sequence.rule, in: epoch(node), node)
   }
 
   /// Implements `txid_current`. A transaction takes a number from a counter of its database when it first needs one.
@@ -211,7 +240,7 @@ package final class Sequences {
   }
 
   /// Sends an operation to the counter's leader. Repeating it at most skips values.
-  private static func send(_ operation: SequenceOperation, to key: [UInt8], _ node: NodeClient) throws
+  static func send(_ operation: SequenceOperation, to key: [UInt8], _ node: NodeClient) throws
     -> SequenceValues
   {
     try node.retrying {
@@ -277,6 +306,7 @@ package final class Sequences {
   package static func store(_ counter: SequenceCounter, in sequence: SequenceDescriptor, _ transaction: SQLTransaction)
     throws
   {
+    transaction.session.sequences.batches.giveBackAll(transaction.node)
     let key = try transaction.catalogTable().key(.counter(sequence.counter))
     try transaction.node.autonomously { storage in
       _ = try storage.lock([key], SessionLock(.update))
@@ -291,6 +321,7 @@ package final class Sequences {
   package static func read(_ sequence: SequenceDescriptor, releasesReserve: Bool = false, _ transaction: SQLTransaction)
     throws -> SequenceCounter
   {
+    transaction.session.sequences.batches.giveBackAll(transaction.node)
     let catalog = try transaction.catalogTable()
     let key = catalog.key(.counter(sequence.counter))
     let counter = try send(releasesReserve ? .release : .read, to: key, transaction.node).counter

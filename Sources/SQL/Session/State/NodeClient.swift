@@ -18,6 +18,8 @@ package final class NodeClient: StorageSession {
   package let timer: StatementTimer
   package private(set) var oldestSnapshot: Timestamp?
   var traffic = DataTraffic()
+  /// Changes whenever the session takes an explicit lock, or may have waited for any lock. See `SequenceBatches`.
+  var synchronizations: UInt64 = 0
   private var shared = SQLEngine.View()
   /// The last one that a statement has used.
   private var lastLocation: CatalogLocation?
@@ -119,6 +121,7 @@ package final class NodeClient: StorageSession {
     request.lockTimeout = settings.current.lockTimeout
     request.reportsShards = statement.shardsRead != nil
     request.freesSpace = statement.freesSpace
+    for call in request.calls where call.mayWaitForLock { synchronizations &+= 1 }
     let reply = if let schema = temporary.schema { schema.store.execute(request) } else { host.execute(request) }
     if request.reportsShards {
       statement.shardsRead?.formUnion(reply.shards)

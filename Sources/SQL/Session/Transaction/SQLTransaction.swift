@@ -295,7 +295,7 @@ package final class SQLTransaction {
     expectCatalog(at: location)
     for locked in plan.lockedTables where !locked.table.isImplicit {
       try locks.lock(locked.table, locked.isWritten ? .share : .keyShare, at: location, as: stored)
-      if locked.isWritten { try passFence(of: locked.table) }
+      if locked.isWritten { try passFence(of: locked.table) } else { node.synchronizations &+= 1 }
     }
   }
 

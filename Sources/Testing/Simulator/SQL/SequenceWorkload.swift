@@ -56,7 +56,9 @@ final class SequenceWorkload {
   private func takeTickets(_ connection: SQLConnection) throws(SQLError) {
     var previous = lastTicket
     let source = clients.pick(["", "", " from generate_series(1, 3)", " from generate_series(1, 40)"])
-    for value in try numbers("select nextval('tickets')" + source, connection) {
+    // A subquery takes one value at a time, so that its statement takes batches and returns what is left of them.
+    let call = clients.pick(["nextval('tickets')", "(select nextval('tickets') where g > 0)"])
+    for value in try numbers("select " + (source.isEmpty ? "nextval('tickets')" : call + source + " g"), connection) {
       require(log.tickets.insert(value).inserted, "a sequence never repeats a value", "\(value)")
       require(value > previous, "a sequence returns its values in order", "\(value) after \(previous)")
       previous = value

@@ -73,6 +73,25 @@ import Testing
     #expect(try world.execute(.read, at: 1).first?.counter == SequenceCounter(value: 200, isUsed: true))
   }
 
+  @Test func unusedValuesAreReturnedOnlyIfNobodyHasTakenALaterOne() throws {
+    let world = try World()
+    let rule = try #require(SequenceRule(first: 1, increment: 1, minimum: 1, maximum: .max, cycles: false))
+    func batch(_ id: UInt64, returning unused: UnusedValues? = nil) throws -> Int64? {
+      try rule.value(after: world.execute(.takeBatch(rule, count: 4, id: id, returning: unused), at: 1)[0].counter)
+    }
+    func giveBack(_ id: UInt64) throws { _ = try world.execute(.giveBack(UnusedValues(batch: id, count: 3)), at: 1) }
+    #expect(try batch(1) == 1)
+    try giveBack(1)
+    for value in Int64(2)...4 { #expect(try world.next() == [value]) }
+    // The counter is at the end of the batch again when its message is repeated.
+    try giveBack(1)
+    #expect(try batch(2) == 5)
+    #expect(try batch(3, returning: UnusedValues(batch: 2, count: 2)) == 7)
+    #expect(try world.next() == [11])
+    try giveBack(3)
+    #expect(try world.next() == [12])
+  }
+
   @Test func concurrentSessionsShareARefill() throws {
     let world = try World()
     #expect(try world.next(sessions: 10).sorted() == Array(1...10))

@@ -30,6 +30,9 @@ final class MemoryNode {
   fileprivate var lastID: UInt32 = 100
   /// The timestamp of the last commit to each table.
   fileprivate var changedAt: [TableID: Timestamp] = [:]
+  /// The requests to sequences so far, and each counter's last batch unless another request has followed it.
+  fileprivate(set) var sequenceRequests = 0
+  fileprivate var lastBatches: [[UInt8]: (id: UInt64, rule: SequenceRule, values: SequenceValues)] = [:]
   fileprivate var random = SeededRandom(seed: 1)
 
   init(
@@ -78,6 +81,24 @@ final class MemoryNode {
   fileprivate func takeTimestamp() -> Timestamp {
     lastID += 1
     return Timestamp(UInt64(lastID))
+  }
+
+  fileprivate func execute(_ operation: SequenceOperation, onCounter key: [UInt8]) -> SequenceValues {
+    sequenceRequests += 1
+    switch (operation, lastBatches.removeValue(forKey: key)) {
+    case (.giveBack(let unused), let batch?), (.takeBatch(_, _, _, let unused?), let batch?):
+      guard batch.id == unused.batch else { break }
+      rows[key] = batch.rule.advance(batch.values.counter, by: batch.values.count - unused.count)?.counter.row
+    default: break
+    }
+    let counter = rows[key].flatMap(SequenceCounter.init(row:))
+    guard let demand = operation.demand, let taken = demand.rule.advance(counter, by: demand.count) else {
+      return SequenceValues(after: counter, count: 0)
+    }
+    rows[key] = taken.counter.row
+    let values = SequenceValues(after: counter, count: taken.count)
+    if case .takeBatch(_, _, let id, _) = operation { lastBatches[key] = (id, demand.rule, values) }
+    return values
   }
 
   /// Behaves as if each shard had 40 rows.
@@ -247,13 +268,7 @@ final class MemoryHost: SessionHost {
       }
       transaction = Transaction()
       return .committed(timestamp)
-    case .sequence(let key, let operation):
-      let counter = node.rows[key].flatMap(SequenceCounter.init(row:))
-      guard case .take(let rule, let count) = operation, let taken = rule.advance(counter, by: count) else {
-        return .sequence(SequenceValues(after: counter, count: 0))
-      }
-      node.rows[key] = taken.counter.row
-      return .sequence(SequenceValues(after: counter, count: taken.count))
+    case .sequence(let key, let operation): return .sequence(node.execute(operation, onCounter: key))
     case .createTable(let description): node.create(description)
     case .dropTable(let name): node.setTables(node.directory.tables.filter { $0.name != name })
     case .takeLeaderSnapshot, .revokeLeases, .useSnapshot, .refreshDirectory, .storeWrites, .setAnchor: break

@@ -17,6 +17,8 @@ struct SequenceReserve {
   private(set) var values: SequenceValues
   /// The rule by which the values were reserved.
   private var rule: SequenceRule?
+  /// The batch that `values` directly follow. Nil once anything else has changed them.
+  private var lastBatch: (id: UInt64, values: SequenceValues)?
 
   /// Creates an empty reserve for a counter's row. Returns nil if the row is not a counter.
   init?(_ state: RowState, _ leadership: Leadership) {
@@ -27,18 +29,40 @@ struct SequenceReserve {
     values = SequenceValues(after: counter, count: 0)
   }
 
-  /// Executes an operation. Returns nil, and changes nothing, if the row has to be written first.
+  /// Executes an operation. Returns nil if the row has to be written first, and the operation can then be repeated.
   mutating func execute(_ operation: SequenceOperation) -> SequenceValues? {
-    let none = SequenceValues(after: values.counter, count: 0)
     switch operation {
-    case .read: return none
-    case .release: return values.count == 0 ? none : nil
-    case .take(let wanted, let count):
-      guard let taken = wanted.advance(values.counter, by: count) else { return none }
-      guard wanted == rule, taken.count <= values.count else { return nil }
-      values = SequenceValues(after: taken.counter, count: values.count - taken.count)
-      return SequenceValues(after: none.counter, count: taken.count)
+    case .read: break
+    case .release:
+      guard values.count == 0 else { return nil }
+      lastBatch = nil
+    case .take(let wanted, let count): return take(count, by: wanted)
+    case .takeBatch(let wanted, let count, let id, let unused):
+      if let unused { restore(unused) }
+      guard let batch = take(count, by: wanted) else { return nil }
+      lastBatch = (id, batch)
+      return batch
+    case .giveBack(let unused): restore(unused)
     }
+    return SequenceValues(after: values.counter, count: 0)
+  }
+
+  private mutating func take(_ count: Int, by wanted: SequenceRule) -> SequenceValues? {
+    let counter = values.counter
+    guard let taken = wanted.advance(counter, by: count) else { return SequenceValues(after: counter, count: 0) }
+    guard wanted == rule, taken.count <= values.count else { return nil }
+    values = SequenceValues(after: taken.counter, count: values.count - taken.count)
+    lastBatch = nil
+    return SequenceValues(after: counter, count: taken.count)
+  }
+
+  /// Puts values back in front of the reserve, if they are the last ones that were taken. A session uses the first value of each batch.
+  private mutating func restore(_ unused: UnusedValues) {
+    guard let batch = lastBatch, batch.id == unused.batch, unused.count < batch.values.count,
+      let used = rule?.advance(batch.values.counter, by: batch.values.count - unused.count)
+    else { return }
+    values = SequenceValues(after: used.counter, count: values.count + unused.count)
+    lastBatch = nil
   }
 
   /// Replaces the reserved values with the `count` next ones, and at most `spare` more.
@@ -51,6 +75,7 @@ struct SequenceReserve {
     guard let needed = rule.advance(values.counter, by: count) else { return nil }
     let spare = Int(min(UInt64(spare), rule.stepsToLimit(from: needed.counter.value) / 16))
     self.rule = rule
+    lastBatch = nil
     // From now on there is a row, to which `release` must be able to return.
     values.counter = values.counter ?? SequenceCounter(value: rule.first, isUsed: false)
     values.count = needed.count + spare
@@ -61,7 +86,10 @@ struct SequenceReserve {
   }
 
   /// Discards the reserved values. Returns the counter to store, or nil if the row is already exact.
-  mutating func release() -> SequenceCounter? { exchange(&values.count, with: 0) > 0 ? values.counter : nil }
+  mutating func release() -> SequenceCounter? {
+    lastBatch = nil
+    return exchange(&values.count, with: 0) > 0 ? values.counter : nil
+  }
 }
 
 /// Chooses how many values of a sequence are reserved beyond those that are needed.

@@ -220,9 +220,11 @@ final class SequenceService {
   /// Changes a reserve so that it serves the first request, and all others that take values by the same rule. Returns the
   /// counter to store, or nil if the row need not be written.
   private func change(_ reserve: inout SequenceReserve, forFirstOf entry: Entry) -> SequenceCounter? {
-    guard case .take(let rule, _) = entry.waiting[0].operation else { return reserve.release() }
+    guard let rule = entry.waiting[0].operation.demand?.rule else { return reserve.release() }
     var total = 0
-    for case (_, .take(rule, let count)) in entry.waiting { total += count }
+    for (_, operation) in entry.waiting {
+      if let demand = operation.demand, demand.rule == rule { total += demand.count }
+    }
     return reserve.refill(by: rule, count: total, spare: entry.size.noteRefill(at: lane.now))
   }
 }
