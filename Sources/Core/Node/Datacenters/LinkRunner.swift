@@ -122,8 +122,7 @@ final class LinkRunner {
     in table: Table, at snapshot: Timestamp?, until deadline: Instant,
     then done: @escaping (Result<(progress: LinkProgress, version: Timestamp?)?, Problem>) -> Void
   ) {
-    let reader = TransactionID(begin: .zero + 1, coordinator: NodeID(1), user: LinkRecord.subscription)
-    let request = ShardRequest(reader, .get([LinkProgress.stateKey(in: table)], at: snapshot))
+    let request = ShardRequest(.linkProgressReader, .get([LinkProgress.stateKey(in: table)], at: snapshot))
     client.send(request, until: deadline) { [client] result in
       guard case .success(.rows(let rows, _)) = result else {
         return done(.failure(client.problem(result, for: request)))
@@ -133,4 +132,9 @@ final class LinkRunner {
       done(.success((progress, rows[0].version)))
     }
   }
+}
+
+extension TransactionID {
+  /// Reads the progress of a standby. Unlike a transaction, it may do so at an unchecked timestamp from a client.
+  static let linkProgressReader = TransactionID(begin: .zero + 1, coordinator: NodeID(1), user: LinkRecord.subscription)
 }
