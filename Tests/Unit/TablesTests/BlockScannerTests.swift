@@ -72,6 +72,35 @@ import Testing
     }
   }
 
+  @Test func rangesThatShareARequestHaveTheRowsOfSeparateScans() throws {
+    for (timestamp, keys) in snapshots {
+      for (limit, isDescending) in [(1, false), (7, true), (60, false), (1_000, true)] {
+        var ranges = stride(from: 0, to: Self.rowCount, by: 9).map {
+          KeyRange(lower: shard.key(Self.name($0)), upper: shard.key(Self.name($0 + 4)), isDescending: isDescending)
+        }
+        let expected = keys.filter { key in ranges.contains { $0.contains(key) } }
+        if isDescending { ranges.reverse() }
+        var found: [[UInt8]] = []
+        var requests = 0
+        while !ranges.isEmpty {
+          let response = try shard.send(shard.begin(), .scanRanges(ranges, limit: limit, at: timestamp))
+          guard case .pages(let pages, let covered) = response else {
+            throw Rejection(.internal, "the ranges were not read")
+          }
+          let rows = Array(pages.joined())
+          #expect(rows.count <= limit)
+          found += rows.map { $0.key }
+          let rest = ranges[pages.count - 1].rest(after: covered)
+          ranges.removeFirst(pages.count)
+          if let rest { ranges.insert(rest, at: 0) }
+          requests += 1
+        }
+        #expect(found == (isDescending ? expected.reversed() : expected))
+        #expect(limit < 1_000 || requests == 1)
+      }
+    }
+  }
+
   @Test func aProgramSeesEachRowOnceWhereverItsResultsEnd() throws {
     var program = ScanProgram(.typedRows, columns: [.init(id: 1, missing: .init(.bytes, cell: nil))])
     program.constants = [.init(.bytes, cell: Array("row-___7-%".utf8))]

@@ -96,6 +96,15 @@ import Testing
       "6400000000000000", "01", "05")
     try expect(.sequence(a, .read), "5f", Golden.a, "02")
     try expect(.sequence(a, .release), "5f", Golden.a, "03")
+    let unused = UnusedValues(batch: 7, count: 3)
+    try expect(
+      .sequence(a, .takeBatch(rule, count: 5, id: 100, returning: unused)), "5f", Golden.a, "04", Golden.seven,
+      "ffffffffffffffff", Golden.zero, "6400000000000000", "01", "05", "6400000000000000", "01", Golden.seven, "03")
+    try expect(.sequence(a, .giveBack(unused)), "5f", Golden.a, "05", Golden.seven, "03")
+    try expect(
+      .scanRanges([descending, KeyRange(lower: a, upper: b)], limit: 5, at: seven), "82", "02", Golden.a, Golden.b,
+      "01",
+      Golden.a, Golden.b, "00", "05", Golden.seven)
     try expect(.leaseVersion(a), "5a", Golden.a)
     try expect(.revokeLeases(a), "5b", Golden.a)
     func snapshotRead(_ target: SnapshotRead.Target, indexing table: TableID? = nil) -> ShardRequest.Action {
@@ -138,6 +147,9 @@ import Testing
     try expect(
       .page([KeyedRow(key: a, row: [0xAA])], covered: KeyRange(lower: a, upper: b)), "02", "01", Golden.a, "01aa",
       Golden.a, Golden.b, "00")
+    try expect(
+      .pages([[], [KeyedRow(key: a, row: [0xAA])]], covered: KeyRange(lower: a, upper: b)), "82", "02", "00", "01",
+      Golden.a, "01aa", Golden.a, Golden.b, "00")
     try expect(.checked(2), "03", "02")
     try expect(.written(2, ShardID(100), at: seven), "04", "02", Golden.shard, Golden.seven)
     try expect(.status(.committed(seven, isResolving: false), spanEnd: []), "05", "00", "01", Golden.seven)
@@ -166,6 +178,9 @@ import Testing
     try expect(.blocked(by: id, key: a), "0d", Golden.a, Golden.id)
     var result = ScanResult()
     (result.rows, result.rowCount, result.groups, result.groupCount) = ([2, 7], 1, [9], 1)
+    try expect(
+      .evaluatedPages([result, result], covered: KeyRange(lower: a, upper: b)), "83", "02", "01020207", "010109", "00",
+      "01020207", "010109", "00", Golden.a, Golden.b, "00")
     try expect(
       .evaluated(result, covered: KeyRange(lower: a, upper: b)), "0f", "01020207", "010109", "00", Golden.a, Golden.b,
       "00")

@@ -43,7 +43,8 @@ struct RangeCalls {
       client.send(request, until: deadline) { response in
         switch response {
         case .success(.page(let rows, let covered)): responses[position] = ([rows], covered)
-        case .success(.pages(let rows, let covered)) where rows.count <= run.count: responses[position] = (rows, covered)
+        case .success(.pages(let rows, let covered)) where rows.count <= run.count:
+          responses[position] = (rows, covered)
         default: return next(client.problem(response, for: request))
         }
         next(nil)

@@ -285,7 +285,8 @@ struct TransactionReader {
       let written = authors.isEmpty ? (writes: [], covered: here) : try writes(of: authors, in: here, limit: intentsMax)
       var rows: [KeyedRow] = []
       let covered = try applied.snapshot(at: visible).visitRows(
-        in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes, with: block, readsAhead: readsAhead
+        in: written.covered, limit: limit, bytesMax: TransactionLimits.responseBytes, with: block,
+        readsAhead: readsAhead
       ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
       let needsMoreIntents = intentsMax < limit && covered == written.covered && covered != here
       guard needsMoreIntents else { return .page(covered.overlay(rows, with: written.writes), covered: covered) }

@@ -24,7 +24,7 @@ package final class ShardScan {
   private let layout: TableLayout
   private let environment: any StorageEnvironment
   private var parts: ArraySlice<Part>
-  /// The number of parts that the next request reads. 
+  /// The number of parts that the next request reads.
   private var width: Int
   private let memory: MemoryReservation
   private let isReadToEnd: Bool

@@ -91,7 +91,8 @@ final class RangeScan {
     decoder.beginBlock()
     if try !reader.readDirectly(rowsMax: rowsMax, bytesMax: blockBytesMax, into: decoder.block, storage) {
       if let program {
-        let shards = ShardScan(program, on: reader.current, isReadToEnd: isReadToEnd, decoder.columns.layout, environment)
+        let shards = ShardScan(
+          program, on: reader.current, isReadToEnd: isReadToEnd, decoder.columns.layout, environment)
         state = .shards(shards)
         return try next(from: shards, rowsMax: rowsMax, into: vectors, environment)
       }

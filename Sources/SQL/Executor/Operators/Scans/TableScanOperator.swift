@@ -75,7 +75,10 @@ final class TableScanOperator: Operator {
 
   /// The compiler has no input. The rows of a partition are not kept for later runs, because there can be any number of small ones.
   /// `given` replaces the source of the scan's access.
-  init(_ scan: Scan, isPartition: Bool = false, isReadToEnd: Bool = false, keysFrom given: (any KeySource)? = nil, _ compiler: ExpressionCompiler)
+  init(
+    _ scan: Scan, isPartition: Bool = false, isReadToEnd: Bool = false, keysFrom given: (any KeySource)? = nil,
+    _ compiler: ExpressionCompiler
+  )
     throws
   {
     let output = VectorSet(scan.outputColumns)
