@@ -77,7 +77,8 @@ final class SequenceBatches {
       let spareMax = (rule.minimum...rule.maximum).contains(last.value) ? rule.stepsToLimit(from: last.value) / 16 : 0
       size = 1 + Int(min(UInt64(min(Self.factor * previous.size, Self.sizeMax) - 1), spareMax))
     }
-    let id = node.host.random()
+    // Only a batch with spare values is ever named again.
+    let id = size > count ? node.host.random() : 0
     let taken = try Sequences.send(.takeBatch(rule, count: size, id: id, returning: previous?.unused), to: key, node)
     guard taken.count > 0, let used = rule.advance(taken.counter, by: min(count, taken.count)) else { return taken }
     let rest = SequenceValues(after: used.counter, count: taken.count - used.count)
