@@ -486,9 +486,14 @@ final class ReadPath {
   /// A transaction's timestamp comes from the oracle, or its coordinator has checked that it is earlier than one that does. Any other
   /// may be in the future, so only a new timestamp from the oracle can be closed for it. A local oracle costs nothing, and closes more.
   @inline(never) private func closeTimestamp(of request: PendingRequest, _ replica: Replica, _ handle: RequestHandle) {
-    guard case .shard(let shardRequest) = request.operation, let issued = shardRequest.readTimestamp,
-      shardRequest.transaction != .linkProgressReader, replica.isLeader, !system.isLeader
-    else { return timestamps.awaitReadTimestamp(handle) }
+    let issued: Timestamp?
+    switch request.operation {
+    case .shard(let shardRequest) where shardRequest.transaction != .linkProgressReader:
+      issued = shardRequest.readTimestamp
+    case .readIndex(let indexRequest): issued = indexRequest.closing
+    default: issued = nil
+    }
+    guard let issued, replica.isLeader, !system.isLeader else { return timestamps.awaitReadTimestamp(handle) }
     guard !timestamps.awaitEarlierBatches(of: replica, handle, issued: issued) else { return }
     read(handle, closing: issued, at: replica)
   }
