@@ -137,6 +137,9 @@ extension Operation {
     case .listSubscriptions(let name):
       writer.write(UInt8(37))
       writer.writeOptional(name)
+    case .replicaRule(let command):
+      writer.write(UInt8(90))
+      command.encode(into: &writer)
     case .upgradeCommand(let command):
       writer.write(UInt8(73))
       command.encode(into: &writer)
@@ -242,6 +245,7 @@ extension Operation {
     case 35: self = .changes(try ChangeRequest(from: &reader))
     case 36: self = .subscription(try SubscriptionCommand(from: &reader))
     case 37: self = .listSubscriptions(name: try reader.readOptionalText())
+    case 90: self = .replicaRule(try ReplicaRuleCommand(from: &reader))
     case 73: self = .upgradeCommand(try UpgradeCommand(from: &reader))
     case 38:
       let term = try reader.readTerm()

@@ -79,6 +79,8 @@ package enum Operation: Equatable, Sendable {
   /// A call about the cluster version.
   indirect case upgrade(UpgradeCall)
   indirect case upgradeCommand(UpgradeCommand)
+  /// Changes the scheduler's copy of a number of replicas. Only SQL sends it, and only at cluster version 3.
+  indirect case replicaRule(ReplicaRuleCommand)
   /// Describes one named subscription, or all of them.
   case listSubscriptions(name: String?)
   /// Returns the version of the last command that the leader has applied.

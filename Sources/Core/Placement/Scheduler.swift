@@ -147,7 +147,9 @@ package struct Scheduler {
     var goal = filled(shard.voters.filter { !lost.contains($0) }, to: wanted, bytes: shard.storedBytes, isEager: false)
     // Keep a dead member that cannot be replaced, because it may still return.
     goal += lost.filter { share($0) != nil }.prefix(max(0, wanted - goal.count))
-    while goal.count > wanted, let spare = mostDispensable(of: goal) { goal.removeAll { $0 == spare } }
+    while goal.count > wanted, let spare = mostDispensable(of: goal, sparing: shard.leader) {
+      goal.removeAll { $0 == spare }
+    }
     goal.sort()
     guard goal.count >= min(wanted, shard.voters.count), goal != shard.voters || shard.isUnsettled,
       goal.allSatisfy({ shard.voters.contains($0) || acceptsMoves($0) })
@@ -183,9 +185,13 @@ package struct Scheduler {
     return goal.sorted()
   }
 
-  private func mostDispensable(of voters: [Member]) -> Member? {
-    func rank(_ member: Member) -> (NodeView.State, Int, Int) {
-      (state(member), spread(voters.filter { $0 != member }).score, share(member)?.replicas ?? 0)
+  /// `leader` is chosen only for the sake of availability, because its removal would also be a leadership transfer.
+  private func mostDispensable(of voters: [Member], sparing leader: NodeID? = nil) -> Member? {
+    func rank(_ member: Member) -> (NodeView.State, Int, Int, Int) {
+      (
+        state(member), spread(voters.filter { $0 != member }).score, member.node == leader ? 0 : 1,
+        share(member)?.replicas ?? 0
+      )
     }
     return voters.max { rank($0) < rank($1) }
   }

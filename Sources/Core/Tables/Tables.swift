@@ -37,6 +37,7 @@
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
 // - *Lock mode* and *stored lock*: the conflicts between row locks, and the locks of large transactions. (`RowLocks/`)
 // - *Lane lease*: shows that a lane is alive, and so keeps its sessions' advisory locks valid. (`LaneLeases/`)
+// - *Replica rule*: the number of replicas of a database or a table, as the scheduler sees it. (`ReplicaCounts/`)
 // - *Pointer*: refers to a value of SQL that is stored outside its row. (`LargeValues/`)
 //
 // Docs/Internals/Formats-tables.md documents the byte layouts, and golden tests fail when they change.
@@ -67,6 +68,7 @@
 //     Datacenters    LinkCommands, ReplicatedRowWriter
 //     Upgrades       UpgradeCommands
 //     Settings       SettingCommands
+//     ReplicaCounts  ReplicaRuleCommands
 //
 // # Invariants
 //

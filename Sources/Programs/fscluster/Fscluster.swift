@@ -42,7 +42,7 @@ struct Fscluster: ParsableCommand {
       Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self,
       Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,
       Subscriptions.self, DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,
-      Shards.self, Split.self, Detach.self,
+      Shards.self, Replicas.self, Split.self, Detach.self,
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
       DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,

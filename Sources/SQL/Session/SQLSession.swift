@@ -57,6 +57,7 @@
 // - Names/: translates between the names of stored tables and the names that users know.
 // - Notifications/: LISTEN and NOTIFY.
 // - Routing/: finds the leaders of a table for clients that route their own calls.
+// - ReplicaCounts/: changes the numbers of replicas in the access policy, and copies them to the system shard.
 // - Parameters/: the units of parameters, a session's defaults, and PostgreSQL's tuning parameters.
 // - Partitions/: the marks of rows that have moved to another partition.
 // - TableFences/: stops the node's own path to a table while a lock or a definition requires that.

@@ -8,9 +8,25 @@ package struct ClusterInfo: Codable, Equatable {
   package var failuresTolerated: Int
   /// Descriptions of the current problems.
   package var limits: [String]
+  /// The most vulnerable databases, worst first. Release 1.1 lists none.
+  package var databases: [Database]?
+
+  package struct Database: Codable, Equatable {
+    package var name: String
+    /// The number of replicas of its tables, unless they have their own.
+    package var replicas: Int
+    /// Whether all shards that it needs have a quorum.
+    package var available: Bool
+    package var failuresTolerated: Int
+
+    enum CodingKeys: String, CodingKey {
+      case name, replicas, available
+      case failuresTolerated = "failures_tolerated"
+    }
+  }
 
   enum CodingKeys: String, CodingKey {
-    case name, id, version, health, limits
+    case name, id, version, health, limits, databases
     case failuresTolerated = "failures_tolerated"
   }
 }

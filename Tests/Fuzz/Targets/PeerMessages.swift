@@ -61,7 +61,7 @@ extension FuzzTarget {
     let operations: [Operation] = [
       .transaction(TransactionCall(user: "ada", .on(id, .commit))),
       .shard(ShardRequest(id, .abort(StateKey.systemShardKey))),
-      .linkCommand(.set(LinkRecord()), Term(2)),
+      .linkCommand(.set(LinkRecord()), Term(2)), .replicaRule(ReplicaRuleCommand(.table("t"), count: 5)),
       .upgradeCommand(.finalize(.first, promises: [.init(node: NodeID(1), incarnation: Incarnation(2))], linkEpoch: 3)),
       .subscription(.renew(table: nil, position: nil, period: 5)),
       .changes(ChangeRequest(ChangeSpan([]), .resolve(after: Timestamp(1), through: Timestamp(2)))),

@@ -6,7 +6,7 @@ import Testing
 
 /// The commands of a shared shard. `NodeTests/ColocationTests` covers detaching and the catalog.
 @Suite struct SharedShardTests {
-  private var shard = Shard(of: Table(.parent(TableID(100), of: "g", replicas: 3)), coolPercent: 20)
+  private var shard = Shard(of: Table(.parent(TableID(100), of: "g", replicas: nil)), coolPercent: 20)
 
   private func table(_ id: UInt32) -> Table {
     let columns = [Column(id: 1, name: "k", type: .text)]

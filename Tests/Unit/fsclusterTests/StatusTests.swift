@@ -36,6 +36,16 @@ import Testing
     #expect(hasLine(report.lines(), "were not checked on n2. Run"))
   }
 
+  @Test func theMostVulnerableDatabasesAreNamed() {
+    var report = StatusReport(cluster: info(), nodes: [node(1)])
+    report.cluster.databases = ["a", "b", "c", "d"].enumerated().map {
+      ClusterInfo.Database(name: $1, replicas: 5, available: $0 > 0, failuresTolerated: min($0, 2))
+    }
+    let line = "Node failures tolerated: a 0 (unavailable: quorum lost), b 1, c 2, no other database fewer"
+    #expect(report.lines().contains(line))
+    #expect(report.lines(verbose: true).contains { $0.split(separator: " ") == ["d", "5", "2"] })
+  }
+
   @Test func aHealthyClusterHasNoProblems() {
     let lines = StatusReport(cluster: info(), nodes: [node(1), node(2), node(3)]).lines()
     #expect(lines[0] == "No problems detected.")

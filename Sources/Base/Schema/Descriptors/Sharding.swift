@@ -12,7 +12,8 @@ package struct Sharding: Codable, Hashable, Sendable {
 
   package var isHashed = false
   package var shards: UInt32 = 1
-  package var replicas: UInt32 = 3
+  /// Nil if the table follows its database.
+  package var replicas: UInt32?
   package var autoSplits = true
   /// The name that the user has given to the group.
   package var colocation: String?
@@ -23,7 +24,7 @@ package struct Sharding: Codable, Hashable, Sendable {
   package init(_ description: TableDescription) {
     isHashed = description.isHashed
     shards = description.shards
-    replicas = description.replicas
+    replicas = description.ownReplicas
     autoSplits = description.autoSplits
     colocation = description.colocation.flatMap { Self.isReserved(group: $0.group) ? nil : $0.group }
   }
@@ -57,10 +58,11 @@ package struct Sharding: Codable, Hashable, Sendable {
         throw Self.invalid("A table must be created with 1 to \(TableLimits.hashShardsMax) shards.")
       }
     case .replicas:
-      replicas = try Self.number(value, for: option)
-      guard replicas <= TableLimits.replicasMax else {
+      let count = try Self.number(value, for: option)
+      guard count <= TableLimits.replicasMax else {
         throw Self.invalid("A table must have 1 to \(TableLimits.replicasMax) replicas.")
       }
+      replicas = count
     case .autoSplit:
       guard case .bool(let flag) = value else { throw Self.invalid("auto_split must be true or false.") }
       autoSplits = flag

@@ -17,7 +17,7 @@ extension TableDescription {
     writer.writeSized(name)
     writer.write(schema)
     writer.write(nextColumn)
-    let parts: UInt8 = (database == nil ? 0 : 4) | (colocation == nil ? 0 : 2)
+    let parts: UInt8 = (ownsDefaultReplicas ? 8 : 0) | (database == nil ? 0 : 4) | (colocation == nil ? 0 : 2)
     writer.write(UInt8((autoSplits ? 0 : 0x80) | parts | (isHashed ? 1 : 0)))
     writer.write(shards)
     writer.write(replicas)
@@ -52,9 +52,13 @@ extension TableDescription {
     nextColumn = try reader.read()
     let partition: UInt8 = try reader.read()
     (autoSplits, isHashed) = (partition & 0x80 == 0, partition & 1 != 0)
-    guard partition & 0x78 == 0 else { throw .invalid("an unknown partition") }
+    guard partition & 0x70 == 0 else { throw .invalid("an unknown partition") }
     shards = try reader.read()
     replicas = try reader.read()
+    ownsDefaultReplicas = partition & 8 != 0
+    guard !ownsDefaultReplicas || replicas == Self.defaultReplicas else {
+      throw .invalid("an invalid number of replicas")
+    }
     if partition & 2 != 0 {
       colocation = Colocation(
         group: try reader.readText(limit: TableLimits.nameBytesMax), parent: TableID(try reader.read()))

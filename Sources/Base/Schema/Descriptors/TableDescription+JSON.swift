@@ -37,6 +37,7 @@ extension TableDescription {
     appendDecimalDigits(UInt64(shards), to: &out)
     append(",\"replicas\":", to: &out)
     appendDecimalDigits(UInt64(replicas), to: &out)
+    if ownsDefaultReplicas { append(",\"own_replicas\":true", to: &out) }
     if !autoSplits { append(",\"auto_split\":false", to: &out) }
     if let colocation {
       append(",\"colocation\":", to: &out)
@@ -72,6 +73,7 @@ private struct DescriptionParser {
   var keyNames: [String]?
   var sharding = Sharding()
   var database: String?
+  var ownsReplicas = false
 
   mutating func take(_ member: JSONValue.Member) throws(Rejection) {
     if let option = Sharding.Option(rawValue: member.name) { return try sharding.set(option, to: member.value) }
@@ -79,6 +81,7 @@ private struct DescriptionParser {
     case "name": name = try tableName(member.value)
     case "columns": columns = try parseColumns(member.value)
     case "primary_key": keyNames = try parseKeyNames(member.value)
+    case "own_replicas" where member.value == .bool(true): ownsReplicas = true
     case "database" where name?.utf8.starts(with: KeyValueTable.namePrefix.utf8) == true:
       guard case .string(let group) = member.value, Name(group).isValid else {
         throw invalid("database must name a group.")
@@ -106,7 +109,9 @@ private struct DescriptionParser {
     var description = TableDescription(id: TableID(0), name: name, columns: columns, primaryKey: primaryKey)
     description.isHashed = sharding.isHashed
     description.shards = sharding.shards
-    description.replicas = sharding.replicas
+    if ownsReplicas || sharding.replicas != TableDescription.defaultReplicas {
+      description.ownReplicas = sharding.replicas
+    }
     description.autoSplits = sharding.autoSplits
     description.colocation = sharding.colocation.map { Colocation(group: $0) }
     description.database = database

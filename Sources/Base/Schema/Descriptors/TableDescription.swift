@@ -67,8 +67,10 @@ package struct TableDescription: Hashable, Sendable {
   /// The number of equal-sized shards that a hash-partitioned table is divided into. The keys of key-value storage then
   /// start with a `KeyBucket`, and `isHashed` is false.
   package var shards: UInt32 = 1
-  /// The number of replicas per shard, if there are enough nodes.
-  package var replicas: UInt32 = 3
+  /// The stored form of `ownReplicas`. Earlier releases wrote the default for every table that had no other number, so the
+  /// default is the table's own choice only with the flag. The flag needs cluster version 3.
+  package var replicas = TableDescription.defaultReplicas
+  package var ownsDefaultReplicas = false
   /// Whether the table is detached from its shared shard, split and merged automatically by size and load.
   package var autoSplits = true
   package var colocation: Colocation?
@@ -85,6 +87,17 @@ package struct TableDescription: Hashable, Sendable {
     nextColumn = UInt16(columns.count + 1)
   }
 
+  package static var defaultReplicas: UInt32 { 3 }
+
+  /// The number of replicas per shard with which the table was created. Nil if it follows its database.
+  package var ownReplicas: UInt32? {
+    get { replicas != Self.defaultReplicas || ownsDefaultReplicas ? replicas : nil }
+    set {
+      replicas = newValue ?? Self.defaultReplicas
+      ownsDefaultReplicas = newValue == Self.defaultReplicas
+    }
+  }
+
   /// Whether this is the hidden table that owns a colocation group's shard.
   package var isParent: Bool { id.rawValue > 0 && colocation?.parent == id }
 
@@ -95,6 +108,6 @@ package struct TableDescription: Hashable, Sendable {
     (a.id, Name(a.name), a.schema, a.columns, a.primaryKey) == (b.id, Name(b.name), b.schema, b.columns, b.primaryKey)
       && (a.nextColumn, a.isHashed, a.shards, a.replicas, a.autoSplits, a.colocation)
         == (b.nextColumn, b.isHashed, b.shards, b.replicas, b.autoSplits, b.colocation)
-      && a.database == b.database
+      && a.database == b.database && a.ownsDefaultReplicas == b.ownsDefaultReplicas
   }
 }

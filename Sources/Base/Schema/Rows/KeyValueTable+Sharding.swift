@@ -17,7 +17,7 @@ extension KeyValueTable {
   fileprivate static func group(for sharding: Sharding, in database: String) -> String? {
     guard sharding.shards == 1 else { return nil }
     guard let name = sharding.colocation else {
-      return sharding.replicas == Sharding().replicas ? database : "\(database) (replicas: \(sharding.replicas))"
+      return sharding.replicas.map { "\(database) (replicas: \($0))" } ?? database
     }
     guard database != defaultDatabase else { return name }
     var qualified = "\(database)/\(name)"
@@ -40,7 +40,7 @@ extension TableDescription {
   /// Sets all options but `isHashed`, for storage whose name SQL has chosen. `database` is the colocation group of its database.
   package mutating func place(as sharding: Sharding, in database: String) {
     shards = sharding.shards
-    replicas = sharding.replicas
+    ownReplicas = sharding.replicas
     autoSplits = sharding.autoSplits
     colocation = KeyValueTable.group(for: sharding, in: database).map { Colocation(group: $0) }
     self.database = colocation?.group == database ? nil : database

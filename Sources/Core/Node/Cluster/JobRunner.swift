@@ -43,6 +43,7 @@ struct JobWork {
   /// The delay until the scheduler's next run if no report arrives.
   var idlePause = idleInterval
   var nodes: [NodeView] = []
+  var catalogGeneration: UInt64 = 0
   /// Once this index is applied, the scheduler's last decisions are in the catalog.
   var decidedThrough = LogIndex.zero
 }
@@ -124,6 +125,11 @@ final class JobRunner {
       advance(job, nodes)
       jobs.dueAt = min(jobs.dueAt, jobs.progress[job.id]?.dueAt ?? .never)
     }
+    if jobs.catalogGeneration != lane.catalog.generation {
+      // A number of replicas may have changed.
+      jobs.catalogGeneration = lane.catalog.generation
+      jobs.hasNewReports = true
+    }
     let pause = nodes != jobs.nodes ? .zero : jobs.hasNewReports ? JobWork.scheduleInterval : jobs.idlePause
     if lane.now >= jobs.scheduledAt + pause, lane.system.appliedIndex >= jobs.decidedThrough {
       schedule(nodes, beside: running)
@@ -202,8 +208,8 @@ final class JobRunner {
 
   /// A shard has one job at a time, so a job that waits for transactions must make way for the repair of lost replicas.
   private func cancelIfDelayingRepair(_ job: Job, _ nodes: [NodeView]) {
-    let needsRepair = job.shards.compactMap { lane.catalog.shard($0) }.contains { record in
-      let view = placementAdvisor.view(of: record, job)
+    let views = placementAdvisor.views(of: job.shards.compactMap { lane.catalog.shard($0) }) { _ in job }
+    let needsRepair = views.contains { view in
       let available = nodes.count { $0.state != .dead }
       let intact = view.voters.count { voter in nodes.contains { $0.has(voter) && $0.state != .dead } }
       return !view.voters.isEmpty && intact < min(view.replicasWanted, available)
@@ -396,7 +402,7 @@ final class JobRunner {
     let isQuiet = !jobs.hasNewReports && nodes == jobs.nodes
     (jobs.hasNewReports, jobs.scheduledAt, jobs.nodes) = (false, lane.now, nodes)
     let byShard = Dictionary(running.flatMap { job in job.shards.map { ($0, job) } }) { first, _ in first }
-    let views = lane.catalog.servingShards.map { placementAdvisor.view(of: $0, byShard[$0.id]) }
+    let views = placementAdvisor.views(of: lane.catalog.servingShards) { byShard[$0] }
     let quietPause = Nanoseconds(JobWork.idleIntervalPerShard.rawValue * UInt64(views.count))
     jobs.idlePause = max(JobWork.idleInterval, isQuiet ? quietPause : .zero)
     var rules = lane.settings.placement

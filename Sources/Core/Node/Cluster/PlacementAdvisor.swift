@@ -21,7 +21,7 @@ final class PlacementAdvisor {
 
   private(set) var leadingSince = Instant.zero
   private var silences = FlapDetector()
-  private var verdict: (isBalanced: Bool, nodes: [NodeView], until: Instant)?
+  private var verdict: (isBalanced: Bool, nodes: [NodeView], generation: UInt64, until: Instant)?
   /// The number of tables for which this leader has chosen initial voters.
   private var tablesPlaced = 0
   /// Whether this leader has chosen initial voters for a shard that may not be in the catalog yet.
@@ -218,26 +218,35 @@ final class PlacementAdvisor {
       // A node that has just joined gets nothing until its first report.
       nodes.allSatisfy({ $0.disk != nil || $0.state >= .down })
     else { return false }
-    if let last = verdict, lane.now < last.until, last.nodes == nodes { return last.isBalanced }
-    let views = catalog.servingShards.map { view(of: $0, nil) }
+    if let last = verdict, lane.now < last.until, last.nodes == nodes, last.generation == catalog.generation {
+      return last.isBalanced
+    }
+    let views = self.views(of: catalog.servingShards) { _ in nil }
     // A new leader waits for reports. After the cool-down, a shard without a leader counts as one that cannot move.
     let isInformed =
       lane.now - leadingSince >= lane.settings.placement.coolDown || views.allSatisfy { $0.leader != nil }
     let isBalanced = isInformed && LaneScheduler.isBalanced(views, among: nodes, settings: lane.settings.placement)
     verdict = (
-      isBalanced, nodes, lane.now + Nanoseconds(JobWork.balanceCacheTimePerShard.rawValue * UInt64(views.count))
+      isBalanced, nodes, catalog.generation,
+      lane.now + Nanoseconds(JobWork.balanceCacheTimePerShard.rawValue * UInt64(views.count))
     )
     return isBalanced
   }
 
-  func view(of record: ShardRecord, _ job: Job?) -> ShardView {
+  /// Describes shards as they will be after their jobs. A call costs O(n) in the number of all shards.
+  func views(of records: [ShardRecord], job: (ShardID) -> Job?) -> [ShardView] {
+    let targets = ReplicaTargets(lane.catalog)
+    return records.map { view(of: $0, job($0.id), targets) }
+  }
+
+  private func view(of record: ShardRecord, _ job: Job?, _ targets: ReplicaTargets) -> ShardView {
     guard let replica = replicaSet.replica(record.id), let report = replica.place.report,
       let table = lane.catalog.table(record.table)
     else {
       return ShardView(record.id, voters: [], leader: nil)
     }
     var view = ShardView(record.id, voters: report.configuration.voters, leader: router.liveLeader(of: record.id))
-    (view.replicasWanted, view.bytes, view.load) = (Int(table.description.replicas), report.bytes, report.load)
+    (view.replicasWanted, view.bytes, view.load) = (targets.count(of: table.description), report.bytes, report.load)
     (view.retainedBytes, view.isUnsettled, view.hasJob) = (
       report.retainedBytes, !report.configuration.isSettled, job != nil
     )
@@ -324,11 +333,12 @@ final class PlacementAdvisor {
   /// none.
   func placementProblem(among nodes: [NodeView], for isLeaving: (Member) -> Bool) -> String? {
     let catalog = lane.catalog
+    let targets = ReplicaTargets(catalog)
     let stuck = catalog.servingShards.filter { record in
       guard let voters = replicaSet.replica(record.id)?.members.voters, voters.contains(where: isLeaving),
         let table = catalog.table(record.table)
       else { return false }
-      return !Scheduler.hasPlace(for: voters, wanted: Int(table.description.replicas), among: nodes)
+      return !Scheduler.hasPlace(for: voters, wanted: targets.count(of: table.description), among: nodes)
     }
     guard !stuck.isEmpty else { return nil }
     let unfit = nodes.filter { $0.state > .suspect && $0.state != .drained }.map {
@@ -350,7 +360,7 @@ final class PlacementAdvisor {
   /// A leaving node may be switched off before it learns of the table, and the shard would then wait for its vote
   /// forever.
   func initialVoters(for table: TableDescription) throws(Rejection) -> [Member] {
-    let count = Int(table.replicas)
+    let count = ReplicaCounts(lane.catalog).count(of: table)
     let (all, configuration) = (nodeViews, lane.system.raft.configuration)
     let goal = configuration.goal.isEmpty ? configuration.voters : configuration.goal
     let staying = all.filter { goal.contains($0.member) }

@@ -187,7 +187,7 @@ final class HookDispatcher: NodeHooks {
       return transactions.participant.commandApplied(replica, handle, id, response)
     case .transactionsPending: transactions.participant.drain(replica)
     // The other nodes serve and reject requests by their own catalogs.
-    case .linkSet, .upgradeApplied, .settingApplied:
+    case .linkSet, .upgradeApplied, .settingApplied, .replicaRuleApplied:
       lane.tasks.soon { if replica.isLeader { self.raftDriver.stepRaft(replica, .commitUrgent) } }
     case .tableRetained(let table): tableDropper.tableRemoved(table)
     default: break

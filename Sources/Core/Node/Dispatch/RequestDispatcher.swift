@@ -105,7 +105,7 @@ final class RequestDispatcher {
     switch operation {
     case .createTable(let body):
       let description = try TableDescription.parse(body)
-      guard description.database == nil || catalog.clusterVersion >= .third else {
+      guard description.database == nil && !description.ownsDefaultReplicas || catalog.clusterVersion >= .third else {
         throw Rejection(.notSupported, "The options of this table require cluster version 3.", table: description.name)
       }
       try catalog.checkColocation(of: description)
@@ -130,6 +130,9 @@ final class RequestDispatcher {
       record.isRemoved = true
       try lane.commands.setNode(record)
     case .subscription(let command): lane.commands.subscription(command)
+    case .replicaRule(let command):
+      try catalog.require(.third, for: "Changing the number of replicas")
+      lane.commands.replicaRule(command)
     case .upgradeCommand(let command):
       try catalog.require(command.requiredVersion, for: "The command")
       lane.commands.upgrade(command)

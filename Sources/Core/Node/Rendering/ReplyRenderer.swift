@@ -122,7 +122,7 @@ final class ReplyRenderer {
       return reply
     case .wrongShard: return .staleRoute
     case .fenced: return Reply(.standby(lane.catalog.link))
-    case .upgradeApplied, .laneLeaseApplied, .settingApplied: return Reply(outcome: .done)
+    case .upgradeApplied, .laneLeaseApplied, .settingApplied, .replicaRuleApplied: return Reply(outcome: .done)
     case .upgradeOutdated, .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged,
       .transactionsPending,
       .tableNotDefined, .linkChanged:

@@ -32,8 +32,10 @@ struct ClusterView {
     wallTime = lane.wallTime
     self.replicaSet = replicaSet
     self.placementAdvisor = placementAdvisor
+    let targets = ReplicaTargets(catalog)
     following = catalog.servingShards.count { [catalog, configuration] record in
-      let wanted = min(Int(catalog.table(record.table)?.description.replicas ?? 0), configuration.voters.count)
+      let target = catalog.table(record.table).map { targets.count(of: $0.description) } ?? 0
+      let wanted = min(target, configuration.voters.count)
       guard let members = replicaSet.replica(record.id)?.members else { return false }
       return members.voters.count < wanted || !members.members.allSatisfy(configuration.contains)
     }
@@ -59,6 +61,12 @@ struct ClusterView {
       voters.count { up.contains($0.node.host) } - (voters.count / 2 + 1)
     }
     return leader == nil ? 0 : max(0, spare.min() ?? 0)
+  }
+
+  private var databases: DatabaseHealth {
+    DatabaseHealth(catalog, system: configuration, up: heard.filter { $0.state == "up" }.map(\.node)) {
+      replicaSet.replica($0)?.members
+    }
   }
 
   private var health: String {
@@ -114,6 +122,7 @@ struct ClusterView {
     json.add("generation", UInt64(generation.rawValue))
     json.add("health", health)
     json.add("failures_tolerated", UInt64(toleratedFailures))
+    json.add("databases", databases.json)
     json.add("limits", limits)
     if let leader { json.add("leader", leader.description) }
     json.add("role", catalog.link?.role ?? "primary")

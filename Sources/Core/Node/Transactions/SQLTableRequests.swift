@@ -34,7 +34,8 @@ final class SQLTableRequests {
     case .createTable: return operation.createdTable == nil || hasSQLTables || lane.catalog.clusterVersion >= .third
     case .dropTable(let name) where lane.catalog.clusterVersion >= .third:
       return hasSQLTables && lane.catalog.table(named: name)?.id.isSystem != true
-    case .describeTable(let name), .dropTable(let name): return isUnknown(name)
+    case .describeTable(let name): return isUnknown(name) || hasOtherReplicas(name)
+    case .dropTable(let name): return isUnknown(name)
     case .feed(.subscribe(_, let name?, _)): return isUnknown(name) || mayBeRenamed(name)
     // A feed of all tables may meet the first table of SQL at any time. A dropped table's name is unknown.
     case .feed(.open(let options)):
@@ -52,6 +53,14 @@ final class SQLTableRequests {
   }
 
   private var hasDescriptors: Bool { lane.catalog.clusterVersion >= .third && hasSQLTables }
+
+  /// Whether the stored description of a table in named storage would not show its number of replicas.
+  private func hasOtherReplicas(_ name: String) -> Bool {
+    guard hasDescriptors, let table = lane.catalog.table(named: name)?.description, !table.id.isSystem,
+      !name.utf8.starts(with: KeyValueTable.namePrefix.utf8)
+    else { return false }
+    return ReplicaCounts(lane.catalog).overrides(table)
+  }
 
   /// No shard checks a fence for a feed, and this node may not have the marker yet.
   private func mayBeRenamed(_ name: String) -> Bool {

@@ -151,6 +151,9 @@ extension Catalog {
     }
     if let lease = LaneLease(settingName: name, value: value) { return set(lease) }
     if let command = SettingCommand(rowName: name, json: value) { return set(command) }
+    if let rule = ReplicaRule(settingName: name, value: value) {
+      return apply(ReplicaRuleCommand(rule.subject, count: rule.count))
+    }
     let prefix = SystemTables.firstTableSetting.utf8
     guard name.starts(with: prefix), let number = UInt8(String(decoding: name.dropFirst(prefix.count), as: UTF8.self))
     else { return }

@@ -293,6 +293,7 @@ import FSStore
     case .upgrade: return try UpgradeCommands(area: area, newestVersion: newestVersion).upgrade(&reader, version)
     case .laneLease: return try LaneLeaseCommands(area: area).laneLease(&reader, version)
     case .setting: return try SettingCommands(area: area).setting(&reader, version)
+    case .replicaRule: return try ReplicaRuleCommands(area: area).replicaRule(&reader, version)
     case .markTime: return try ChangeCapture(area: area).markTime(&reader, version)
     case .link: return try LinkCommands(area: area).link(&reader, version)
     }
@@ -447,6 +448,7 @@ extension Catalog {
     case .shardSet(let record): set(record)
     case .shardRemoved(let shard): remove(shard)
     case .jobSet(let job): directory.set(job)
+    case .replicaRuleChanged(let command): apply(command)
     case .jobRemoved(let id): directory.removeJob(id)
     case .firstTableSet(let id, let generation): setFirstTable(id, of: generation)
     case .defined(let table): define(table)

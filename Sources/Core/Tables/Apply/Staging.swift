@@ -47,6 +47,7 @@ struct Staging {
     case shardRemoved(ShardID)
     indirect case jobSet(Job)
     case jobRemoved(UInt64)
+    indirect case replicaRuleChanged(ReplicaRuleCommand)
     case firstTableSet(TableID, Generation)
     indirect case subscriptionSet(Subscription)
     case subscriptionRemoved(String)

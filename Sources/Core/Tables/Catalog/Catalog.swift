@@ -18,6 +18,7 @@ import FSStore
     var nodes: [NodeRecord] = []
     var pins: [SnapshotPin] = []
     var joins: [JoinRecord] = []
+    var replicaRules = SortedMap<ReplicaRule.Subject, ReplicaRule>()
     var subscriptions: [Subscription] = []
     @exclusivity(unchecked) var retained: [TableID] = []
     var changeHorizon = Timestamp.zero
@@ -40,6 +41,7 @@ import FSStore
     init(_ other: Parts) {
       tables = other.tables
       byLineage = other.byLineage
+      replicaRules = other.replicaRules
       (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
@@ -110,6 +112,8 @@ import FSStore
     get { parts.laneLeases }
     _modify { ensureUnique(); yield &parts.laneLeases }
   }
+  /// `ReplicaCounts` interprets them.
+  var replicaRules: SortedMap<ReplicaRule.Subject, ReplicaRule> { parts.replicaRules }
   /// Only the system catalog has any.
   package var fenceMarkers: FenceMarkers { parts.fenceMarkers }
   package var hasFenceMarkers: Bool { !parts.fenceMarkers.isEmpty }
@@ -348,6 +352,12 @@ import FSStore
     guard known != record else { return }
     let index = nodes.partition { $0.node >= record.node }
     if known == nil { nodes.insert(record, at: index) } else { nodes[index] = record }
+    generation += 1
+  }
+
+  mutating func apply(_ command: ReplicaRuleCommand) {
+    ensureUnique()
+    parts.replicaRules[command.subject] = command.count.map { ReplicaRule(command.subject, count: $0) }
     generation += 1
   }
 

@@ -37,7 +37,7 @@ struct TableCommands {
     var new = [TableDescription]()
     if let group = description.colocation?.group {
       if parent == nil {
-        new.append(.parent(area.catalog.nextTable, of: group, replicas: description.replicas))
+        new.append(.parent(area.catalog.nextTable, of: group, replicas: description.ownReplicas))
         new[0].database = description.database
       }
       description.colocation?.parent = parent?.id ?? area.catalog.nextTable

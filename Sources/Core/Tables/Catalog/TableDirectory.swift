@@ -12,6 +12,7 @@ package final class TableDirectory: Sendable {
   /// The version at which the cluster is known to be finalized.
   package let clusterVersion: ClusterVersion
   package let fenceMarkers: FenceMarkers
+  package let replicaCounts: ReplicaCounts
   private let index: TableIndex
   private let retainedIDs: [TableID]
   /// The tables that have left their colocation group's shard. Never iterated.
@@ -25,13 +26,18 @@ package final class TableDirectory: Sendable {
     isStandby = catalog.isFenced || lacksLease
     clusterVersion = catalog.clusterVersion
     fenceMarkers = catalog.fenceMarkers
+    replicaCounts = ReplicaCounts(catalog)
     index = catalog.tableIndex
     retainedIDs = catalog.dropping + catalog.retained
     detached = catalog.detachedTables
   }
 
   /// Creates a directory without a node's catalog.
-  package init(generation: UInt64, tables: [Table], isStandby: Bool, clusterVersion: ClusterVersion = .second) {
+  package init(
+    generation: UInt64, tables: [Table], isStandby: Bool, clusterVersion: ClusterVersion = .second,
+    replicaCounts: ReplicaCounts = ReplicaCounts()
+  ) {
+    self.replicaCounts = replicaCounts
     self.generation = generation
     self.isStandby = isStandby
     self.clusterVersion = clusterVersion

@@ -76,7 +76,7 @@ extension Catalog {
 
   /// Returns the parent whose shard a new table joins, or nil if the table is not colocated or starts its group.
   func parent(for new: TableDescription) -> Table? {
-    new.colocation.flatMap { parents(of: $0.group).first { $0.description.replicas == new.replicas } }
+    new.colocation.flatMap { parents(of: $0.group).first { $0.description.ownReplicas == new.ownReplicas } }
   }
 
   /// Throws `invalid-argument` if a new table asks for a different number of replicas than its group has.
@@ -104,10 +104,10 @@ extension TableDescription {
   var isSQLStorage: Bool { isInSQLDatabase && !isParent }
 
   /// Returns the description of a group's parent. It never has rows, but every table needs a key.
-  static func parent(_ id: TableID, of group: String, replicas: UInt32) -> TableDescription {
+  static func parent(_ id: TableID, of group: String, replicas: UInt32?) -> TableDescription {
     var parent = TableDescription(
       id: id, name: "fs_shared_\(id.rawValue)", columns: [Column(id: 1, name: "id", type: .int64)], primaryKey: [1])
-    (parent.colocation, parent.replicas) = (Colocation(group: group, parent: id), replicas)
+    (parent.colocation, parent.ownReplicas) = (Colocation(group: group, parent: id), replicas)
     return parent
   }
 }

@@ -92,6 +92,7 @@ enum CommandKind: UInt8 {
   case markTime = 28
   case link = 29
   case upgrade = 73
+  case replicaRule = 90
   case laneLease = 92
   case setting = 94
 }

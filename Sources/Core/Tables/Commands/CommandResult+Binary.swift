@@ -134,6 +134,7 @@ extension CommandResult {
     case .captured: writer.write(46 as UInt8)
     case .laneLeaseApplied: writer.write(92 as UInt8)
     case .settingApplied: writer.write(94 as UInt8)
+    case .replicaRuleApplied: writer.write(90 as UInt8)
     case .upgradeApplied: writer.write(73 as UInt8)
     case .upgradeOutdated: writer.write(74 as UInt8)
     case .fenced: writer.write(49 as UInt8)
@@ -214,6 +215,7 @@ extension CommandResult {
     case 92: self = .laneLeaseApplied
     case 94: self = .settingApplied
     case 73: self = .upgradeApplied
+    case 90: self = .replicaRuleApplied
     case 74: self = .upgradeOutdated
     case 49: self = .fenced
     case 50: self = .linkSet

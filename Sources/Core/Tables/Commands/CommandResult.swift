@@ -144,6 +144,7 @@ package enum CommandResult: Hashable, Sendable {
   case laneLeaseApplied
   case upgradeApplied
   case settingApplied
+  case replicaRuleApplied
   /// A node was added, or the link changed, after the checks for finalizing. Nothing was changed.
   case upgradeOutdated
   /// The hold command was applied.
@@ -188,7 +189,7 @@ package enum CommandResult: Hashable, Sendable {
       .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .transaction,
       .recordsExpired, .definitionPending, .purged, .captured, .subscription, .tableRetained, .linkSet:
       nil
-    case .upgradeApplied, .laneLeaseApplied, .settingApplied: nil
+    case .upgradeApplied, .laneLeaseApplied, .settingApplied, .replicaRuleApplied: nil
     case .upgradeOutdated: Rejection(.conflict, "The nodes or the link changed while the upgrade was finalized: retry.")
     case .fenced: Rejection(.conflict, "The cluster is not the primary.", table: table)
     case .linkChanged: Rejection(.conflict, "The link changed concurrently: retry.")

@@ -417,6 +417,14 @@ package struct CommandWriter {
     addsData = true
   }
 
+  package mutating func replicaRule(_ command: ReplicaRuleCommand) {
+    begin(.replicaRule)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    bytes = writer.bytes
+    operations = 1
+  }
+
   package mutating func laneLease(_ command: LaneLeaseCommand) {
     begin(.laneLease)
     var writer = ByteWriter(continuing: bytes)

@@ -85,6 +85,8 @@ struct StatusReport {
     var result = ["cluster \(cluster.name)  \(health)  version \(cluster.version)"]
     if verbose { result.append("id \(cluster.id)") }
     result.append(shardSummary)
+    let databases = DatabaseSummary(databases: cluster.databases ?? [])
+    result += verbose ? databases.table : databases.line
     if let change { result.append(MembersCommand.describe(change)) }
     if let running, !running.balanced {
       result.append("Not balanced yet: \(running.progress)\(running.progress.hasSuffix(".") ? "" : ".")")

@@ -12,6 +12,7 @@
 import FSEncoding
 import FSPrimitives
 import FSSQLSyntax
+import FSSQLTypes
 import FSSchema
 
 /// One version of the cluster's roles and privileges.
@@ -107,6 +108,11 @@ package struct AccessPolicy: Sendable {
 
   package var lists: [(key: String, value: AccessList)] { sorted(\.list) }
   package var sessionDefaults: [SessionDefaults] { sorted(\.defaults).map(\.value) }
+  package var replicaChoices: [(database: OID, choices: ReplicaChoices)] {
+    sorted(\.database?.replicas).compactMap { key, choices in
+      DatabaseProperties.database(ofKey: key).map { ($0, choices) }
+    }
+  }
   package var tokens: [(key: String, value: IssuedToken)] { sorted(\.token) }
 
   package func owner(of object: Securable) -> String {

@@ -8,6 +8,7 @@ package struct DatabaseProperties: Codable, Equatable, Sendable {
   package var allowsConnections = true
   /// The most sessions on one node, or nil for any number. It needs cluster version 3.
   package var connectionLimit: Int?
+  package var replicas: ReplicaChoices?
 
   package init() {}
 

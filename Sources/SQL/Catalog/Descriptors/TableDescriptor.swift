@@ -172,6 +172,12 @@ package struct TableDescriptor: Codable, Sendable {
       fields.value.sharding = newValue.isDefault ? nil : newValue
     }
   }
+  /// Changes the one option that needs no new storage. The caller also changes the database's `ReplicaChoices`.
+  package mutating func setReplicas(_ count: UInt32?) {
+    guard var description = typedStorage?.description else { return sharding.replicas = count }
+    description.ownReplicas = count
+    typedStorage = Table(description)
+  }
   /// The storage of a partitioned table stays empty, and so needs no shards of its own.
   package var shardingOfStorage: Sharding { isPartitioned ? Sharding() : sharding }
   /// Whether rows are ordered only within each value of the first key column.

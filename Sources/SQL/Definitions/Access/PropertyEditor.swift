@@ -31,6 +31,7 @@ struct PropertyEditor {
     } else if database == nil {
       try session.access.require("must be superuser to alter settings globally") { $0.isSuperuser }
     }
+    if role == nil, let database, try changeReplicas(change, of: database) { return }
     var defaults = SessionDefaults(database: database?.oid ?? 0, role: role, in: editor.policy)
     switch change {
     case .set(let name, let values): try set(name, to: Settings.value(of: name, listing: values), in: &defaults)
@@ -54,6 +55,20 @@ struct PropertyEditor {
     try editor.write(defaults.key, defaults.assignments.isEmpty ? nil : entry, isRestrictive: true)
   }
 
+  /// Applies a change to the parameter in which pg_dump carries the number of replicas. Returns whether nothing else remains to do.
+  private func changeReplicas(_ change: Syntax.DefaultChange, of database: DatabaseDescriptor) throws -> Bool {
+    let editor = ReplicaChoiceEditor(session, for: database)
+    switch change {
+    case .set(let name, let values) where name.asciiLowercased == ReplicaChoices.parameterName:
+      try editor.setCount(ReplicaChoices.count(parsing: values.joined(separator: ", ")))
+      return true
+    case .reset(let name) where name == nil || name?.asciiLowercased == ReplicaChoices.parameterName:
+      try editor.setCount(nil)
+      return name != nil
+    default: return false
+    }
+  }
+
   /// As in PostgreSQL, only a superuser can store a custom parameter.
   private func checkCanStore(_ name: String) throws {
     try session.access.checkCanSet(name)
@@ -74,10 +89,13 @@ struct PropertyEditor {
   }
 
   func apply(_ options: Syntax.DatabaseOptions, to database: DatabaseDescriptor) throws {
+    if let text = options.replicas {
+      try ReplicaChoiceEditor(session, for: database).setCount(text.map(ReplicaChoices.count(parsing:)))
+    }
     guard options.isTemplate != nil || options.allowsConnections != nil || options.connectionLimit != nil else {
       return
     }
-    try checkClusterVersion(for: options)
+    try check(options)
     guard options.allowsConnections != false || database != session.identity.database && database != .standard else {
       throw SQLError.invalidParameter("cannot disallow connections for the default or the current database")
     }
@@ -88,8 +106,13 @@ struct PropertyEditor {
     }
   }
 
-  /// Release 1.1 would ignore a connection limit, and lose it with the next change of the database. Throws 55000.
-  func checkClusterVersion(for options: Syntax.DatabaseOptions) throws {
+  /// Release 1.1 would ignore a connection limit or a number of replicas, and lose it with the next change of the database.
+  /// Throws 55000 or 22023.
+  func check(_ options: Syntax.DatabaseOptions) throws {
+    if case let text?? = options.replicas {
+      _ = try ReplicaChoices.count(parsing: text)
+      try session.require(.third, for: "REPLICAS of a database")
+    }
     if options.connectionLimit ?? -1 >= 0 { try session.require(.third, for: "CONNECTION LIMIT of a database") }
   }
 

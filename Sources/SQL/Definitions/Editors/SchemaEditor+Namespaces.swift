@@ -68,7 +68,7 @@ extension SchemaEditor {
     guard try lockDatabase(name) == nil else {
       throw SQLError(.duplicateDatabase, "database \"\(name)\" already exists")
     }
-    try PropertyEditor(session).checkClusterVersion(for: new.options)
+    try PropertyEditor(session).check(new.options)
     let template = try new.template.flatMap { try DatabaseTemplate(named: $0, self) }
     let locale = try CollationEditor.locale(of: new, template: template?.source.locale ?? TextLocale())
     let customLocale = locale == TextLocale() ? nil : locale

@@ -545,14 +545,15 @@ struct SchemaEditor {
     do { try node.perform(.createTable(description)) } catch let error as SQLError {
       guard error.cause?.code == .invalidArgument, let group = sharding.colocation else { throw error }
       throw SQLError(
-        .invalidParameterValue, "the tables of colocation group \"\(group)\" do not have \(sharding.replicas) replicas",
-        hint: "Set replicas to the number that fs_table_sharding shows for them, or use another group.")
+        .invalidParameterValue, "the tables of colocation group \"\(group)\" have another option \"replicas\"",
+        hint: "Set it as fs_table_sharding.own_replicas shows it for them, or use another group.")
     }
     return storage
   }
 
   /// Releases the stored tables of a table and its indexes. Change feeds can still decode its rows.
   func retireStorage(of table: TableDescriptor, isReplaced: Bool = false) throws {
+    try ReplicaChoiceEditor(session, for: transaction.database).forgetStorage(of: table)
     guard !table.hasNamedStorage else { return try retireNamedStorage(of: table, isReplaced: isReplaced) }
     guard let id = StorageName.parse(table.storage)?.id else { return }
     let claim = try transaction.storage.inspect([transaction.catalogTable().key(.claim(id))], .latest)[0]

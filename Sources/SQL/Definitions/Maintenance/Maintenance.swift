@@ -2,7 +2,8 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLSession
 
-/// A node's background work for SQL: it removes unused storage, abandoned slots and expired audit records, and refreshes stale statistics.
+/// A node's background work for SQL: it removes unused storage, abandoned slots and expired audit records, refreshes stale statistics,
+/// and brings the scheduler's numbers of replicas up to date.
 package final class Maintenance {
   private let sweeper: StorageSweeper
   private let sweepSlots: () throws -> Void
@@ -33,7 +34,8 @@ package final class Maintenance {
     let isChained = (try? AuditLog(session).append()) != nil || session.node.isStandby
     let hasExpiredRecords = (try? AuditLog(session).prune()) ?? true
     let areSlotsSwept = (try? sweepSlots()) != nil
-    return sweeper.sweep() || !areSlotsSwept || !isChained || hasExpiredRecords
+    let areRulesCurrent = ReplicaRulePublisher(session).publish()
+    return sweeper.sweep() || !areSlotsSwept || !areRulesCurrent || !isChained || hasExpiredRecords
       || !session.node.engine.staleStatistics.tables.isEmpty
   }
 

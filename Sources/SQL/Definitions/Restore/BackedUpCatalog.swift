@@ -21,6 +21,8 @@ final class BackedUpCatalog {
   /// By table. Never iterated.
   private(set) var statistics: [OID: TableStatistics] = [:]
   private(set) var lists: [(key: String, value: AccessList)] = []
+  /// The database's own number of replicas.
+  private(set) var replicas: UInt32?
   /// The schema that is restored, or that has the restored table.
   private(set) var selectedSchema: SchemaDescriptor?
   /// A single table comes first.
@@ -55,6 +57,7 @@ final class BackedUpCatalog {
     switch parts.first {
     case "allocator": allocator = try Allocator(json: value)
     case "counter": if let id = parts.last.flatMap({ OID($0) }) { counters[id] = value }
+    case "properties": replicas = try AccessPolicy.Entry(json: value).database?.replicas?.count
     case "acl": if let list = try AccessPolicy.Entry(json: value).list { lists.append((key, list)) }
     case "implicit":
       var description = try TableDescription.parse(value)

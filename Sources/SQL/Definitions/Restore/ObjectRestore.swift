@@ -227,6 +227,7 @@ struct ObjectRestore {
       let own: [(CatalogKey, [UInt8])] = [(.allocator, allocator.json), (.version, Array(record.nonce.utf8))]
       try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session.transaction)
       try editor.save(.database(database))
+      if let count = backup.replicas { try ReplicaChoiceEditor(session, for: database).setCount(count) }
     } else {
       try lockNamedStorage(of: record)
       restored = try lockedDefinitions(of: backup, call, record, roles)

@@ -4,6 +4,7 @@ import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
+import FSTables
 
 /// The storage parameters that set a table's `Sharding` (Docs/Decisions/0175).
 ///
@@ -21,17 +22,41 @@ struct ShardingEditor {
     changes.compactMap { if case .parameters(let list) = $0 { list } else { nil } }
   }
 
-  /// Applies all SET and RESET clauses of a statement with one rewrite. The relation must be locked exclusively, if it exists.
+  /// Applies all SET and RESET clauses of a statement with at most one rewrite. The relation must be locked exclusively, if it exists.
   func alter(_ name: Syntax.Name, _ changes: [Syntax.HintChange]) throws {
     guard Self.isNeeded(for: changes), case .table(let found)? = try editor.lockRelation(name) else { return }
     let sharding = try applying(Self.lists(in: changes), to: found.sharding, in: found.schema)
     guard sharding != found.sharding, let old = try editor.lockIndexableTable(name) else { return }
     try editor.transaction.triggers.checkHasNoEvents(.table(old), command: "ALTER TABLE")
+    if try changeReplicasInPlace(of: old, to: sharding) { return }
     try editor.updateTable(old.oid) { table in
       table.typedStorage = nil
       table.sharding = sharding
       if !table.isPartitioned { try TableEditor(editor).rewrite(old, as: &table) }
     }
+  }
+
+  /// Lets the scheduler add or remove replicas, if nothing else changes and the rows have shards of their own. Indexes that share
+  /// a shard are rebuilt in the group for the new number. Returns false if the table has to be rewritten (Docs/Decisions/0198).
+  private func changeReplicasInPlace(of table: TableDescriptor, to sharding: Sharding) throws -> Bool {
+    var changed = table.sharding
+    changed.replicas = sharding.replicas
+    guard changed == sharding, sharding.colocation == nil, !table.isPartitioned, table.indexes.allSatisfy(\.isValid)
+    else { return false }
+    try editor.node.perform(.refreshDirectory)
+    let directory = editor.node.directory
+    func alone(_ storage: String?) -> Table? {
+      storage.flatMap(directory.detachedTable(named:)).flatMap { directory.table($0) }
+    }
+    guard let rows = alone(table.storage),
+      try ReplicaChoiceEditor(editor.session, for: editor.transaction.database).setCount(
+        sharding.replicas, of: [rows] + table.indexes.compactMap { alone($0.storage) })
+    else { return false }
+    try editor.updateTable(table.oid) { $0.setReplicas(sharding.replicas) }
+    for index in table.indexes where alone(index.storage) == nil {
+      try IndexEditor(editor).rebuild(index.oid, of: table.oid)
+    }
+    return true
   }
 
   /// Returns the sharding of a table in `schema` after some lists of parameters. Throws 22023, 0A000 or 55000.

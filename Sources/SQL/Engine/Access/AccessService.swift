@@ -57,6 +57,7 @@ package final class AccessService {
         return Reply(outcome: .result, body: ["tokens": tokens].json)
       case .revokeToken(let serial): return try revokeToken(serial)
       case .readAudit(let after, let limit): return try readAudit(after: after, limit: limit)
+      case .setReplicas(let database, let count): return try setReplicas(count, of: database)
       }
     } catch let problem as Problem { return Reply(problem) } catch {
       let error = SQLError(error)
@@ -76,6 +77,24 @@ package final class AccessService {
     let identity = Identity(
       user: session.identity.user, superuser: principal.isSuperuser, roles: principal.inheritedRoles)
     return Reply(outcome: .result, body: identity.json)
+  }
+
+  private func setReplicas(_ count: UInt32?, of name: String) throws -> Reply {
+    try session.node.perform(.refreshDirectory)
+    guard !session.node.isStandby else {
+      throw Problem(.standby, "This cluster is a standby. Change the database on the primary.")
+    }
+    guard let database = try session.node.catalogOfDatabases().database(named: name) else {
+      throw Problem(.notFound, "There is no database \(name). GET /v1/cluster lists the databases.")
+    }
+    try session.inOwnTransaction(on: .standard) {
+      let statement = "ALTER DATABASE \(Quoting.identifier(name)) REPLICAS \(count.map { String($0) } ?? "DEFAULT")"
+      try AuditLog(session).recording(.privilegeChange, "ALTER DATABASE", object: name, statement: statement) {
+        try session.access.requireOwnership(of: Securable(database))
+        try ReplicaChoiceEditor(session, for: database).setCount(count)
+      }
+    }
+    return Reply(outcome: .done)
   }
 
   // MARK: - Tokens

@@ -102,6 +102,11 @@ struct DefinitionStatements {
     for option in Sharding.Option.allCases {
       guard let value = members.take(option.rawValue) else { continue }
       try sharding.set(option, to: value)
+      // As for typed storage, the default stands for the database's number. Clients send it for every table.
+      if option == .replicas, sharding.replicas == TableDescription.defaultReplicas {
+        sharding.reset(option)
+        continue
+      }
       let text = if case .string(let text) = value { text } else { String(utf8: value.bytes) }
       parameters.append("\(option.rawValue) = \(Quoting.literal(text))")
     }
@@ -144,13 +149,21 @@ struct DefinitionStatements {
       return alter + "ADD CONSTRAINT \(try change.identifier()) FOREIGN KEY \(try change.identifiers("columns")) "
         + "REFERENCES \(qualified(try change.identifier("references"))) ON DELETE \(action)"
     case "drop_constraint": return alter + "DROP CONSTRAINT " + (try change.identifier())
+    case "set_replicas":
+      guard let value = change.take("replicas") else {
+        throw invalid("set_replicas needs replicas: a number, or null.")
+      }
+      guard value != .null else { return alter + "RESET (replicas)" }
+      var checked = Sharding()
+      try checked.set(.replicas, to: value)
+      return alter + "SET (replicas = \(String(utf8: value.bytes)))"
     case "rename":
       table = try change.name("to")
       return alter + "RENAME TO " + Quoting.identifier(table)
     default:
       throw invalid(
         "op must be add_column, drop_column, rename_column, alter_column, add_index, drop_index, add_check, add_foreign_key, "
-          + "drop_constraint or rename.")
+          + "drop_constraint, set_replicas or rename.")
     }
   }
 

@@ -89,7 +89,9 @@ struct TableDefinitions {
   }
 
   private func table(_ name: String) throws -> TableDescriptor {
-    try call.requireSQL(among: [name])
+    let directory = session.node.directory
+    let isOverridden = directory.table(named: name).map { directory.replicaCounts.overrides($0.description) } ?? false
+    if !isOverridden || StorageName.isStored(name) { try call.requireSQL(among: [name]) }
     return try call.find(name) ?? call.table(name).descriptor
   }
 
@@ -140,9 +142,17 @@ struct TableDefinitions {
       .object(members.compactMap { name, value in value.map { JSONValue.Member(name: name, value: $0) } })
     }
     let typed = table.typedStorage.map { TypedDescription(table, storage: $0, context) }
+    let inherited = call.map {
+      $0.session.node.directory.replicaCounts.count(ofDatabase: $0.session.identity.database.colocationGroup)
+    }
+    let replicas = table.sharding.replicas ?? inherited.map { UInt32($0) } ?? TableDescription.defaultReplicas
     if let typed, typed.isComplete {
+      // The clients of earlier releases reject unknown members.
+      var description = typed.renamed
+      description.ownsDefaultReplicas = false
+      description.replicas = replicas
       var json: [UInt8] = []
-      typed.renamed.appendJSON(to: &json)
+      description.appendJSON(to: &json)
       return json
     }
     var printer: DefinitionPrinter? {
@@ -183,7 +193,7 @@ struct TableDefinitions {
       "primary_key": .array(key.map { .string(table.column($0).name) }),
       "partition": .string(sharding.isHashed ? "hash" : "range"),
       "shards": .number(Array(String(sharding.shards).utf8)),
-      "replicas": .number(Array(String(sharding.replicas).utf8)),
+      "replicas": .number(Array(String(replicas).utf8)),
       "auto_split": sharding.autoSplits ? nil : .bool(false),
       "colocation": sharding.colocation.map(JSONValue.string),
       "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string(typed == nil ? "sql" : "typed"),

@@ -18,6 +18,10 @@ struct PolicyChange {
   /// The accounts whose limits the commit checks again if the policy has changed meanwhile.
   fileprivate var grownAccounts: [PolicyUsage.Account] = []
 
+  var changesReplicas: Bool {
+    keys.contains { base.entries[$0]?.entry.database?.replicas != edited?.entries[$0]?.entry.database?.replicas }
+  }
+
   /// Returns a committed policy with the changes.
   func applied(to committed: AccessPolicy) -> AccessPolicy {
     guard let edited, !keys.isEmpty else { return committed }

@@ -115,8 +115,13 @@ package final class StorageNames {
   package func name(ofGroup stored: String) -> String {
     guard Sharding.isReserved(group: stored) else { return stored }
     let (group, rest) = KeyValueTable.parts(ofGroup: stored)
-    if group == DatabaseDescriptor.standard.colocationGroup { return DatabaseDescriptor.standard.name + rest }
-    return (databases[String(group.dropFirst(StorageName.prefix.count))]?.name ?? "(unknown database)") + rest
+    return (database(ofGroup: group)?.name ?? "(unknown database)") + rest
+  }
+
+  /// Returns the database whose own colocation group this is.
+  package func database(ofGroup group: String) -> DatabaseDescriptor? {
+    if group == DatabaseDescriptor.standard.colocationGroup { return .standard }
+    return databases[String(group.dropFirst(StorageName.prefix.count))]
   }
 
   /// Formats the column `key` of a stored table, or its start.

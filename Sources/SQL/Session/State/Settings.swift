@@ -358,6 +358,11 @@ package final class Settings {
           .invalidName, "invalid configuration parameter name \"\(name)\"",
           detail: "The name of a custom parameter consists of simple identifiers that are separated by dots.")
       }
+      guard key != ReplicaChoices.parameterName else {
+        throw SQLError(
+          .cannotChangeParameter, "parameter \"\(name)\" can be set only for a database",
+          hint: "Use ALTER DATABASE … REPLICAS.")
+      }
       guard !key.hasPrefix("plpgsql.") else {
         throw SQLError(
           .invalidName, "invalid configuration parameter name \"\(name)\"", detail: "Its prefix is reserved.")

@@ -67,6 +67,7 @@ extension Parser {
       }
       guard limit >= -1 else { throw SQLError.invalidParameter("invalid connection limit: \(limit)") }
       options.connectionLimit = Int(limit)
+    case ("replicas", _): options.replicas = .some(option.values.first)
     case ("tablespace", "pg_default"): break
     default: throw SQLError.unsupported("\(command) with \(option.name) \(value)", at: option.location)
     }

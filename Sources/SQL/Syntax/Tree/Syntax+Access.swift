@@ -66,6 +66,8 @@ extension Syntax {
     package var allowsConnections: Bool?
     /// -1 removes the limit.
     package var connectionLimit: Int?
+    /// The text of the number, or `.some(nil)` for DEFAULT.
+    package var replicas: String??
   }
 
   package struct NewDatabase: Sendable {

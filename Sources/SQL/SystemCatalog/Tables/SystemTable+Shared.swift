@@ -8,7 +8,7 @@ import FSSQLTypes
 extension SystemTable {
   static let sharedTables: [SystemTable] = [
     SystemTable("pg_db_role_setting") { view in
-      try view.policy.sessionDefaults.map { defaults -> Row in
+      try listedDefaults(in: view.policy).map { defaults -> Row in
         [
           "setdatabase": .integer(defaults.database), "setrole": defaults.role.map(SystemView.roleOID) ?? .int(0),
           "setconfig": defaults.datum,
@@ -24,6 +24,19 @@ extension SystemTable {
     },
     SystemTable("pg_shdepend") { view in try view.node.databases().flatMap { try dependents(in: $0, view) } },
   ]
+
+  /// A database's number of replicas is listed as one of its settings, so that pg_dump writes it in a form that PostgreSQL accepts.
+  private static func listedDefaults(in policy: AccessPolicy) -> [SessionDefaults] {
+    var all = policy.sessionDefaults
+    for (database, choices) in policy.replicaChoices {
+      guard let count = choices.count else { continue }
+      var own = SessionDefaults(database: database, role: nil, in: policy)
+      own.set(ReplicaChoices.parameterName, to: String(count))
+      all.removeAll { $0.database == database && $0.role == nil }
+      all.append(own)
+    }
+    return all
+  }
 
   /// Lists the owners of a database and its objects, and the roles in their access lists. Built-in roles are left out.
   private static func dependents(in database: DatabaseDescriptor, _ view: SystemView) throws -> [Row] {

@@ -1,7 +1,8 @@
 import FSAPI
 import FSEncoding
+import FSSchema
 
-/// Routes for `/v1/identity`, `/v1/tokens` and `/v1/audit`.
+/// Routes for `/v1/identity`, `/v1/tokens`, `/v1/audit` and `/v1/databases`.
 enum AccessRoutes {
   private static let lifetimeSeconds: (standard: UInt64, max: UInt64) = (86_400, 3_650 * 86_400)
   private static let recordsMax: UInt64 = 1_000
@@ -25,6 +26,11 @@ enum AccessRoutes {
       case ("tokens", 3):
         guard head.method == .delete else { return Router.notAllowed("DELETE") }
         call = .revokeToken(serial: target[2].text.lowercased())
+      case ("databases", 3):
+        guard head.method == .patch else { return Router.notAllowed("PATCH") }
+        if let problem = Router.checkJSONCall(head, target) { throw problem }
+        guard let name = decodedText(target[2]) else { throw Problem.badEncoding }
+        return .access(.setReplicas(database: name, count: try replicas(head.body)))
       default: return nil
       }
       if let problem = Router.noBody(head) ?? Router.noQuery(target) ?? Router.noCondition(head) { throw problem }
@@ -47,6 +53,20 @@ enum AccessRoutes {
         .invalidArgument, "This call takes `after`, a sequence number, and `limit`, from 1 to \(recordsMax).")
     }
     return .readAudit(after: after, limit: Int(limit))
+  }
+
+  private static func replicas(_ body: UnsafeRawBufferPointer) throws(Problem) -> UInt32? {
+    guard case .object(let members)? = try? JSONValue(parsing: body).withBoundedMarks else {
+      throw Problem(.invalidJSON, "The body must be a JSON object.")
+    }
+    if members.count == 1, members[0].name == "replicas" {
+      if members[0].value == .null { return nil }
+      var sharding = Sharding()
+      if (try? sharding.set(.replicas, to: members[0].value)) != nil { return sharding.replicas }
+    }
+    throw Problem(
+      .invalidArgument,
+      "This call takes `replicas`, from 1 to \(TableLimits.replicasMax), or null for the cluster's setting.")
   }
 
   private static func issue(_ body: UnsafeRawBufferPointer) throws(Problem) -> AccessCall {

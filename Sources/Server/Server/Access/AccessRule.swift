@@ -93,7 +93,7 @@ extension Operation {
     case .link(.follow), .link(.unlink), .link(.failover(.enable)): return .superuser
     // Only nodes, and the holders of join tokens and link tokens, make these requests.
     case .link(.attach), .link(.peer), .join, .scoped, .shard, .changes, .subscription, .linkCommand, .linkActivity,
-      .latestVersion, .readIndex, .takeTimestamps, .shardAdmin, .upgradeCommand, .lease:
+      .latestVersion, .readIndex, .takeTimestamps, .shardAdmin, .upgradeCommand, .replicaRule, .lease:
       return .superuser
     }
   }

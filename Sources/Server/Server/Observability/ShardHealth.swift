@@ -21,8 +21,9 @@ struct ShardHealth {
     let catalog = node.catalog
     let members = node.raft.configuration.voters.count
     add(node.view(of: Node.systemShard), wanted: members, now, isConnected)
+    let targets = ReplicaTargets(catalog)
     for shard in catalog.servingShards where shard.id != Node.systemShard {
-      let replicas = Int(catalog.table(shard.table)?.description.replicas ?? 0)
+      let replicas = catalog.table(shard.table).map { targets.count(of: $0.description) } ?? 0
       add(node.view(of: shard.id), wanted: min(replicas, members), now, isConnected)
     }
   }

@@ -30,6 +30,9 @@ struct ReportTranslator {
     func text(_ value: String, as name: String = member.name) -> JSONValue.Member {
       JSONValue.Member(name: name, value: .string(value))
     }
+    if member.name == "databases", object.has("health"), case .array(let entries) = member.value {
+      return [JSONValue.Member(name: member.name, value: .array(entries.compactMap(database)))]
+    }
     guard case .string(let value) = member.value else {
       return [
         JSONValue.Member(name: member.name, value: member.name == "keys" ? keys(of: object) : translate(member.value))
@@ -56,6 +59,16 @@ struct ReportTranslator {
     case "reason", "waits_for", "note", "problem", "failure": return [text(names.translate(sentence: value))]
     default: return [member]
     }
+  }
+
+  /// Names an entry of the cluster's status. Returns nil for the storage of a database that is dropped, or not created yet.
+  private func database(_ entry: JSONValue) -> JSONValue? {
+    guard case .object(let members) = entry, case .string(let group) = entry.member("name"),
+      Sharding.isReserved(group: group)
+    else { return entry }
+    guard names.database(ofGroup: group) != nil || !names.isCurrent else { return nil }
+    let name = JSONValue.Member(name: "name", value: .string(names.name(ofGroup: group)))
+    return .object(members.map { $0.name == name.name ? name : $0 })
   }
 
   /// `GET /v1/diagnostics` keeps keys apart from their tables, in lists of the same order.

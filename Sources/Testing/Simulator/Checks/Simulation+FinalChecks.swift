@@ -129,8 +129,9 @@ extension Simulation {
     guard areLanesSettled(in: first.raft.configuration) else { return false }
     guard first.catalog.jobs.allSatisfy({ $0.isOver || $0.kind == .drain }) else { return false }
     checkSpans(first.catalog)
+    let targets = ReplicaTargets(first.catalog)
     for shard in first.shards where settled[shard] != first.raft.configuration {
-      guard let holders = holders(of: shard, as: first) else { continue }
+      guard let holders = holders(of: shard, as: first, targets) else { continue }
       settled[shard] = first.raft.configuration
       checkReplicas(of: shard, holders)
     }
@@ -140,13 +141,13 @@ extension Simulation {
 
   /// Returns a shard's voters once it has converged: it has the wanted number of voters, they have applied everything,
   /// and no other member has its rows, or entries that would pin its log.
-  private func holders(of shard: ShardID, as node: Node) -> [Node]? {
+  private func holders(of shard: ShardID, as node: Node, _ targets: ReplicaTargets) -> [Node]? {
     guard let leader = leader(of: shard)?.node?.view(of: shard), case let configuration = leader.raft.configuration,
       configuration.isSettled
     else { return nil }
     let holders = members.filter { configuration.voters.contains(member($0)) }.compactMap(\.node)
-    let wanted = min(
-      members.count(where: \.id.isHost), node.catalog.table(of: shard).map { Int($0.description.replicas) } ?? .max)
+    let target = node.catalog.table(of: shard).map { targets.count(of: $0.description) }
+    let wanted = min(members.count(where: \.id.isHost), target ?? .max)
     let span = node.catalog.shard(shard)?.span ?? ShardSpan()
     let tables = node.catalog.tables(sharing: shard).filter { !node.catalog.isRetained($0) }
     guard !node.catalog.isShared(shard) || leader.tables.dropFirst().elementsEqual(tables) else { return nil }

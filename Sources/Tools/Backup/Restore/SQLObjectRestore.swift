@@ -52,6 +52,7 @@ struct SQLObjectRestore {
     } else {
       description.colocation = storage.sharding?.colocation.map { Colocation(group: $0) }
       description.database = nil
+      if let sharding = storage.sharding { description.ownReplicas = sharding.replicas }
     }
     return description
   }

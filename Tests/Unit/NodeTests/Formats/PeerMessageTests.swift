@@ -72,7 +72,7 @@ enum PeerSamples {
     .changeMembers(.nodes(add: [NodeID(4), NodeID(500)], remove: [NodeID(3)])),
     .setNode(NodeRecord(node: NodeID(4), incarnation: Incarnation(.max), address: "n4:1")),
     .setNode(NodeRecord(node: NodeID(0), incarnation: Incarnation(0), address: "", isRemoved: true)),
-    .renewSnapshot(Timestamp(7), milliseconds: .max),
+    .renewSnapshot(Timestamp(7), milliseconds: .max), .replicaRule(ReplicaRuleCommand(.database("sql.a"), count: 5)),
     .pinSnapshot(owner: "ada", milliseconds: .max), .releaseSnapshot(Timestamp(.max)), .listSnapshots, .latestVersion,
     .listSubscriptions(name: "s"), .subscription(.drop(name: "s")),
     .shardAdmin(ShardID(100), .capture(CaptureCommand(isCapturing: true, catalogVersion: Timestamp(3)))),

@@ -139,7 +139,15 @@ final class MemoryNode {
   func setTables(_ tables: [Table]) {
     directory = TableDirectory(
       generation: directory.generation + 1, tables: tables.sorted { Name($0.name) < Name($1.name) }, isStandby: false,
-      clusterVersion: directory.clusterVersion)
+      clusterVersion: directory.clusterVersion, replicaCounts: directory.replicaCounts)
+  }
+
+  func apply(_ command: ReplicaRuleCommand) {
+    var rules = directory.replicaCounts.allRules.filter { $0.subject != command.subject }
+    if let count = command.count { rules.append(ReplicaRule(command.subject, count: count)) }
+    directory = TableDirectory(
+      generation: directory.generation + 1, tables: directory.tables, isStandby: false,
+      clusterVersion: directory.clusterVersion, replicaCounts: ReplicaCounts(rules: rules))
   }
 }
 
@@ -279,6 +287,9 @@ final class MemoryHost: SessionHost {
       let seen = numbers.map { ($0, transaction.commands[$0] ?? transaction.writes) }
       transaction.commands = Dictionary(uniqueKeysWithValues: seen)
     case .perform(.diagnostics(let request)): return .reply(node.answer(request))
+    case .perform(.replicaRule(let command)):
+      node.apply(command)
+      return .reply(Reply(outcome: .done))
     case .join, .commitOnce, .perform: preconditionFailure("only the row API makes these calls")
     }
     return .done

@@ -1,0 +1,58 @@
+import FSSQLCatalog
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Changes the `ReplicaChoices` of a database within the session's transaction. The caller has checked the privileges.
+package struct ReplicaChoiceEditor {
+  private let session: SessionState
+  private let database: DatabaseDescriptor
+
+  package init(_ session: SessionState, for database: DatabaseDescriptor) {
+    self.session = session
+    self.database = database
+  }
+
+  /// With nil, the database follows the cluster. Throws 55000.
+  package func setCount(_ count: UInt32?) throws {
+    if count != nil { try session.require(.third, for: "REPLICAS of a database") }
+    try update { $0.count = count }
+  }
+
+  /// Gives stored tables that have shards of their own another number. Returns false, and changes nothing, if the database has too
+  /// many such tables.
+  package func setCount(_ count: UInt32?, of tables: [Table]) throws -> Bool {
+    try session.node.perform(.refreshDirectory)
+    let directory = session.node.directory
+    var fits = true
+    try update { choices in
+      let names = tables.map { Name($0.name) }
+      // The entry of a dropped index stays until here. Its name is never used again.
+      let others = choices.storage.filter { !names.contains(Name($0.name)) && directory.table(named: $0.name) != nil }
+      let own = tables.filter { $0.description.ownReplicas != count }
+      fits = others.count + own.count <= ReplicaChoices.storageMax
+      if fits { choices.storage = others + own.map { ReplicaChoices.Storage(name: $0.name, count: count) } }
+    }
+    return fits
+  }
+
+  /// Removes the entry of a table's storage that is being dropped or replaced, because named storage leaves its name to others.
+  package func forgetStorage(of table: TableDescriptor) throws {
+    guard let stored = table.storedTable(in: session.node.directory),
+      stored.description.ownReplicas != table.shardingOfStorage.replicas
+    else { return }
+    try update { choices in choices.storage.removeAll { Name($0.name) == Name(stored.name) } }
+  }
+
+  private func update(_ change: (inout ReplicaChoices) -> Void) throws {
+    let editor = try PolicyEditor(session.access, session.transaction)
+    let old = DatabaseProperties(of: database, in: editor.policy)
+    var choices = old.replicas ?? ReplicaChoices(of: database)
+    change(&choices)
+    var entry = AccessPolicy.Entry()
+    entry.database = old
+    entry.database?.replicas = choices.isEmpty ? nil : choices
+    guard entry.database != old else { return }
+    try editor.write(DatabaseProperties.key(of: database.oid), entry, isRestrictive: false)
+  }
+}

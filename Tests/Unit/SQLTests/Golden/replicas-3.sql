@@ -1,0 +1,1 @@
+alter database filestore replicas 5
