@@ -117,6 +117,7 @@ package final class Node {
   let consistencyChecker: ConsistencyChecker
   let scrubber: Scrubber
   let splitCopier: SplitCopier
+  let clientTracker: ClientTracker
   let placementAdvisor: PlacementAdvisor
   let jobRunner: JobRunner
   let sharedShards: SharedShards
@@ -238,9 +239,10 @@ package final class Node {
     splitCopier = SplitCopier(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, applier: applier,
       checkpointer: checkpointer)
+    clientTracker = ClientTracker(lane: lane)
     placementAdvisor = PlacementAdvisor(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
-      leadership: leadership, splitCopier: splitCopier)
+      leadership: leadership, splitCopier: splitCopier, clients: clientTracker)
     jobRunner = JobRunner(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       raftDriver: raftDriver, leadership: leadership, timestamps: timestamps, proposer: proposer,
@@ -257,7 +259,7 @@ package final class Node {
     reporter = ShardReporter(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
       peerSet: peerSet, router: router, rerouter: rerouter, leadership: leadership, lifecycle: lifecycle,
-      detachPolicy: detachPolicy)
+      detachPolicy: detachPolicy, clients: clientTracker)
     membership = Membership(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
       leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)
@@ -359,6 +361,7 @@ package final class Node {
     case .problemsObserved(let problems): statusCollector.noteDriverProblems(problems)
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
     case .utilizationMeasured(let percent): activity.noteUtilization(percent: percent)
+    case .clientLoadMeasured(let loads): clientTracker.measured(loads)
     case .wallClockRead(let time): lane.noteWallClock(time)
     case .linkReplied(let id, let result): linkRunner.remote.replied(to: id, result)
     case .failoverReplied(let id, let reply): linkRunner.witness.replied(to: id, reply)

@@ -1,5 +1,6 @@
 import FSAPI
 import FSJournal
+import FSPlacement
 import FSPrimitives
 import FSRaft
 import FSSchema
@@ -54,6 +55,8 @@ package enum NodeEvent {
   case fileSystemMeasured(freeBytes: UInt64)
   /// The share of the last second in which the lane's thread worked, from 0 to 100. Polling for work does not count.
   case utilizationMeasured(percent: Int)
+  /// The transactions of the whole node's sessions since the previous such event, busiest database first. Lane 0 gets it.
+  case clientLoadMeasured([ClientLoad])
   /// A periodic reading of the wall clock, for the times in change feeds.
   case wallClockRead(DateTime)
   /// The other datacenter has answered a `LinkSend`, or the driver has failed to reach it.

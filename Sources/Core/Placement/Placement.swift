@@ -7,7 +7,8 @@
 //
 // It makes at most one decision per shard, in this order of priority: repair (replica count, removed or dead nodes,
 // datacenter and zone diversity), moving leaders off drained nodes, splits, merges, moving leaders to preferred nodes,
-// moving replicas off nearly full disks, and then balancing replicas, bytes, load and leaders.
+// moving leaders to their clients, moving replicas off nearly full disks, and then balancing replicas, bytes, load and
+// leaders.
 //
 // # Why it converges
 //
@@ -15,7 +16,8 @@
 // Each kind of balancing reduces the difference between two nodes without disturbing the earlier kinds: bytes are
 // balanced by swapping replicas, load by moving the leaders of busy shards, and leader counts by moving the leaders of
 // quiet shards. The merge threshold is far below the split threshold, and shards do not merge soon after a change. A
-// disk stops receiving replicas well before it starts shedding them.
+// disk stops receiving replicas well before it starts shedding them. A leader follows its clients only where no
+// preference objects, and balancing never takes it away from them.
 //
 // # Limitations
 //
@@ -52,6 +54,11 @@ package struct PlacementSettings: Sendable {
   package var coolDown = Nanoseconds.seconds(3)
   /// The minimum time since a shard last had a job or was busy before it is merged.
   package var mergeAfter = Nanoseconds.seconds(300)
+  /// The period of the `ClientCensus`, and the transactions per second from which a database's leader follows its clients.
+  package var clientPeriod = Nanoseconds.seconds(5)
+  package var clientLoadMin = 5
+  /// The size of the largest shard that gets a replica on its clients' node if it has none there.
+  package var clientMoveBytes: UInt64 = 1 << 30
   /// The maximum number of concurrent moves of small shards to one node. Every 4 MiB counts as an additional move.
   package var movesPerNode = 48
   /// The disk usage, in percent, up to which a node receives replicas, and at which it sheds them.
@@ -237,6 +244,8 @@ package struct ShardView: Equatable, Sendable {
   package var isShared = false
   /// Whether those tables are an SQL database.
   package var isDatabase = false
+  /// The node of that database's clients, if most of them are on one.
+  package var clientHome: ClientHome?
   /// The split key that the table's definition requires regardless of size; empty if none.
   package var plannedKey: [UInt8] = []
   /// Whether the shard may be merged into the preceding shard in the list.

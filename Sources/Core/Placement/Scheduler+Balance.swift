@@ -65,7 +65,7 @@ extension Scheduler {
   }
 
   /// Returns the shard closest in size to `bytes` whose replica may move between these nodes, preferring one that
-  /// `from` does not lead. Only an urgent move may abort a long transaction.
+  /// `from` does not lead. Only an urgent move may abort a long transaction, or take a replica from its clients.
   private func movable(from: Share, to: Share, near bytes: Int, isUrgent: Bool = false) -> Int? {
     guard acceptsMoves(to.member) else { return nil }
     func rank(_ i: Int) -> (Int, Int) {
@@ -74,7 +74,7 @@ extension Scheduler {
     return shards.indices.filter { i in
       shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isCooledDown(i)
         && (isUrgent || !shards[i].hasLongTransaction || shards[i].leader != from.member.node)
-        && hasSpace(to, for: shards[i].storedBytes)
+        && (isUrgent || shards[i].clientHome?.node != from.member.node) && hasSpace(to, for: shards[i].storedBytes)
         && (from.node.labels.isInSameZone(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
     }.min { rank($0) < rank($1) }
   }
@@ -105,6 +105,7 @@ extension Scheduler {
   private func mayLead(_ i: Int, from: Share, to: Share) -> Bool {
     shards[i].leader == from.member.node && shards[i].voters.contains(to.member) && isCooledDown(i)
       && !shards[i].hasLongTransaction && from.node.labels.mayTransferLeadership(to: to.node.labels)
+      && shards[i].clientHome?.node != from.member.node
   }
 
   private mutating func moveLoad(from: Share, to: Share) -> Bool {

@@ -61,6 +61,7 @@ package struct Scheduler {
     if shares.contains(where: \.node.labels.prefersLeading) {
       for i in shards.indices where isCooledDown(i) { prefer(i) }
     }
+    for i in shards.indices where shards[i].clientHome != nil && isCooledDown(i) { followClients(i) }
     balance()
     return taken
   }
@@ -225,6 +226,32 @@ package struct Scheduler {
       let to = preferred.filter({ $0.node.state == .up }).min(by: { $0.leaders < $1.leaders })
     else { return }
     decide(i, .lead(to.member), "\(to.member) has prefer-leading set and the current leader does not")
+  }
+
+  // MARK: Following clients
+
+  /// Moves a database's leader to the node of its clients, after giving that node a replica if necessary. It makes no move
+  /// that `prefer`, `diversify` or shedding would undo.
+  private mutating func followClients(_ i: Int) {
+    let shard = shards[i]
+    guard let home = shard.clientHome, home.attractsLeader, shard.leader != home.node, !shard.hasLongTransaction,
+      let to = shares.first(where: { $0.member.node == home.node }), to.node.state == .up,
+      shard.voters.compactMap(share).allSatisfy({ $0.node.labels.mayTransferLeadership(to: to.node.labels) })
+    else { return }
+    let reason = "\(to.member) runs \(home.percent) % of the database's transactions (\(home.rate) per second)"
+    guard !shard.voters.contains(to.member) else { return decide(i, .lead(to.member), reason) }
+    let enlarged = shard.voters + [to.member]
+    func rank(_ member: Member) -> (Int, Int, Int) {
+      (
+        spread(enlarged.filter { $0 != member }).score, member.node == shard.leader ? 0 : 1,
+        share(member)?.replicas ?? 0
+      )
+    }
+    guard shard.storedBytes <= settings.clientMoveBytes, acceptsMoves(to.member), hasSpace(to, for: shard.storedBytes),
+      let spare = shard.voters.max(by: { rank($0) < rank($1) }), case let goal = enlarged.filter({ $0 != spare }),
+      spread(goal) >= spread(shard.voters)
+    else { return }
+    decide(i, .move(voters: goal.sorted()), reason + " and has no replica")
   }
 
   // MARK: Splits and merges

@@ -18,13 +18,19 @@ package struct WriteCensus: Sendable {
 
   /// Ends the period if it is over. Returns a node that was busy and had more than twice the writes of the oracle's
   /// node in both this period and the previous one. That margin keeps the oracle from moving back under a steady load.
+  ///
+  /// A node that `hasClients` need not be busy, because the oracle is the only remote wait of its commits.
   package mutating func successor(
-    of me: NodeLabels, among nodes: [NodeView], busyLoad: UInt64, at now: Instant
+    of me: NodeLabels, among nodes: [NodeView], busyLoad: UInt64, at now: Instant,
+    hasClients: (NodeID) -> Bool = { _ in false }
   ) -> NodeView? {
     guard now - begunAt >= Self.period else { return nil }
-    let least = max(2 * own, busyLoad * UInt64((now - begunAt).wholeMilliseconds) / 1000)
+    let milliseconds = UInt64((now - begunAt).wholeMilliseconds)
+    func least(_ node: NodeView) -> UInt64 {
+      max(2 * own, (hasClients(node.member.node) ? 1 : busyLoad) * milliseconds / 1000)
+    }
     func writes(_ node: NodeView) -> UInt64 { others[node.member.node] ?? 0 }
-    let best = nodes.filter { $0.state == .up && me.mayTransferLeadership(to: $0.labels) && writes($0) > least }
+    let best = nodes.filter { $0.state == .up && me.mayTransferLeadership(to: $0.labels) && writes($0) > least($0) }
       .max { writes($0) < writes($1) }
     defer { (own, others, begunAt, favourite) = (0, [:], now, best?.member.node) }
     return best?.member.node == favourite ? best : nil

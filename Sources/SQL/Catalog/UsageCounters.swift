@@ -17,6 +17,8 @@ package final class UsageCounters: Sendable {
 
   package init() {}
 
+  package var transactions: Int { commits.load(ordering: .relaxed) &+ rollbacks.load(ordering: .relaxed) }
+
   /// `time` is in microseconds since 2000.
   package func noteAnalysis(at time: Int64, isAutomatic: Bool) {
     if isAutomatic {

@@ -401,6 +401,7 @@ package final class Server {
     certificates.check()
     sql.reports.logSlowStatements()
     if phase == .serving { sql.sessions.startBackgroundWork(at: now) }
+    if case let loads = sql.sessions.measureClientLoad(), !loads.isEmpty { step(.clientLoadMeasured(loads)) }
     try? lanes.gather({ ($0.diagnostics.totals($0.clients.counters), $0.node.lockWaiters) }) { [unowned self] in
       diagnostics.observe($0, at: now)
     }

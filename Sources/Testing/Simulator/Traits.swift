@@ -15,6 +15,9 @@ struct Traits {
   /// Whether the clients' table has three replicas regardless of cluster size, and its shards are split, merged and
   /// moved. With `autoSplits`, shards are also split by size.
   var hasPlacement: Bool
+  /// Whether the operator changes numbers of replicas, and whether clients gather on one node after another.
+  var changesReplicas = false
+  var hasGatheringClients = false
   var autoSplits: Bool
   /// The size at which a shard is split or a table is detached.
   var splitBytes: UInt64 = 60_000
@@ -143,6 +146,8 @@ struct Traits {
     if options.sql, options.scenario == nil { focus = options.focus ?? SQLFocus(seed: seed) }
     if focus != .mixed { concentrate(options) }
     if hasPlacement, focus != .planned {
+      changesReplicas = seed % 107 % 3 > 0
+      hasGatheringClients = seed % 109 % 2 == 0
       hasMinimalLoadThresholds = seed % 89 % 2 == 1
       splitBytes = [60_000, 60_000, 4_000, 1][Int(seed % 101 % 4)]
       // Each row then gets a shard with pages of its own, and a node cannot recover from a full disk by itself.

@@ -306,3 +306,61 @@ private struct World {
     #expect(busiest(load: 9000) { $0 % 10 == 0 ? LoadSample.undivided : [2] } == nil)
   }
 }
+
+@Suite struct FollowingClientsTests {
+  private func home(_ node: UInt32, attractsLeader: Bool = true) -> ClientHome {
+    ClientHome(node: NodeID(node), percent: 97, rate: 40, attractsLeader: attractsLeader)
+  }
+
+  @Test func theLeaderMovesToItsClientsWithAReason() {
+    var world = World(nodes: 3, shards: 1)
+    world.shards[0].clientHome = home(2)
+    #expect(world.decisions.map(\.action) == [.lead(members(2)[0])])
+    #expect(world.decisions.first?.reason == "n2 runs 97 % of the database's transactions (40 per second)")
+  }
+
+  @Test func theLeaderStaysIfAnythingObjects() {
+    let objections: [(inout World) -> Void] = [
+      { $0.settings.balances = false }, { $0.nodes[1].state = .suspect }, { $0.nodes[1].state = .drained },
+      { $0.nodes[0].labels.prefersLeading = true }, { $0.shards[0].hasLongTransaction = true },
+      { $0.shards[0].sinceJob = .zero }, { $0.shards[0].clientHome?.attractsLeader = false },
+    ]
+    for (number, object) in objections.enumerated() {
+      var world = World(nodes: 3, shards: 1)
+      world.shards[0].clientHome = home(2)
+      object(&world)
+      #expect(world.decisions.isEmpty, "objection \(number)")
+    }
+  }
+
+  @Test func balancingLeavesLeadersAndReplicasWithTheirClients() {
+    var world = World(nodes: 5, shards: 60)
+    for i in 0..<50 {
+      world.shards[i].clientHome = home(4)
+      world.shards[i].load = i < 10 ? 5_000 : 0
+    }
+    world.converge()
+    #expect(world.shards.prefix(50).allSatisfy { $0.leader == NodeID(4) && $0.voters.count == 3 })
+    for i in 0..<50 { world.shards[i].clientHome = nil }
+    world.converge()
+    #expect(world.shards.count { $0.leader == NodeID(4) } < 30)
+  }
+
+  @Test func aReplicaMovesToTheClientsOnlyIfItIsSmallAndKeepsItsZones() {
+    var world = World(nodes: 4, shards: 1)
+    for (n, zone) in ["a", "b", "c", "a"].enumerated() { world.nodes[n].labels.zone = zone }
+    world.shards[0].clientHome = home(4)
+    #expect(world.decisions.map(\.action) == [.move(voters: members(2, 3, 4))])
+    world.shards[0].bytes = 2 << 30
+    #expect(world.decisions.isEmpty)
+  }
+
+  @Test func fewerReplicasKeepTheLeader() {
+    for leader: UInt32 in 1...5 {
+      var world = World(nodes: 5, shards: 1)
+      world.shards[0] = ShardView(ShardID(0), voters: members(1, 2, 3, 4, 5), leader: NodeID(leader))
+      world.shards[0].replicasWanted = 1
+      #expect(world.decisions.map(\.action) == [.move(voters: members(leader))])
+    }
+  }
+}

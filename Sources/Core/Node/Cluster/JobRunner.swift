@@ -139,7 +139,7 @@ final class JobRunner {
 
   private func followWrites(_ nodes: [NodeView]) {
     let rules = lane.settings.placement
-    guard let successor = timestamps.successor(among: nodes),
+    guard let successor = timestamps.successor(among: nodes, hasClients: placementAdvisor.hasClients),
       rules.balances, lane.system.raft.configuration.isSettled
     else { return }
     leadership.offerLeadership(lane.system, because: .mostWrites, among: [successor.member])

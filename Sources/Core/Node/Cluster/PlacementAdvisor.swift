@@ -18,6 +18,7 @@ final class PlacementAdvisor {
   private let router: RequestRouter
   private let leadership: LeadershipTransfer
   private let splitCopier: SplitCopier
+  private let clients: ClientTracker
 
   private(set) var leadingSince = Instant.zero
   private var silences = FlapDetector()
@@ -29,7 +30,7 @@ final class PlacementAdvisor {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
-    leadership: LeadershipTransfer, splitCopier: SplitCopier
+    leadership: LeadershipTransfer, splitCopier: SplitCopier, clients: ClientTracker
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -38,6 +39,7 @@ final class PlacementAdvisor {
     self.router = router
     self.leadership = leadership
     self.splitCopier = splitCopier
+    self.clients = clients
   }
 
   /// Resets all state, because this node has become the leader of the system shard.
@@ -233,6 +235,9 @@ final class PlacementAdvisor {
     return isBalanced
   }
 
+  /// Whether a node runs nearly all transactions of some database.
+  func hasClients(_ node: NodeID) -> Bool { clients.census.attractsLeaders(node) }
+
   /// Describes shards as they will be after their jobs. A call costs O(n) in the number of all shards.
   func views(of records: [ShardRecord], job: (ShardID) -> Job?) -> [ShardView] {
     let targets = ReplicaTargets(lane.catalog)
@@ -247,6 +252,7 @@ final class PlacementAdvisor {
     }
     var view = ShardView(record.id, voters: report.configuration.voters, leader: router.liveLeader(of: record.id))
     (view.replicasWanted, view.bytes, view.load) = (targets.count(of: table.description), report.bytes, report.load)
+    view.clientHome = clients.census.home(of: record.id)
     (view.retainedBytes, view.isUnsettled, view.hasJob) = (
       report.retainedBytes, !report.configuration.isSettled, job != nil
     )

@@ -33,13 +33,14 @@ final class ShardReporter {
   private let leadership: LeadershipTransfer
   private let lifecycle: ShardLifecycle
   private let detachPolicy: DetachPolicy
+  private let clients: ClientTracker
 
   private(set) var reporting = ReportSchedule()
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity,
     peerSet: PeerSet, router: RequestRouter, rerouter: Rerouter, leadership: LeadershipTransfer,
-    lifecycle: ShardLifecycle, detachPolicy: DetachPolicy
+    lifecycle: ShardLifecycle, detachPolicy: DetachPolicy, clients: ClientTracker
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -52,6 +53,7 @@ final class ShardReporter {
     self.leadership = leadership
     self.lifecycle = lifecycle
     self.detachPolicy = detachPolicy
+    self.clients = clients
   }
 
   /// Sends the reports that are due. Called at the end of a turn.
@@ -77,6 +79,7 @@ final class ShardReporter {
       labels: lane.settings.labels, isDegraded: leadership.isDegraded, disk: spaceBudget.diskUse, shards: shards)
     own.hasSpareCapacity = activity.utilization.hasSpareCapacity
     if lane.catalog.clusterVersion >= .third { own.spaceBytes = detachPolicy.spaceBytes }
+    own.clientLoads = clients.takeUnreported()
     for peer in peerSet.peers { peerSet.send(.report(own), to: peer.node) }
     reported(own, by: lane.settings.me.node)
   }
@@ -143,6 +146,7 @@ final class ShardReporter {
 
   func reported(_ report: NodeReport, by node: NodeID) {
     peerSet.noteReport(report, of: node)
+    clients.reported(report.clientLoads, by: node)
     var led: [Replica] = []
     for shard in report.shards where shard.shard != lane.system.shard {
       if let replica = lifecycle.knownReplica(shard.shard) {

@@ -111,8 +111,10 @@ final class TimestampClient {
   }
 
   /// Returns the node that should run the oracle instead of this one, if there is one.
-  func successor(among nodes: [NodeView]) -> NodeView? {
-    census.successor(of: lane.settings.labels, among: nodes, busyLoad: lane.settings.placement.busyLoad, at: lane.now)
+  func successor(among nodes: [NodeView], hasClients: (NodeID) -> Bool) -> NodeView? {
+    census.successor(
+      of: lane.settings.labels, among: nodes, busyLoad: lane.settings.placement.busyLoad, at: lane.now,
+      hasClients: hasClients)
   }
 
   /// Returns the first of `count` timestamps from the local oracle for a leading replica, or nil if none are available.

@@ -44,13 +44,18 @@ package struct NodeReport: Equatable, Sendable {
   var hasSpareCapacity = false
   /// The disk space that the lane's pages use or can grow into. It is reported only at cluster version 3.
   var spaceBytes: UInt64?
+  /// The node's transactions since its previous report of them. They are reported only at cluster version 3.
+  var clientLoads: [ClientLoad] = []
 }
 
 extension NodeReport {
   func encode(into writer: inout ByteWriter) {
     writer.writeSized(labels.zone)
     let hasDatacenter = !labels.datacenter.isEmpty
-    let flags = [isDegraded, labels.prefersLeading, hasDatacenter, disk != nil, hasSpareCapacity, spaceBytes != nil]
+    let flags: [Bool] = [
+      isDegraded, labels.prefersLeading, hasDatacenter, disk != nil, hasSpareCapacity, spaceBytes != nil,
+      !clientLoads.isEmpty,
+    ]
     writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
     if hasDatacenter { writer.writeSized(labels.datacenter) }
     if let disk {
@@ -58,6 +63,12 @@ extension NodeReport {
       writer.write(disk.scale)
     }
     if let spaceBytes { writer.writeVarint(spaceBytes) }
+    if !clientLoads.isEmpty {
+      writer.writeList(clientLoads) { writer, load in
+        writer.writeVarint(load.shard.rawValue)
+        writer.write(load.transactions)
+      }
+    }
     var last: Configuration?
     for report in shards {
       for number in [
@@ -75,13 +86,18 @@ extension NodeReport {
   init(from reader: inout ByteReader) throws(DecodeError) {
     let (zone, flags) = (try reader.readText(limit: PeerLimits.textBytesMax), try reader.read(UInt8.self))
     let datacenter = flags & 4 == 0 ? "" : try reader.readText(limit: PeerLimits.textBytesMax)
-    guard flags < 64, datacenter.isEmpty == (flags & 4 == 0) else { throw .invalid("unknown flags in node report") }
+    guard flags < 128, datacenter.isEmpty == (flags & 4 == 0) else { throw .invalid("unknown flags in node report") }
     let disk = flags & 8 == 0 ? nil : DiskUse(percent: try reader.read(), scale: try reader.read())
     if let disk, disk.percent > 100 || disk.scale > 57 { throw .invalid("disk usage out of range") }
     self.init(
       labels: NodeLabels(datacenter: datacenter, zone: zone, prefersLeading: flags & 2 != 0),
       isDegraded: flags & 1 != 0, disk: disk, shards: [], hasSpareCapacity: flags & 16 != 0)
     if flags & 32 != 0 { spaceBytes = try reader.readVarint() }
+    if flags & 64 != 0 {
+      clientLoads = try reader.readList(1...ClientLoad.countMax) { (reader) throws(DecodeError) in
+        ClientLoad(shard: ShardID(try reader.readVarint()), transactions: try reader.read())
+      }
+    }
     while !reader.isAtEnd {
       let (shard, term, index) = (ShardID(try reader.readVarint()), try reader.readTerm(), try reader.readIndex())
       let (bytes, load, retained) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())

@@ -60,7 +60,7 @@ package final class Session {
     }
     try state.access.checkConnectionLimits()
     state.access.checksSearchPath = true
-    state.monitoring.databaseUsage = engine.monitor.usage.counters(of: 0, in: state.identity.database.oid)
+    state.monitoring.databaseUsage = engine.monitor.usage.counters(ofClientsOf: state.identity.database)
     state.monitoring.namedStatements = { [unowned dispatcher] in dispatcher.statements.byName.map { ($0.key, $0.value) }
     }
     state.cursors.portals = self

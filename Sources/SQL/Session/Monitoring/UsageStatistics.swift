@@ -11,10 +11,21 @@ package final class UsageStatistics: Sendable {
     let relation: OID
   }
 
+  /// A database in which a client has had a session.
+  private struct Visited {
+    let database: DatabaseDescriptor
+    let counters: UsageCounters
+    /// Its transactions at the last call of `takeTransactionCounts`.
+    var taken: Int
+  }
+
+  /// Iterated only if followed by a sort.
+  private let visited = SessionMutex<[OID: Visited]>([:])
   /// Iterated only where the order does not matter.
   private let entries = SessionMutex<[Key: UsageCounters]>([:])
 
   private static let entriesMax = 100_000
+  private static let visitedMax = 10_000
 
   /// The relation 0 stands for the database itself.
   package func counters(of relation: OID, in database: OID) -> UsageCounters {
@@ -27,6 +38,31 @@ package final class UsageStatistics: Sendable {
       entries[key] = new
       return new
     }
+  }
+
+  /// Returns the counters in which a client's session counts its transactions.
+  package func counters(ofClientsOf database: DatabaseDescriptor) -> UsageCounters {
+    let own = counters(of: 0, in: database.oid)
+    visited.withLock { visited in
+      guard visited[database.oid]?.counters !== own || visited[database.oid]?.database != database else { return }
+      if visited.count >= Self.visitedMax { visited.remove(at: visited.startIndex) }
+      visited[database.oid] = Visited(database: database, counters: own, taken: own.transactions)
+    }
+    return own
+  }
+
+  /// Returns the transactions since the previous call in up to `limit` databases, busiest first.
+  package func takeTransactionCounts(limit: Int) -> [(database: DatabaseDescriptor, count: Int)] {
+    var counts: [(database: DatabaseDescriptor, count: Int)] = []
+    visited.withLock { visited in
+      for entry in Array(visited.values) {
+        let total = entry.counters.transactions
+        // After a reset, the total is lower.
+        if total > entry.taken { counts.append((entry.database, total - entry.taken)) }
+        if total != entry.taken { visited[entry.database.oid]?.taken = total }
+      }
+    }
+    return Array(counts.sorted { $0.count > $1.count }.prefix(limit))
   }
 
   /// Returns the rows of the report `usage`.

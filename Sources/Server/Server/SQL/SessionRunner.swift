@@ -1,5 +1,6 @@
 import FSAPI
 import FSNode
+import FSPlacement
 import FSPrimitives
 
 /// Shows whether SQL has work for its lane. The lane reads it in every turn and for every reply, which must not cost a call.
@@ -47,6 +48,8 @@ package protocol SessionRunner: AnyObject {
   func releaseUnused(at now: Instant)
   /// Starts the subscriptions and the removal of unused storage, if they are due. Call it in lane 0, while the node serves.
   func startBackgroundWork(at now: Instant)
+  /// Returns the transactions of all lanes since the previous call, busiest database first. Call it in lane 0.
+  func measureClientLoad() -> [ClientLoad]
 
   // MARK: - Interruptions
 

@@ -2,6 +2,7 @@ import FSAPI
 import FSFiber
 import FSNode
 import FSPGWire
+import FSPlacement
 import FSPrimitives
 import FSRing
 import FSSQLCatalog
@@ -295,6 +296,13 @@ final class SQLSessions: SessionRunner {
     launchSubscriptions()
     adoption.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     if node.isLeader, node.catalog.table(named: StorageName.catalog) != nil { sweepIfDue(at: now) }
+  }
+
+  func measureClientLoad() -> [ClientLoad] {
+    shared.monitor.usage.takeTransactionCounts(limit: ClientLoad.countMax).compactMap { database, count in
+      guard let group = node.catalog.table(named: database.catalogName)?.description.colocation else { return nil }
+      return ClientLoad(shard: group.parent.shard, transactions: UInt32(clamping: count))
+    }
   }
 
   // MARK: - Traps

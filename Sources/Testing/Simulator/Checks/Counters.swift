@@ -34,7 +34,7 @@ enum InterestingState: Int, CaseIterable {
   case transferRound, transferResumed, transferOfDifferences
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
-  case tableDetached
+  case tableDetached, replicaCountChanged, leaderFollowedClients
   case movedBetweenLanes, laneDeleted, sessionChangedLane, diskLoanRefused
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case logDiscarded
@@ -79,6 +79,7 @@ enum InterestingState: Int, CaseIterable {
   /// States that only seeds with placement reach.
   static let ofPlacement: [InterestingState] = [
     .shardSplit, .shardsMerged, .splitOrMergeAborted, .staleRoute, .splitMissed, .batchStaged, .tableDetached,
+    .replicaCountChanged, .leaderFollowedClients,
   ]
 
   var name: String {
@@ -134,6 +135,8 @@ enum InterestingState: Int, CaseIterable {
     case .tableDetached: "table detached"
     case .shardsMerged: "shards merged"
     case .shardMoved: "replicas moved"
+    case .replicaCountChanged: "number of replicas changed"
+    case .leaderFollowedClients: "leader moved to its clients"
     case .movedBetweenLanes: "replica moved between lanes"
     case .laneDeleted: "lane deleted"
     case .sessionChangedLane: "SQL session changed its storage lane"

@@ -72,6 +72,9 @@ extension Simulation {
     machine.loadMeasurementAt = now + .milliseconds(200)
     let isSaturated = (Int(now.nanoseconds / Nanoseconds.seconds(4).rawValue) + machine.index) % 3 == 0
     node.step(.utilizationMeasured(percent: isSaturated ? 100 : 0), at: machine.clock(now), into: &machine.effects)
+    if case let loads = clientLoads(at: machine, node.catalog), !loads.isEmpty {
+      node.step(.clientLoadMeasured(loads), at: machine.clock(now), into: &machine.effects)
+    }
     var json = JSONObjectWriter()
     node.addDiagnostics(to: &json, includesKeys: true, NoSessions())
   }

@@ -202,6 +202,7 @@ extension Simulation {
     settings.raft.leases = traits.hasLeases
     settings.diskPool = machines[machine.host].diskPool?.access(for: machine.id.lane)
     settings.placement.deadAfter = .seconds(3)
+    settings.placement.clientPeriod = .milliseconds(700)
     settings.limits.mergeEntriesMax = 8
     settings.placement.splitBytes = traits.splitBytes
     settings.placement.databaseBytesMax = traits.splitBytes

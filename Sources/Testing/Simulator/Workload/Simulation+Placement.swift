@@ -1,10 +1,12 @@
-// The operator and the scheduler split, merge and move shards, and detach tables, concurrently with all other faults. At the end, every job
-// must be finished and every key must be in exactly one shard.
+// The operator and the scheduler split, merge and move shards, detach tables and change numbers of replicas, concurrently with all other
+// faults. At the end, every job must be finished, every key must be in exactly one shard, and every shard must have its number of voters.
 
 import FSAPI
 import FSNode
+import FSPlacement
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSTables
 
 extension Simulation {
@@ -13,6 +15,7 @@ extension Simulation {
     guard let machine = leader(of: Node.systemShard), let catalog = machine.node?.catalog,
       let table = catalog.table(named: Workload.table)
     else { return }
+    if traits.changesReplicas, random.chance(1, outOf: 5) { changeReplicas(of: table, catalog, at: machine) }
     let key = Workload.keyName(Int(random.below(UInt64(traits.keys))))
     var shard = catalog.shard(of: table.id, .at(table.key([.string(key)])))
     if random.chance(1, outOf: 5), let any = drawn(catalog.shards) { shard = any.id }
@@ -38,6 +41,25 @@ extension Simulation {
     }
   }
 
+  /// Changes the rule of the clients' table or of its database. Fewer than three replicas would not survive the other faults.
+  private func changeReplicas(of table: Table, _ catalog: Catalog, at machine: Machine) {
+    guard catalog.clusterVersion >= .third else { return }
+    let subject: ReplicaRule.Subject =
+      random.chance(1, outOf: 3) ? .table(table.name) : .database(KeyValueTable.defaultDatabase)
+    let count: UInt32? = random.chance(1, outOf: 4) ? nil : UInt32(3 + random.below(3))
+    sendAsOperator(.replicaRule(ReplicaRuleCommand(subject, count: count)), of: machine, after: .microseconds(100))
+  }
+
+  /// Returns what a server would measure if all clients were on one node, and moved to the next one every five seconds.
+  func clientLoads(at machine: Machine, _ catalog: Catalog) -> [ClientLoad] {
+    let turn = Int(now.nanoseconds / Nanoseconds.seconds(5).rawValue)
+    guard traits.hasGatheringClients, now.nanoseconds < traits.duration.rawValue, machine === hosts[turn % hosts.count]
+    else { return [] }
+    return [Workload.table, KeyValueTable.catalogName].compactMap { catalog.table(named: $0) }.map {
+      ClientLoad(shard: catalog.shard(of: $0.id, .at([])), transactions: 100)
+    }
+  }
+
   /// Returns a request to detach one of the shard's tables, which may be being created or dropped.
   func detachment(from shard: ShardID, _ catalog: Catalog) -> JobRequest {
     .detach(shard, table: drawn(catalog.tables(sharing: shard)).flatMap(catalog.table)?.name ?? Workload.table)
@@ -54,6 +76,10 @@ extension Simulation {
     guard job.isOver else { return }
     if let first = jobsBegunBy.removeValue(forKey: id), first != (machine.index, machine.generation) {
       counters.count(.jobResumed)
+    }
+    if job.state == .done, job.reason.hasPrefix("it has"), job.kind == .move { counters.count(.replicaCountChanged) }
+    if job.state == .done, job.reason.hasSuffix("per second)"), job.kind == .leader {
+      counters.count(.leaderFollowedClients)
     }
     switch (job.kind, job.state) {
     case (.split, .done): counters.count(.shardSplit)

@@ -205,6 +205,12 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(writer.bytes == [0, 32, 0xAC, 2])
     #expect(try decode(writer.bytes) { (reader) throws(DecodeError) in try NodeReport(from: &reader) } == withSpace)
     writer = ByteWriter()
+    let loads = [ClientLoad(shard: ShardID(100), transactions: 300)]
+    let withClients = NodeReport(labels: NodeLabels(), isDegraded: false, shards: [], clientLoads: loads)
+    withClients.encode(into: &writer)
+    #expect(writer.bytes == [0, 64, 1, 100, 0x2C, 1, 0, 0])
+    #expect(try decode(writer.bytes) { (reader) throws(DecodeError) in try NodeReport(from: &reader) } == withClients)
+    writer = ByteWriter()
     Operation.join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(5), address: "a", publicKey: "k"))
       .encode(into: &writer)
     #expect(writer.bytes == [28, 1, 0x74, 1, 4, 5, 0, 0, 0, 0, 0, 0, 0, 1, 0x61, 1, 0x6B])
