@@ -12,6 +12,8 @@
     case staleRead = "stale-read"
     /// The lease is measured from the receipt of a reply instead of the send time of the request.
     case leaseFromReceipt = "lease-from-receipt"
+    /// The lease follows the leader's own election timeout instead of the promises of its followers.
+    case leaseExceedsPromise = "lease-exceeds-promise"
     /// A leader counts its own copy of an entry before it is durable.
     case leaderCountsUnflushed = "leader-counts-unflushed"
     /// A forwarded write that the network delivers twice is executed twice.

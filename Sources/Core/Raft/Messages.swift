@@ -139,10 +139,17 @@ package struct AppendReply: Equatable, Sendable {
   package var capacity: CapacityLevel
   /// Whether the sender has quiesced and expects no more heartbeats.
   package var quiesces: Bool
+  /// For how long after receiving the append of `sentAt` the sender grants no vote, even if it restarts.
+  package var promiseMilliseconds: UInt16
+
+  /// The promise of a follower with the standard election timeout.
+  package static var standardPromiseMilliseconds: UInt16 { 300 }
 
   package init(
-    outcome: Outcome, sentAt: Instant, readRound: UInt64, capacity: CapacityLevel = .ample, quiesces: Bool = false
+    outcome: Outcome, sentAt: Instant, readRound: UInt64, capacity: CapacityLevel = .ample, quiesces: Bool = false,
+    promiseMilliseconds: UInt16 = AppendReply.standardPromiseMilliseconds
   ) {
+    self.promiseMilliseconds = promiseMilliseconds
     self.outcome = outcome
     self.sentAt = sentAt
     self.readRound = readRound

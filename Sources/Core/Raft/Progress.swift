@@ -41,6 +41,8 @@ struct Progress: Sendable {
   private(set) var ackedRound: UInt64 = 0
   /// The capacity that the follower last reported.
   private(set) var capacity = CapacityLevel.ample
+  /// The follower's promise in its reply to the message of `ackedSentAt`.
+  private(set) var promiseMilliseconds = AppendReply.standardPromiseMilliseconds
   /// The disk read in progress for this follower.
   var load: LoadRequest?
   /// The term of an entry that is no longer in memory, taken from the last load.
@@ -106,9 +108,14 @@ struct Progress: Sendable {
   func isRestoring(asOf sentAt: Instant) -> Bool { capacity == .restoring && ackedSentAt == sentAt }
 
   /// Records a reply to a message sent at `sentAt`. Late and duplicate replies never move the state backward.
-  mutating func recordReply(sentAt: Instant, readRound: UInt64, capacity newCapacity: CapacityLevel) {
+  mutating func recordReply(
+    sentAt: Instant, readRound: UInt64, capacity newCapacity: CapacityLevel, promiseMilliseconds promise: UInt16
+  ) {
     isUnreachable = false
-    if sentAt >= ackedSentAt { capacity = newCapacity }
+    if sentAt >= ackedSentAt {
+      capacity = newCapacity
+      promiseMilliseconds = promise
+    }
     ackedSentAt = max(ackedSentAt, sentAt)
     ackedRound = max(ackedRound, readRound)
   }

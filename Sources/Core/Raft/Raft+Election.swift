@@ -1,9 +1,12 @@
 // Elections: timers, pre-votes and votes.
 //
-// Leader stickiness protects the lease. A leader serves reads for `leaseDuration` after sending a message that a quorum
-// acknowledged. Each member of that quorum grants no vote for `electionTimeoutMin` after receiving the message, an
-// interval that starts later and lasts longer. Any quorum that elects another leader includes one of those members.
-// Stickiness survives changes of role and term, and the startup quarantine extends it across restarts. Only a
+// Leader stickiness protects the lease. A follower that acknowledges a message *promises* to grant no vote, not even to
+// itself, for a time that it states in the reply. The leader serves reads for the shortest promise of a quorum, less the
+// clock drift, counted from when it sent the message. Each promise starts later and lasts longer, and any quorum that
+// elects another leader includes one of those followers. Replicas may therefore differ in their election timeouts, and
+// change them at any time.
+//
+// Stickiness survives changes of role, term and settings, and the startup quarantine extends it across restarts. Only a
 // leadership transfer bypasses it, and in that case the leader has already released its lease.
 
 import FSPrimitives
@@ -49,10 +52,14 @@ extension RaftGroup {
   /// elections keep failing, the disks may be slow, so the timeout grows enough to allow writes of about a second.
   func resetElectionTimer() {
     let range = settings.electionTimeoutMax.rawValue - settings.electionTimeoutMin.rawValue
-    let doublings = min(max(0, elections - 3), 2)
+    let doublings = elections > 3 ? min(elections - 3, settings.doublingsMax) : 0
     electionTimeout = Nanoseconds((settings.electionTimeoutMin.rawValue + random.below(range + 1)) << doublings)
+    electionTimeoutBase = settings.electionTimeoutMin
     electionDeadline = clock + electionTimeout
   }
+
+  /// The time before which the replica neither campaigns nor grants a vote, except for a leadership transfer.
+  package var votesWithheldUntil: Instant { max(stickyUntil, quarantineUntil) }
 
   private var mayVote: Bool { clock >= quarantineUntil }
   /// Whether this replica may campaign. It may do so even if an uncommitted configuration excludes it, because it may
@@ -71,6 +78,8 @@ extension RaftGroup {
 extension RaftGroup {
   private func startPreVote(into effects: inout RaftEffects) {
     resetElectionTimer()
+    // After the timeout was lowered, a promise can outlast the timer.
+    guard clock >= stickyUntil else { return }
     if mayCampaign, mayVote {
       state = .preCandidate(Candidacy(granted: [me], resendAt: clock + settings.heartbeatInterval))
     } else if leader != nil || role != .follower {

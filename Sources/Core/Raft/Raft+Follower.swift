@@ -15,6 +15,8 @@ struct FollowerState: Sendable {
   /// Values from the newest append received in this term, to be echoed in replies.
   var newestSentAt = Instant.zero
   var newestRound: UInt64 = 0
+  /// The promise that was in force when that append arrived. A reply may be sent after the settings have changed.
+  var promiseMilliseconds = AppendReply.standardPromiseMilliseconds
   /// Whether the follower expects no heartbeats and has no election timer.
   var isQuiescent = false
   /// Whether the commit index of the newest append was at least `pacedLagMin` entries beyond this log.
@@ -61,7 +63,10 @@ extension RaftGroup {
     // An append that arrives out of order is processed, but does not show that the leader is alive.
     if append.sentAt >= following.newestSentAt {
       following.newestSentAt = append.sentAt
-      stickyUntil = max(stickyUntil, clock + settings.electionTimeoutMin)
+      following.promiseMilliseconds = sharedSettings.promiseMilliseconds
+      let timeoutMin = settings.electionTimeoutMin
+      stickyUntil = max(stickyUntil, clock + timeoutMin)
+      if timeoutMin != electionTimeoutBase { resetElectionTimer() }
       electionDeadline = clock + electionTimeout
       following.isQuiescent = false
       following.isFarBehind = isFarBehind(by: append)
@@ -159,7 +164,7 @@ extension RaftGroup {
     let reply = AppendReply(
       outcome: outcome, sentAt: following.newestSentAt, readRound: following.newestRound,
       capacity: reportedCapacity,
-      quiesces: following.isQuiescent)
+      quiesces: following.isQuiescent, promiseMilliseconds: following.promiseMilliseconds)
     send(.appendReply(reply), to: leader, into: &effects)
   }
 

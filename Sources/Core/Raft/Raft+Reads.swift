@@ -40,13 +40,19 @@ extension RaftGroup {
   /// Returns whether this replica is the leader, has committed an entry in its term, and holds a valid lease. A read
   /// may then run once `commitIndex` is applied.
   package func canServeRead(at now: Instant) -> Bool {
-    guard let lease = sharedSettings.lease, hasCommittedInTerm, leadership?.leaseEnded == false,
-      let quorumSentAt = leadership?.quorumSentAt
-    else { return false }
+    guard let expiry = leaseExpiry else { return false }
     #if PLANTED_BUGS
       if PlantedBug.staleRead.isPlanted { return true }
     #endif
-    return max(now, clock) < quorumSentAt + lease
+    return max(now, clock) < expiry
+  }
+
+  /// The end of the leader's lease, which may be in the past. Nil if the replica may not use a lease.
+  package var leaseExpiry: Instant? {
+    @inline(__always) get {
+      guard settings.leases, hasCommittedInTerm, leadership?.leaseEnded == false else { return nil }
+      return leadership?.leaseExpiry
+    }
   }
 
   /// Whether the leader has committed an entry in its term. Only then does it know the full commit index.

@@ -11,6 +11,8 @@ struct Leadership: Sendable {
   var heartbeatAt: Instant
   /// The latest send time that a quorum has acknowledged; zero before a quorum has replied in this term.
   var quorumSentAt = Instant.zero
+  /// The end of the lease that those acknowledgements support.
+  var leaseExpiry = Instant.zero
   /// Whether the lease is disabled for the rest of the term, for example after sending TimeoutNow.
   var leaseEnded = false
   var reads = ReadQueue()
@@ -68,13 +70,29 @@ extension RaftGroup {
     return max(quorumSentAt, awakeSince) + settings.quorumTimeout
   }
 
-  /// Recomputes the latest send time acknowledged by a quorum, which always includes the leader. The value is cached
-  /// because every lease read needs it.
+  /// Recomputes the latest send time acknowledged by a quorum, which always includes the leader, and the lease that
+  /// follows from it. The values are cached because every lease read needs them.
   func refreshQuorumSentAt() {
     let sentAt = configuration.quorumValue { member in
       member == me ? Instant.never.nanoseconds : progresses.value(of: member) { $0.ackedSentAt.nanoseconds }
     }
-    leadership?.quorumSentAt = Instant(nanoseconds: sentAt)
+    let quorumSentAt = Instant(nanoseconds: sentAt)
+    let lease = settings.leaseDuration(promiseMilliseconds: shortestPromise(since: quorumSentAt))
+    leadership?.quorumSentAt = quorumSentAt
+    leadership?.leaseExpiry = quorumSentAt + lease
+  }
+
+  /// Returns the shortest promise, in milliseconds, of this replica and the followers that have acknowledged a message
+  /// sent at `time` or later.
+  @inline(__always) private func shortestPromise(since time: Instant) -> UInt16 {
+    #if PLANTED_BUGS
+      if PlantedBug.leaseExceedsPromise.isPlanted { return UInt16(settings.electionTimeoutMin.wholeMilliseconds) }
+    #endif
+    var shortest = sharedSettings.promiseMilliseconds
+    for i in progresses.indices where progresses[i].ackedSentAt >= time {
+      shortest = min(shortest, progresses[i].promiseMilliseconds)
+    }
+    return shortest
   }
 
   func progress(of member: Member) -> Progress? {
@@ -227,7 +245,8 @@ extension RaftGroup {
     // promoted.
     let keepsRestoring = isMembershipChanging && progresses[i].isRestoring(asOf: provenAt)
     progresses[i].recordReply(
-      sentAt: provenAt, readRound: reply.readRound, capacity: keepsRestoring ? .restoring : reply.capacity)
+      sentAt: provenAt, readRound: reply.readRound, capacity: keepsRestoring ? .restoring : reply.capacity,
+      promiseMilliseconds: reply.promiseMilliseconds)
     if provenAt > leadership?.quorumSentAt ?? .zero { refreshQuorumSentAt() }
     recordQuiescence(i, reply, into: &effects)
     switch reply.outcome {

@@ -7,8 +7,9 @@
 // ## How it works
 //
 // *Election* (Raft+Election.swift). A replica campaigns only after a pre-vote has shown that a quorum would vote for
-// it. A replica does not vote within `electionTimeoutMin` of hearing from a leader or of its own startup, because that
-// leader may be serving reads under a lease based on the replica's reply. Election timeouts are randomized.
+// it. A replica does not vote within `electionTimeoutMin` of hearing from a leader, or within `quarantine` of its own
+// startup, because that leader may be serving reads under a lease based on the replica's reply. Election timeouts are
+// randomized.
 //
 // *Replication* (Raft+Replication.swift, Raft+Follower.swift, Progress.swift). The leader pipelines appends, with a
 // limit per follower. A follower that rejects an append returns a hint of where the logs may still match, and the
@@ -30,9 +31,9 @@
 // snapshot of the state machine. The caller creates, sends and installs the snapshot; replication then resumes after
 // it.
 //
-// *Reads* (Raft+Reads.swift). The leader's lease lasts for `leaseDuration` from the *send* time of a message that a
-// quorum acknowledged, and is valid only once an entry of the current term is committed. Without a lease, one ReadIndex
-// round serves all reads that were waiting when it started.
+// *Reads* (Raft+Reads.swift). The leader's lease lasts for as long as a quorum has promised, from the *send* time of a
+// message that this quorum acknowledged. It is valid only once an entry of the current term is committed. Without a
+// lease, one ReadIndex round serves all reads that were waiting when it started.
 //
 // *Leadership transfer* (Raft+Transfer.swift). The leader stops accepting proposals, waits for the target to catch up,
 // sends it TimeoutNow, and does not use its lease for the rest of the term.
@@ -166,6 +167,8 @@ package final class RaftGroup {
   /// leadership transfer.
   var stickyUntil: Instant
   var electionTimeout: Nanoseconds
+  /// The value of `electionTimeoutMin` with which `electionTimeout` was drawn.
+  var electionTimeoutBase = Nanoseconds.zero
   var electionDeadline: Instant
   /// The number of elections that this replica has started or voted in since it last knew a leader.
   var elections = 0
@@ -194,7 +197,7 @@ package final class RaftGroup {
     // A damaged log may have lost the configuration that added other voters or that added this replica back.
     let isIntact = restored.lostThrough == nil && hardState.promised == nil
     let isAlone = isIntact && restored.hasOnlyVoter(me)
-    quarantineUntil = isAlone || restored.isNew ? now : now + settings.electionTimeoutMin
+    quarantineUntil = isAlone || restored.isNew ? now : now + settings.quarantine
     stickyUntil = .zero
     electionTimeout = settings.electionTimeoutMin
     electionDeadline = .never

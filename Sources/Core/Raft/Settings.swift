@@ -2,27 +2,39 @@
 
 import FSPrimitives
 
-/// Settings that many groups share by reference.
-package final class SharedRaftSettings: Sendable {
-  let value: RaftSettings
-  /// How long a leader may serve reads after sending a message that a quorum acknowledged; nil if leases are disabled.
-  let lease: Nanoseconds?
+/// Settings that many groups share by reference. Only the thread that steps those groups may replace them.
+package final class SharedRaftSettings: @unchecked Sendable {
+  @exclusivity(unchecked) private(set) var value: RaftSettings
+  /// How long a follower promises to withhold its vote. It is cached because every append needs it.
+  @exclusivity(unchecked) private(set) var promiseMilliseconds: UInt16
 
   package init(_ value: RaftSettings) {
     value.check()
     self.value = value
-    lease = value.leases ? value.leaseDuration : nil
+    promiseMilliseconds = UInt16(clamping: min(value.electionTimeoutMin, value.quarantine).wholeMilliseconds)
+  }
+
+  /// Changes the settings of running groups. Timers that are already set expire as planned.
+  package func replace(by other: SharedRaftSettings) {
+    value = other.value
+    promiseMilliseconds = other.promiseMilliseconds
   }
 }
 
 package struct RaftSettings: Equatable, Sendable {
+  /// The election timeout unless a cluster setting changes it, and the only one of release 1.1.
+  package static var standardElectionTimeout: Nanoseconds { .milliseconds(300) }
+
   /// The maximum interval between messages to each follower, except as described at `pauseAfterEntries` and
   /// `idleHeartbeatInterval`. Candidates resend their requests at the same interval.
   package var heartbeatInterval = Nanoseconds.milliseconds(60)
   /// The range from which election timeouts are drawn uniformly. The minimum is also how long a voter withholds its
   /// vote after hearing from a leader.
-  package var electionTimeoutMin = Nanoseconds.milliseconds(300)
+  package var electionTimeoutMin = RaftSettings.standardElectionTimeout
   package var electionTimeoutMax = Nanoseconds.milliseconds(600)
+  /// How long a restarted replica withholds its vote. A follower promises no more than this, so the caller must restart
+  /// it with a quarantine that is at least as long as any promise that has yet to expire.
+  package var quarantine = RaftSettings.standardElectionTimeout
   /// The CheckQuorum timeout. A leader steps down if no quorum has acknowledged a message sent within this time.
   package var quorumTimeout = Nanoseconds.milliseconds(600)
   /// The time after which a leadership transfer is aborted.
@@ -60,10 +72,31 @@ package struct RaftSettings: Equatable, Sendable {
 
   package init() {}
 
-  /// How long a leader may serve reads after sending a message that a quorum acknowledged: the minimum election timeout
-  /// less the clock drift.
-  package var leaseDuration: Nanoseconds {
-    Nanoseconds(electionTimeoutMin.rawValue / 100 * (100 - clockDriftPercent))
+  /// Sets the minimum election timeout, and the timers that follow from it. A longer timeout than the standard one does
+  /// not slow the heartbeats down, because followers that still use the old timeout would depose their leader.
+  package mutating func setElectionTimeout(_ timeout: Nanoseconds) {
+    let standard = Self.standardElectionTimeout
+    heartbeatInterval = Nanoseconds(min(timeout, standard).rawValue / 5)
+    electionTimeoutMin = timeout
+    electionTimeoutMax = timeout + timeout
+    quorumTimeout = electionTimeoutMax
+    transferTimeout = max(electionTimeoutMax, standard + standard)
+  }
+
+  /// Lengthens a wait that outlasts an election with the standard timeout, so that it does so with the current one.
+  package func extended(_ wait: Nanoseconds) -> Nanoseconds {
+    let standard = Self.standardElectionTimeout
+    return wait + Nanoseconds(2 * (max(electionTimeoutMin, standard).rawValue - standard.rawValue))
+  }
+
+  /// How often the election timeout may double while elections keep failing: until its minimum is about a second.
+  var doublingsMax: Int {
+    (1...3).count { Nanoseconds(electionTimeoutMin.rawValue << $0) <= .milliseconds(1200) }
+  }
+
+  /// Returns how long a leader may rely on a follower's promise: its length less the clock drift.
+  func leaseDuration(promiseMilliseconds: UInt16) -> Nanoseconds {
+    Nanoseconds(UInt64(promiseMilliseconds) &* 10_000 &* (100 &- clockDriftPercent))
   }
 
   /// How long an append with entries postpones the next heartbeat. There may be thousands of groups that can quiesce,
@@ -74,9 +107,10 @@ package struct RaftSettings: Equatable, Sendable {
     return isLong ? heartbeatInterval + heartbeatInterval : heartbeatInterval
   }
 
-  /// The heartbeat interval of an idle node, chosen so that three heartbeats fit in an election timeout.
+  /// The heartbeat interval of an idle node, chosen so that three heartbeats fit in an election timeout, and in the
+  /// standard one.
   package var idleHeartbeatInterval: Nanoseconds {
-    max(heartbeatInterval, Nanoseconds(electionTimeoutMin.rawValue / 3))
+    max(heartbeatInterval, Nanoseconds(min(electionTimeoutMin, Self.standardElectionTimeout).rawValue / 3))
   }
 
   /// The maximum cost of the entries in one append.

@@ -55,8 +55,9 @@ import Testing
 
   @Test func lateRepliesDoNotMoveTheAckedTimeBackward() {
     var progress = replicating
-    progress.recordReply(sentAt: Instant(nanoseconds: 9), readRound: 3, capacity: .ample)
-    progress.recordReply(sentAt: Instant(nanoseconds: 7), readRound: 2, capacity: .ample)
+    progress.recordReply(sentAt: Instant(nanoseconds: 9), readRound: 3, capacity: .ample, promiseMilliseconds: 100)
+    progress.recordReply(sentAt: Instant(nanoseconds: 7), readRound: 2, capacity: .ample, promiseMilliseconds: 900)
+    #expect(progress.promiseMilliseconds == 100)
     #expect(progress.ackedSentAt == Instant(nanoseconds: 9) && progress.ackedRound == 3)
   }
 }

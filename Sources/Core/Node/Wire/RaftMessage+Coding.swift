@@ -174,8 +174,15 @@ extension Entry {
 }
 
 extension AppendReply {
+  /// The bits of the byte after the capacity. The promise follows that byte unless it is the standard one. Another promise
+  /// needs a cluster setting, and therefore cluster version 3.
+  private enum Flag {
+    static var quiesces: UInt8 { 1 }
+    static var hasPromise: UInt8 { 2 }
+  }
+
   func encode(into writer: inout ByteWriter) {
-    writer.writeFields(bytesMax: 4 * FieldWriter.varintBytesMax + 11) { encode(into: &$0) }
+    writer.writeFields(bytesMax: 4 * FieldWriter.varintBytesMax + 13) { encode(into: &$0) }
   }
 
   @inline(__always) private func encode(into writer: inout FieldWriter) {
@@ -193,7 +200,9 @@ extension AppendReply {
     writer.write(sentAt.nanoseconds)
     writer.writeVarint(readRound)
     writer.write(capacity.rawValue)
-    writer.write(quiesces)
+    let hasPromise = promiseMilliseconds != Self.standardPromiseMilliseconds
+    writer.write((quiesces ? Flag.quiesces : 0) | (hasPromise ? Flag.hasPromise : 0))
+    if hasPromise { writer.write(promiseMilliseconds) }
   }
 
   init(from reader: inout ByteReader) throws(DecodeError) {
@@ -213,7 +222,12 @@ extension AppendReply {
     let sentAt = Instant(nanoseconds: try reader.read())
     let readRound = try reader.readVarint()
     guard let capacity = CapacityLevel(rawValue: try reader.read()) else { throw .invalid("unknown capacity level") }
+    let flags: UInt8 = try reader.read()
+    guard flags <= Flag.quiesces | Flag.hasPromise else { throw .invalid("unknown flag in an append reply") }
     self.init(
-      outcome: outcome, sentAt: sentAt, readRound: readRound, capacity: capacity, quiesces: try reader.readFlag())
+      outcome: outcome, sentAt: sentAt, readRound: readRound, capacity: capacity, quiesces: flags & Flag.quiesces != 0)
+    guard flags & Flag.hasPromise != 0 else { return }
+    promiseMilliseconds = try reader.read()
+    guard promiseMilliseconds != Self.standardPromiseMilliseconds else { throw .invalid("a redundant promise") }
   }
 }
