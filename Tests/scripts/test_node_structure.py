@@ -14,6 +14,7 @@ LAYERS = [
     ["Transactions", "TableFences"],
     ["Sessions", "TableLocks", "Changes", "ReplicaReads"],
     ["Datacenters", "Failover", "Upgrades"],
+    ["Settings"],
     ["Storage", "Repair", "Cluster", "Startup"],
     ["Status", "Diagnostics"],
     ["Dispatch"],

@@ -140,6 +140,9 @@ extension Operation {
     case .replicaRule(let command):
       writer.write(UInt8(90))
       command.encode(into: &writer)
+    case .settingCommand(let command):
+      writer.write(UInt8(94))
+      command.encode(into: &writer)
     case .upgradeCommand(let command):
       writer.write(UInt8(73))
       command.encode(into: &writer)
@@ -156,7 +159,8 @@ extension Operation {
       writer.writeOptional(scope.schema)
       writer.writeOptional(scope.user)
       operation.encode(into: &writer)
-    case .follower, .feed, .link, .upgrade, .alterTable, .clusterStatus, .nodesStatus, .recover, .diagnostics:
+    case .follower, .feed, .link, .upgrade, .settings, .alterTable, .clusterStatus, .nodesStatus, .recover,
+      .diagnostics:
       preconditionFailure("local operations are never forwarded")
     }
   }
@@ -246,6 +250,7 @@ extension Operation {
     case 36: self = .subscription(try SubscriptionCommand(from: &reader))
     case 37: self = .listSubscriptions(name: try reader.readOptionalText())
     case 90: self = .replicaRule(try ReplicaRuleCommand(from: &reader))
+    case 94: self = .settingCommand(try SettingCommand(from: &reader))
     case 73: self = .upgradeCommand(try UpgradeCommand(from: &reader))
     case 38:
       let term = try reader.readTerm()

@@ -81,6 +81,9 @@ package enum Operation: Equatable, Sendable {
   indirect case upgradeCommand(UpgradeCommand)
   /// Changes the scheduler's copy of a number of replicas. Only SQL sends it, and only at cluster version 3.
   indirect case replicaRule(ReplicaRuleCommand)
+  /// Lists the cluster settings as JSON, after the change if there is one. The receiving node handles it.
+  indirect case settings(change: SettingCommand?)
+  indirect case settingCommand(SettingCommand)
   /// Describes one named subscription, or all of them.
   case listSubscriptions(name: String?)
   /// Returns the version of the last command that the leader has applied.
@@ -148,6 +151,7 @@ package enum Operation: Equatable, Sendable {
     case .changes(let request): request.isWrite
     case .link(let call): call.isWrite
     case .upgrade(let call): call != .status
+    case .settings(let change): change != nil
     case .feed(let call): call.isWrite
     default: true
     }
@@ -167,7 +171,7 @@ package enum Operation: Equatable, Sendable {
   package var isCoordinated: Bool {
     switch self {
     case .transaction, .feed, .link, .scoped, .alterTable: true
-    case .upgrade: true
+    case .upgrade, .settings: true
     default: false
     }
   }
@@ -199,7 +203,7 @@ package enum Operation: Equatable, Sendable {
     switch self {
     case .get: true
     case .transaction, .scoped, .lookups, .feed, .link, .linkActivity, .lease: false
-    case .upgrade: false
+    case .upgrade, .settings: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): request.isPlainRead
     default: !isWrite && !isNodeLevel

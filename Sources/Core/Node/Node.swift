@@ -15,6 +15,7 @@
 //     Dispatch                             picks the component for a request, a peer message or a hook; turns
 //     Status, Diagnostics                  reports about this node and its peers
 //     Cluster, Repair, Storage, Startup    background work, recovery
+//     Settings                             cluster settings, the election timeout, the encryption of joining nodes
 //     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
 //     ReplicaReads                         linearizable reads on followers
@@ -103,6 +104,9 @@ package final class Node {
   let linkRunner: LinkRunner
   let failover: Failover
   let versionGuard: VersionGuard
+  let quarantineKeeper: QuarantineKeeper
+  let settingsFollower: SettingsFollower
+  let plaintextGuard: PlaintextGuard
   let catchUpPacer: CatchUpPacer
   let snapshotSender: SnapshotSender
   let checkpointer: Checkpointer
@@ -202,6 +206,11 @@ package final class Node {
     versionGuard = VersionGuard(lane: lane, fencing: fencing, client: transactions.client)
     let upgrades = UpgradeService(
       lane: lane, peerSet: peerSet, router: router, linkRunner: linkRunner, versionGuard: versionGuard)
+    quarantineKeeper = QuarantineKeeper(lane: lane, fencing: fencing)
+    settingsFollower = SettingsFollower(lane: lane, liveness: liveness, quarantine: quarantineKeeper)
+    let settingsService = SettingsService(
+      lane: lane, router: router, client: transactions.client, follower: settingsFollower)
+    plaintextGuard = PlaintextGuard(lane: lane, peerSet: peerSet, fencing: fencing)
     catchUpPacer = CatchUpPacer(lane: lane, spaceBudget: spaceBudget, raftDriver: raftDriver)
     snapshotSender = SnapshotSender(
       lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, applier: applier)
@@ -221,7 +230,8 @@ package final class Node {
       checkpointer: checkpointer, spaceManager: spaceManager)
     installer = SnapshotInstaller(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
-      router: router, raftDriver: raftDriver, readPath: readPath, applier: applier, checkpointer: checkpointer)
+      router: router, raftDriver: raftDriver, readPath: readPath, applier: applier, checkpointer: checkpointer,
+      settingsFollower: settingsFollower)
     salvager = Salvager(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       raftDriver: raftDriver, proposer: proposer, snapshotSender: snapshotSender, installer: installer)
@@ -262,7 +272,7 @@ package final class Node {
       detachPolicy: detachPolicy, clients: clientTracker)
     membership = Membership(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
-      leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)
+      leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor, plaintextGuard: plaintextGuard)
     laneRegistration = LaneRegistration(lane: lane, client: transactions.client)
     quorumRecovery = QuorumRecovery(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, raftDriver: raftDriver, lifecycle: lifecycle)
@@ -273,7 +283,7 @@ package final class Node {
     diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
-      upgrades: upgrades,
+      upgrades: upgrades, settings: settingsService,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
       statusCollector: statusCollector, diagnostics: diagnostics, transactions: transactions, feeds: feeds,
       linkService: LinkService(lane: lane, peerSet: peerSet, router: router, feeds: feeds, runner: linkRunner),
@@ -285,7 +295,8 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       rerouter: rerouter, raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender,
       checkpointer: checkpointer, salvager: salvager, snapshotReceiver: snapshotReceiver,
-      consistencyChecker: consistencyChecker, upgrades: upgrades, lifecycle: lifecycle, reporter: reporter,
+      consistencyChecker: consistencyChecker, upgrades: upgrades, plaintextGuard: plaintextGuard, lifecycle: lifecycle,
+      reporter: reporter,
       quorumRecovery: quorumRecovery, statusCollector: statusCollector, diagnostics: diagnostics,
       transactions: transactions, changeSurvey: feeds.survey, linkWorkers: linkRunner.workers)
     hooks = HookDispatcher(
@@ -304,6 +315,7 @@ package final class Node {
       terminator: terminator, raftDriver: raftDriver, leadership: leadership, timestamps: timestamps,
       proposer: proposer, applier: applier, historyGC: historyGC, transactions: transactions,
       changeRetention: changeRetention, linkRunner: linkRunner, failover: failover, versionGuard: versionGuard,
+      settingsFollower: settingsFollower, plaintextGuard: plaintextGuard,
       catchUpPacer: catchUpPacer, snapshotSender: snapshotSender, checkpointer: checkpointer,
       spaceManager: spaceManager, compactor: compactor, reencryptor: reencryptor, snapshotReceiver: snapshotReceiver,
       repair: repair, scrubber: scrubber, jobRunner: jobRunner, sharedShards: sharedShards, lifecycle: lifecycle,
@@ -354,7 +366,9 @@ package final class Node {
     case .cacheResized: checkpointer.cacheResized()
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
     case .scrubReadFailed(let read, let errno): scrubber.scrubReadFailed(read, errno)
-    case .peerMemoryWritten(let isDurable): fencing.peerMemoryWriteFinished(isDurable: isDurable)
+    case .peerMemoryWritten(let isDurable):
+      fencing.peerMemoryWriteFinished(isDurable: isDurable)
+      quarantineKeeper.update()
     case .drainRequested: leadership.drain()
     case .closeRequested: close()
     case .memoryMeasured(let status): statusCollector.noteMemory(status)
@@ -413,6 +427,7 @@ package final class Node {
     peerSet.checkInvariants()
     fencing.checkInvariants()
     liveness.checkInvariants()
+    quarantineKeeper.checkInvariants()
     router.checkInvariants()
     raftDriver.checkInvariants()
     leadership.checkInvariants()

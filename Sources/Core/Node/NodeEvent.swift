@@ -148,6 +148,8 @@ package enum Notice: Equatable, Sendable {
   case job(UInt64, String)
   /// This node has learned that the cluster was finalized at this version.
   case clusterVersionRaised(ClusterVersion)
+  /// The value in effect has changed. `overrides` is what the node's own configuration says, if that no longer counts.
+  case settingChanged(ClusterSetting, value: String, overrides: String?)
   case checkpointBegan
   /// `shards` counts the shards whose records the checkpoint rewrote.
   case checkpointFinished(shards: Int, pages: Int)

@@ -4,7 +4,7 @@ import FSRaft
 import FSSchema
 import FSTables
 
-/// A node's settings, which are fixed at startup.
+/// A node's settings. They are fixed at startup, except for those that a `ClusterSetting` replaces.
 package struct NodeSettings: Sendable {
   /// The cluster's human-readable name.
   package var clusterName: String
@@ -35,6 +35,12 @@ package struct NodeSettings: Sendable {
   package var labels = NodeLabels()
   package var transactions = TransactionSettings()
   package var changes = ChangeSettings()
+  /// The defaults of SQL's `idle_in_transaction_session_timeout` and `idle_session_timeout`. Zero means no limit.
+  package var sqlIdleInTransactionTimeout = Nanoseconds.zero
+  package var sqlIdleTimeout = Nanoseconds.zero
+  package var storage = StorageProtection.plaintext
+  /// The settings that the node's own configuration names, and that suit any machine.
+  package var configured: [ConfiguredSetting] = []
   /// How long replaced and deleted versions are retained at least. The leader's value applies. Zero, which is for tests,
   /// retains none and must then be set on all nodes. Only read committed transactions work without the history.
   package var historyRetention = Nanoseconds.zero
@@ -65,6 +71,16 @@ package struct NodeSettings: Sendable {
     self.limits = limits
     self.seed = seed
     share()
+  }
+
+  /// Changes `raft`, also for the groups that are running with these settings.
+  mutating func updateRunningGroups(_ change: (inout RaftSettings) -> Void) {
+    let running = (table: tableRaft, system: systemRaft)
+    change(&raft)
+    running.table.replace(by: tableRaft)
+    running.system.replace(by: systemRaft)
+    tableRaft = running.table
+    systemRaft = running.system
   }
 
   private mutating func share() {

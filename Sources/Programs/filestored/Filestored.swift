@@ -55,6 +55,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "Raw device for the page file and the log, prepared by `fscluster format`.") var device: String?
   @Option(help: "Maximum disk usage, such as 50GiB.") var diskLimit: String?
   @Option(help: "File with the master key for encryption at rest.") var encryptionKeyFile: String?
+  @Option(help: "Join an encrypted cluster without a master key: on or off.") var allowPlaintext: String?
   @Option(help: "This node's datacenter. Replicas are spread across datacenters first.") var datacenter: String?
   @Option(help: "Prefer this node as shard leader: on or off.") var preferLeading: String?
   @Option(help: "This node's failure zone. Replicas are spread across zones.") var zone: String?
@@ -100,7 +101,7 @@ struct Filestored: ParsableCommand {
       (.subscriptionFiles, subscriptionFiles), (.databaseShardSize, databaseShardSize),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
       (.autoAnalyze, autoAnalyze), (.idleInTransactionSessionTimeout, idleInTransactionSessionTimeout),
-      (.idleSessionTimeout, idleSessionTimeout),
+      (.idleSessionTimeout, idleSessionTimeout), (.allowPlaintext, allowPlaintext),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

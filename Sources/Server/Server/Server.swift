@@ -44,6 +44,7 @@
 // - Names/: SQL's names and keys in administrative requests and reports.
 // - Profiling/: CPU profiles of the running process.
 // - Upgrades/: the routes of the cluster version.
+// - Settings/: the routes of the cluster settings.
 // - Tracing/: the sampling of requests, and the export of their spans.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 // - Changes/: the routes and the output of change feeds.
@@ -503,7 +504,7 @@ package final class Server {
       }
     case .advisoryLocksLost(let sessions): sql.sessions.terminate(sessions)
     // Lane 0 reports these too.
-    case .leaderChanged(Node.systemShard, _, _), .clusterVersionRaised, .recoveryBegan:
+    case .leaderChanged(Node.systemShard, _, _), .clusterVersionRaised, .settingChanged, .recoveryBegan:
       guard lanes.isFirst else { return }
     default: break
     }

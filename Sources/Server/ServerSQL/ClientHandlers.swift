@@ -16,7 +16,7 @@ final class ClientHandlers: SQLHandlers {
 
   init(_ parts: SQLHandlerParts, node: Node, inbox: Inbox, sql: SQLSessions) {
     postgreSQL = PostgreSQLHandler(
-      lanes: parts.lanes, clock: parts.clock, limits: parts.limits, availability: parts.availability,
+      lanes: parts.lanes, clock: parts.clock, node: node, availability: parts.availability,
       connections: parts.connections, sql: sql, access: parts.access, identities: parts.identities,
       requiresTLS: parts.requiresTLS)
     mover = SessionMover(node: node, lanes: parts.lanes, connections: parts.connections, sql: sql)

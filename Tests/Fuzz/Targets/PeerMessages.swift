@@ -44,6 +44,7 @@ extension FuzzTarget {
       .changeReport(
         .report(id: 8, ChangeReport(incarnation: Incarnation(1), start: .init(), entries: [.init(shard: ShardID(100))]))
       ),
+      .storage(StorageClaim(incarnation: Incarnation(1), boot: 2, protection: .encrypted)),
       .linkWork(LinkWorkMessage(page: 9, body: .fetch(LinkRequest(clusterID: "c", record: LinkRecord())))),
       .trace(.forward(id: 7, parent: SpanContext(traceHigh: 1, traceLow: 2, span: 3))),
       .forward(Node.systemShard, id: 1, remaining: .seconds(1), .job(.split(ShardID(100), at: "m"))),
@@ -62,6 +63,7 @@ extension FuzzTarget {
       .transaction(TransactionCall(user: "ada", .on(id, .commit))),
       .shard(ShardRequest(id, .abort(StateKey.systemShardKey))),
       .linkCommand(.set(LinkRecord()), Term(2)), .replicaRule(ReplicaRuleCommand(.table("t"), count: 5)),
+      .settingCommand(SettingCommand(.replicas, 5)),
       .upgradeCommand(.finalize(.first, promises: [.init(node: NodeID(1), incarnation: Incarnation(2))], linkEpoch: 3)),
       .subscription(.renew(table: nil, position: nil, period: 5)),
       .changes(ChangeRequest(ChangeSpan([]), .resolve(after: Timestamp(1), through: Timestamp(2)))),

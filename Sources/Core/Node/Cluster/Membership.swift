@@ -36,10 +36,12 @@ final class Membership {
   private let leadership: LeadershipTransfer
   private let proposer: Proposer
   private let placementAdvisor: PlacementAdvisor
+  private let plaintextGuard: PlaintextGuard
 
   init(
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, router: RequestRouter,
-    raftDriver: RaftDriver, leadership: LeadershipTransfer, proposer: Proposer, placementAdvisor: PlacementAdvisor
+    raftDriver: RaftDriver, leadership: LeadershipTransfer, proposer: Proposer, placementAdvisor: PlacementAdvisor,
+    plaintextGuard: PlaintextGuard
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -50,6 +52,7 @@ final class Membership {
     self.leadership = leadership
     self.proposer = proposer
     self.placementAdvisor = placementAdvisor
+    self.plaintextGuard = plaintextGuard
   }
 
   func changeMembers(_ replica: Replica, _ handle: RequestHandle, _ change: NodesChange) {
@@ -200,6 +203,7 @@ final class Membership {
       }
       let member = Member(node: node, incarnation: record.incarnation)
       guard !goal.contains(member) else { throw Problem(.conflict, "\(node) is already a voter.") }
+      try plaintextGuard.checkMayJoin(member)
       goal.removeAll { $0.node == node }
       goal.append(member)
     }

@@ -11,7 +11,8 @@ import FSTables
 /// - `now` never goes back, and `fault` is never cleared.
 /// - A closing node is also draining, and only a closing node becomes closed.
 final class Lane {
-  let settings: NodeSettings
+  /// Only the components in Settings/ change them, at the end of a turn.
+  @exclusivity(unchecked) var settings: NodeSettings
   /// The boot number of this start.
   let boot: UInt64
   // Components on the request path copy these three references. Reaching them through the lane costs a retain and a

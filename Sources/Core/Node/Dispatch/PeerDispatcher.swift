@@ -24,6 +24,7 @@ final class PeerDispatcher {
   private let snapshotReceiver: SnapshotReceiver
   private let consistencyChecker: ConsistencyChecker
   private let upgrades: UpgradeService
+  private let plaintextGuard: PlaintextGuard
   private let lifecycle: ShardLifecycle
   private let reporter: ShardReporter
   private let quorumRecovery: QuorumRecovery
@@ -37,7 +38,8 @@ final class PeerDispatcher {
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, fencing: DiskFencing,
     router: RequestRouter, rerouter: Rerouter, raftDriver: RaftDriver, timestamps: TimestampClient,
     snapshotSender: SnapshotSender, checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
-    consistencyChecker: ConsistencyChecker, upgrades: UpgradeService, lifecycle: ShardLifecycle,
+    consistencyChecker: ConsistencyChecker, upgrades: UpgradeService, plaintextGuard: PlaintextGuard,
+    lifecycle: ShardLifecycle,
     reporter: ShardReporter, quorumRecovery: QuorumRecovery, statusCollector: StatusCollector,
     diagnostics: DiagnosticRelay, transactions: Transactions, changeSurvey: ChangeSurvey, linkWorkers: LinkWorkers
   ) {
@@ -57,6 +59,7 @@ final class PeerDispatcher {
     self.snapshotReceiver = snapshotReceiver
     self.consistencyChecker = consistencyChecker
     self.upgrades = upgrades
+    self.plaintextGuard = plaintextGuard
     self.lifecycle = lifecycle
     self.reporter = reporter
     self.quorumRecovery = quorumRecovery
@@ -70,6 +73,7 @@ final class PeerDispatcher {
   func linkOpened(_ node: NodeID) {
     guard peerSet.markOpen(node) else { return }
     fencing.sendStarts(to: node)
+    plaintextGuard.announce(to: node)
     for replica in replicaSet.replicas { activity.noteChanged(replica) }
     reporter.reportSoon()
     raftDriver.notifyGroups(of: node) { .reachable($0) }
@@ -157,6 +161,7 @@ final class PeerDispatcher {
       replicaSet.replica(shard).map { consistencyChecker.stateHashReceived($0, state, by: node) }
     case .alive, .recovery: break
     case .version(let message): upgrades.received(message, from: node)
+    case .storage(let claim): plaintextGuard.received(claim, from: node)
     case .changeReport(let message): changeSurvey.received(message, from: node)
     case .linkWork(let message): linkWorkers.received(message, from: node)
     case .report(let report): reporter.reported(report, by: node)
@@ -262,7 +267,8 @@ final class PeerDispatcher {
   private func receivedFromOtherGeneration(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) {
     for message in messages {
       switch message {
-      case .statusRequest, .statusReply, .fencing, .diagnosticRequest, .diagnosticReply: handle(message, from: node)
+      case .statusRequest, .statusReply, .fencing, .diagnosticRequest, .diagnosticReply, .storage:
+        handle(message, from: node)
       case .recovery(let survivors) where envelope.generation > lane.generation && lane.fault == nil:
         if survivors.contains(lane.settings.me) {
           quorumRecovery.beginRecovery(envelope.generation, survivors.voters)

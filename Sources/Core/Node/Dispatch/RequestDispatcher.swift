@@ -14,6 +14,7 @@ final class RequestDispatcher {
   private let proposer: Proposer
   private let writePath: WritePath
   private let upgrades: UpgradeService
+  private let settings: SettingsService
   private let historyGC: HistoryGC
   private let placementAdvisor: PlacementAdvisor
   private let jobRunner: JobRunner
@@ -28,7 +29,8 @@ final class RequestDispatcher {
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
-    writePath: WritePath, upgrades: UpgradeService, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor,
+    writePath: WritePath, upgrades: UpgradeService, settings: SettingsService, historyGC: HistoryGC,
+    placementAdvisor: PlacementAdvisor,
     jobRunner: JobRunner,
     membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
     feeds: ChangeFeeds, linkService: LinkService, failover: Failover, resharding: ReshardingAdmission
@@ -40,6 +42,7 @@ final class RequestDispatcher {
     self.proposer = proposer
     self.writePath = writePath
     self.upgrades = upgrades
+    self.settings = settings
     self.historyGC = historyGC
     self.placementAdvisor = placementAdvisor
     self.jobRunner = jobRunner
@@ -70,6 +73,7 @@ final class RequestDispatcher {
       }
       return transactions.sequences.execute(operation, on: key, replica, handle)
     case .upgrade(let call): return upgrades.handle(handle, call)
+    case .settings(let change): return settings.handle(handle, change)
     case .feed(let call): return feeds.handle(handle, call)
     case .link(let call): return linkService.handle(handle, call)
     case .lease(let call): return failover.handle(handle, call)
@@ -133,6 +137,9 @@ final class RequestDispatcher {
     case .replicaRule(let command):
       try catalog.require(.third, for: "Changing the number of replicas")
       lane.commands.replicaRule(command)
+    case .settingCommand(let command):
+      try catalog.require(.third, for: "A cluster setting")
+      lane.commands.setting(command)
     case .upgradeCommand(let command):
       try catalog.require(command.requiredVersion, for: "The command")
       lane.commands.upgrade(command)

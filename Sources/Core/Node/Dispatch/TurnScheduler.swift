@@ -31,6 +31,8 @@ final class TurnScheduler {
   private let linkRunner: LinkRunner
   private let failover: Failover
   private let versionGuard: VersionGuard
+  private let settingsFollower: SettingsFollower
+  private let plaintextGuard: PlaintextGuard
   private let catchUpPacer: CatchUpPacer
   private let snapshotSender: SnapshotSender
   private let checkpointer: Checkpointer
@@ -60,6 +62,7 @@ final class TurnScheduler {
     router: RequestRouter, terminator: RequestTerminator, raftDriver: RaftDriver, leadership: LeadershipTransfer,
     timestamps: TimestampClient, proposer: Proposer, applier: Applier, historyGC: HistoryGC, transactions: Transactions,
     changeRetention: ChangeRetention, linkRunner: LinkRunner, failover: Failover, versionGuard: VersionGuard,
+    settingsFollower: SettingsFollower, plaintextGuard: PlaintextGuard,
     catchUpPacer: CatchUpPacer, snapshotSender: SnapshotSender, checkpointer: Checkpointer, spaceManager: SpaceManager,
     compactor: Compactor, reencryptor: Reencryptor, snapshotReceiver: SnapshotReceiver, repair: ReplicaRepair,
     scrubber: Scrubber, jobRunner: JobRunner, sharedShards: SharedShards, lifecycle: ShardLifecycle,
@@ -85,6 +88,8 @@ final class TurnScheduler {
     self.linkRunner = linkRunner
     self.failover = failover
     self.versionGuard = versionGuard
+    self.settingsFollower = settingsFollower
+    self.plaintextGuard = plaintextGuard
     self.catchUpPacer = catchUpPacer
     self.snapshotSender = snapshotSender
     self.checkpointer = checkpointer
@@ -168,6 +173,7 @@ final class TurnScheduler {
     guard lane.isOpen, !lane.isClosing else { return }
     if liveness.sendNodeHeartbeats(hasRequests: router.requests.count > 0) {
       timestamps.retryThroughPeer()
+      plaintextGuard.announceWhenDue()
       peerDispatcher.forwardAudit.runWhenDue()
     }
     while let replica = replicaSet.takeDue() {
@@ -186,6 +192,7 @@ final class TurnScheduler {
   func endTurn() {
     if lane.fault == nil {
       peerDispatcher.followCatalog()
+      if lane.catalog.generation != settingsFollower.catalogSeen { settingsFollower.followCatalog() }
       if lane.catalog.clusterVersion != versionGuard.finalized { versionGuard.reconcile() }
       if !lane.isClosing, lane.fault == nil { work() }
       replicaSet.forEachTouched {

@@ -23,6 +23,9 @@ struct FencingState {
   /// The versions in the write that is in flight, and in the last one that succeeded.
   var writtenVersions: DirectoryVersions
   var durableVersions: DirectoryVersions
+  /// The same for the quarantine.
+  var writtenQuarantine: Nanoseconds
+  var durableQuarantine: Nanoseconds
 
   init(_ start: NumberedStart, foundSequence: UInt64) {
     var boot = start.boot
@@ -30,7 +33,12 @@ struct FencingState {
     starts = start.earlier + [boot]
     memory = start.peers
     (writtenVersions, durableVersions) = (memory.versions, memory.versions)
+    writtenQuarantine = memory.quarantine
+    durableQuarantine = memory.quarantine
   }
+
+  /// The shortest quarantine that a restart may find, now or after the writes that are in flight or due.
+  var guaranteedQuarantine: Nanoseconds { min(memory.quarantine, writtenQuarantine, durableQuarantine) }
 
   var nextDeadline: Instant { isWriting ? .never : writeAt }
 }
@@ -123,6 +131,7 @@ final class DiskFencing {
     guard state.nextDeadline != .never, lane.now >= state.writeAt else { return }
     (state.writeAt, state.isWriting) = (.never, true)
     state.writtenVersions = state.memory.versions
+    state.writtenQuarantine = state.memory.quarantine
     lane.effects.peerMemory = state.memory.nextWrite
   }
 
@@ -133,13 +142,25 @@ final class DiskFencing {
     if state.memory.versions != before { state.writeAt = lane.now }
   }
 
+  /// Changes the directory's quarantine, and has it written at the end of this turn if it differs.
+  func setQuarantine(_ quarantine: Nanoseconds) {
+    guard quarantine != state.memory.quarantine else { return }
+    state.memory.quarantine = quarantine
+    state.writeAt = lane.now
+  }
+
   /// Brings a pending write of the peer memory forward to the end of this turn.
   func writeSoon() { if state.writeAt != .never { state.writeAt = lane.now } }
 
   /// Handles a finished write. After a failure the same slot is rewritten, so that the other slot stays intact.
   func peerMemoryWriteFinished(isDurable: Bool) {
     state.isWriting = false
-    if isDurable { state.durableVersions = state.writtenVersions }
+    if isDurable {
+      state.durableVersions = state.writtenVersions
+      state.durableQuarantine = state.writtenQuarantine
+    }
+    // A write that has failed may have reached the disk all the same.
+    state.durableQuarantine = min(state.durableQuarantine, state.writtenQuarantine)
     if isDurable { state.memory.generation += 1 } else { state.writeAt = lane.now + Self.writeDelay }
   }
 

@@ -59,6 +59,9 @@ final class Liveness {
     return true
   }
 
+  /// Brings the next round forward, because the interval may have become shorter.
+  func intervalChanged() { heartbeats.dueAt = min(heartbeats.dueAt, lane.now + lane.settings.raft.heartbeatInterval) }
+
   /// The lanes of a node share a clock, and all choose the next multiple of the interval. A peer then gets their heartbeats together,
   /// and is woken once for each node instead of once for each lane.
   private func nextRound(within interval: Nanoseconds) -> Instant {

@@ -31,6 +31,9 @@ package struct DirectoryMark: Equatable, Sendable {
 ///         24     4  `DirectoryVersions`: finalized u16, promised u16
 ///         28     …  for each: node u32, incarnation u64, boot u64, nonce u64, sequence u64
 ///          …     4  CRC-32C of all preceding bytes
+///
+/// A `quarantine` other than the standard one is the sequence, in nanoseconds, of a last mark whose other fields are zero. Release 1.1
+/// can thus still read the versions, and decline to start.
 package struct PeerMemory: Equatable, Sendable {
   struct Record: Equatable, Sendable {
     let member: Member
@@ -47,6 +50,7 @@ package struct PeerMemory: Equatable, Sendable {
   /// Beyond this count, the directory whose last start was seen longest ago is forgotten.
   static let countMax = 448
   private static let slotBytes = 16 << 10
+  private static let nobody = Member(node: NodeID(0), incarnation: Incarnation(0))
   private static let magic = Array("FSpeers2".utf8)
 
   /// The generation of the newest durable slot.
@@ -54,6 +58,8 @@ package struct PeerMemory: Equatable, Sendable {
   /// The node that has seen a later state of this data directory, if any.
   package internal(set) var rejectedBy: NodeID?
   package internal(set) var versions = DirectoryVersions()
+  /// How long the lane's replicas withhold their votes after a restart (`QuarantineKeeper`).
+  package internal(set) var quarantine = RaftSettings.standardElectionTimeout
   /// Ordered by when each directory's last start was seen.
   var records: [Record] = []
 
@@ -79,6 +85,11 @@ package struct PeerMemory: Equatable, Sendable {
 
   /// The write that stores the current memory as the next generation.
   var nextWrite: Write {
+    var records = records
+    if quarantine != RaftSettings.standardElectionTimeout {
+      records.append(Record(member: Self.nobody, mark: DirectoryMark(boot: 0, nonce: 0, sequence: quarantine.rawValue)))
+      records.removeFirst(max(0, records.count - Self.countMax))
+    }
     var writer = ByteWriter(capacity: 32 + 36 * records.count)
     writer.writeBytes(Self.magic)
     writer.write(generation + 1)
@@ -106,6 +117,12 @@ package struct PeerMemory: Equatable, Sendable {
       let member = Member(node: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))
       let mark = DirectoryMark(boot: try reader.read(), nonce: try reader.read(), sequence: try reader.read())
       records.append(Record(member: member, mark: mark))
+    }
+    if records.last?.member == Self.nobody {
+      quarantine = Nanoseconds(records.removeLast().mark.sequence)
+      guard quarantine > RaftSettings.standardElectionTimeout, quarantine <= .seconds(60) else {
+        throw .invalid("the quarantine is out of range")
+      }
     }
     let expected = crc32c(Array(slot[..<reader.offset]))
     guard try reader.read(UInt32.self) == expected else { throw .invalid("its checksum does not match") }

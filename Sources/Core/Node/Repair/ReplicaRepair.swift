@@ -129,7 +129,8 @@ final class ReplicaRepair {
     guard replica.raft.configuration.voters.contains(where: { $0 != lane.settings.me }) else { return lane.fail(text) }
     replicaSet.markCorrupt(
       ReplicaCorruption(
-        text: text, isDivergent: isDivergent, nextRequestAt: lane.now, salvageAt: lane.now + Salvager.salvageAfter),
+        text: text, isDivergent: isDivergent, nextRequestAt: lane.now,
+        salvageAt: lane.now + lane.settings.raft.extended(Salvager.salvageAfter)),
       of: replica
     )
     snapshotSender.endSending(replica)

@@ -20,10 +20,12 @@ final class SnapshotInstaller {
   private let readPath: ReadPath
   private let applier: Applier
   private let checkpointer: Checkpointer
+  private let settingsFollower: SettingsFollower
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
-    router: RequestRouter, raftDriver: RaftDriver, readPath: ReadPath, applier: Applier, checkpointer: Checkpointer
+    router: RequestRouter, raftDriver: RaftDriver, readPath: ReadPath, applier: Applier, checkpointer: Checkpointer,
+    settingsFollower: SettingsFollower
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -35,6 +37,7 @@ final class SnapshotInstaller {
     self.readPath = readPath
     self.applier = applier
     self.checkpointer = checkpointer
+    self.settingsFollower = settingsFollower
   }
 
   private static let retryInterval = Nanoseconds.milliseconds(20)
@@ -94,6 +97,7 @@ final class SnapshotInstaller {
     if replica === lane.system {
       peerSet.forgetCatalog()
       replicaSet.forgetCatalog()
+      settingsFollower.forgetCatalog()
     }
     if !ready.offer.isEmpty { lane.statistics.snapshotsInstalled += 1 }
     lane.routesGeneration += 1

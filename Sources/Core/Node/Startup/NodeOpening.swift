@@ -116,6 +116,8 @@ enum Startup {
     let store = try openStore(files, identity, storeLimits)
     var settings = settings
     settings.me = Member(node: settings.me.node, incarnation: identity.incarnation)
+    // This also gives the lane Raft settings that it shares with no other lane.
+    settings.raft.quarantine = start.peers.quarantine
     let stored = try StoredShards(store, files, newestVersion: settings.supportedVersions.newest)
     let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: start.boot.number)
     let early = EarlyApply(stored.shards, stored.system, settings, store) { missing in

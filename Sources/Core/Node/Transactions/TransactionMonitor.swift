@@ -80,8 +80,10 @@ final class TransactionMonitor {
     hasReported = !own.isEmpty
     breakDeadlocks(among: waits, own)
     admitBlockersAtGates(own)
-    participant.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
-    resolver.sweep(silentChecksMax: silentChecksMax, isActive: isActive)
+    // A coordinator may pause for as long as a leader.
+    let checksMax = silentChecksMax + Int(lane.settings.raft.extended(.zero).rawValue / Self.interval.rawValue)
+    participant.sweep(silentChecksMax: checksMax, isActive: isActive)
+    resolver.sweep(silentChecksMax: checksMax, isActive: isActive)
     if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle || !heldSnapshots.isEmpty
       || advisoryLocks.hasAcquisitions
     {

@@ -17,6 +17,7 @@ private enum Kind: UInt8 {
   case changeReport, linkWork
   case forwardsPending = 80
   case forwardsMissing
+  case storage = 94
 }
 
 extension ForwardOutcome {
@@ -73,6 +74,7 @@ extension PeerMessage {
       writer.write(state.hash)
     case .checkpointing(let time): writer.write(time.rawValue)
     case .alive: break
+    case .storage(let claim): claim.encode(into: &writer)
     case .version(let message): message.encode(into: &writer)
     case .changeReport(let message): message.encode(into: &writer)
     case .linkWork(let message): message.encode(into: &writer)
@@ -105,6 +107,7 @@ extension PeerMessage {
     case .checkpointing: .checkpointing
     case .alive: .alive
     case .version: .version
+    case .storage: .storage
     case .changeReport: .changeReport
     case .linkWork: .linkWork
     case .report: .report
@@ -185,6 +188,7 @@ extension PeerMessage {
       return .stateHash(shard, StateHash(index: LogIndex(try body.read()), hash: try body.read()))
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .alive: return .alive
+    case .storage: return .storage(try StorageClaim(from: &body))
     case .version: return .version(try VersionMessage(from: &body))
     case .changeReport: return .changeReport(try ChangeReportMessage(from: &body))
     case .linkWork: return .linkWork(try LinkWorkMessage(from: &body))

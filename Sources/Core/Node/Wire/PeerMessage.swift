@@ -30,6 +30,7 @@ package enum PeerMessage: Equatable, Sendable {
   case alive
   case fencing(FencingMessage)
   indirect case version(VersionMessage)
+  indirect case storage(StorageClaim)
   /// The members of the sender's generation, sent to a node of an earlier generation.
   case recovery(survivors: Configuration)
   indirect case report(NodeReport)

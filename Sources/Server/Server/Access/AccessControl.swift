@@ -47,7 +47,7 @@ package final class AccessControl {
 
   init(node: Node, tasks: any AccessTasks, group: LaneGroup, clock: TurnClock) {
     self.node = node
-    lease = PolicyLease(tasks: tasks, clock: clock)
+    lease = PolicyLease(node: node, tasks: tasks, clock: clock)
     passwords = Passwords(tasks: tasks, logins: group.logins, lease: lease)
     auditor = Auditor(queue: group.auditQueue, tasks: tasks, node: "\(node.settings.me.node.host)")
     let retrySoon: () -> Void = { [unowned self] in nextRetry = .zero }

@@ -77,7 +77,7 @@ extension Operation {
       return call.statement == nil ? .login : scope == .storage ? .superuser : .tables
     case .listShards(let table): return .shards(of: table)
     case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
-    case .listJobs, .link(.status), .upgrade(.status): return .monitoring
+    case .listJobs, .link(.status), .upgrade(.status), .settings(change: nil): return .monitoring
     case .diagnostics(let request): return request.kind == .metrics ? .monitoring : .superuser
     case .listSnapshots: return .roles([.monitor, .backup])
     case .pinSnapshot, .renewSnapshot: return .backup
@@ -87,13 +87,14 @@ extension Operation {
     case .subscription(.acknowledge(let name, _)), .subscription(.drop(let name)):
       return .subscription(name, or: [.administration])
     case .revoke, .setNode, .removeNode, .changeMembers, .job, .transferLeadership, .recover, .link(.pause),
-      .link(.switchOver), .link(.promote), .link(.failover(.setSequenceMargin)), .link(.failover(.disable)), .upgrade:
+      .link(.switchOver), .link(.promote), .link(.failover(.setSequenceMargin)), .link(.failover(.disable)), .upgrade,
+      .settings:
       return .administration
     // A user who chooses the other cluster can read or replace all data.
     case .link(.follow), .link(.unlink), .link(.failover(.enable)): return .superuser
     // Only nodes, and the holders of join tokens and link tokens, make these requests.
     case .link(.attach), .link(.peer), .join, .scoped, .shard, .changes, .subscription, .linkCommand, .linkActivity,
-      .latestVersion, .readIndex, .takeTimestamps, .shardAdmin, .upgradeCommand, .replicaRule, .lease:
+      .latestVersion, .readIndex, .takeTimestamps, .shardAdmin, .upgradeCommand, .replicaRule, .settingCommand, .lease:
       return .superuser
     }
   }

@@ -1,3 +1,4 @@
+import FSNode
 import FSPrimitives
 import FSSQLCatalog
 import FSSchema
@@ -5,6 +6,7 @@ import FSSchema
 /// The access policy of the node's thread. It is read again in the background when a request needs that, so an idle node does
 /// no work.
 package final class PolicyLease {
+  private let node: Node
   private let tasks: any AccessTasks
   private let clock: TurnClock
   package private(set) var policy = AccessPolicy()
@@ -33,7 +35,8 @@ package final class PolicyLease {
   private static let retryInterval = Nanoseconds.milliseconds(100)
   private static let principalsMax = 10_000
 
-  init(tasks: any AccessTasks, clock: TurnClock) {
+  init(node: Node, tasks: any AccessTasks, clock: TurnClock) {
+    self.node = node
     self.tasks = tasks
     self.clock = clock
   }
@@ -70,7 +73,7 @@ package final class PolicyLease {
 
   private func read(at now: Instant) {
     guard !isReading, failedAt.map({ now >= $0 + Self.retryInterval }) ?? true else { return }
-    isReading = tasks.readPolicy(timeout: Self.readTime) { [unowned self] latest in
+    isReading = tasks.readPolicy(timeout: node.settings.raft.extended(Self.readTime)) { [unowned self] latest in
       isReading = false
       failedAt = latest == nil ? clock.now : nil
       if let latest { adopt(latest, readAt: now) }

@@ -165,8 +165,6 @@ package enum Boot {
     budget.apply(to: &edge)
     edge = limits ?? edge
     (edge.spillDirectory, edge.laneCount) = (configuration.data, laneCount)
-    edge.sqlIdleInTransactionTime = configuration.idleInTransactionSessionTimeout
-    edge.sqlIdleTime = configuration.idleSessionTimeout
     limitConnections(&edge, log)
     var hello = Hello(
       cluster: first.identity.cluster, node: configuration.node, to: configuration.node,
@@ -313,6 +311,11 @@ package enum Boot {
     settings.placement.deadAfter = configuration.deadAfter
     settings.historyRetention = configuration.historyRetention
     (settings.transactions, settings.changes) = (configuration.transactions, configuration.changes)
+    settings.sqlIdleInTransactionTimeout = configuration.idleInTransactionSessionTimeout ?? .zero
+    settings.sqlIdleTimeout = configuration.idleSessionTimeout ?? .zero
+    settings.configured = configuration.portableSettings
+    if configuration.allowPlaintext { settings.storage = .plaintextByChoice }
+    if lane.encryption?.isSealing == true { settings.storage = .encrypted }
     settings.scrubEvery = configuration.scrubEvery
     settings.limits.setCatchUpRate(configuration.catchUpRate)
     let memoryBudget = MemoryBudget(configuration, lanes: plan.group.count)

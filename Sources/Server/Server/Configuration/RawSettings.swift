@@ -1,4 +1,5 @@
 import FSRing
+import FSTables
 import FSYAML
 
 /// The unvalidated settings from the file, the environment and the flags. For each setting, the last source wins.
@@ -38,6 +39,9 @@ package struct RawSettings: Sendable {
     let place = "\(path):\(key.line)"
     let name = key.text ?? "?"
     guard let setting = Setting(rawValue: name) else {
+      guard ClusterSetting(name: name) == nil else {
+        return errors.append("\(place): `\(name)` applies to the whole cluster; use `fscluster settings set \(name)`")
+      }
       errors.append("\(place): unknown setting `\(name)`\(nearest(to: name, among: Setting.allCases.map(\.rawValue)))")
       return
     }

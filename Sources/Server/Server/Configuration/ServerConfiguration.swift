@@ -70,6 +70,8 @@ package struct ServerConfiguration: Sendable {
   package var device: String?
   package var diskLimit: UInt64?
   package var encryptionKeyFile: String?
+  /// Whether the node may join an encrypted cluster without encrypting its own data.
+  package var allowPlaintext = false
   package var faults = false
   /// The cluster versions that the node supports. Only tests change them, and only together with `faults`.
   package var supportedVersions = VersionRange.release
@@ -215,6 +217,7 @@ package struct ServerConfiguration: Sendable {
     case .device: device = text == "none" ? nil : text
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
     case .encryptionKeyFile: encryptionKeyFile = text == "none" ? nil : text
+    case .allowPlaintext: allowPlaintext = try parseSwitch(text)
     case .faults: faults = try parseSwitch(text)
     case .insecure: insecure = try parseSwitch(text)
     case .log: try setLog(text)
@@ -399,65 +402,74 @@ extension ServerConfiguration {
   /// The effective settings in the format of a configuration file, each annotated with its source.
   package var text: String {
     var lines: [(String, SettingSource)] = []
-    for setting in Setting.allCases { lines.append((text(of: setting), sources[setting] ?? .builtIn)) }
+    for setting in Setting.allCases {
+      lines.append(("\(setting.rawValue): \(text(of: setting))", sources[setting] ?? .builtIn))
+    }
     let width = min(60, lines.map { $0.0.count }.max() ?? 0)
     return lines.map { line, source in
       "\(line)\(String(repeating: " ", count: max(0, width - line.count)))  # \(source)\n"
     }.joined()
   }
 
+  /// The settings that were given and that suit any machine.
+  var portableSettings: [ConfiguredSetting] {
+    Setting.allCases.compactMap { setting in
+      guard setting.isPortable, let source = sources[setting], source != .builtIn else { return nil }
+      return ConfiguredSetting(name: setting.rawValue, value: text(of: setting), isFromFile: source.isFile)
+    }
+  }
+
   private func text(of setting: Setting) -> String {
-    let value: String =
-      switch setting {
-      case .cluster: cluster
-      case .node: node.description
-      case .address: formatText(address)
-      case .listen: formatText(listen)
-      case .advertise: formatText(advertise)
-      case .data: formatText(data)
-      case .ca: formatText(ca)
-      case .certificate: formatText(certificate)
-      case .key: formatText(key)
-      case .peers: "{" + peers.map { "\($0.node): \(formatQuoted($0.address))" }.joined(separator: ", ") + "}"
-      case .cores: String(cores)
-      case .pin: pin ? "on" : "off"
-      case .sessionLanes: sessionLanes.rawValue
-      case .memory: formatSize(memory)
-      case .catalogMemory: formatSize(MemoryBudget(self, lanes: cores).catalogs)
-      case .connections: String(connections)
-      case .leases: leases ? "on" : "off"
-      case .datacenter: formatText(datacenter)
-      case .zone: formatText(zone)
-      case .preferLeading: preferLeading ? "on" : "off"
-      case .balance: balance ? "on" : "off"
-      case .databaseShardSize: databaseShardSize.map(formatSize) ?? "auto"
-      case .deadAfter: formatTime(deadAfter)
-      case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
-      case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout.map(formatTime) ?? "off"
-      case .idleSessionTimeout: idleSessionTimeout.map(formatTime) ?? "off"
-      case .subscriptionFiles: subscriptionFiles.map(formatText) ?? "none"
-      case .autoAnalyze: autoAnalyze ? "on" : "off"
-      case .otlpEndpoint: tracing.endpoint.map(formatText) ?? "none"
-      case .otlpCA: tracing.authorityFile.map(formatText) ?? "none"
-      case .traceSample: String(tracing.sampleRatio)
-      case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
-      case .historyRetention: formatTime(historyRetention)
-      case .transactionIdleTimeout: formatTime(transactions.idleTimeout)
-      case .transactionTimeout: formatTime(transactions.timeout)
-      case .transactionSize: formatSize(UInt64(transactions.writtenBytesMax))
-      case .changeRetention: formatTime(changes.retention)
-      case .changeRetentionSize: formatSize(changes.retainedBytesMax)
-      case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
-      case .logLimit: logLimit.map(formatSize) ?? "auto"
-      case .catchUpRate: formatSize(catchUpRate) + "/s"
-      case .device: device.map(formatText) ?? "none"
-      case .diskLimit: diskLimit.map(formatSize) ?? "none"
-      case .encryptionKeyFile: encryptionKeyFile.map(formatText) ?? "none"
-      case .faults: faults ? "on" : "off"
-      case .insecure: insecure ? "on" : "off"
-      case .log: log.file.map { "{level: \(log.level.rawValue), file: \(formatQuoted($0))}" } ?? log.level.rawValue
-      case .logFormat: logFormat.rawValue
-      }
-    return "\(setting.rawValue): \(value)"
+    switch setting {
+    case .cluster: cluster
+    case .node: node.description
+    case .address: formatText(address)
+    case .listen: formatText(listen)
+    case .advertise: formatText(advertise)
+    case .data: formatText(data)
+    case .ca: formatText(ca)
+    case .certificate: formatText(certificate)
+    case .key: formatText(key)
+    case .peers: "{" + peers.map { "\($0.node): \(formatQuoted($0.address))" }.joined(separator: ", ") + "}"
+    case .cores: String(cores)
+    case .pin: pin ? "on" : "off"
+    case .sessionLanes: sessionLanes.rawValue
+    case .memory: formatSize(memory)
+    case .catalogMemory: formatSize(MemoryBudget(self, lanes: cores).catalogs)
+    case .connections: String(connections)
+    case .leases: leases ? "on" : "off"
+    case .datacenter: formatText(datacenter)
+    case .zone: formatText(zone)
+    case .preferLeading: preferLeading ? "on" : "off"
+    case .balance: balance ? "on" : "off"
+    case .databaseShardSize: databaseShardSize.map(formatSize) ?? "auto"
+    case .deadAfter: formatTime(deadAfter)
+    case .slowStatement: slowStatement.map { "\($0.wholeMilliseconds)ms" } ?? "off"
+    case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout.map(formatTime) ?? "off"
+    case .idleSessionTimeout: idleSessionTimeout.map(formatTime) ?? "off"
+    case .subscriptionFiles: subscriptionFiles.map(formatText) ?? "none"
+    case .autoAnalyze: autoAnalyze ? "on" : "off"
+    case .otlpEndpoint: tracing.endpoint.map(formatText) ?? "none"
+    case .otlpCA: tracing.authorityFile.map(formatText) ?? "none"
+    case .traceSample: String(tracing.sampleRatio)
+    case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
+    case .historyRetention: formatTime(historyRetention)
+    case .transactionIdleTimeout: formatTime(transactions.idleTimeout)
+    case .transactionTimeout: formatTime(transactions.timeout)
+    case .transactionSize: formatSize(UInt64(transactions.writtenBytesMax))
+    case .changeRetention: formatTime(changes.retention)
+    case .changeRetentionSize: formatSize(changes.retainedBytesMax)
+    case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
+    case .logLimit: logLimit.map(formatSize) ?? "auto"
+    case .catchUpRate: formatSize(catchUpRate) + "/s"
+    case .device: device.map(formatText) ?? "none"
+    case .diskLimit: diskLimit.map(formatSize) ?? "none"
+    case .encryptionKeyFile: encryptionKeyFile.map(formatText) ?? "none"
+    case .allowPlaintext: allowPlaintext ? "on" : "off"
+    case .faults: faults ? "on" : "off"
+    case .insecure: insecure ? "on" : "off"
+    case .log: log.file.map { "{level: \(log.level.rawValue), file: \(formatQuoted($0))}" } ?? log.level.rawValue
+    case .logFormat: logFormat.rawValue
+    }
   }
 }

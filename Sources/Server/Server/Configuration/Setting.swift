@@ -1,3 +1,5 @@
+import FSTables
+
 /// A node's settings, under the names used in the file, the environment and the flags.
 package enum Setting: String, CaseIterable, Sendable {
   case cluster, node, address, listen, advertise, data, ca, certificate, key, peers, cores, pin, memory,
@@ -17,6 +19,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case device
   case diskLimit = "disk-limit"
   case encryptionKeyFile = "encryption-key-file"
+  case allowPlaintext = "allow-plaintext"
   case datacenter, zone
   case preferLeading = "prefer-leading"
   case balance
@@ -40,6 +43,14 @@ package enum Setting: String, CaseIterable, Sendable {
 
   package var flagName: String { "--" + rawValue }
 
+  /// Whether the value says nothing about the node's machine, so that a joining node can inherit it.
+  var isPortable: Bool {
+    switch self {
+    case .leases, .sessionLanes, .scrubEvery, .logFormat, .slowStatement, .autoAnalyze: true
+    default: ClusterSetting(name: rawValue) != nil
+    }
+  }
+
   /// Whether the value is a path. A relative path is resolved against the file that contains it.
   var isPath: Bool {
     switch self {
@@ -55,6 +66,8 @@ package enum SettingSource: Equatable, Sendable, CustomStringConvertible {
   case file(String, line: Int)
   case environment(String)
   case flag(String)
+
+  var isFile: Bool { if case .file = self { true } else { false } }
 
   package var description: String {
     switch self {

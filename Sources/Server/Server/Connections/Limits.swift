@@ -42,9 +42,6 @@ package struct EdgeLimits: Sendable {
   package var sqlRequestsMax = 256
   /// The further statements that only superusers may run.
   package var superuserRequestsMax = 8
-  /// The defaults of `idle_in_transaction_session_timeout` and `idle_session_timeout`. Nil means no limit.
-  package var sqlIdleInTransactionTime: Nanoseconds?
-  package var sqlIdleTime: Nanoseconds?
   /// Where SQL statements keep the rows that do not fit in memory. If nil, such statements fail.
   package var spillDirectory: String?
   package var http = HTTPLimits()

@@ -84,6 +84,7 @@ package enum Router {
     if collection.equals("replication") { return ReplicationRoutes.route(head, target) }
     if collection.equals("encryption") { return EncryptionRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("upgrade") { return UpgradeRoutes.route(head, target) }
+    if collection.equals("settings") { return SettingsRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("restore") { return RestoreRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))

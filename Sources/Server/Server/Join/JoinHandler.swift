@@ -194,6 +194,7 @@ final class JoinHandler {
     json.add("member", standing.member)
     json.add("state", standing.isHeard ? "up" : "down")
     json.add("peers", json: peers.finish())
+    json.add("inherited", json: node.settings.inheritedJSON)
     return Reply(outcome: .result, body: json.finish())
   }
 

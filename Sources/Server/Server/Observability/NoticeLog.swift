@@ -96,6 +96,12 @@ struct NoticeLog {
       log.warning(
         "removing the oldest changes of a shard; a consumer that has not read them must start again from a snapshot",
         metadata: ["shard": "\(shard)", "limit_bytes": "\(bytesMax)"])
+    case .settingChanged(let setting, let value, nil):
+      log.info("applied a cluster setting", metadata: ["setting": "\(setting.name)", "value": "\(value)"])
+    case .settingChanged(let setting, let value, let own?):
+      log.warning(
+        "a cluster setting overrides the node's configuration",
+        metadata: ["setting": "\(setting.name)", "value": "\(value)", "configured": "\(own)"])
     case .clusterVersionRaised(let version):
       log.info("the cluster version was raised", metadata: ["cluster_version": "\(version)"])
     case .linkWorkerFailed(let node, let reason):

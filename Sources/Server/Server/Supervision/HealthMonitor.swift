@@ -45,7 +45,9 @@ final class HealthMonitor {
       reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
     guard lifecycle.phase != .opening, lanes.isFirst else { return }
     if node.failure == nil, !hasLoggedRemoval {
-      quorumMonitor.observe(leader: node.leader, hearsQuorum: node.hearsQuorum, at: now, log: log.recording(.quorum))
+      quorumMonitor.observe(
+        leader: node.leader, hearsQuorum: node.hearsQuorum, at: now, delay: node.settings.raft.extended(.zero),
+        log: log.recording(.quorum))
       let state = quorumMonitor.state
       if state != clients.availability.quorum { lanes.runInAll { $0.clients.follow(state) } }
     }

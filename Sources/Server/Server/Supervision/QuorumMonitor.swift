@@ -21,7 +21,9 @@ package struct QuorumMonitor {
   private static let leaderlessMax = Nanoseconds.seconds(3)
 
   /// Takes a sample, about once a second. Each change is logged once.
-  mutating func observe(leader: NodeID?, hearsQuorum: Bool, at now: Instant, log: Logger) {
+  ///
+  /// - Parameter delay: How much longer an election takes than with the standard election timeout.
+  mutating func observe(leader: NodeID?, hearsQuorum: Bool, at now: Instant, delay: Nanoseconds = .zero, log: Logger) {
     isolatedSince = leader != nil || hearsQuorum ? nil : isolatedSince ?? now
     if let leader {
       if isLost, let since = leaderlessSince {
@@ -36,7 +38,7 @@ package struct QuorumMonitor {
     }
     let since = leaderlessSince ?? now
     leaderlessSince = since
-    guard now - since >= Self.leaderlessMax else { return }
+    guard now - since >= Self.leaderlessMax + delay else { return }
     let wasLost = isLost
     state = now - (isolatedSince ?? now) >= Self.leaderlessMax ? .cutOff : .leaderless
     guard !wasLost else { return }

@@ -1,4 +1,5 @@
 import FSAPI
+import FSNode
 import FSPGWire
 import FSPrimitives
 import FSRing
@@ -63,7 +64,7 @@ private enum Credentials {
 final class PostgreSQLHandler {
   private let lanes: Lanes
   private let clock: TurnClock
-  private let limits: EdgeLimits
+  private let node: Node
   private let availability: Availability
   private let connections: ConnectionTable
   private let sql: SQLSessions
@@ -73,12 +74,12 @@ final class PostgreSQLHandler {
   private let requiresTLS: Bool
 
   init(
-    lanes: Lanes, clock: TurnClock, limits: EdgeLimits, availability: Availability, connections: ConnectionTable,
+    lanes: Lanes, clock: TurnClock, node: Node, availability: Availability, connections: ConnectionTable,
     sql: SQLSessions, access: AccessControl, identities: CredentialChecker, requiresTLS: Bool
   ) {
     self.lanes = lanes
     self.clock = clock
-    self.limits = limits
+    self.node = node
     self.availability = availability
     self.connections = connections
     self.sql = sql
@@ -364,11 +365,11 @@ final class PostgreSQLHandler {
 
   private func withDefaultParameters(_ request: StartupRequest) -> StartupRequest {
     let timeouts = [
-      ("idle_in_transaction_session_timeout", limits.sqlIdleInTransactionTime),
-      ("idle_session_timeout", limits.sqlIdleTime),
+      ("idle_in_transaction_session_timeout", node.settings.sqlIdleInTransactionTimeout),
+      ("idle_session_timeout", node.settings.sqlIdleTimeout),
     ]
     var request = request
-    for case (let name, let timeout?) in timeouts {
+    for (name, timeout) in timeouts where timeout > .zero {
       request.nodeDefaults.append((name, "\(timeout.wholeMilliseconds)ms"))
     }
     return request

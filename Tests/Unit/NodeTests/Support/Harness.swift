@@ -80,6 +80,8 @@ final class Harness {
     /// New log segments are requested but wait in `heldSegments`.
     var holdsSegments = false
     var heldSegments: [JournalEffect] = []
+    /// Writes of the file `peers` are issued but never complete.
+    var holdsPeerMemory = false
     /// No file on the disk can grow.
     var isDiskFull = false
     /// The number of times that the page file was truncated.
@@ -139,6 +141,7 @@ final class Harness {
     var versions: (UInt32) -> VersionRange = { _ in .readable }
     /// Maps a node number to the size limit of its page file, in pages.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
+    var storage: (UInt32) -> StorageProtection = { _ in .plaintext }
     /// Maps a node number to the pool from which it borrows disk space.
     var diskPool: (UInt32) -> (any DiskPool)? = { _ in nil }
   }
@@ -177,6 +180,7 @@ final class Harness {
     settings.historyRetention = retention
     (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
     settings.changes = resources.changes
+    settings.storage = resources.storage(identity.node.rawValue)
     settings.diskPool = resources.diskPool(identity.node.rawValue)
     settings.supportedVersions = resources.versions(identity.node.rawValue)
     (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (resources.cacheBytesMax, resources.appendBytesMax)
@@ -303,7 +307,7 @@ final class Harness {
       bytes.withUnsafeBytes { machine.node.pageLoaded(read, bytes: $0, at: now, into: &machine.effects) }
     }
     if let start = machine.node.openedStart { machine.files.boots.noteOpened(start) }
-    if let write = effects.peerMemory {
+    if let write = effects.peerMemory, !machine.holdsPeerMemory {
       machine.files.peers.replaceSubrange(Int(write.offset)..<Int(write.offset) + write.bytes.count, with: write.bytes)
       deliver(machine, .peerMemoryWritten(isDurable: true))
     }

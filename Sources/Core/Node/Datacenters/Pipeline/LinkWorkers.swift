@@ -106,7 +106,8 @@ final class LinkWorkers {
   private func watch(_ node: NodeID, page: UInt64, call number: UInt64, until deadline: Instant) {
     lane.tasks.at(lane.now + Self.checkInterval) { [self] in
       guard calls[page]?.number == number else { return }
-      let isAlive = peerSet.isLinkOpen(node) && peerSet.wasHeard(node, within: Self.silenceMax)
+      let isAlive =
+        peerSet.isLinkOpen(node) && peerSet.wasHeard(node, within: lane.settings.raft.extended(Self.silenceMax))
       if lane.now < deadline, isAlive { return watch(node, page: page, call: number, until: deadline) }
       let problem = Problem(.deadlineExceeded, "Node \(node) did not finish its part of a round in time.")
       received(LinkWorkMessage(page: page, body: .failed(problem)), from: node)

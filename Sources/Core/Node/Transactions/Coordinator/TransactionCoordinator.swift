@@ -24,14 +24,13 @@ final class TransactionCoordinator {
   private(set) var memoryBytes = 0
 
   private static let savepointsMax = 10_000
-  private let settings: TransactionSettings
+  private var settings: TransactionSettings { lane.settings.transactions }
 
   init(
     lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, client: ShardClient, committer: TransactionCommitter,
     participant: TransactionParticipant, ids: TransactionIDSource
   ) {
     self.lane = lane
-    settings = lane.settings.transactions
     self.replicaSet = replicaSet
     self.peerSet = peerSet
     self.client = client
