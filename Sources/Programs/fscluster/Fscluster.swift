@@ -16,6 +16,7 @@ import FSPrimitives
 /// - Access/, Audit/, Certificates/, Compliance/ and Keys/: the parts of the security commands.
 /// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
 /// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
+/// - Settings/: the commands for the cluster settings.
 /// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.
 ///
 /// **Conventions.** Results go to standard output, and everything else to standard error. The exit code is 0 for
@@ -46,7 +47,7 @@ struct Fscluster: ParsableCommand {
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
       DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
-      Upgrade.self,
+      SettingsCommand.self, Upgrade.self,
       FormatCommand.self, Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
     ])
 

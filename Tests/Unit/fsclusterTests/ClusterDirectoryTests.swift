@@ -46,6 +46,20 @@ import Testing
     #expect(throws: CommandError.self) { try ClusterFile.parse(yaml) }
   }
 
+  @Test func aGivenSettingReplacesTheLineOfAnInheritedOne() throws {
+    let inherited = ["dead-after": "90s", "zone": "a"]
+    var yaml = NodeConfiguration(
+      cluster: "d", node: "n2", nodes: [("n2", "h:1")], insecure: false, inherited: inherited
+    )
+    .yaml
+    let given = ["zone": "-b", "encryption-key-file": "/my keys/it's #1: here"]
+    for (name, value) in given { yaml = NodeConfiguration.setting(name, to: value, in: yaml) }
+    let settings = try YAMLMapping(yaml)
+    for (name, value) in given { #expect(try settings.string(name) == value) }
+    #expect(try settings.string("dead-after") == "90s")
+    #expect(NodeConfiguration.setting("zone", to: "-b", in: yaml) == yaml)
+  }
+
   @Test func aNodesSettingsAreYAML() throws {
     let nodes = [(name: "n1", address: "127.0.0.1:7101"), (name: "n2", address: "[::1]:7102")]
     let yaml = NodeConfiguration(cluster: "demo", node: "n2", nodes: nodes, insecure: false).yaml

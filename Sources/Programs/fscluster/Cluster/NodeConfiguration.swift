@@ -8,6 +8,8 @@ struct NodeConfiguration {
   var insecure: Bool
   /// The address to listen on. Nil stands for the node's entry in `nodes`.
   var listen: String?
+  /// The settings that a joining node takes over from a member.
+  var inherited: [String: String] = [:]
 
   private var addressLines: String {
     let advertised = nodes.first { $0.name == node }?.address ?? ""
@@ -32,6 +34,7 @@ struct NodeConfiguration {
       text += "# Other nodes run on this machine, so the defaults would be too large.\nmemory: 1GiB\ncores: 1\n"
     }
     if insecure { text += "insecure: true\n" }
+    for name in inherited.keys.sorted() { text = Self.setting(name, to: inherited[name] ?? "", in: text) }
     return text
   }
 
@@ -59,6 +62,22 @@ struct NodeConfiguration {
     let text = lines.joined(separator: "\n")
     let read = try? YAMLMapping(text).strings("peers")
     return read?.count == nodes.count && nodes.allSatisfy { read?[$0.name] == $0.address } ? text : nil
+  }
+
+  /// Returns `yaml` with a setting that takes one line. Any line that already has the setting is replaced.
+  static func setting(_ name: String, to value: String, in yaml: String) -> String {
+    let isPlain = value.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }
+    let escaped: [String] = value.map { $0 == "'" ? "''" : String($0) }
+    let quoted = "'\(escaped.joined())'"
+    let line = "\(name): \(isPlain && value.first != "-" ? value : quoted)"
+    var lines = yaml.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+    if lines.last?.isEmpty == true { lines.removeLast() }
+    if let index = lines.firstIndex(where: { $0.hasPrefix(name + ":") }) {
+      lines[index] = line
+    } else {
+      lines.append(line)
+    }
+    return lines.joined(separator: "\n") + "\n"
   }
 
   /// Returns the configured addresses. Each is nil if it is not set or not valid, which filestored will report.

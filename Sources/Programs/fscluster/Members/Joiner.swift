@@ -20,18 +20,25 @@ struct Joiner {
   let directory: ClusterDirectory
   let members: Members
   let plan: JoinPlan
+  private let options: NewNodeOptions
 
   /// `leaving` names nodes that are removed by the same change. No requests are sent to them.
   init(
-    _ directory: ClusterDirectory, name: String?, address: String?, listen: String? = nil,
+    _ directory: ClusterDirectory, name: String?, address: String?, listen: String? = nil, options: NewNodeOptions,
     avoiding leaving: [String] = []
   ) throws(CommandError) {
     self.directory = directory
+    self.options = options
     members = try Members(directory, avoiding: leaving + (name.map { [$0] } ?? []))
     let view = try members.fetchView()
     let planner = JoinPlanner(directory: directory, view: view, recorded: try members.recordedNodes())
     try members.cluster.supportedClusterVersion()
     plan = try planner.plan(name: name, address: address, listen: listen)
+    if plan.state == .elsewhere, !options.settings.isEmpty {
+      throw .usage(
+        "\(plan.name) runs on another machine, so its settings cannot be changed from here",
+        next: "Edit its config.yaml there, restart it, and rerun the command with only --name.")
+    }
     if let change = view.change, !change.isDecided, !change.voters.contains(plan.name) { throw Members.busy(change) }
     if plan.state != .elsewhere, directory.process(of: plan.name).running() == nil,
       let obstacle = NodeStarter.bindError(plan.listen),
@@ -44,12 +51,13 @@ struct Joiner {
   /// Creates the node and registers it with the cluster, without starting it.
   func prepare() throws(CommandError) -> ClusterDirectory {
     if plan.state == .elsewhere { return directory }
-    let maker = NodeMaker(directory: directory, plan: plan)
+    let maker = NodeMaker(directory: directory, plan: plan, inherited: try members.cluster.inheritedSettings())
     let incarnation = try maker.make()
     if plan.state == .begun, !plan.isAdmitted, try maker.updatePeers(directory.inside(plan.name, "config.yaml")) {
       // The running process was started with an outdated list of peers.
       _ = try NodeStopper(directory: directory, force: false).stop([plan.name])
     }
+    try options.apply(to: plan.name, in: directory)
     try members.record(plan.name, at: plan.address, incarnation)
     guard directory.file.nodes[plan.name] != plan.address.description else { return directory }
     return try directory.settingNode(plan.name, at: plan.address.description)

@@ -10,6 +10,8 @@ import Glibc
 struct NodeMaker {
   let directory: ClusterDirectory
   let plan: JoinPlan
+  /// The settings for a new `config.yaml`. An existing one keeps its own.
+  var inherited: [String: String] = [:]
 
   private var path: String { directory.inside(plan.name) }
 
@@ -54,7 +56,7 @@ struct NodeMaker {
     } else {
       let settings = NodeConfiguration(
         cluster: directory.file.name, node: plan.name, nodes: plan.peers, insecure: directory.isInsecure,
-        listen: plan.listen.description)
+        listen: plan.listen.description, inherited: inherited)
       try write(path + "/config.yaml", settings.yaml, mode: 0o644)
     }
     try write(path + "/joining", incarnation.digits + "\n", mode: 0o644)

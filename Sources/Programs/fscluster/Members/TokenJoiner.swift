@@ -25,6 +25,8 @@ struct TokenJoiner {
     var cluster, node, address, state: String
     var member: String?
     var peers: [String: String]
+    /// Nil from release 1.1.
+    var inherited: [String: String]?
   }
 
   private let via: Endpoint
@@ -35,6 +37,7 @@ struct TokenJoiner {
   private let address: NodeAddress
   private let listen: NodeAddress
   private let path: String
+  private let options: NewNodeOptions
 
   private var making: String { path + "/making" }
   private var authority: String { path + "/ca/nodes.pem" }
@@ -42,9 +45,13 @@ struct TokenJoiner {
   private var mark: String { path + "/join-token" }
 
   /// Performs all checks that are possible locally, and changes nothing.
-  init(via: String, token: String?, name: String?, address: String, listen: String? = nil, path: String)
+  init(
+    via: String, token: String?, name: String?, address: String, listen: String? = nil, path: String,
+    options: NewNodeOptions
+  )
     throws(CommandError)
   {
+    self.options = options
     guard let token = token ?? ProcessInfo.processInfo.environment["FS_TOKEN"],
       let claims = try? TokenClaims(unverified: token), claims.joinAuthority != nil
     else {
@@ -101,6 +108,7 @@ struct TokenJoiner {
         "\(path) was created for \(node) at \(directory.file.nodes[node] ?? "")",
         next: "Retry with that name and address.")
     }
+    try options.apply(to: node, in: directory)
     return Join.Joined(node: node, address: address.description, directory: directory.inside(node))
   }
 
@@ -207,7 +215,8 @@ struct TokenJoiner {
       ClusterFile(name: joinStatus.cluster, id: claims.cluster, nodes: [joinStatus.node: joinStatus.address]).yaml)
     let peers = joinStatus.peers.sorted { ($0.key.count, $0.key) < ($1.key.count, $1.key) }.map { ($0.key, $0.value) }
     let settings = NodeConfiguration(
-      cluster: file.name, node: joinStatus.node, nodes: peers, insecure: !via.isSecure, listen: listen.description)
+      cluster: file.name, node: joinStatus.node, nodes: peers, insecure: !via.isSecure, listen: listen.description,
+      inherited: joinStatus.inherited ?? [:])
     try? FileManager.default.removeItem(atPath: making + "/data")
     try DataFormat.formatJoining(node, incarnation, of: file, to: making + "/data")
     try disk {

@@ -11,10 +11,14 @@ struct Join: ParsableCommand {
       the command is interrupted before it prints "joined", run it again to resume. To rebuild a node that lost its \
       data, pass its --name; its data directory must be empty or absent.
 
+      The node follows the cluster settings, and copies a member's other settings unless they depend on the machine. \
+      A cluster in which a node encrypts its data rejects a node without --encryption-key-file.
+
       On a machine without the cluster's directory, use --via, --token, --address and --data.
       """)
 
   @OptionGroup var addresses: AddressOptions
+  @OptionGroup var options: NewNodeOptions
   @Option(help: ArgumentHelp("The node's name (default: the next unused name).", valueName: "node")) var name: String?
   @Flag(
     help:
@@ -53,7 +57,7 @@ struct Join: ParsableCommand {
     let deadline = Monotonic.now() + wait.seconds
     if let via, let address = addresses.advertised, let data {
       let joiner = try TokenJoiner(
-        via: via, token: token, name: name, address: address, listen: addresses.listening, path: data)
+        via: via, token: token, name: name, address: address, listen: addresses.listening, path: data, options: options)
       guard !prepare else { return show(try joiner.prepare()) }
       let (joined, jobs) = try joiner.join(within: wait.seconds)
       show(joined)
@@ -61,7 +65,8 @@ struct Join: ParsableCommand {
       return try joiner.connect().waitForBalance(with: joined.node, polling: jobs, until: deadline)
     }
     let directory = try ClusterDirectory.named(local.directory)
-    let joiner = try Joiner(directory, name: name, address: addresses.advertised, listen: addresses.listening)
+    let joiner = try Joiner(
+      directory, name: name, address: addresses.advertised, listen: addresses.listening, options: options)
     guard !prepare else { return try show(prepared(joiner)) }
     let entered = try joiner.enter()
     let request = MembershipRequest(add: entered.node)

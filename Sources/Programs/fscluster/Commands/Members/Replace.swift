@@ -16,6 +16,7 @@ struct Replace: ParsableCommand {
     help: ArgumentHelp("The replacement: a prepared node, or the name of a new one.", valueName: "node"))
   var successor: String?
   @OptionGroup var addresses: AddressOptions
+  @OptionGroup var options: NewNodeOptions
   @OptionGroup var wait: WaitOptions
   @OptionGroup var local: LocalOptions
 
@@ -49,7 +50,8 @@ struct Replace: ParsableCommand {
       }
     }
     let joiner = try Joiner(
-      directory, name: successor, address: addresses.advertised, listen: addresses.listening, avoiding: [node])
+      directory, name: successor, address: addresses.advertised, listen: addresses.listening, options: options,
+      avoiding: [node])
     let entered = try joiner.enter()
     let request = MembershipRequest(add: entered.node, remove: node)
     if let index = try joiner.members.begin(request) {
