@@ -30,6 +30,7 @@
 //   these seeds, `cores` changes at restarts.
 // - In a quarter, page caches shrink and grow, and their frames move between the lanes.
 // - In half, shards are split, merged and moved.
+// - In a quarter, the operator keeps changing the election timeout.
 // - In a third, further clients run transactions (Transactions/).
 // - In a third, a client rebuilds the tables from a change feed (Changes/).
 //
@@ -82,6 +83,8 @@ package struct SimulationOptions: Sendable {
   package var lanes: Int?
   /// Whether SQL sessions behave as with `session-lanes: spread`. If nil, they do in half of the seeds that have several lanes.
   package var spreadsSessions: Bool?
+  /// Whether the operator keeps changing the election timeout. If nil, it does so in a quarter of the seeds.
+  package var electionTimeouts: Bool?
   /// Whether further clients run SQL.
   package var sql = false
   /// What a run with SQL concentrates on. If nil, the seed decides.
@@ -121,6 +124,7 @@ final class Simulation {
   var history = History()
   var transactions: TransactionClients?
   var consumer: FeedConsumer?
+  var timeoutOperator: ElectionTimeoutOperator?
   var sql: SQLClients?
   var clusterID = "00"
   /// In a run with a standby: the other cluster, and the clients of this one.
@@ -251,6 +255,9 @@ final class Simulation {
     if traits.hasFeed { consumer = FeedConsumer(self) }
     consumer?.start()
     defer { consumer?.stop() }
+    if traits.changesElectionTimeout { timeoutOperator = ElectionTimeoutOperator(self) }
+    timeoutOperator?.start()
+    defer { timeoutOperator?.stop() }
     if options.sql { sql = SQLClients(self, log: TransferLog()) }
     sql?.start()
     defer { sql?.stop() }
@@ -262,6 +269,7 @@ final class Simulation {
     if violation == nil { transactions?.finish() }
     if violation == nil { sql?.finish() }
     if violation == nil { consumer?.finish() }
+    if violation == nil { timeoutOperator?.finish() }
     if violation == nil { checkAtTheEnd() }
   }
 
@@ -289,6 +297,7 @@ final class Simulation {
   func resumeScripts(_ number: UInt64, _ reply: NodeReply?) {
     transactions?.resume(number, reply)
     consumer?.resume(number, reply)
+    timeoutOperator?.resume(number, reply)
     sql?.resume(number, reply)
     site?.resume(number, reply)
   }

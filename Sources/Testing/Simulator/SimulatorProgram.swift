@@ -60,6 +60,7 @@ package enum SimulatorProgram {
         hasFeed: options.changes != false, hasStandby: options.standby, hasWitness: options.witness,
         hasSQL: options.sql,
         hasLanes: options.lanes != 1,
+        hasElectionTimeouts: options.electionTimeouts == true && options.focus != .planned,
         hasSpreadSessions: options.sql && options.spreadsSessions == true && options.lanes != 1),
       name.map { "\($0): " } ?? ""
     )
@@ -80,6 +81,7 @@ extension SimulationOptions {
     if let placement { words.append(placement ? "--placement" : "--no-placement") }
     if let transactions { words.append(transactions ? "--transactions" : "--no-transactions") }
     if let changes { words.append(changes ? "--changes" : "--no-changes") }
+    if let electionTimeouts { words.append(electionTimeouts ? "--election-timeouts" : "--no-election-timeouts") }
     if sql { words.append("--sql") }
     if let focus { words.append("--focus \(focus.rawValue)") }
     if let spreadsSessions { words.append(spreadsSessions ? "--spread-sessions" : "--no-spread-sessions") }

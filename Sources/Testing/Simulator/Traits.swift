@@ -12,6 +12,7 @@ struct Traits {
   var lanes = 1
   var changesCores = false
   var hasLeases: Bool
+  var changesElectionTimeout = false
   /// Whether the clients' table has three replicas regardless of cluster size, and its shards are split, merged and
   /// moved. With `autoSplits`, shards are also split by size.
   var hasPlacement: Bool
@@ -145,6 +146,10 @@ struct Traits {
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
     if options.sql, options.scenario == nil { focus = options.focus ?? SQLFocus(seed: seed) }
     if focus != .mixed { concentrate(options) }
+    // A short timeout causes elections, which the other runs must not have, or which they measure.
+    if focus != .planned, !options.killsLeaders, !options.standby, options.scenario == nil {
+      changesElectionTimeout = options.electionTimeouts ?? (seed % 107 % 4 == 1)
+    }
     if hasPlacement, focus != .planned {
       changesReplicas = seed % 107 % 3 > 0
       hasGatheringClients = seed % 109 % 2 == 0

@@ -35,6 +35,10 @@ struct Simulate: ParsableCommand {
   var spreadSessions: Bool?
   @Flag(inversion: .prefixedNo, help: "Follow a change feed in every seed or in none (default: in a third).")
   var changes: Bool?
+  @Flag(
+    inversion: .prefixedNo, help: "Keep changing the election timeout in every seed or in none (default: in a quarter)."
+  )
+  var electionTimeouts: Bool?
   @Flag(help: "Also run SQL transactions and schema changes.") var sql = false
   @Option(help: "Concentrate --sql on one workload, or on all with 'mixed' (default: by seed).") var focus: String?
   @Flag(inversion: .prefixedNo, help: "Let planned changes wait for locks in every seed or in none (default: in most).")
@@ -92,6 +96,7 @@ struct Simulate: ParsableCommand {
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
     (options.changes, options.standby, options.sql) = (changes, standby || witness, sql)
     options.witness = witness
+    options.electionTimeouts = electionTimeouts
     if witness, sql || scenario != nil { throw usageError("--witness cannot be combined with --sql or --scenario") }
     options.focus = focus.flatMap { SQLFocus(rawValue: $0) }
     if focus != nil, options.focus == nil || !sql {

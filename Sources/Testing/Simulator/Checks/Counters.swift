@@ -24,6 +24,7 @@ enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyContinues, entryInParts, startOnPartOfTheLog
   case leaderDeposed, logTruncated, logReadBack, segmentReused, followerHeldBack
   case olderSuperblockOpened, pageFileCompacted, reencrypted, cacheResized
+  case electionTimeoutChanged, longLeaseChecked
   case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
   case replicaRowRead, replicaReadDeclined, replicaTransactionRead
   case followerRead, replyReplayed, doubtResolved, redirected
@@ -131,6 +132,8 @@ enum InterestingState: Int, CaseIterable {
     case .diskLoanRefused: "disk pool empty"
     case .cacheResized: "page cache resized"
     case .reencrypted: "re-encryption finished"
+    case .electionTimeoutChanged: "election timeout changed"
+    case .longLeaseChecked: "lease beyond the standard timeout checked"
     case .shardSplit: "shard split"
     case .tableDetached: "table detached"
     case .shardsMerged: "shards merged"
@@ -253,6 +256,7 @@ extension SimulationCounters {
   package func missing(
     in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
     hasStandby: Bool = false, hasWitness: Bool = false, hasSQL: Bool = false, hasLanes: Bool = true,
+    hasElectionTimeouts: Bool = false,
     hasSpreadSessions: Bool = false
   ) -> [String] {
     let linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
@@ -265,6 +269,7 @@ extension SimulationCounters {
       + (hasLanes ? [] : [.movedBetweenLanes, .laneDeleted])
     if !hasSQL, !hasTransactions { excluded.append(.replicaTransactionRead) }
     if !hasSpreadSessions { excluded.append(.sessionChangedLane) }
+    if !hasElectionTimeouts { excluded += [.electionTimeoutChanged, .longLeaseChecked] }
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
     let excused = (InterestingState.ofScenarios + ofLinks + excluded + [.cutOffFollowerChecked]).map {
       "state: \($0.name)"

@@ -61,6 +61,7 @@ extension Simulation {
     observe(machine, isTurnOver: true)
     shareDirectory(of: machine)
     checkDiskLoan(of: machine, node)
+    timeoutOperator?.checkLeases(of: machine, node)
     continueStopping(machine, drained: effects.drained)
     scheduleTick(machine)
   }
