@@ -158,7 +158,7 @@ components:
         primary_key: &names {type: array, minItems: 1, uniqueItems: true, items: *Name}
         partition: {type: string, enum: [range, hash]}
         shards: {type: integer, minimum: 1, maximum: 256, description: More than 1 only with partition hash.}
-        replicas: {type: integer, minimum: 1, maximum: 9, default: 3}
+        replicas: {type: integer, minimum: 1, maximum: 9, default: 3, description: "A new table with 3 follows its database."}
         auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
         colocation: *Name
         sql: {type: boolean, enum: [true], writeOnly: true, description: "Chooses the key-value format, which allows large rows and all types of SQL."}
@@ -265,6 +265,13 @@ components:
         generation: *count
         health: {type: string, enum: [ok, degraded, down]}
         failures_tolerated: *count
+        databases:
+          type: array
+          description: The 100 most vulnerable databases, worst first.
+          items:
+            type: object
+            required: [name, replicas, available, failures_tolerated]
+            properties: {name: *text, replicas: *count, available: {type: boolean}, failures_tolerated: *count}
         limits: {type: array, items: *text, description: "Human-readable descriptions of current problems."}
         leader: *text
         role: &role {type: string, enum: [primary, standby]}
@@ -398,7 +405,7 @@ paths:
                       op:
                         type: string
                         enum: [add_column, alter_column, drop_column, rename_column, add_index, drop_index, add_check, add_foreign_key,
-                               drop_constraint, rename]
+                               drop_constraint, set_replicas, rename]
             example: {changes: [{op: add_column, name: note, type: text, nullable: true}]}
       responses:
         <<: *errors
@@ -1362,6 +1369,24 @@ paths:
       operationId: deleteToken
       summary: Revoke a token that the cluster has issued
       responses: {<<: *errors, "204": *done, "404": *problem, "409": *problem}
+
+  /v1/databases/{database}:
+    parameters: [{name: database, in: path, required: true, schema: {type: string, minLength: 1}, example: filestore}, *timeout]
+    patch:
+      operationId: changeDatabase
+      summary: Change the number of replicas of a database; requires its owner
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [replicas]
+              properties:
+                replicas: {type: [integer, "null"], minimum: 1, maximum: 9, description: Null stands for the cluster setting.}
+            example: {replicas: 3}
+      responses: {<<: *errors, "204": *done, "404": *problem, "409": *problem, "415": *problem}
 
   /v1/audit:
     parameters: [*timeout]

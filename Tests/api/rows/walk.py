@@ -18,7 +18,7 @@ transferLeadership listShards splitShard mergeShard moveShard changeTable dropTa
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 enableFailover disableFailover bypassWitness setSequenceMargin
-getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken readAuditLog
+getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken changeDatabase readAuditLog
 planRecovery recover getCertificates updateCertificates getDiagnostics listWarnings profileNode
 getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
 # In order: needs the setting `faults`, needs quorum loss, needs a fourth member.
@@ -45,7 +45,7 @@ operations = {
     one["operationId"]: (path, method, one)
     for path, methods in description["paths"].items() for method, one in methods.items() if method not in ("parameters", "description")}
 assert sorted(operations) == sorted(set(ORDER)), "each operation has its place in the order"
-segments = {"table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "subscription": "search"}
+segments = {"database": "filestore", "table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "subscription": "search"}
 QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
 QUERIES["profileNode"] = {"seconds": 1}
 QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}

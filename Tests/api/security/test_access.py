@@ -43,7 +43,7 @@ ROUTES = {
     "GET /healthz": PUBLIC, "GET /readyz": PUBLIC, "GET /metrics": PUBLIC,
     "GET /v1/openapi.json": (EVERYONE,), "GET /v1/identity": (EVERYONE,),
     "GET /v1/tokens": (EVERYONE,), "POST /v1/tokens": (SUPERUSER, {}), "DELETE /v1/tokens/{serial}": (EVERYONE,),
-    "GET /v1/audit": ({"auditor"},),
+    "GET /v1/audit": ({"auditor"},), "PATCH /v1/databases/{database}": (SUPERUSER, {"replicas": None}),
     "POST /v1/sql": (EVERYONE, {"statement": "select 1"}),
     "GET /v1/tables": (EVERYONE,), "GET /v1/tables/{table}": (EVERYONE,),
     "POST /v1/tables": ({"create"}, {"name": "{table}", "columns": COLUMNS, "primary_key": ["k"]}),
@@ -93,7 +93,7 @@ ROUTES = {
     **{f"POST /v1/join/{step}": NO_USER for step in ("certificate", "member", "jobs")},
 }
 PLACEHOLDERS = {"key": "9", "shard": "9999", "job": "9999", "node": "n9", "snapshot": "1", "subscription": "missing", "serial": "00",
-                "savepoint": "s"}
+                "savepoint": "s", "database": "filestore"}
 
 KEY, ROW = {"values": [{"int64Value": 9}]}, {"columns": {"v": {"int64Value": 1}}}
 METHODS = {
