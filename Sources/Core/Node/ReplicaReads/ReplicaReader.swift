@@ -117,7 +117,9 @@ final class ReplicaReader {
   /// A transaction must see its own intents, which are newer than its snapshot and may not be applied here.
   private func hasNoIntents(_ read: ShardRequest) -> Bool {
     guard read.transaction.begin != .zero else { return true }
-    return coordinator.transaction(read.transaction)?.tablesWithIntents.contains(read.table) == false
+    guard let tables = coordinator.transaction(read.transaction)?.tablesWithIntents else { return false }
+    guard case .get(let keys, _) = read.action else { return !tables.contains(read.table) }
+    return tables.isEmpty || !keys.contains { tables.contains(StateKey.table(of: $0)) }
   }
 
   /// Forwards a client's read to the lane of this node that has the replica. Returns false if there is none.
