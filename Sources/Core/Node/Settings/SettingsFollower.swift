@@ -63,7 +63,7 @@ final class SettingsFollower {
   /// Returns the value with which the lane's components work.
   func valueInEffect(_ setting: ClusterSetting) -> UInt64 {
     if let value = lane.settings.value(of: setting) ?? lane.catalog.clusterSettings[setting] { return value }
-    return setting == .replicas ? UInt64(Sharding().replicas) : 0
+    return setting == .replicas ? UInt64(TableDescription.defaultReplicas) : 0
   }
 }
 
