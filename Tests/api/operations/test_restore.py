@@ -468,6 +468,25 @@ class FromPreviousRelease(RestoreCase):
 
 
 class Sharding(RestoreCase):
+    def test_restores_keep_the_numbers_of_replicas(self):
+        self.new_database("counted", """
+            alter database counted replicas 2;
+            create table plain (k int primary key);
+            create table changed (k int primary key) with (partition = hash, shards = 2);
+            alter table changed set (replicas = 1)""").close()
+        self.fscluster(*self.creating())
+        self.restore("--database counted --as recounted")
+        self.restore("", into=self.target)
+
+        def counts(name, *options):
+            shards = json.loads(self.fscluster("shards", name, "--json", *options).stdout)["shards"]
+            return [len(shard.get("replicas") or ()) for shard in shards]
+
+        for name, options in (("recounted", ()), ("counted", ("--directory", self.target))):
+            self.database.wait(
+                lambda: (counts(f"{name}.public.plain", *options), counts(f"{name}.public.changed", *options)) == ([2], [1, 1]),
+                f"{name} has its replicas")
+
     def test_restores_and_templates_keep_the_options_of_tables(self):
         self.new_database("placed", """
             create table hashed (k int primary key, v int unique) with (partition = hash, shards = 2);

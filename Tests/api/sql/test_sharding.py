@@ -81,7 +81,7 @@ class Options(Case):
         self.sql.execute("create table c (k int unique) with (colocation = 'it''s', replicas = 1); create index of_a on a (k)")
         self.assertEqual(len({self.shards(table, 1)[0]["id"] for table in ("a", "b", "c", "c_k_key", "of_a")}), 1)
         self.assertEqual(self.shards("shop.sales.a", 1)[0]["colocation"], "shop/it's")
-        with self.assertRaisesRegex(psycopg.errors.InvalidParameterValue, "do not have 3 replicas"):
+        with self.assertRaisesRegex(psycopg.errors.InvalidParameterValue, 'have another option "replicas"'):
             self.shop.execute("create table d () with (colocation = 'it''s')")
         self.sql.execute("alter table c reset (colocation)")
         shard = self.shards("c_k_key", 1)[0]
