@@ -11,7 +11,7 @@ LAYERS = [
     ["Core", "DiskPool", "Tracing", "Wire"],
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
-    ["Transactions", "TableFences"],
+    ["Transactions", "LockReclaim", "TableFences"],
     ["Sessions", "TableLocks", "Changes", "ReplicaReads"],
     ["Datacenters", "Failover", "Upgrades"],
     ["Settings"],

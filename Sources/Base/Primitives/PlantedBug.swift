@@ -231,6 +231,10 @@
     case removedLogKept = "removed-log-kept"
     /// A planned change does not wait for lock holders, and so loses the shard's lock table.
     case lockTableLost = "lock-table-lost-in-change"
+    /// A lock is reclaimed although the new leader has granted a conflicting one, and has released it again.
+    case reclaimAfterGrant = "reclaim-after-grant"
+    /// A leader takes a silent transaction's locks away without logging that, so they can be reclaimed at the next leader.
+    case reclaimAfterExpiry = "reclaim-after-expiry"
     /// A run is proposed although another transaction has locked one of its keys.
     case runIgnoresLocks = "run-ignores-locks"
     /// A lock does not wait for the runs that are on their way through the log.

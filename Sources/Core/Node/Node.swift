@@ -20,6 +20,7 @@
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
 //     ReplicaReads                         linearizable reads on followers
 //     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
+//     LockReclaim                          in the same layer: row locks after a change of leader
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
 //     Core, DiskPool, Tracing, Wire        the lane, its replicas, page reads, free space and its loans, spans, codecs
@@ -329,6 +330,7 @@ package final class Node {
     lane.tasks.cancelAll()
     transactions.client.cancelAll()
     transactions.coordinator.cancelAll()
+    transactions.reclaimer.cancelAll()
     transactions.sqlTables.cancelAll()
     transactions.advisoryLocks.cancelAll()
     linkRunner.cancelAll()
@@ -457,6 +459,7 @@ package final class Node {
       applier.checkInvariants(of: replica)
       historyGC.checkInvariants(of: replica)
       transactions.participant.checkInvariants(of: replica)
+      transactions.reclaimGrantor.checkInvariants(of: replica)
       lockDrain.checkInvariants(of: replica)
       snapshotSender.checkInvariants(of: replica)
       checkpointer.checkInvariants(of: replica)

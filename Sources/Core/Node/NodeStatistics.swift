@@ -45,6 +45,9 @@ package struct NodeStatistics: Sendable {
   package var twoPhaseCommits: UInt64 = 0
   /// How often a shard that this node leads discarded the intents of a transaction whose coordinator was silent.
   package var transactionsAbandoned: UInt64 = 0
+  /// The locks that transactions have reclaimed from this node after a change of leader, and the reclaims that it has refused.
+  package var locksReclaimed: UInt64 = 0
+  package var reclaimsRefused: UInt64 = 0
   package var lockWaits: UInt64 = 0
   package var deadlocks: UInt64 = 0
   package var deadlinesMissed: UInt64 = 0

@@ -60,6 +60,10 @@ import Testing
       .checkRange(KeyRange(lower: a, upper: b), since: Timestamp(100), through: seven), "05", Golden.a, Golden.b, "00",
       "6400000000000000", Golden.seven)
     try expect(.checkActive(a), "06", Golden.a)
+    let reclaim = ReclaimRequest(
+      ShardID(100), grantedIn: LockTerm(term: Term(7), spanEpoch: 0),
+      claims: [LockClaim(key: a, mode: .update, generation: 4)])
+    try expect(.reclaim(reclaim), "78", Golden.shard, Golden.seven, Golden.zero, "01", Golden.a, "02", "04000000")
     try expect(
       .write(WriteRequest(key: a, rows: [write], anchor: b, prepares: true)), "07", Golden.a, "01", writeBytes,
       Golden.b, "01")
@@ -151,6 +155,8 @@ import Testing
       .pages([[], [KeyedRow(key: a, row: [0xAA])]], covered: KeyRange(lower: a, upper: b)), "82", "02", "00", "01",
       Golden.a, "01aa", Golden.a, Golden.b, "00")
     try expect(.checked(2), "03", "02")
+    try expect(.reclaimed(LockTerm(term: Term(7), spanEpoch: 0)), "78", Golden.seven, Golden.zero)
+    try expect(.conflict(Conflict(.reclaimTooLate, key: a)), "08", Golden.a, "0b", "00", Golden.zero)
     try expect(.written(2, ShardID(100), at: seven), "04", "02", Golden.shard, Golden.seven)
     try expect(.status(.committed(seven, isResolving: false), spanEnd: []), "05", "00", "01", Golden.seven)
     try expect(.status(.committed(seven, isResolving: true), spanEnd: [0x6D]), "05", "016d", "02", Golden.seven)

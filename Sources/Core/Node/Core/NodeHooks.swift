@@ -79,6 +79,8 @@ protocol NodeHooks: AnyObject {
   func startTransactionTimer()
   /// A request waits for an intent in this shard.
   func watchIntents(_ replica: Replica)
+  /// Reclaims the locks of this lane's transactions after a change of leader.
+  var lockReclaimer: LockReclaimer { get }
 
   // MARK: From Applier
 

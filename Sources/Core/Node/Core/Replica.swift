@@ -51,6 +51,7 @@ final class Replica {
   var locks: LockTable?
   /// Set while `LockDrain` holds back new lock holders.
   var lockGate: LockGate?
+  var reclaims = ReplicaReclaims()
   /// Set while the replica is corrupt. Its tree is then neither read nor modified.
   @Boxed var corruption: ReplicaCorruption?
 

@@ -28,6 +28,7 @@ extension ShardRequest {
     switch action {
     case .get(let keys, _): keys.count
     case .lock(let lock): lock.rows.count
+    case .reclaim(let reclaim): reclaim.claims.count
     case .check(let checks, _, _): checks.count
     case .write(let write): write.rows.count
     // An entry of a run is neither copied nor locked.
@@ -47,6 +48,7 @@ extension ShardResponse {
     switch (self, request.action) {
     case (.rows(let rows, _), _): rows.count
     case (.checked(let count), _): count
+    case (.reclaimed, _): request.rowCount
     case (.page(_, let covered), .checkRange(let range, _, _)),
       (.evaluated(_, let covered), .evaluate(let range, _, _, _)):
       covered == range ? 1 : ShardRequest.rangeRows

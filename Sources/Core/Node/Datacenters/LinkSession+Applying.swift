@@ -172,7 +172,8 @@ extension LinkSession {
       return fail(Problem(.conflict, "The standby's transaction was aborted."))
     }
     let key = LinkProgress.stateKey(in: table)
-    open.buffer.noteLocked(key, .update, RowState(version: progressVersion, storedBytes: 0, row: nil, isOwn: false))
+    let state = RowState(version: progressVersion, storedBytes: 0, row: nil, isOwn: false)
+    open.buffer.noteLocked(key, .update, state, in: lane.catalog.firstShard(of: StateKey.table(of: key)))
     open.buffer.write(key, ReplicatedRow(.put(next.row(in: table), etag: open.id.begin)).encoded)
     runner.coordinator.commit(open, until: deadline) { [self] end in
       guard !isStopped else { return }

@@ -152,6 +152,8 @@ final class HookDispatcher: NodeHooks {
 
   func watchIntents(_ replica: Replica) { transactions.resolver.watch(replica) }
 
+  var lockReclaimer: LockReclaimer { transactions.reclaimer }
+
   func readIndexDecided(_ replica: Replica, _ handle: RequestHandle, at index: LogIndex?) {
     if let index { readPath.readReady(replica, handle, at: index) } else { readPath.readRejected(replica, handle) }
   }
@@ -199,6 +201,7 @@ final class HookDispatcher: NodeHooks {
     lane.routesGeneration += 1
     activity.noteChanged(replica)
     if replica === lane.system { jobRunner.runSoon() }
+    transactions.reclaimGrantor.entryApplied(entry, at: replica)
     if replica.isLeader, replica.machine.totals.transactions.participants > 0 { transactions.resolver.watch(replica) }
     // A new generation may unblock splits that wait for their shard to appear in the catalog.
     if replica === lane.system, Generation(of: entry.term) > lane.appliedGeneration { replicaSet.forgetCatalog() }
@@ -224,6 +227,7 @@ final class HookDispatcher: NodeHooks {
     case .becameLeader(let term):
       lane.statistics.leaderChanges += 1
       lane.effects.notices.append(.becameLeader(replica.shard, term))
+      transactions.reclaimGrantor.becameLeader(replica)
       raftDriver.notifySilentPeers(replica)
       transactions.leaseGrantor.becameLeader(replica)
       if replica === lane.system {
@@ -264,6 +268,7 @@ final class HookDispatcher: NodeHooks {
     replica.forgetClock()
     replica.forgetClosing()
     transactions.participant.lostLeadership(replica)
+    transactions.reclaimGrantor.lostLeadership(replica)
     lockDrain.cancel(replica)
     proposer.rerouteBatched(of: replica)
     rerouter.rerouteStuck(at: replica)

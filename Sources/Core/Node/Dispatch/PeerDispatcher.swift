@@ -168,6 +168,14 @@ final class PeerDispatcher {
     case .transactions(.report(let report)): transactions.monitor.received(report, from: node)
     case .transactions(.unlock(let shard, let id, let generations)):
       replicaSet.replica(shard).map { transactions.participant.unlock($0, id, generations: generations) }
+    case .transactions(.reclaimLocks(let shard, let term)):
+      guard let replica = replicaSet.replica(shard) else {
+        // Requests for a shard are routed through its replica, so this lane has no locks there.
+        return peerSet.send(.transactions(.locksReclaimed(shard, term)), to: node)
+      }
+      transactions.reclaimer.reclaimAll(in: replica, for: node, term: term)
+    case .transactions(.locksReclaimed(let shard, let term)):
+      replicaSet.replica(shard).map { transactions.reclaimGrantor.laneFinished(node, in: $0, term: term) }
     case .transactions(.laneLease(let command)): transactions.advisoryLocks.grantor.propose(command)
     case .transactions(.revokeLease(let revocation)): transactions.leaseHolder.revoke(revocation, by: node)
     case .transactions(.leaseRevoked(let revocation)):

@@ -1,5 +1,5 @@
 // Row locks exist only in the leader's memory, so a planned change first waits for the transactions that would lose some, or whose
-// intents are in its way (Docs/Decisions/0109 and 0113).
+// intents are in its way (Docs/Decisions/0109 and 0113). A change of leadership does not wait for those that can reclaim their locks.
 //
 //     drain ─► attempt ── none is left ──► closed ── the change is over or has failed ──► open
 //               │   ▲                        ▲

@@ -6,7 +6,7 @@ import FSTables
 
 /// What a planned change takes away from a shard's leader.
 enum PlannedChange: Equatable {
-  /// All locks are lost. Intents are replicated, and stay.
+  /// The locks that cannot be reclaimed are lost. Intents are replicated, and stay.
   case leadership
   /// A split or a merge moves the rows from this state key on. The shard must have no intents at all.
   case rows(from: [UInt8])
@@ -30,16 +30,17 @@ struct AwaitedTransactions {
   private(set) var writers: [TransactionID] = []
   /// Whether a writer is a load that would lose no lock. `RunDrain` deals with those.
   private(set) var hasLoad = false
-  /// False if the writers could not be read. `TransactionResolver` loads their page.
+  /// False if holders are still reclaiming their locks, or if the writers could not be read. `TransactionResolver` loads their page.
   private(set) var isComplete = true
 
   /// Bounds the work of a check. A transaction with more locks in the shard is assumed to have one that moves.
   private static let examinedLocksMax = 1_024
 
   init(by change: PlannedChange, in replica: Replica, store: Store) {
+    isComplete = replica.reclaims.window?.isHolding != true
     if let locks = replica.locks {
       let hasUnappliedCommands = !replica.proposals.appended.isEmpty || !replica.proposals.unstamped.isEmpty
-      for holder in locks.holders.values {
+      for holder in locks.holders.values where change != .leadership || !locks.canReclaim(holder) {
         if locks.mayHaveLock(holder, examining: Self.examinedLocksMax, where: change.moves) {
           holders.append(holder.id)
         } else if case .rows = change, holder.hasProposed, hasUnappliedCommands {

@@ -288,6 +288,9 @@ final class ReadPath {
     if replicaSet.isUnrecoverable(replica) { return Reply(.unrecoverable(replica.shard)) }
     let response = try lane.hooks.read(replica, request)
     lane.budget.spend(rows: response.rowCount(for: request))
+    if case .rows = response, case .lock = request.action {
+      return Reply(response, grantedIn: replica.locks?.lockTerm(of: request.transaction))
+    }
     guard case .blocked(let other, let key) = response else { return Reply(response) }
     blocker = .transaction(other, key: key)
     return .staleRoute

@@ -6,8 +6,8 @@ import FSRaft
 
 /// Transfers leadership: on request, when this node is degraded, and when it drains before a stop.
 ///
-/// A planned transfer first waits for the shard's lock holders (`LockDrain`). If they take too long, it is cancelled, unless the
-/// node is stopping or its move is urgent. A failing leader transfers at once.
+/// A planned transfer first waits for the lock holders that cannot reclaim (`LockDrain`). If they take too long, it is cancelled, unless
+/// the node is stopping or its move is urgent. A failing leader transfers at once.
 ///
 /// Invariant: the end of a drain is reported once, and only by a node that is draining.
 final class LeadershipTransfer {

@@ -108,11 +108,14 @@ final class DirectWrites {
     guard participant.acquireDirectly(row, mode, for: transaction.id, generation: generation, in: replica) else {
       return false
     }
-    transaction.noteLocks(in: replica.shard)
+    let shard = replica.shard
+    if !transaction.hasGrant(in: shard) {
+      transaction.noteGrant(in: shard, replica.locks?.lockTerm(of: transaction.id))
+    }
     if let gap {
-      transaction.buffer.noteFirstLock(key, mode, found.state, at: gap)
+      transaction.buffer.noteFirstLock(key, mode, found.state, in: shard, at: gap)
     } else {
-      transaction.buffer.noteLocked(key, mode, found.state)
+      transaction.buffer.noteLocked(key, mode, found.state, in: shard)
     }
     coordinator.recount(transaction)
     key.withBytes { reads.count(replica, $0, isScan: false, bytes: 0) }

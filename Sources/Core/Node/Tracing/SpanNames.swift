@@ -53,6 +53,7 @@ extension ShardRequest.Action {
     case .lock, .lockTable, .raiseSchemaEpoch, .changeFence: "lock"
     case .check, .checkRange, .checkTable, .checkActive: "validate"
     case .write(let write): write.prepares ? "prepare" : "write"
+    case .reclaim: "reclaim locks"
     case .stage: "write"
     case .commit: "commit"
     case .decide: "decide"

@@ -4,8 +4,6 @@ import FSSchema
 import FSTables
 
 extension Problem {
-  private static let runAgain = "It was rolled back: run it again from the start."
-
   init(_ conflict: Conflict, _ catalog: Catalog) {
     let (table, key) = catalog.describe(conflict.key)
     let row = (SchemaEpoch.isSchemaKey(conflict.key) ? "" : "row \(key ?? "") of ") + "table \(table ?? "")"
@@ -21,11 +19,10 @@ extension Problem {
     case .beingChanged:
       self.init(
         .serializationFailure, "The transaction depends on \(row), which \(other) is changing. \(Self.runAgain)")
-    case .lockLost:
-      self.init(
-        .serializationFailure,
-        "The transaction lost its lock on \(row), because the shard was split or merged, its leader changed, or the "
-          + "coordinator was unreachable. \(Self.runAgain)")
+    case .lockLost: self = .lostLock(on: row, .shardChanged)
+    case .lockTaken: self = .lostLock(on: row, .taken)
+    case .lockExpired: self = .lostLock(on: row, .expired)
+    case .reclaimTooLate: self = .lostLock(on: row, .reclaimedTooLate)
     case .tableChanged:
       self.init(
         .serializationFailure,
@@ -63,7 +60,7 @@ extension Problem {
     let cause = code == .diskFull || retry == .never ? " \(detail)" : ""
     var problem = Problem(
       retry == .never ? code : .serializationFailure,
-      "A request of the transaction to a shard failed with `\(code.name)`.\(cause) \(Self.runAgain)")
+      "\(Self.failedRequestPrefix)`\(code.name)`.\(cause) \(Self.runAgain)")
     problem.table = table
     return problem
   }

@@ -8,7 +8,8 @@ import FSTables
 ///
 /// Invariants:
 /// - Every completion is called once, from the task queue, unless the node stops first.
-/// - A request is repeated only if it was certainly not executed, stores replicated intents, or only prepares.
+/// - A request is repeated only if it was certainly not executed, takes locks, or stores intents.
+/// - `LockReclaimer` learns of every lock that a request is granted, and of every one that it finds missing.
 final class ShardClient {
   /// The end of a step: nil for success.
   typealias Completion = (Problem?) -> Void
@@ -44,7 +45,8 @@ final class ShardClient {
 
   /// Never iterated.
   private var calls: [UInt64: Call] = [:]
-  private var lastCall: UInt64 = 0
+  /// Calls are numbered in the order of their start. A repetition is a new call.
+  private(set) var lastCall: UInt64 = 0
   /// Those who need a timestamp in this turn.
   private var timestampWaiters: [TimestampWaiter] = []
 
@@ -89,7 +91,7 @@ final class ShardClient {
         stage: .waitingForLeader), under: span)
   }
 
-  private func complete(_ call: Call, _ reply: Reply) {
+  private func complete(_ call: Call, number: UInt64, _ reply: Reply) {
     if let problem = reply.problem, mayRepeat(call, after: problem) {
       return lane.resume(at: lane.now + Self.retryPause) {
         self.start(call.operation, until: call.deadline, call.handler)
@@ -101,16 +103,44 @@ final class ShardClient {
       if let problem = reply.problem {
         return done(isLost(problem, call.operation) ? .success(.shardLost) : .failure(problem))
       }
-      let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ShardResponse(from: &reader) }
-      done(response.map { .success($0) } ?? .failure(.unexpectedResponse))
+      var lockTerm: LockTerm?
+      let response = try? decode(reply.body) { (reader) throws(DecodeError) -> ShardResponse in
+        let response = try ShardResponse(from: &reader)
+        if !reader.isAtEnd { lockTerm = try LockTerm(from: &reader) }
+        return response
+      }
+      guard let response else { return done(.failure(.unexpectedResponse)) }
+      if response.concernsLocks, intercept(response, grantedIn: lockTerm, call, number: number, then: done) { return }
+      done(.success(response))
     }
   }
 
+  /// Shows a response to `LockReclaimer`. Returns true if the call continues instead of ending with it.
+  private func intercept(
+    _ response: ShardResponse, grantedIn term: LockTerm?, _ call: Call, number: UInt64,
+    then done: @escaping ResponseHandler
+  ) -> Bool {
+    guard case .shard(let request) = call.operation else { return false }
+    switch (response, request.action) {
+    case (_, .reclaim): return false
+    case (.rows(_, let shard), .lock):
+      if lane.hooks.lockReclaimer.accept(grantIn: term, of: shard, to: request.transaction) { return false }
+      start(call.operation, until: call.deadline, call.handler)
+    case (.conflict(let loss), _):
+      lane.hooks.lockReclaimer.recover(from: loss, of: request.transaction, call: number) { [self] conflict in
+        if let conflict { return done(.success(.conflict(conflict))) }
+        start(call.operation, until: call.deadline, call.handler)
+      }
+    default: return false
+    }
+    return true
+  }
+
   private func mayRepeat(_ call: Call, after problem: Problem) -> Bool {
-    // Storing an intent twice has no further effect, and a standby's transaction can be expensive to repeat. A transaction
-    // that only prepares may have no locks in the shard, so a planned change of leader has not waited for it.
+    // Storing an intent twice has no further effect. The next leader accepts it if it needs no locks, or they can be reclaimed.
     if problem.retry == .unknown, case .shard(let request) = call.operation, case .write(let write) = request.action {
-      return (write.isReplicated || write.rows.isEmpty) && lane.now < call.deadline
+      let reclaims = lane.settings.transactions.reclaimsLocks(at: lane.catalog.clusterVersion)
+      return (reclaims || write.isReplicated || write.rows.isEmpty) && lane.now < call.deadline
     }
     return [.overloaded, .draining, .notReady].contains(problem.code) && !isLost(problem, call.operation)
       && (problem.code == .overloaded || !call.operation.isNodeLevel) && lane.now + Self.retryPause < call.deadline
@@ -120,7 +150,7 @@ final class ShardClient {
     if case .changes = operation { return false }
     guard case .shard(let request) = operation else { return true }
     switch request.action {
-    case .decide, .abort, .resolve, .forget, .releaseTable: return true
+    case .decide, .abort, .resolve, .forget, .releaseTable, .reclaim: return true
     default: return false
     }
   }
@@ -131,13 +161,15 @@ final class ShardClient {
 
   func replied(to number: UInt64, _ reply: Reply) {
     guard let call = calls.removeValue(forKey: number) else { return }
-    lane.tasks.soon { [self] in lane.tracer.within(call.span) { complete(call, reply) } }
+    lane.tasks.soon { [self] in lane.tracer.within(call.span) { complete(call, number: number, reply) } }
   }
 
   /// Finishes a request to a shard that this node leads. If this client has sent it, the response is not encoded.
   func respond(to handle: RequestHandle, with response: ShardResponse) {
     if case .wrongShard = response { return router.finish(handle, .staleRoute) }
-    guard let number = router.finishCall(handle) else { return router.finish(handle, Reply(response)) }
+    guard !response.concernsLocks, let number = router.finishCall(handle) else {
+      return router.finish(handle, Reply(response))
+    }
     guard let call = calls.removeValue(forKey: number) else { return }
     switch call.handler {
     case .response(let done): lane.tasks.soon { done(.success(response)) }
@@ -316,6 +348,10 @@ final class ShardClient {
     case .success(.fenced): return .standby(lane.catalog.link)
     case .success(.shardLost): return .unrecoverable(shard(of: request.key))
     case .success(.tableDropped):
+      // The new tables of a schema change are dropped once it has lost its locks.
+      if let refusal = lane.hooks.lockReclaimer.refusal(for: request.transaction) {
+        return Problem(refusal, lane.catalog)
+      }
       var problem = Problem(.tableNotFound, "The table was dropped.")
       problem.table = lane.catalog.table(request.table)?.name
       return problem
@@ -324,14 +360,27 @@ final class ShardClient {
   }
 }
 
+extension ShardResponse {
+  /// Whether the response may grant locks, or reports a missing one.
+  @inline(__always) fileprivate var concernsLocks: Bool {
+    switch self {
+    case .rows: true
+    case .conflict(let conflict): conflict.reason == .lockLost
+    default: false
+    }
+  }
+}
+
 extension Reply {
-  init(_ response: ShardResponse) {
+  /// The response to a lock request is followed by the term of its locks, if they can be reclaimed.
+  init(_ response: ShardResponse, grantedIn term: LockTerm? = nil) {
     guard response != .wrongShard else {
       self = .staleRoute
       return
     }
     var writer = ByteWriter()
     response.encode(into: &writer)
+    term?.encode(into: &writer)
     self.init(outcome: .result, body: writer.bytes)
   }
 }

@@ -9,6 +9,9 @@ package enum TransactionMessage: Equatable, Sendable {
   case report(TransactionReport)
   /// Releases the locks that a transaction acquired in these generations, or with nil all of them.
   case unlock(ShardID, TransactionID, generations: Range<UInt32>?)
+  /// A new leader's request to reclaim the locks of earlier terms, and the reply that none is left. They need cluster version 3.
+  case reclaimLocks(ShardID, Term)
+  case locksReclaimed(ShardID, Term)
   /// Revokes a lease on a catalog's version, and confirms that.
   case revokeLease(LeaseRevocation)
   case leaseRevoked(LeaseRevocation)
@@ -83,6 +86,14 @@ extension TransactionMessage {
       guard let generations else { return }
       writer.write(generations.lowerBound)
       writer.write(generations.upperBound)
+    case .reclaimLocks(let shard, let term):
+      writer.write(UInt8(120))
+      writer.write(shard.rawValue)
+      writer.write(term.rawValue)
+    case .locksReclaimed(let shard, let term):
+      writer.write(UInt8(121))
+      writer.write(shard.rawValue)
+      writer.write(term.rawValue)
     case .laneLease(let command):
       writer.write(UInt8(93))
       command.encode(into: &writer)
@@ -121,6 +132,8 @@ extension TransactionMessage {
     case 93: self = .laneLease(try LaneLeaseCommand(from: &reader))
     case 110: self = .expireFreshness(Timestamp(try reader.read()))
     case 111: self = .freshnessExpired(Timestamp(try reader.read()))
+    case 120: self = .reclaimLocks(ShardID(try reader.read()), Term(try reader.read()))
+    case 121: self = .locksReclaimed(ShardID(try reader.read()), Term(try reader.read()))
     default: throw .invalid("unknown transaction message")
     }
   }

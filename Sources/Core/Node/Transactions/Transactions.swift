@@ -12,6 +12,7 @@
 //
 // After the decision the anchor's leader completes the transaction (`TransactionResolver`). Coordinators report their
 // transactions to all nodes (`TransactionMonitor`), which keeps locks, intents and snapshots alive and reveals deadlocks.
+// After a change of leader they reclaim their locks (`LockReclaimer`), and repeat the commands that were not answered.
 //
 // # Invariants
 //
@@ -31,6 +32,8 @@ final class Transactions {
   let leaseGrantor: CatalogLeaseGrantor
   let leaseHolder: CatalogLeaseHolder
   let freshnessExpiry: FreshnessExpiry
+  let reclaimGrantor: ReclaimGrantor
+  let reclaimer: LockReclaimer
   let participant: TransactionParticipant
   let resolver: TransactionResolver
   let coordinator: TransactionCoordinator
@@ -53,14 +56,18 @@ final class Transactions {
     leaseGrantor = CatalogLeaseGrantor(lane: lane, peerSet: peerSet)
     leaseHolder = CatalogLeaseHolder(lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client)
     freshnessExpiry = FreshnessExpiry(lane: lane, replicaSet: replicaSet, peerSet: peerSet)
+    reclaimGrantor = ReclaimGrantor(lane: lane, peerSet: peerSet, router: router, client: client)
     participant = TransactionParticipant(
       lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client,
-      leases: leaseGrantor)
+      leases: leaseGrantor, reclaims: reclaimGrantor)
     resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)
     let committer = TransactionCommitter(lane: lane, client: client)
     coordinator = TransactionCoordinator(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, committer: committer,
       participant: participant, ids: TransactionIDSource(lane: lane, client: client, timestamps: timestamps))
+    reclaimer = LockReclaimer(
+      lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, coordinator: coordinator,
+      grantor: reclaimGrantor)
     let spiller = LockSpiller(lane: lane, client: client, coordinator: coordinator, committer: committer)
     statements = StatementRunner(lane: lane, client: client, coordinator: coordinator, spiller: spiller)
     runs = RunSender(lane: lane, client: client, coordinator: coordinator, committer: committer)
@@ -116,6 +123,8 @@ package struct TransactionSettings: Sendable {
   package var statusRetention = Nanoseconds.seconds(660)
   /// Whether a planned change waits for lock holders. The simulator turns it off in order to lose locks often.
   package var drainsLocks = true
+  /// Whether locks survive a change of leader, from cluster version 3 on. The simulator also turns this off.
+  package var allowsReclaims = true
   /// How long a renewal of its lease lets a lane rely on its sessions' advisory locks. It must be the same on all nodes.
   package var laneLeaseTime = Nanoseconds.seconds(10)
 
@@ -123,6 +132,8 @@ package struct TransactionSettings: Sendable {
   package static let stopTime = Nanoseconds.seconds(28)
 
   package init() {}
+
+  func reclaimsLocks(at version: ClusterVersion) -> Bool { allowsReclaims && version >= .third }
 
   var lockSpillCount: Int { min(bufferedLocksMax, locksMax / 4) }
 

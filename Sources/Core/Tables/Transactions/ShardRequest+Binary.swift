@@ -28,6 +28,9 @@ extension ShardRequest {
     case .lock(let lock):
       writer.write(3 as UInt8)
       lock.encode(into: &writer)
+    case .reclaim(let reclaim):
+      writer.write(ReclaimRequest.tag)
+      reclaim.encode(into: &writer)
     case .check(let checks, let since, let through):
       writer.write(4 as UInt8)
       writer.writeList(checks) { $1.encode(into: &$0) }
@@ -137,6 +140,7 @@ extension ShardRequest.Action {
       let limit = try reader.readCount(1...TableLimits.scanRowsMax)
       self = .scanRanges(ranges, limit: limit, at: try reader.readTimestamp() ?? .zero)
     case 3: self = .lock(try LockRequest(from: &reader))
+    case ReclaimRequest.tag: self = .reclaim(try ReclaimRequest(from: &reader))
     case 4:
       let checks = try reader.readList(1...TransactionLimits.keysMax, RowCheck.init(from:))
       self = .check(checks, since: try reader.readTimestamp(), through: try reader.readTimestamp())
@@ -329,6 +333,9 @@ extension ShardResponse {
     case .checked(let count):
       writer.write(3 as UInt8)
       writer.writeVarint(UInt64(count))
+    case .reclaimed(let term):
+      writer.write(ReclaimRequest.tag)
+      term.encode(into: &writer)
     case .written(let count, let shard, let timestamp):
       writer.write(4 as UInt8)
       writer.writeVarint(UInt64(count))
@@ -407,6 +414,7 @@ extension ShardResponse {
       self = .status(try TransactionStatus(from: &reader), spanEnd: spanEnd)
     case 6: self = .notExecuted(try CommandResult(from: &reader, isNested: true))
     case RunRequest.tag: self = .staged(try RunResponse(from: &reader))
+    case ReclaimRequest.tag: self = .reclaimed(try LockTerm(from: &reader))
     case 7: self = .done
     case 8:
       let key = try reader.readKey()

@@ -18,6 +18,8 @@ package struct ShardRequest: Equatable, Sendable {
     indirect case evaluate(KeyRange, ScanProgram, limit: Int, at: Timestamp)
     /// Locks rows, waiting if necessary, and reads their latest versions.
     case lock(LockRequest)
+    /// Takes locks again that the shard's previous leader has granted. It needs cluster version 3.
+    indirect case reclaim(ReclaimRequest)
     /// Confirms that rows read at `since` are unchanged through the commit timestamp, and that their locks are held.
     case check([RowCheck], since: Timestamp?, through: Timestamp?)
     /// Confirms that nothing in a range changed between two timestamps.
@@ -86,6 +88,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .scanRanges(let ranges, _, _): ranges[0].lower
     case .checkRange(let range, _, _), .checkTable(let range, _, _): range.lower
     case .lock(let lock): lock.rows[0].key
+    case .reclaim(let reclaim): reclaim.claims[0].key
     case .check(let checks, _, _): checks[0].key
     case .write(let write): write.key
     case .stage(let run): run.entries.firstKey
@@ -118,7 +121,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var isWrite: Bool {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
-    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases: false
+    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .reclaim: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
     case .changeFence: true
     }
@@ -127,7 +130,7 @@ package struct ShardRequest: Equatable, Sendable {
   /// Whether the leader can respond as soon as its applied state is current.
   package var isPlainRead: Bool {
     switch action {
-    case .lock, .sequence: false
+    case .lock, .reclaim, .sequence: false
     default: !isWrite
     }
   }
@@ -151,6 +154,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .evaluate(_, let program, _, _): 64 + 32 * program.registerCount
     case .takeSnapshot(let read): read.byteCount
     case .lock(let lock): lock.rows.reduce(64) { $0 + $1.key.count }
+    case .reclaim(let reclaim): reclaim.claims.reduce(64) { $0 + $1.key.count }
     case .check(let checks, _, _): checks.reduce(64) { $0 + $1.key.count }
     case .stage(let run): 64 + run.entries.byteCount
     case .write(let write): write.rows.reduce(64) { $0 + $1.byteCount }

@@ -15,6 +15,8 @@ package enum ShardResponse: Hashable, Sendable {
   indirect case evaluatedPages([ScanResult], covered: KeyRange)
   /// For `check`: the number of rows that were confirmed, at least one.
   case checked(Int)
+  /// For `reclaim`: the term in which the transaction now holds the locks.
+  case reclaimed(LockTerm)
   /// For `write`: the number of rows that were stored, and the command's timestamp.
   case written(Int, ShardID, at: Timestamp)
   /// For `stage`.
@@ -114,6 +116,12 @@ package struct Conflict: Hashable, Sendable {
     case locked
     /// The row was written without a session, and its table's fence has been raised since.
     case tableChanged
+    /// For `reclaim`: the new leader has granted a conflicting lock, or has written the row.
+    case lockTaken
+    /// For `reclaim`: the shard has a record of the transaction, usually because its coordinator was silent.
+    case lockExpired
+    /// For `reclaim`: the leader no longer knows what it has granted, or another leader came before it.
+    case reclaimTooLate
   }
 
   package var reason: Reason

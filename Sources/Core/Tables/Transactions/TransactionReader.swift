@@ -44,8 +44,8 @@ struct TransactionReader {
     case .checkActive(let key):
       return try transactions.recordedStatus(of: id) == nil ? .done : .conflict(Conflict(.aborted, key: key))
     case .readRecords(let position): return .records(try idempotencyRecords.records(from: position))
-    // The node serves it, unless the shard did not own the counter when it arrived. It has to be routed again.
-    case .sequence: return .wrongShard
+    // The node serves these, unless the shard did not own the key when they arrived. They have to be routed again.
+    case .sequence, .reclaim: return .wrongShard
     default: preconditionFailure("writes are applied, not read")
     }
   }

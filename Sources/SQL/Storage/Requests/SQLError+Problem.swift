@@ -10,8 +10,7 @@ extension SQLError {
     let (state, message): (SQLState, String) =
       switch problem.code {
       case .outcomeUnknown: (.statementCompletionUnknown, "the outcome of the commit is unknown")
-      case .serializationFailure, .conflict:
-        (.serializationFailure, "could not serialize access due to concurrent update")
+      case .serializationFailure, .conflict: (.serializationFailure, Self.conflictMessage(for: problem))
       case .tableNotFound: (.serializationFailure, "a table was dropped or rewritten concurrently")
       case .deadlock: (.deadlockDetected, "deadlock detected")
       case .transactionExpired, .transactionNotFound, .transactionFinished:
@@ -31,5 +30,12 @@ extension SQLError {
       hint = "Check whether the changes are present before running the transaction again."
     }
     if state == .adminShutdown { severity = .fatal }
+  }
+
+  private static func conflictMessage(for problem: Problem) -> String {
+    if let loss = problem.lockLoss { return "the transaction lost a lock because \(loss.rawValue)" }
+    return problem.isFailedRequest
+      ? "the transaction was aborted because a request to a shard failed"
+      : "could not serialize access due to concurrent update"
   }
 }

@@ -89,6 +89,12 @@ struct NodeMetrics {
       "transactions_abandoned_total",
       "Times that a shard discarded the writes of a transaction whose coordinator was silent.",
       statistics.transactionsAbandoned)
+    page.counter(
+      "locks_reclaimed_total", "Row locks that transactions reclaimed after this node became a shard's leader.",
+      statistics.locksReclaimed)
+    page.counter(
+      "lock_reclaims_refused_total", "Times that a transaction could not reclaim its locks in a shard.",
+      statistics.reclaimsRefused)
     page.gauge("row_locks", "Row locks in the shards that this node leads.", UInt64(gauges.locks))
     page.gauge("lock_waiters", "Requests that are waiting for a transaction.", UInt64(gauges.lockWaits))
     page.counter("lock_waits_total", "Times that a request had to wait for a transaction.", statistics.lockWaits)

@@ -7,7 +7,7 @@ import Testing
 extension WriteBuffer {
   /// Locks a missing row with a one-byte key, and writes one byte to it.
   fileprivate func put(_ key: UInt8, _ value: UInt8) {
-    noteLocked([key], .update, RowState(version: nil, storedBytes: 0, row: nil, isOwn: false))
+    noteLocked([key], .update, RowState(version: nil, storedBytes: 0, row: nil, isOwn: false), in: ShardID(2))
     write([key], [value])
   }
 
@@ -111,7 +111,8 @@ extension WriteBuffer {
         writes = [:]
         saved = saved.map { _ in [:] }
       default:
-        buffer.noteLocked([key], .update, RowState(version: nil, storedBytes: 0, row: nil, isOwn: false))
+        buffer.noteLocked(
+          [key], .update, RowState(version: nil, storedBytes: 0, row: nil, isOwn: false), in: ShardID(2))
         guard random.below(4) > 0 else { break }
         let row: [UInt8]? = random.below(4) == 0 ? nil : [UInt8(random.below(200))]
         buffer.write([key], row)

@@ -122,6 +122,8 @@ final class CatalogLeaseGrantor {
       let state = try latestRow(key, in: replica, for: id), state.row != nil
     else { return .declined }
     let catalog = grants(on: StateKey.table(of: key), in: replica)
+    // A schema change that has revoked the previous leader's leases must not get its lock back after this one.
+    replica.reclaims.window?.noteGrant(key, .update)
     lastGrant += 1
     catalog.grants.removeAll { $0.holder == id.coordinator }
     catalog.grants.append(
@@ -141,6 +143,7 @@ final class CatalogLeaseGrantor {
     #if PLANTED_BUGS
       if PlantedBug.catalogLeaseDuringChange.isPlanted { return false }
     #endif
+    guard replica.reclaims.window?.isHolding != true else { return true }
     var barrier = replica.proposals.unlockedWrites
     guard replica.hasPassed(&barrier), replica.locks?.holders(of: key).isEmpty ?? true else { return true }
     return try replica.machine.hasIntent(on: key, lane.store)

@@ -297,7 +297,7 @@ final class StatementRunner {
             failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
           }
           if let mode = row.mode(in: wanted.mode), !row.isSkipped(state) {
-            transaction.buffer.noteLocked(row.key, mode, state)
+            transaction.buffer.noteLocked(row.key, mode, state, in: shard)
           }
           if held?.isWritten != true { found?.add(row.key, state) }
         }

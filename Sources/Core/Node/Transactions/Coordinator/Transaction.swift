@@ -37,6 +37,8 @@ final class Transaction {
   /// Whether a statement is running.
   var isBusy = false
   var isCommitting = false
+  /// Whether the commit has validated its locks and sent its decision, so that it needs no lock any more.
+  var isDeciding = false
   /// Whether a client of the row API began the transaction, so that it belongs to no session or request.
   var isInteractive = false
   /// Whether the transaction applies another datacenter's changes. It takes no locks and has no timeouts.
@@ -68,7 +70,9 @@ final class Transaction {
   /// The memory that the coordinator has counted for this transaction.
   var countedBytes = 0
   /// The shards that may hold locks.
-  private(set) var lockedShards: [ShardID] = []
+  private(set) var lockedShards: [LockedShard] = []
+  /// Nil until the first reclaim.
+  var reclaims: ReclaimHistory?
   /// A key in the shard that decides the outcome, once an intent has been sent.
   var anchor: [UInt8]?
   /// The shards that have stored intents, each with one of its keys.
@@ -128,9 +132,42 @@ final class Transaction {
     return limited
   }
 
+  /// The number of reclaims that have begun. Each has missed the locks that were granted but not yet in `buffer`.
+  var reclaimCount: Int { reclaims?.startedCount ?? 0 }
+
   var mustSpillLocks: Bool { buffer.count >= lockSpillThreshold }
 
-  func noteLocks(in shard: ShardID) { if !lockedShards.contains(shard) { lockedShards.append(shard) } }
+  /// Notes that a shard may hold locks, so that they are released in the end.
+  func noteLocks(in shard: ShardID) { if grants(in: shard) == nil { lockedShards.append(LockedShard(shard: shard)) } }
+
+  /// Returns nil unless the shard may hold locks.
+  @inline(__always) func grants(in shard: ShardID) -> LockedShard.Grants? {
+    lockedShards.first { $0.shard == shard }?.grants
+  }
+
+  /// Whether `noteGrant` would learn nothing from a grant of the shard's present leader.
+  @inline(__always) func hasGrant(in shard: ShardID) -> Bool {
+    switch grants(in: shard) {
+    case .reclaimable?, .unreclaimable?: true
+    default: false
+    }
+  }
+
+  /// See `LockedShard.noteGrant`.
+  func noteGrant(in shard: ShardID, _ term: LockTerm?) {
+    let position = lockedShards.firstIndex { $0.shard == shard } ?? lockedShards.count
+    if position == lockedShards.count { lockedShards.append(LockedShard(shard: shard)) }
+    lockedShards[position].noteGrant(in: term)
+  }
+
+  /// Returns the term of the locks in a shard, for a reclaim that will note their new one. Nil if none can be reclaimed.
+  func takeLockTerm(in shard: ShardID) -> LockTerm? {
+    guard let position = lockedShards.firstIndex(where: { $0.shard == shard }),
+      case .reclaimable(let term) = lockedShards[position].grants
+    else { return nil }
+    lockedShards[position].grants = .none
+    return term
+  }
 
   func expectIntents(in table: TableID) {
     if tablesWithIntents.last != table, !tablesWithIntents.contains(table) { tablesWithIntents.append(table) }

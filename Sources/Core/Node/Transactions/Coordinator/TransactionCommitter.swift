@@ -19,6 +19,10 @@ final class TransactionCommitter {
   /// How long an outcome in doubt is pursued. A client can still ask for it afterwards.
   private static let doubtTimeout = Nanoseconds.seconds(60)
 
+  private static let retryPause = Nanoseconds.milliseconds(20)
+
+  /// How long a decision, or the repetition of a commit, waits for the anchor's next leader.
+  private var failoverTime: Nanoseconds { Self.requestTimeout + lane.settings.raft.electionTimeoutMax }
   /// The writes that are taken from the buffer at once, and the locks that are validated at once. They bound the work of a turn.
   private var stepRows: Int { 4 * lane.settings.limits.turnRowsMax }
 
@@ -43,7 +47,7 @@ final class TransactionCommitter {
     let anchor = request.key
     client.send(request, until: deadline) { [self] response in
       guard case .success(.spansShards) = response else {
-        return conclude(transaction, at: anchor, response, then: done)
+        return conclude(transaction, at: anchor, response, until: deadline, then: done)
       }
       commitInSteps(transaction, until: deadline, result: result, then: done)
     }
@@ -155,8 +159,9 @@ final class TransactionCommitter {
             CommitDecision(
               anchor: plan.anchor, timestamp: timestamp, participants: transaction.participants.map(\.key),
               result: plan.result?(timestamp))))
-        client.send(request, until: lane.now + Self.requestTimeout) {
-          self.conclude(transaction, at: plan.anchor, $0, then: done)
+        transaction.isDeciding = true
+        client.send(request, until: lane.now + failoverTime) {
+          self.conclude(transaction, at: plan.anchor, $0, decision: request, until: .never, then: done)
         }
       }
     }
@@ -173,6 +178,7 @@ final class TransactionCommitter {
     client.forEach(rounds, width: 1) { writes, next in
       self.store(writes, alsoIn: [], of: transaction, prepares: false, until: deadline, noting: { _ in }, then: next)
     } then: { [self] problem in
+      transaction.buffer.noteWritesStored()
       guard problem == nil, hasMore, transaction.end == nil else { return done(problem) }
       storeBufferedWrites(transaction, until: deadline, then: done)
     }
@@ -279,10 +285,10 @@ final class TransactionCommitter {
 
   // MARK: - The outcome
 
-  /// Interprets the response to a commit or a decision.
+  /// Interprets the response to a commit in one phase, or to `decision`. An unanswered one is repeated at most until `deadline`.
   private func conclude(
     _ transaction: Transaction, at anchor: [UInt8], _ result: Result<ShardResponse, Problem>,
-    then done: @escaping Ending
+    decision: ShardRequest? = nil, until deadline: Instant, then done: @escaping Ending
   ) {
     if case .success(.status(.committed(let timestamp, _), _)) = result { return done(.committed(timestamp)) }
     let abort = ShardRequest(transaction.id, .abort(anchor))
@@ -290,8 +296,36 @@ final class TransactionCommitter {
     case .success(.status): done(.aborted(Problem(Conflict(.aborted, key: anchor), lane.catalog)))
     case .success(.notExecuted(let reply)): done(.notExecuted(reply))
     case .failure(let problem) where problem.retry == .unknown:
-      settleDoubt(by: abort, problem, until: lane.now + Self.doubtTimeout, then: done)
+      let limit = lane.now + Self.doubtTimeout
+      guard lane.settings.transactions.reclaimsLocks(at: lane.catalog.clusterVersion),
+        let request = decision ?? onePhaseCommit(of: transaction)
+      else { return settleDoubt(by: abort, problem, until: limit, then: done) }
+      sendAgain(request, until: min(deadline, lane.now + failoverTime), then: done) { [self] conflict in
+        settleDoubt(by: abort, conflict ?? problem, until: limit, then: done)
+      }
     default: done(.aborted(client.problem(result, for: abort)))
+    }
+  }
+
+  /// Repeats an unanswered commit or decision under the same ID. The anchor's record makes a second copy harmless.
+  ///
+  /// A new leader lacks the commit's locks, so `ShardClient` first reclaims them. That reads the record without aborting the
+  /// transaction, and fails if the first copy has committed. No rejection is therefore final, and each one goes to `settle`.
+  private func sendAgain(
+    _ request: ShardRequest, until deadline: Instant, then done: @escaping Ending,
+    orElse settle: @escaping (_ conflict: Problem?) -> Void
+  ) {
+    lane.resume(at: lane.now + Self.retryPause) { [self] in
+      client.send(request, until: deadline) { [self] result in
+        switch result {
+        case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
+        case .success(.notExecuted(let reply)): done(.notExecuted(reply))
+        case .success(.conflict(let conflict)): settle(Problem(conflict, lane.catalog))
+        case .failure(let problem) where problem.retry == .unknown && lane.now < deadline:
+          sendAgain(request, until: deadline, then: done, orElse: settle)
+        default: settle(nil)
+        }
+      }
     }
   }
 

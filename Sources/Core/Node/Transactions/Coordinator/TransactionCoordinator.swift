@@ -41,7 +41,10 @@ final class TransactionCoordinator {
 
   var count: Int { active.count }
   /// Oldest first.
-  var transactions: [Transaction] { active.values.sorted { $0.id.begin < $1.id.begin } }
+  var transactions: [Transaction] { transactions { _ in true } }
+  func transactions(where matches: (Transaction) -> Bool) -> [Transaction] {
+    active.values.filter(matches).sorted { $0.id.begin < $1.id.begin }
+  }
   var oldestBegin: Timestamp? { active.keys.lazy.map(\.id.begin).min() }
   var oldestSnapshot: Timestamp? { active.values.lazy.compactMap(\.oldestSnapshot).min() }
   func transaction(_ id: TransactionID) -> Transaction? { active[TransactionKey(id)] }
@@ -174,6 +177,7 @@ final class TransactionCoordinator {
     }
     lane.budget.spend(rows: unlocked.count)
     unlock(transaction, generations: generations)
+    transaction.reclaims?.noteRollback(of: generations)
     recount(transaction)
     return nil
   }
@@ -215,7 +219,7 @@ final class TransactionCoordinator {
       let isIdle = !transaction.isBusy && lane.now - transaction.usedAt > settings.idleTimeout
       return isIdle ? "had no request for longer than `transaction-idle-timeout`" : nil
     }
-    for transaction in active.values.filter({ reason($0) != nil }).sorted(by: { $0.id.begin < $1.id.begin }) {
+    for transaction in transactions(where: { reason($0) != nil }) {
       if let why = reason(transaction) { abort(transaction, because: .expired(why)) }
     }
   }
@@ -257,7 +261,8 @@ final class TransactionCoordinator {
 
   /// Tells the leaders of the locked shards to release locks. Those that the message does not reach expire.
   func unlock(_ transaction: Transaction, generations: Range<UInt32>?) {
-    for shard in transaction.lockedShards {
+    for locked in transaction.lockedShards {
+      let shard = locked.shard
       guard let replica = replicaSet.replica(shard), let leader = replica.leader else { continue }
       if leader == lane.settings.me.node {
         participant.unlock(replica, transaction.id, generations: generations)

@@ -23,6 +23,8 @@ final class WriteBuffer {
   struct Entry {
     fileprivate(set) var mode: LockMode
     let lockedIn: UInt32
+    /// The shard that has granted the lock.
+    let shard: ShardID
     /// The committed row when it was locked. See `RowState`.
     fileprivate(set) var version: Timestamp?
     fileprivate(set) var storedBytes: Int
@@ -76,6 +78,8 @@ final class WriteBuffer {
   private var undoLog: [(generation: UInt32, position: Int)] = []
   /// The upgrades of locks after a savepoint, oldest first, each with the mode that it replaced.
   private var upgrades: [(generation: UInt32, key: [UInt8], mode: LockMode)] = []
+  /// The locks of the writes that were last taken, until they are stored. Nil is cheaper than an empty array.
+  private var takenLocks: [(claim: LockClaim, shard: ShardID)]?
   private(set) var generation: UInt32 = 0
   private(set) var discarded: [Range<UInt32>] = []
   /// The generations below this one may have intents.
@@ -109,9 +113,9 @@ final class WriteBuffer {
     }
   }
 
-  func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState) {
+  func noteLocked(_ key: [UInt8], _ mode: LockMode, _ state: RowState, in shard: ShardID) {
     switch key.withBytes({ entries.locate($0) }) {
-    case .gap(let gap): noteFirstLock(key, mode, state, at: gap)
+    case .gap(let gap): noteFirstLock(key, mode, state, in: shard, at: gap)
     case .element(let position): noteRepeatedLock(at: position, mode, state)
     }
   }
@@ -142,9 +146,10 @@ final class WriteBuffer {
   }
 
   /// Like `noteLocked`, for a row that `lockState` has just found to be unlocked.
-  func noteFirstLock(_ key: [UInt8], _ mode: LockMode, _ state: RowState, at gap: Gap) {
+  func noteFirstLock(_ key: [UInt8], _ mode: LockMode, _ state: RowState, in shard: ShardID, at gap: Gap) {
     let entry = Entry(
-      mode: mode, lockedIn: generation, version: state.version, storedBytes: state.storedBytes, origin: state.origin,
+      mode: mode, lockedIn: generation, shard: shard, version: state.version, storedBytes: state.storedBytes,
+      origin: state.origin,
       exists: state.row != nil, isIntent: state.isOwn)
     entries.insert(key, consume entry, at: gap)
     byteCount += key.count + Self.entryBytes
@@ -291,6 +296,29 @@ final class WriteBuffer {
     }
   }
 
+  /// Returns the locks that a shard has granted, by ascending generation. Granting them in this order rebuilds what a rollback to a
+  /// savepoint restores.
+  func claims(in shard: ShardID) -> [LockClaim] {
+    var claims = (takenLocks ?? []).filter { $0.shard == shard }.map { $0.claim }
+    // Going back through the upgrades finds the mode that each one has reached, and in the end the first mode. Never iterated.
+    var earlierModes: [Int: LockMode] = [:]
+    for upgrade in upgrades.reversed() {
+      guard let position = position(of: upgrade.key), entries[position].shard == shard,
+        entries[position].lockedIn < upgrade.generation
+      else { continue }
+      let reached = earlierModes.updateValue(upgrade.mode, forKey: position) ?? entries[position].mode
+      claims.append(LockClaim(key: upgrade.key, mode: reached, generation: upgrade.generation))
+    }
+    var next = entries.first
+    while let position = next {
+      next = entries.next(after: position)
+      guard entries[position].shard == shard else { continue }
+      let mode = earlierModes[position] ?? entries[position].mode
+      claims.append(LockClaim(key: entries.key(at: position), mode: mode, generation: entries[position].lockedIn))
+    }
+    return claims.sorted { $0.generation < $1.generation }
+  }
+
   // MARK: Intents
 
   /// The latest write of each row, in key order.
@@ -323,16 +351,17 @@ final class WriteBuffer {
   /// Removes the first `countMax` written rows, whose intents replace their locks. Returns the writes in rounds that are stored one
   /// after another. Each round is sorted by key and has a row at most once.
   ///
-  /// If written rows are left, they must be taken too before the buffer is used in any other way.
+  /// If written rows are left, they must be taken too before the buffer is used in any other way. The locks remain among the `claims`
+  /// until the next call, or `noteWritesStored`.
   func takeWrites(countMax: Int = .max) -> [[SizedWrite]] {
     var rounds: [[SizedWrite]] = []
-    var takenCount = 0
+    var taken: [(claim: LockClaim, shard: ShardID)] = []
     func add(_ write: SizedWrite, toRound round: Int) {
       if round == rounds.count { rounds.append([]) }
       rounds[round].append(write)
     }
     var next = entries.first
-    while let position = next, takenCount < countMax, writeBytes > 0 {
+    while let position = next, taken.count < countMax, writeBytes > 0 {
       next = entries.next(after: position)
       guard let latest = entries[position].write else { continue }
       let key = entries.key(at: position)
@@ -349,13 +378,16 @@ final class WriteBuffer {
       add(last, toRound: round)
       removeWrites(at: position, from: 0)
       removeEntry(at: position)
-      takenCount += 1
+      taken.append((LockClaim(key: key, mode: entry.mode, generation: entry.lockedIn), entry.shard))
     }
+    takenLocks = taken
     undoLog = []
     generation += 1
     storedBefore = generation
     return rounds
   }
+
+  func noteWritesStored() { takenLocks = nil }
 
   /// Removes the entry of a lock that its shard has stored, unless the row has been written or the lock upgraded meanwhile.
   func noteStored(_ lock: RowWrite) {

@@ -81,6 +81,10 @@ final class LockTable {
   var runDrain = RunDrain()
   /// Whether a transaction has taken its first lock since the last sweep.
   var hasHadNewHolder = false
+  /// The leader's term, if new holders can reclaim their locks at the next leader.
+  var term: Term?
+  /// Remembers the grants for as long as locks of the previous leader can be reclaimed.
+  var reclaimWindow: ReclaimWindow?
 
   /// The table's locks count in `counter` until `close`. See `RowLocks` for the seed.
   init(epoch: UInt64, seed: UInt64, counter: LockCounter) {
@@ -165,6 +169,29 @@ final class LockTable {
     locks.mayHaveLock(holder, examining: countMax, where: matches)
   }
 
+  /// Returns one of the holder's keys that matches.
+  func anyKey(of holder: Holder, where matches: ([UInt8]) -> Bool) -> [UInt8]? {
+    locks.locks(of: holder).first { matches(locks.key(of: $0)) }.map { locks.key(of: $0) }
+  }
+
+  // MARK: Reclaiming
+
+  /// See `Holder.lockTerm`.
+  func lockTerm(of id: TransactionID) -> LockTerm? { holder(id)?.lockTerm }
+
+  /// Whether the next leader would give the holder its locks again.
+  func canReclaim(_ holder: Holder) -> Bool { holder.lockTerm?.keepsRows(through: epoch) == true }
+
+  func admits(_ claim: LockClaim, for id: TransactionID) -> Bool {
+    find(claim.key).map { locks.admits(id, claim.mode, to: $0) } ?? true
+  }
+
+  /// Grants a claim that the table `admits`. It passes the queue, because the transaction had the lock before any waiter came.
+  func restore(_ claim: LockClaim, for id: TransactionID) {
+    locks.grant(
+      findOrAdd(claim.key), claim.mode, to: activeHolder(id), generation: claim.generation, keepsGeneration: true)
+  }
+
   // MARK: Acquiring
 
   /// Acquires or upgrades a lock if that needs no wait.
@@ -173,7 +200,7 @@ final class LockTable {
     let followsWaiter = locks[queueOf: lock].contains { $0.mode.conflicts(with: mode) }
     guard !followsWaiter || isHeld(lock, by: id), locks.admits(id, mode, to: lock) else { return false }
     // A lock that the coordinator does not know of is left from a failed statement, perhaps before a savepoint.
-    locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: row.isHeld)
+    grant(lock, mode, to: id, generation: generation, keepsGeneration: row.isHeld)
     return true
   }
 
@@ -182,8 +209,15 @@ final class LockTable {
     guard let lock = find(row.key), locks.admits(id, mode, to: lock), let first = locks[queueOf: lock].first,
       !locks.admits(waiters[first.handle]?.transaction, first.mode, to: lock)
     else { return false }
-    locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: row.isHeld)
+    grant(lock, mode, to: id, generation: generation, keepsGeneration: row.isHeld)
     return true
+  }
+
+  @inline(__always) private func grant(
+    _ lock: RowLocks.Index, _ mode: LockMode, to id: TransactionID, generation: UInt32, keepsGeneration: Bool
+  ) {
+    reclaimWindow?.noteGrant(locks.key(of: lock), mode)
+    locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: keepsGeneration)
   }
 
   private func findOrAdd(_ key: [UInt8]) -> RowLocks.Index {
@@ -200,6 +234,7 @@ final class LockTable {
       return holder
     }
     let holder = Holder(id)
+    holder.lockTerm = term.map { LockTerm(term: $0, spanEpoch: epoch) }
     holders[TransactionKey(id)] = holder
     hasHadNewHolder = true
     recentHolder = holder
@@ -259,9 +294,7 @@ final class LockTable {
       guard let waiter = waiters.removeValue(forKey: handle), case .lock(let mode, let generation) = waiter.cause,
         isWaiting(handle)
       else { continue }
-      if let id = waiter.transaction {
-        locks.grant(lock, mode, to: activeHolder(id), generation: generation, keepsGeneration: true)
-      }
+      if let id = waiter.transaction { grant(lock, mode, to: id, generation: generation, keepsGeneration: true) }
       return handle
     }
     return nil

@@ -31,6 +31,10 @@ final class RowLocks {
     var isPrepared = false
     /// Whether the transaction has kept its locks throughout an attempt of `LockDrain`.
     var hasOutlastedDrain = false
+    /// Nil if the transaction cannot reclaim its locks at the next leader.
+    var lockTerm: LockTerm?
+    /// Whether the abort that precedes the release of a silent transaction's locks is under way.
+    var isExpiring = false
     var silentChecks = 0
     /// When a sweep first saw the holder.
     var noticedAt = Instant.never

@@ -9,6 +9,8 @@ extension TransactionParticipant {
   /// Serves a request with `LockRequest.Queueing.outsideQueue`.
   func awaitHolders(_ replica: Replica, _ handle: RequestHandle, _ lock: LockRequest, for id: TransactionID) {
     let key = lock.rows[0].key
+    // The request will not wait for a holder that reclaims later.
+    replica.reclaims.window?.noteGrant(key, lock.mode)
     let holders = replica.locks?.holders(of: key, conflictingWith: lock.mode, besides: id) ?? []
     guard !holders.isEmpty else { return client.respond(to: handle, with: .done) }
     wait(replica, handle, id, key, .holders(holders, lock.mode))

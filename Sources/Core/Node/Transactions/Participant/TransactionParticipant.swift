@@ -21,6 +21,7 @@ final class TransactionParticipant {
   private let proposer: Proposer
   let client: ShardClient
   private let leases: CatalogLeaseGrantor
+  private let reclaims: ReclaimGrantor
 
   private var locking: [Replica] = []
   private let counter = LockCounter()
@@ -38,7 +39,7 @@ final class TransactionParticipant {
 
   init(
     lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer,
-    client: ShardClient, leases: CatalogLeaseGrantor
+    client: ShardClient, leases: CatalogLeaseGrantor, reclaims: ReclaimGrantor
   ) {
     self.lane = lane
     self.spaceBudget = spaceBudget
@@ -47,6 +48,7 @@ final class TransactionParticipant {
     self.proposer = proposer
     self.client = client
     self.leases = leases
+    self.reclaims = reclaims
   }
 
   var isIdle: Bool { locking.isEmpty }
@@ -58,6 +60,8 @@ final class TransactionParticipant {
     let epoch = replica.machine.spanEpoch
     guard let locks = replica.locks else {
       let locks = LockTable(epoch: epoch, seed: lane.settings.seed, counter: counter)
+      locks.reclaimWindow = replica.reclaims.window
+      locks.term = reclaims.reclaimableTerm(of: replica)
       replica.locks = locks
       locking.append(replica)
       lane.hooks.startTransactionTimer()
@@ -125,6 +129,7 @@ final class TransactionParticipant {
   // MARK: - Locks
 
   private func acquire(_ replica: Replica, _ handle: RequestHandle, _ lock: LockRequest, for id: TransactionID) {
+    if reclaims.holdsBack(handle, at: replica) { return }
     if case .outsideQueue = lock.queueing { return awaitHolders(replica, handle, lock, for: id) }
     let (locks, rows) = (locks(of: replica), lock.rows.prefix { replica.machine.owns($0.key) })
     if let lost = rows.first(where: { $0.isHeld && !locks.isHeld($0.key, by: id) }) {
@@ -170,6 +175,7 @@ final class TransactionParticipant {
   /// writes that took no locks.
   func canLockDirectly(in replica: Replica) -> Bool {
     guard lockCount < lane.settings.transactions.locksMax, replica.lockGate == nil else { return false }
+    guard replica.reclaims.window?.isHolding != true else { return false }
     #if PLANTED_BUGS
       if PlantedBug.directLockSkipsBarrier.isPlanted { return true }
     #endif
@@ -205,12 +211,14 @@ final class TransactionParticipant {
   /// Makes the write in `Lane.commands`, which is not part of a transaction, wait if one of its rows is locked. Returns
   /// true if it waits.
   func waitsForLock(_ replica: Replica, _ handle: RequestHandle) -> Bool {
-    let locks = locks(of: replica)
-    guard locks.count > 0, let key = lane.commands.firstRowKey(where: { locks.isHeld($0) }) else {
-      return false
-    }
+    guard let key = firstLockedKey(in: replica) else { return reclaims.holdsBackWrite(handle, at: replica) }
     wait(replica, handle, nil, key, .lock(.update, generation: 0))
     return true
+  }
+
+  private func firstLockedKey(in replica: Replica) -> [UInt8]? {
+    guard replica.locks != nil, case let locks = locks(of: replica), locks.count > 0 else { return nil }
+    return lane.commands.firstRowKey { locks.isHeld($0) }
   }
 
   /// Makes a request outside a transaction wait until the transaction that began at `begin` has no intents here.
@@ -318,11 +326,13 @@ final class TransactionParticipant {
         continue
       }
       let locks = locks(of: replica)
+      locks.term = reclaims.reclaimableTerm(of: replica)
       for id in locks.sortedHolders {
         guard let holder = locks.holders[TransactionKey(id)] else { continue }
-        noteAge(of: holder, in: replica)
+        if !locks.canReclaim(holder) { noteAge(of: holder, in: replica) }
         holder.silentChecks = isActive(id) ? 0 : holder.silentChecks + 1
-        if holder.silentChecks > silentChecksMax { releaseEarly(id, in: replica) }
+        guard holder.silentChecks > silentChecksMax else { continue }
+        reclaims.revokeClaims(of: holder, in: replica, locks) { self.releaseEarly(id, in: replica) }
       }
       for handle in locks.handles(where: { _ in true }) where !isWaiting(handle) { locks.removeWaiter(handle) }
       if lane.now >= locks.drainUntil { wake(locks.handles { $0.cause == .drain }, in: replica) }
@@ -392,6 +402,8 @@ final class TransactionParticipant {
       for (row, state) in zip(lock.rows, states) where row.isSkipped(state) { locks.release([row.key], of: id) }
       grantSoon(replica)
       return response
+    case .reclaim(let reclaim):
+      return replica.isLeader ? try reclaims.grant(reclaim, to: id, in: replica, locks(of: replica)) : .wrongShard
     case .check(let checks, _, _):
       let owned = checks.prefix { replica.machine.owns($0.key) }
       let locked = owned.compactMap { check in check.mode.map { (key: check.key, mode: $0) } }
@@ -490,6 +502,7 @@ final class TransactionParticipant {
   ///
   /// A lock that is requested later waits until the command is applied, and then finds the intent.
   private func propose(_ run: RunRequest, _ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
+    if reclaims.holdsBack(handle, at: replica) { return }
     let id = request.transaction
     let machine = replica.machine
     let locks = locks(of: replica)
@@ -519,6 +532,7 @@ final class TransactionParticipant {
       part.entries = run.entries.part(from: 0, countMax: count)
       request.action = .stage(part)
     }
+    replica.reclaims.window?.noteRun(in: run.entries.range)
     lane.commands.transaction(request)
     proposer.appendTransaction(replica, handle, holdsLocks: holdsLocks)
   }

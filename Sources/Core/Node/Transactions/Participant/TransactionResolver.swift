@@ -69,6 +69,8 @@ final class TransactionResolver {
     if hasParticipants { watch(replica) }
     switch response {
     case .written, .staged, .blocked, .wrongShard, .spansShards, .schemaEpochRaised, .fenceChanged, .declined: break
+    // If this response is lost, the transaction repeats its command, and may reclaim its locks for that. Its coordinator releases them.
+    case .conflict, .tableDropped, .fenced: break
     // A shard without participants has nothing to examine. Waiters for intents must not run while a command is being applied.
     case _ where !hasParticipants && replica.locks?.handles(behind: id.begin).isEmpty != false:
       participant.finished(id, in: replica)

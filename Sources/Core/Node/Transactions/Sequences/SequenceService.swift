@@ -138,7 +138,9 @@ final class SequenceService {
     if entry.size.isUnused { entries[Key(bytes: entry.key)] = nil }
   }
 
-  private func endAll(of entry: Entry, with reply: Reply) {
+  /// After a change of leader, the requests are retried there, whatever has failed here.
+  private func endAll(of entry: Entry, with failure: Reply) {
+    let reply = replicaSet.replica(client.shard(of: entry.key))?.isLeader == false ? Reply.staleRoute : failure
     for (handle, _) in exchange(&entry.waiting, with: []) { router.finish(handle, reply, isFinal: true) }
     proceed(entry)
   }
