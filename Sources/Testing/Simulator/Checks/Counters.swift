@@ -48,6 +48,7 @@ enum InterestingState: Int, CaseIterable {
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case failedOver, promotedThroughWitness, standbyLost, witnessLost
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
+  case lockReclaimed, reclaimRefused
   case statusFound, statusForgotten, readSkew, writeSkew
 
   /// States that only seeds with transactions reach. The two skews show that the checker can find anomalies.
@@ -123,6 +124,8 @@ enum InterestingState: Int, CaseIterable {
     case .witnessLost: "all writes accepted without the witness"
     case .dropInFeed: "dropped table in a change feed"
     case .transactionAbandoned: "intents of a silent coordinator discarded"
+    case .lockReclaimed: "lock reclaimed at a new leader"
+    case .reclaimRefused: "reclaim of locks refused"
     case .statusFound: "transaction status queried"
     case .statusForgotten: "transaction status no longer known"
     case .readSkew: "G-single at read committed"

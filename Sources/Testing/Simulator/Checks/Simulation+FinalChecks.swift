@@ -218,6 +218,8 @@ extension Simulation {
     counters.states[InterestingState.replicaRowRead.rawValue] += statistics.replicaRowReads
     counters.states[InterestingState.replicaTransactionRead.rawValue] += statistics.replicaTransactionReads
     counters.states[InterestingState.replicaReadDeclined.rawValue] += statistics.replicaReadsDeclined
+    counters.states[InterestingState.lockReclaimed.rawValue] += statistics.locksReclaimed
+    counters.states[InterestingState.reclaimRefused.rawValue] += statistics.reclaimsRefused
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds
     counters.scrubbedPages += statistics.scrubbedPages

@@ -245,6 +245,8 @@ extension Simulation {
     // The workload of epochs loses locks on purpose, by transfers.
     settings.drainsLocks =
       options.drainsLocks ?? (traits.focus == .planned || traits.focus != .epochs && variant % 4 != 1)
+    settings.allowsReclaims =
+      options.drainsLocks ?? (traits.focus == .reclaims || traits.focus != .epochs && variant % 8 != 5)
     if variant % 3 == 0 { settings.bufferBytes = variant % 2 == 0 ? 0 : 500 }
     if traits.focus == .locks, options.seed % 2 == 1 { settings.bufferBytes = 0 }
     if variant % 4 == 1 { (settings.commandRows, settings.readSetMax) = (1, 2) }

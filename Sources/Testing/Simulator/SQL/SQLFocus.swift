@@ -38,14 +38,16 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case fences
   /// Serializable transactions that read unions, intersections and small parts of indexes.
   case paths
+  /// Transaction-level advisory locks whose leaders change, and whose holders are isolated.
+  case reclaims
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
   /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    let choices = Self.allCases.filter { $0 != .mixed && $0 != .paths && $0 != .planned }
-    let fourth: Self = position < 80 ? .mixed : .paths
+    let choices = Self.allCases.filter { $0 != .mixed && $0 != .paths && $0 != .reclaims && $0 != .planned }
+    let fourth: Self = position < 72 ? .mixed : position < 84 ? .reclaims : .paths
     self = position % 4 == 0 ? fourth : choices[(position - position / 4) % choices.count]
   }
 
@@ -65,7 +67,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .paths: [PathWorkload.table] + PathWorkload.indexes
     case .fences: FencedTable.names
     case .planned: PlannedChangeWorkload.tables
-    case .mixed, .tables, .schema, .sequences, .advisory, .access: []
+    case .mixed, .tables, .schema, .sequences, .advisory, .access, .reclaims: []
     }
   }
 
@@ -86,7 +88,7 @@ extension Traits {
     compactsOften = false
     checkpointLogBytes = 192 << 10
     hasLeases = true
-    if focus == .fences, finalizedAt == .never { finalizedAt = .zero }
+    if focus == .fences || focus == .reclaims, finalizedAt == .never { finalizedAt = .zero }
     // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
     if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.

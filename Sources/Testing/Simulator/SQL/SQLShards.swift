@@ -17,8 +17,8 @@ final class SQLShards {
 
   func start() {
     if world.traits.hasPlacement { splitTables() }
-    // `SnapshotWorkload` pauses the leaders itself.
-    if focus != .mixed, focus != .pauses { clients.after(.seconds(3), disturb) }
+    // `SnapshotWorkload` and `ReclaimWorkload` disturb the leaders themselves.
+    if focus != .mixed, focus != .pauses, focus != .reclaims { clients.after(.seconds(3), disturb) }
   }
 
   /// Returns the leader of the first shard of one of the tables.

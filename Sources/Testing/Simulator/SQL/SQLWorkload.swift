@@ -38,6 +38,7 @@ final class SQLWorkload {
   private(set) lazy var planned = PlannedChangeWorkload(clients)
   private lazy var locks = LockWorkload(clients)
   private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
+  private lazy var reclaims = ReclaimWorkload(clients, locks: advisoryLocks)
   private lazy var triggers = TriggerWorkload(clients)
   private lazy var exclusion = ExclusionWorkload(clients)
   private lazy var partitions = PartitionWorkload(clients)
@@ -113,6 +114,7 @@ final class SQLWorkload {
     case .paths: try paths.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
+    case .reclaims: try reclaims.act(connection)
     case .planned: planned.act(connection)
     }
   }
