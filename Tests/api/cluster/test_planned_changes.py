@@ -76,10 +76,10 @@ class Case(unittest.TestCase):
         job = self.call("POST", f"/v1/shards/{shard['id']}/{action}", body)
         return None if kind == "transfer" else f"/v1/jobs/{job['id']}"
 
-    def wait_for_end(self, job, state="done"):
+    def wait_for_end(self, job):
         self.cluster.wait(lambda: "waits_for" not in self.call("GET", job), f"the end of {job}", 300)
         ended = self.call("GET", job)
-        self.assertEqual(ended["state"], state, ended)
+        self.assertEqual(ended["state"], "done", ended)
 
 
 class Clients:
@@ -207,23 +207,14 @@ class PlannedChanges(Case):
             self.assertLess(time.monotonic(), end, "every client commits")
             time.sleep(0.02)
 
-    def test_a_transactions_advisory_lock_delays_only_a_move_of_its_leader(self):
+    def test_a_transactions_advisory_lock_delays_no_change(self):
         self.sql.execute("create table t (id integer primary key)")
         holder = self.connect(2)
         holder.execute("begin; select pg_advisory_xact_lock(1)")
         for kind in "detach", "split", "merge":
             self.wait_for_end(self.request(kind, self.stored("t")))
-
-        def start_move():
-            job = self.request("move between lanes", "sql.catalog")
-            self.cluster.wait(lambda: "Transactions hold locks" in self.call("GET", job).get("waits_for", ""), "the job explains its wait")
-            return job
-
-        job = start_move()
-        self.call("DELETE", job)
-        self.wait_for_end(job, "cancelled")
-        job = start_move()
+        for kind in "move between lanes", "move between nodes":
+            self.wait_for_end(self.request(kind, "sql.catalog"))
         self.sql.execute("create table u (id integer)")
         self.assertEqual(self.sql.execute("select pg_try_advisory_lock(1)").fetchone(), (False,))
         holder.execute("commit")
-        self.wait_for_end(job)

@@ -8,7 +8,7 @@ import psycopg
 
 import marks
 import postgres
-from client import Database, Problem, retrying
+from client import Database, retrying
 
 
 class Case(unittest.TestCase):
@@ -70,10 +70,9 @@ class StoppingNode(Case):
         self.assertEqual(self.keys(), [1, 2, 3, 4, 5])
 
     @marks.full
-    def test_an_endless_transaction_prevents_a_transfer_but_not_a_stop(self):
+    def test_an_endless_transaction_prevents_neither_a_transfer_nor_a_stop(self):
         endless = self.begin(1)
-        with self.assertRaisesRegex(Problem, "still hold locks"):
-            self.rows.using({"fs-timeout-ms": "5000"}).call("POST", f"/v1/shards/{self.database.shards('t')[0]['id']}/leader", {"to": "n2"})
+        self.rows.call("POST", f"/v1/shards/{self.database.shards('t')[0]['id']}/leader", {"to": "n2"})
         self.cluster.stop(1, wait=False)
         self.begin(2, node=2).execute("commit")
         endless.execute("insert into t values (3, 0)")

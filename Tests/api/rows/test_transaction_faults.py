@@ -532,7 +532,7 @@ class MillionRows(Case):
 class WithBalancing(Case):
     settings = {"FILESTORED_BALANCE": "on"}
 
-    def test_a_leader_stays_until_a_long_transaction_has_ended(self):
+    def test_leaders_are_balanced_during_a_long_transaction(self):
         client = self.database.client
         # The scheduler ignores a difference of 16 leaders.
         names = [self.database.create(f"held{number}").table for number in range(24)]
@@ -549,41 +549,5 @@ class WithBalancing(Case):
         time.sleep(4)
         for job in drains:
             client.call("DELETE", f"/v1/jobs/{job}")
-        time.sleep(5)
+        self.cluster.wait(lambda: leaders() != {"n1"}, "the leaders are balanced", seconds=45)
         transaction.commit()
-        self.cluster.wait(lambda: leaders() != {"n1"}, "the leaders are balanced")
-
-
-class WithBalancingByLoad(Case):
-    settings = WithBalancing.settings
-
-    def test_a_transaction_that_makes_its_shard_busy_keeps_the_leader(self):
-        # A shard with most of its node's load is not worth moving, so the scheduler can only choose the others.
-        steady, *others = (self.database.create(f"busy{number}") for number in range(5))
-        for table in (steady, *others):
-            table.write({A: 1}, MIB // 2)
-        done = threading.Event()
-
-        def scan(table):
-            """Adds 512 to the load, which counts each KiB of a scan as a request."""
-            table.call("GET", f"/v1/tables/{table.table}/rows")
-
-        def read():
-            while not done.wait(0.02):
-                scan(steady)
-
-        reader = threading.Thread(target=read)
-        reader.start()
-        self.addCleanup(reader.join)
-        self.addCleanup(done.set)
-        # The cool-downs end.
-        time.sleep(4)
-        # Loads are measured once a second. Most transactions are measured before they count as long.
-        for table in others:
-            transaction = table.begin(READ_COMMITTED)
-            transaction.put(B, 1)
-            for pause in [0] * 3 + [0.25] * 9:
-                scan(table)
-                time.sleep(pause)
-            self.assertEqual(self.database.shards(table.table)[0]["leader"], "n1")
-            transaction.commit()

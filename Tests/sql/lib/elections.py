@@ -6,8 +6,8 @@ import unittest
 class AssumesStableLeaders:
     """Repeats a test once, on a new cluster, if it has failed during an election. `setUpClass` must set `database`.
 
-    A busy machine can stall a node for longer than the election timeout. The shards that it led then lose their row locks, and their
-    transactions fail with 40001, as they should. A failure without an election counts at once, and so does a second one.
+    A busy machine can stall a node for longer than the election timeout. The waiters in the shards that it led then lose their
+    order, and its own transactions can fail with 40001. A failure without an election counts at once, and so does a second one.
     """
 
     def _terms(self):
