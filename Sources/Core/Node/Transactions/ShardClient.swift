@@ -164,12 +164,12 @@ final class ShardClient {
     lane.tasks.soon { [self] in lane.tracer.within(call.span) { complete(call, number: number, reply) } }
   }
 
-  /// Finishes a request to a shard that this node leads. If this client has sent it, the response is not encoded.
+  /// Finishes a request to a shard that this node leads. If this client has sent it, the response is not encoded. It must
+  /// not grant locks.
   func respond(to handle: RequestHandle, with response: ShardResponse) {
     if case .wrongShard = response { return router.finish(handle, .staleRoute) }
-    guard !response.concernsLocks, let number = router.finishCall(handle) else {
-      return router.finish(handle, Reply(response))
-    }
+    if case .conflict = response { return router.finish(handle, Reply(response)) }
+    guard let number = router.finishCall(handle) else { return router.finish(handle, Reply(response)) }
     guard let call = calls.removeValue(forKey: number) else { return }
     switch call.handler {
     case .response(let done): lane.tasks.soon { done(.success(response)) }
