@@ -19,6 +19,8 @@ LONG = bool(os.environ.get("FS_LONG"))
 # With arbitrary arguments, these operations would break up the cluster, make it dial unknown hosts, or drop the table
 # that the others need.
 NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShard|mergeShard|moveShard|drainNode"
+# A setting could make the other operations fail.
+NOT_GENERATED += "|^setSetting$"
 # A change feed does not end.
 NOT_GENERATED += "|^readChanges$"
 # These operations reject the token that the others use, or need a signature of the node CA.

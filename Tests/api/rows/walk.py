@@ -20,7 +20,7 @@ getReplication getIdentity attachStandby followPrimary pauseReplication resumeRe
 enableFailover disableFailover bypassWitness setSequenceMargin
 getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken changeDatabase readAuditLog
 planRecovery recover getCertificates updateCertificates getDiagnostics listWarnings profileNode
-getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
+listSettings setSetting resetSetting getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
 # In order: needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
@@ -46,6 +46,7 @@ operations = {
     for path, methods in description["paths"].items() for method, one in methods.items() if method not in ("parameters", "description")}
 assert sorted(operations) == sorted(set(ORDER)), "each operation has its place in the order"
 segments = {"database": "filestore", "table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "subscription": "search"}
+segments["setting"] = "dead-after"
 QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
 QUERIES["profileNode"] = {"seconds": 1}
 QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}

@@ -83,6 +83,7 @@ ROUTES = {
     "GET /v1/warnings": (MONITORS,),
     "GET /v1/nodes/{node}/metrics": (MONITORS,), "GET /v1/diagnostics": (MONITORS,), "POST /v1/profile": (OPERATORS, "seconds=1"),
     "GET /v1/encryption": (MONITORS,), "POST /v1/encryption/rotate": (OPERATORS,),
+    "GET /v1/settings": (MONITORS,), "PUT /v1/settings/{setting}": (OPERATORS, {"value": "10m"}), "DELETE /v1/settings/{setting}": (OPERATORS,),
     "GET /v1/upgrade": (MONITORS,), "POST /v1/upgrade/finalize": (OPERATORS,),
     "GET /v1/replication": (MONITORS,), "GET /v1/replication/identity": (MONITORS,), "DELETE /v1/replication": (SUPERUSER,),
     "POST /v1/replication/witness": (SUPERUSER, "witness"), "DELETE /v1/replication/witness": (OPERATORS,),
@@ -93,7 +94,7 @@ ROUTES = {
     **{f"POST /v1/join/{step}": NO_USER for step in ("certificate", "member", "jobs")},
 }
 PLACEHOLDERS = {"key": "9", "shard": "9999", "job": "9999", "node": "n9", "snapshot": "1", "subscription": "missing", "serial": "00",
-                "savepoint": "s", "database": "filestore"}
+                "savepoint": "s", "setting": "dead-after", "database": "filestore"}
 
 KEY, ROW = {"values": [{"int64Value": 9}]}, {"columns": {"v": {"int64Value": 1}}}
 METHODS = {
