@@ -284,6 +284,23 @@ components:
               {type: string, enum: [primary, fenced, deposed, copying, following, paused, switching, promoting, reverting]}
             replicated_timestamp: *text
             lag_ms: *count
+    Settings:
+      type: object
+      required: [node, settings, inherited]
+      properties:
+        node: *text
+        settings:
+          type: array
+          items:
+            type: object
+            required: [name, value, source, node_value, valid_values]
+            properties:
+              name: *text
+              value: {type: string, description: The value in effect on the responding node.}
+              source: {type: string, enum: [cluster, node, default]}
+              node_value: {type: [string, "null"], description: The value in that node's own configuration.}
+              valid_values: *text
+        inherited: {type: object, additionalProperties: *text, description: What a joining node copies from that node's file.}
     Upgrade:
       type: object
       required: [cluster_version, target_version, state, blockers, nodes]
@@ -1202,6 +1219,32 @@ paths:
             example: {lost: "n2,n3"}
       responses: {<<: *adminErrors, "202": {description: "The plan, which is now being executed.", content: *recovery}}
 
+  /v1/settings:
+    parameters: *common
+    get:
+      operationId: listSettings
+      summary: List the cluster settings
+      responses:
+        <<: *errors
+        "200": &settings {description: All cluster settings., content: {application/json: {schema: {$ref: "#/components/schemas/Settings"}}}}
+
+  /v1/settings/{setting}:
+    parameters: [{name: setting, in: path, required: true, schema: *text, example: dead-after}, *timeout, *route]
+    put:
+      operationId: setSetting
+      summary: Set a cluster setting on all nodes
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [value], properties: {value: *text}}
+            example: {value: 10m}
+      responses: {<<: *adminErrors, "200": *settings}
+    delete:
+      operationId: resetSetting
+      summary: Return each node to its own configuration, or else to the default
+      responses: {<<: *adminErrors, "200": *settings}
+
   /v1/upgrade:
     parameters: *common
     get:
@@ -1264,6 +1307,7 @@ paths:
                   member: {type: [string, "null"]}
                   state: {type: string, enum: [up, down]}
                   peers: {type: object, additionalProperties: *text}
+                  inherited: {type: object, additionalProperties: *text}
 
   /v1/join/certificate:
     parameters: *common
