@@ -30,6 +30,8 @@ final class SessionCalls {
   private static let callTime = Nanoseconds.seconds(30)
   /// The time to validate a cached result. It is short, because the query itself may not need a shard that is unavailable.
   private static let checkTime = Nanoseconds.milliseconds(250)
+  /// The time to return values to a sequence. A statement that has committed should not wait for an election to avoid a gap.
+  private static let giveBackTime = Nanoseconds.milliseconds(500)
   private static let revocationPauseMax = Nanoseconds.milliseconds(25)
 
   init(
@@ -98,6 +100,7 @@ final class SessionCalls {
     case .refreshDirectory: client.refreshCatalog(until: min(deadline, limits.statement), then: finish)
     case .sequence(let key, let operation):
       let request = ShardRequest(.placeholder(on: lane.settings.me.node), .sequence(key, operation))
+      let deadline = if case .giveBack = operation { lane.now + Self.giveBackTime } else { self.deadline }
       client.send(request, until: min(deadline, limits.statement)) { [self] response in
         guard case .success(.sequence(let values)) = response else {
           return finish(client.problem(response, for: request))
