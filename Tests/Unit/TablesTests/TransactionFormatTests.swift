@@ -88,6 +88,8 @@ import Testing
     try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "04", "0a00")
     yielding.queueing = .outsideQueue
     try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "08")
+    yielding.queueing = .never
+    try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "10")
     var group = lock
     group.rows = [
       LockRequest.Row(key: b, isHeld: true, options: [.skipsExisting, .ignoresSnapshot], mode: .keyShare),

@@ -2,47 +2,62 @@ import FSAPI
 import FSPrimitives
 import FSTables
 
-/// Consecutive calls of a session that lock rows of one shard or read their latest versions, as one request to that shard
-/// (Docs/Decisions/0092).
+/// Consecutive calls of a session that lock rows or read their latest versions, as one list of locks. It takes one round trip unless it
+/// has to wait (Docs/Decisions/0092 and 0195).
 ///
-/// The shard grants the locks in the order of the calls, and then reads all rows. The results are those of separate calls, except
+/// Each shard grants the locks in the order of the calls, and then reads all its rows. The results are those of separate calls, except
 /// that the locks after an `expect` that fails may already have been taken.
 struct LockGroup {
   /// `StatementRunner` determines which of them are held.
   private(set) var rows: [LockRequest.Row] = []
   private var calls: [SessionCall] = []
+  /// The shard of the first row, and whether any row is in another one.
   private var shard: ShardID?
+  private var spansShards = false
   /// The keys of `rows`. Never iterated.
   private var keys: Set<[UInt8]> = []
+  /// The rows that need no request. Never iterated.
+  private var known: [[UInt8]: RowState] = [:]
   /// The rows that the calls expect. Never iterated.
   private var expected: [[UInt8]: [UInt8]?] = [:]
 
-  private static let keysMax = 256
+  /// Enough for the most keys that a session locks in one call, as many parents, and their tables.
+  private static let keysMax = 576
 
   /// Groups the first calls. Returns nil unless at least two of them fit, and one of these locks.
   init?(_ candidates: ArraySlice<SessionCall>, in transaction: Transaction, _ client: ShardClient) {
     // A transaction with intents checks after each read that it has not been aborted.
     guard transaction.end == nil, transaction.anchor == nil, !transaction.mustSpillLocks else { return nil }
     for call in candidates { guard add(call, in: transaction, client) else { break } }
-    guard calls.count > 1, calls.contains(where: \.locks) else { return nil }
+    guard calls.count > 1, !rows.isEmpty, calls.contains(where: \.locks) else { return nil }
   }
 
   private mutating func add(_ call: SessionCall, in transaction: Transaction, _ client: ShardClient) -> Bool {
-    guard let (wanted, lock) = call.groupedAccess, !wanted.isEmpty, rows.count + wanted.count <= Self.keysMax else {
+    guard let (all, lock) = call.groupedAccess, !all.isEmpty, keys.count + known.count + all.count <= Self.keysMax
+    else {
       return false
     }
-    let place = shard ?? client.shard(of: wanted[0])
-    // The shard does not have the transaction's buffered writes.
-    guard
-      wanted.allSatisfy({
-        !keys.contains($0) && client.shard(of: $0) == place && transaction.buffer[$0]?.isWritten != true
-      })
-    else { return false }
+    var wanted: [[UInt8]] = []
+    for key in all {
+      guard !keys.contains(key) else { return false }
+      if case .lock(_, let lock) = call, let state = LockedRows.state(of: key, lock, in: transaction) {
+        known[key] = state
+        continue
+      }
+      // The shard does not have the transaction's buffered writes.
+      guard known[key] == nil, transaction.buffer[key]?.isWritten != true else { return false }
+      wanted.append(key)
+    }
+    let place = shard ?? wanted.first.map { client.shard(of: $0) }
+    let isSpread = spansShards || wanted.contains { client.shard(of: $0) != place }
+    // Only one shard can make a read follow the locks before it. A read before the first lock may need no request at all.
+    guard !isSpread || lock != nil && (calls.isEmpty || calls.contains(where: \.locks)) else { return false }
     for key in wanted.sorted(by: [UInt8].precedes) where keys.insert(key).inserted {
       rows.append(LockRequest.Row(key: key, isHeld: false, options: LockRequest.Row.Options(lock), mode: lock?.mode))
     }
     if case .expect(let key, let row, _) = call { expected[key] = .some(row) }
     shard = place
+    spansShards = isSpread
     calls.append(call)
     return true
   }
@@ -59,11 +74,19 @@ struct LockGroup {
         guard let state = states[key], state.row == row else { return (results, .mismatch) }
         results.append(.done)
       case .inspect(let keys, _): results.append(.states(keys.compactMap { states[$0] }))
-      case .lock(let keys, _): results.append(.rows(keys.compactMap { states[$0] }.map(\.row)))
+      case .lock(let keys, _): results.append(.rows(keys.compactMap { states[$0] ?? known[$0] }.map(\.row)))
       default: preconditionFailure("no other call is grouped")
       }
     }
     return (results, nil)
+  }
+
+  /// Passes the rows that have been locked to `LockedRows`.
+  func keep(_ states: [[UInt8]: RowState], in transaction: Transaction, _ catalog: Catalog) {
+    for case .lock(let keys, let lock) in calls {
+      let found = keys.filter { states[$0]?.row != nil }
+      LockedRows.keep(found.compactMap { states[$0] }, of: found, lock, in: transaction, catalog)
+    }
   }
 }
 

@@ -227,7 +227,14 @@ final class SessionCalls {
       read(keys, mode, isTracked: transaction.tracksReads, slot, transaction, limits) {
         deliver($0.map { .states($0) })
       }
-    case .lock(let keys, let request): lock(keys, request, in: transaction, limits) { deliver($0.map(Self.rows)) }
+    case .lock(let keys, let request):
+      if let states = LockedRows.states(of: keys, request, in: transaction) { return done(.success(Self.rows(states))) }
+      lock(keys, request, in: transaction, limits) { [lane] result in
+        if case .success(let states) = result {
+          LockedRows.keep(states, of: keys, request, in: transaction, lane.catalog)
+        }
+        deliver(result.map(Self.rows))
+      }
     case .scan(let range, let limit, let validation):
       let isTracked = validation == .always || validation == .ifSerializable && transaction.tracksReads
       statements.scan(
@@ -311,7 +318,9 @@ final class SessionCalls {
     then done: @escaping ShardClient.Completion
   ) {
     let part = changes.prefix(lane.settings.limits.turnRowsMax)
-    let stored = transaction.hasStoredLocks ? part.map { $0.key }.filter { !transaction.buffer.canWrite($0) } : []
+    // A session that has taken the locks of several statements at once sends their writes in separate calls.
+    let mayLackLocks = transaction.hasStoredLocks || !transaction.tablesWithIntents.isEmpty
+    let stored = mayLackLocks ? part.map { $0.key }.filter { !transaction.buffer.canWrite($0) } : []
     guard stored.isEmpty else {
       return statements.relock(stored, in: transaction, until: deadline) { [self] problem in
         guard let problem else { return write(changes, in: transaction, then: done) }
@@ -429,7 +438,8 @@ final class SessionCalls {
     guard !coordinator.isOverMemory, let transaction = slot.transaction,
       let group = LockGroup(calls, in: transaction, client)
     else { return false }
-    waitForLocks(in: transaction, limits) { [coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in
+    waitForLocks(in: transaction, limits) { [lane, coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in
+      if case .success(let states) = result { group.keep(states, in: transaction, lane.catalog) }
       if case .failure(.problem(let problem)) = result, Self.aborts(problem, in: slot) {
         coordinator.abort(transaction, because: problem)
       }

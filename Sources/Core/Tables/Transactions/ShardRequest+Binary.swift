@@ -210,6 +210,7 @@ extension LockRequest {
       writer.write(flags | 4)
       writer.write(milliseconds)
     case .outsideQueue: writer.write(flags | 8)
+    case .never: writer.write(flags | 16)
     }
   }
 
@@ -227,11 +228,12 @@ extension LockRequest {
     let (generation, since, flags) = (
       try reader.read(UInt32.self), try reader.readTimestamp(), try reader.read(UInt8.self)
     )
-    guard flags < 12 else { throw .invalid("unknown lock flags") }
+    guard flags < 12 || flags & ~3 == 16 else { throw .invalid("unknown lock flags") }
     self.init(rows: rows, mode: mode, generation: generation, since: since, returnsRows: flags & 1 != 0)
     waits = flags & 2 == 0
     if flags & 4 != 0 { queueing = .briefly(milliseconds: try reader.read(UInt16.self)) }
     if flags & 8 != 0 { queueing = .outsideQueue }
+    if flags & 16 != 0 { queueing = .never }
   }
 }
 

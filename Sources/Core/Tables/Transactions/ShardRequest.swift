@@ -216,6 +216,9 @@ package struct LockRequest: Equatable, Sendable {
     case briefly(milliseconds: UInt16)
     /// It locks and reads nothing, and delays nobody. The response is `done` once the present holders of its first row are gone.
     case outsideQueue
+    /// Whatever the request would wait for is a conflict. Unlike NOWAIT, that includes a committing writer with a compatible lock, so a
+    /// row is never older than an acknowledged commit. It requires cluster version 3.
+    case never
   }
 
   /// They are locked in this order.
@@ -230,6 +233,9 @@ package struct LockRequest: Equatable, Sendable {
   /// If false, a row that another transaction has locked or written is a conflict.
   package var waits = true
   package var queueing = Queueing.untilGranted
+
+  /// False if the shard responds with a conflict instead of making the request wait for another transaction.
+  package var mayWait: Bool { waits && queueing != .never }
 
   package init(rows: [Row], mode: LockMode, generation: UInt32, since: Timestamp?, returnsRows: Bool) {
     (self.rows, self.mode, self.generation) = (rows, mode, generation)

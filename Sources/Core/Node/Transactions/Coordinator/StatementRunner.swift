@@ -248,7 +248,7 @@ final class StatementRunner {
     }
   }
 
-  /// Locks sorted keys one shard after another, so that statements on their own never deadlock. The rows are added to
+  /// Locks sorted keys. It waits for them in that order, so that statements on their own never deadlock. The rows are added to
   /// `found`, if it is given.
   private func lock(
     _ keys: [[UInt8]], _ wanted: SessionLock, in transaction: Transaction, into found: Found?, until deadline: Instant,
@@ -270,50 +270,105 @@ final class StatementRunner {
     then done: @escaping ShardClient.Completion
   ) {
     let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: { $0.key }, bytes: { $0.key.count })
+    lock(runs[...], Locking(wanted: wanted, transaction: transaction, found: found, deadline: deadline), then: done)
+  }
+
+  /// What the requests for one list of locks have in common.
+  private struct Locking {
+    let wanted: SessionLock
+    let transaction: Transaction
+    let found: Found?
+    let deadline: Instant
+
+    var hasUnexpectedRow: Bool { found?.hasUnexpectedRow == true }
+
+    func request(for rows: [LockRequest.Row]) -> LockRequest {
+      var request = LockRequest(
+        rows: rows, mode: wanted.mode, generation: transaction.buffer.generation,
+        since: wanted.ignoresSnapshot ? nil : transaction.snapshot, returnsRows: found != nil)
+      request.waits = wanted.waits
+      if let timeout = wanted.timeoutMilliseconds { request.queueing = .briefly(milliseconds: timeout) }
+      return request
+    }
+  }
+
+  /// Locks runs of rows, each of which is in one shard. It asks several shards at once, until it has to wait in one.
+  private func lock(
+    _ runs: ArraySlice<LockAttempt.Run>, _ locking: Locking, then done: @escaping ShardClient.Completion
+  ) {
+    guard let first = runs.first, !locking.hasUnexpectedRow else { return done(nil) }
+    let transaction = locking.transaction
+    guard let attempt = LockAttempt(runs, locking.wanted, in: transaction, at: lane.catalog.clusterVersion) else {
+      return wait(for: first, before: runs.dropFirst(), locking, then: done)
+    }
+    attempt.start(
+      for: transaction, through: client, bytesMax: locking.found?.bytesMax ?? .max, until: locking.deadline,
+      request: locking.request
+    ) { [self] in
+      for (position, run) in attempt.runs.enumerated() {
+        let grants = attempt.granted[position]
+        let failure = note(grants, of: run, requestedIn: attempt.nextGeneration, locking)
+        if failure == nil, !locking.hasUnexpectedRow, grants.count == run.count { continue }
+        if position + 1 < attempt.runs.count {
+          coordinator.unlock(transaction, generations: attempt.generations(after: position))
+        }
+        guard failure == nil, !locking.hasUnexpectedRow else { return done(failure) }
+        return wait(for: Array(run[grants.count...]), before: runs.dropFirst(position + 1), locking, then: done)
+      }
+      lock(runs.dropFirst(attempt.runs.count), locking, then: done)
+    }
+  }
+
+  /// Locks one run, waiting if necessary, and then the later ones.
+  private func wait(
+    for run: LockAttempt.Run, before later: ArraySlice<LockAttempt.Run>, _ locking: Locking,
+    then done: @escaping ShardClient.Completion
+  ) {
+    let transaction = locking.transaction
     let generation = transaction.buffer.generation
     var failure: Problem?
-    client.forEach(runs, width: 1) { [self] run, next in
-      guard found?.hasUnexpectedRow != true else { return next(nil) }
-      client.sendAll(run, until: deadline) { [self] rows in
-        transaction.noteLocks(in: client.shard(of: rows[0].key))
-        var request = LockRequest(
-          rows: rows, mode: wanted.mode, generation: generation,
-          since: wanted.ignoresSnapshot ? nil : transaction.snapshot,
-          returnsRows: found != nil)
-        request.waits = wanted.waits
-        if let timeout = wanted.timeoutMilliseconds { request.queueing = .briefly(milliseconds: timeout) }
-        return transaction.request(.lock(request))
-      } take: { [self] response, rows in
-        guard case .rows(let states, let shard) = response else { return nil }
-        transaction.noteLocks(in: shard)
-        // A session can cancel the wait and roll back to a savepoint, which may have released these locks again.
-        guard transaction.buffer.generation == generation || transaction.end != nil else {
-          failure = .deadlinePassed(executed: false)
-          return rows.count
-        }
-        for (row, state) in zip(rows, states) {
-          let held = transaction.buffer[row.key]
-          if let held, !held.mode.isValidatedByHolder, held.version != state.version {
-            failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
-          }
-          if let mode = row.mode(in: wanted.mode), !row.isSkipped(state) {
-            transaction.buffer.noteLocked(row.key, mode, state, in: shard)
-          }
-          if held?.isWritten != true { found?.add(row.key, state) }
-        }
-        if found?.isTooLarge == true { failure = failure ?? Self.tooManyBytes }
-        if transaction.end != nil {
-          // The rollback's message may have arrived before the request.
-          coordinator.unlock(transaction, generations: nil)
-          failure = .expired("ended while the request waited for a lock")
-        }
-        return failure == nil && found?.hasUnexpectedRow != true ? states.count : rows.count
-      } then: {
-        next(failure ?? $0)
-      }
-    } then: {
-      done($0)
+    client.sendAll(run, until: locking.deadline) { [self] rows in
+      transaction.noteLocks(in: client.shard(of: rows[0].key))
+      return transaction.request(.lock(locking.request(for: rows)))
+    } take: { [self] response, rows in
+      guard case .rows(let states, let shard) = response else { return nil }
+      transaction.noteLocks(in: shard)
+      failure = note(states.lazy.map { (state: $0, shard: shard) }, of: rows, requestedIn: generation, locking)
+      return failure == nil && !locking.hasUnexpectedRow ? states.count : rows.count
+    } then: { [self] problem in
+      if let problem = failure ?? problem { done(problem) } else { lock(later, locking, then: done) }
     }
+  }
+
+  /// Records the locks that a shard has granted on the first of `rows`. Returns the problem that ends the statement, if there is one.
+  private func note(
+    _ grants: some Sequence<LockAttempt.Grant>, of rows: [LockRequest.Row], requestedIn generation: UInt32,
+    _ locking: Locking
+  )
+    -> Problem?
+  {
+    let transaction = locking.transaction
+    // A session can cancel the wait and roll back to a savepoint, which may have released these locks again.
+    guard transaction.buffer.generation == generation || transaction.end != nil else {
+      return .deadlinePassed(executed: false)
+    }
+    var failure: Problem?
+    for (row, (state, shard)) in zip(rows, grants) {
+      let held = transaction.buffer[row.key]
+      if let held, !held.mode.isValidatedByHolder, held.version != state.version {
+        failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
+      }
+      if let mode = row.mode(in: locking.wanted.mode), !row.isSkipped(state) {
+        transaction.buffer.noteLocked(row.key, mode, state, in: shard)
+      }
+      if held?.isWritten != true { locking.found?.add(row.key, state) }
+    }
+    guard transaction.end == nil else {
+      // The rollback's message may have arrived before the request.
+      coordinator.unlock(transaction, generations: nil)
+      return .expired("ended while the request waited for a lock")
+    }
+    return failure ?? (locking.found?.isTooLarge == true ? Self.tooManyBytes : nil)
   }
 
   // MARK: - Scanning

@@ -64,6 +64,8 @@ final class Transaction {
   let buffer: WriteBuffer
   /// Nil until the first run.
   var runs: RunQueue?
+  /// Nil until a session's request has locked a row that is worth keeping.
+  var lockedRows: LockedRows?
   var reads = ReadSet()
   /// The size of all keys and rows written so far, including those that were overwritten or rolled back.
   var writtenBytes = 0
@@ -114,7 +116,7 @@ final class Transaction {
 
   /// Unlike a direct scan, a direct get includes the transaction's own writes, but it cannot find their intents.
   func allowsDirectReads(of table: TableID) -> Bool { allowsDirectScans && !tablesWithIntents.contains(table) }
-  var byteCount: Int { buffer.byteCount + reads.byteCount + (runs?.byteCount ?? 0) }
+  var byteCount: Int { buffer.byteCount + reads.byteCount + (runs?.byteCount ?? 0) + (lockedRows?.byteCount ?? 0) }
 
   func request(_ action: ShardRequest.Action) -> ShardRequest {
     var request = ShardRequest(id, action, discarded: buffer.discarded)

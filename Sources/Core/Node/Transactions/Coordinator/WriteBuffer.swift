@@ -409,6 +409,13 @@ final class WriteBuffer {
     return generation - 1
   }
 
+  /// Returns generations for the requests of a `LockAttempt`, or nil if the remaining ones must be left for savepoints and commands.
+  func reserveGenerations(_ count: Int) -> Range<UInt32>? {
+    guard generation < UInt32.max / 4 else { return nil }
+    generation += UInt32(count)
+    return (generation - UInt32(count))..<generation
+  }
+
   // MARK: Commands
 
   /// See `SessionCall.setCommands`. Commands end in the reverse order of their starts.

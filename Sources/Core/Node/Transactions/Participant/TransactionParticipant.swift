@@ -147,7 +147,7 @@ final class TransactionParticipant {
       if mayPassQueue(row.key, mode), locks.acquirePastQueue(row, mode, for: id, generation: lock.generation) {
         continue
       }
-      guard lock.waits else {
+      guard lock.mayWait else {
         // These rows were to be released again once they had been read.
         locks.undo(rows.filter { $0.options.contains(.skipsExisting) }, of: id)
         grantSoon(replica)
@@ -439,7 +439,7 @@ final class TransactionParticipant {
     if case .lock(let lock) = request.action {
       replica.locks?.undo(lock.rows, of: request.transaction)
       grantSoon(replica)
-      guard lock.waits else {
+      guard lock.mayWait else {
         return router.finish(handle, Reply(.conflict(Conflict(.locked, key: key, other: other))))
       }
     }
