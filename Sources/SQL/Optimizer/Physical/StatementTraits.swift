@@ -8,7 +8,8 @@ enum StatementTraits {
   /// `subqueries` and `commonTables` are all that the plan uses.
   static func derive(for result: StatementPlan, subqueries: [Subquery], commonTables: [CommonTable]) {
     result.needsSnapshot =
-      !subqueries.isEmpty || !result.sideEffects.isEmpty || !accessesOneRow(&result.plan)
+      !subqueries.isEmpty || !result.sideEffects.isEmpty
+      || !(accessesOneRow(&result.plan) || insertsGeneratedRows(result))
     let parts = [result.plan] + subqueries.map(\.plan) + commonTables.map(\.plan)
     result.scannedTables = ScannedTables(parts, written: result.lockedTables.map(\.table))
     result.isCacheable =
@@ -59,28 +60,57 @@ enum StatementTraits {
 
   private static let lookupRowsMax = 4.0
 
-  /// Returns whether a plan reads no row, or one by its primary key. If that row is changed without any further condition, the scan
-  /// is marked as locking it.
-  private static func accessesOneRow(_ plan: inout Plan, lock: RowLock.Strength? = nil) -> Bool {
+  /// Returns whether a plan reads no row, or one by its primary key. If that row is changed or locked without any further condition,
+  /// the scan is marked as locking it.
+  private static func accessesOneRow(_ plan: inout Plan) -> Bool {
     switch plan.operation {
-    case .scan(var scan):
-      guard scan.access.isOnePrimaryKey else { return false }
-      scan.rowLock = lock
-      plan.operation = .scan(scan)
-      return true
+    case .scan(let scan): return scan.access.isOnePrimaryKey
     case .modify(let change):
       guard change.source != nil else { return change.onConflict == nil && isValues(plan.inputs[0]) }
-      guard !change.isRouted, case .filter(let conditions) = plan.inputs[0].operation,
-        case .scan(let scan) = plan.inputs[0].inputs[0].operation,
-        conditions.count == scan.access.prefix.count
+      return !change.isRouted
+        && lockInScan(&plan.inputs[0], change.values == nil ? .update : .noKeyUpdate, forClause: false)
+    case .lock(let tables, _, _):
+      // The scan also locks a missing row. Two transactions that shared that lock would deadlock if both inserted the row, and NOWAIT
+      // would fail for a row that it cannot see.
+      guard tables.count == 1, case let (scan, lock) = tables[0], scan.partitions == nil, lock.waiting == .waits,
+        lock.strength == .update || lock.strength == .noKeyUpdate
       else { return false }
-      return accessesOneRow(&plan.inputs[0].inputs[0], lock: change.values == nil ? .update : .noKeyUpdate)
+      return lockInScan(&plan.inputs[0], lock.strength, forClause: true)
     case .filter, .project, .limit:
       return !plan.expressions.contains(where: \.isVolatile) && accessesOneRow(&plan.inputs[0])
     default: return false
     }
   }
 
+  /// Marks the scan of a plan that finds one row by its primary key alone. Returns false for any other plan.
+  private static func lockInScan(_ plan: inout Plan, _ strength: RowLock.Strength, forClause: Bool) -> Bool {
+    if forClause, case .project = plan.operation {
+      return !plan.expressions.contains(where: \.isVolatile) && lockInScan(&plan.inputs[0], strength, forClause: true)
+    }
+    guard case .filter(let conditions) = plan.operation, case .scan(var scan) = plan.inputs[0].operation,
+      conditions.count == scan.access.prefix.count, scan.access.isOnePrimaryKey
+    else { return false }
+    scan.rowLock = strength
+    scan.locksForClause = forClause
+    plan.inputs[0].operation = .scan(scan)
+    return true
+  }
+
   private static func isValues(_ plan: Plan) -> Bool { if case .values = plan.operation { true } else { false } }
 
+  /// Whether a statement inserts the rows of an immutable function, and so reads as little as an INSERT of values.
+  private static func insertsGeneratedRows(_ statement: StatementPlan) -> Bool {
+    guard case .modify(let change) = statement.plan.operation, change.source == nil, change.onConflict == nil else {
+      return false
+    }
+    return !statement.routineCalls.areAny && generatesRows(statement.plan.inputs[0])
+  }
+
+  private static func generatesRows(_ plan: Plan) -> Bool {
+    switch plan.operation {
+    case .functions: isImmutable(plan)
+    case .filter, .project: generatesRows(plan.inputs[0])
+    default: false
+    }
+  }
 }

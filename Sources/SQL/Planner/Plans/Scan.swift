@@ -21,8 +21,10 @@ package struct Scan {
   package var access = Access()
   /// Whether the entries of the index have all the columns that are read.
   package var isIndexOnly = false
-  /// Set if the one row that is read is certain to be changed, so that it can be locked instead of read.
+  /// Set if the one row that is read is certain to be changed or locked, so that it can be locked instead of read.
   package var rowLock: RowLock.Strength?
+  /// Whether `rowLock` is that of a locking clause.
+  package var locksForClause = false
   /// Set by the optimizer if the shards can do more than return stored rows.
   package var pushdown: Pushdown?
   /// Set for a partitioned table. The optimizer adds the pruning.

@@ -53,7 +53,7 @@ package final class StatementPlan {
   package var memory: MemoryReservation?
   /// Whether the order of evaluation is observable (`VolatileCalls`).
   package let runsRowByRow: Bool
-  /// False if the statement reads at most one row, by its primary key.
+  /// False if the statement reads at most one stored row, by its primary key.
   package var needsSnapshot = true
   /// Whether the statement is a query whose result is determined by its parameters, the settings and the rows of its tables,
   /// and is worth caching.

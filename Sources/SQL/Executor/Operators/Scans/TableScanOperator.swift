@@ -3,6 +3,7 @@ import FSEncoding
 import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
+import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 import Synchronization
@@ -41,7 +42,8 @@ final class TableScanOperator: Operator {
   private let returnsStoredRow: Bool
   private let isWhole: Bool
   private let isSmall: Bool
-  private let rowLock: LockMode?
+  private let rowLock: RowLock.Strength?
+  private let locksForClause: Bool
   private let isIndexOnly: Bool
   /// Whether the consumer is known to read all rows, so that none is read ahead in vain.
   private let isReadToEnd: Bool
@@ -92,7 +94,8 @@ final class TableScanOperator: Operator {
     returnsStoredRow = scan.returnsStoredRow
     isWhole = scan.access.isWhole && !isPartition
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
-    rowLock = scan.rowLock.map { LockMode($0) }
+    rowLock = scan.rowLock
+    locksForClause = scan.locksForClause
     isIndexOnly = scan.isIndexOnly
     self.isReadToEnd = isReadToEnd
     let counted = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
@@ -286,10 +289,13 @@ final class TableScanOperator: Operator {
   // MARK: - Points
 
   private func readPoints(from next: Int, _ environment: any ExecutionEnvironment) throws -> Int {
-    let mode = rowLock != nil && environment.readsLatest ? rowLock : nil
-    let end = min(next + (mode != nil ? 1 : blockRows), keys.points.count)
+    let strength = rowLock != nil && environment.readsLatest ? rowLock : nil
+    let end = min(next + (strength != nil ? 1 : blockRows), keys.points.count)
     state = end < keys.points.count ? .points(next: end) : .finished
-    if let mode { return try lockRow(keys.points[next], mode, environment) }
+    if let strength {
+      let mode = locksForClause ? LockMode(clause: strength, at: environment.clusterVersion) : LockMode(strength)
+      return try lockRow(keys.points[next], mode, environment)
+    }
     guard end > next + 1 else {
       let point = keys.points[next]
       var visited = VisitedRow.none
