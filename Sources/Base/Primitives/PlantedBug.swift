@@ -128,6 +128,8 @@
     case directLockIgnoresIntents = "direct-lock-ignores-intents"
     /// A guest drops the table locks and the catalog checks that it has postponed.
     case postponedLockSkipped = "postponed-lock-skipped"
+    /// A statement of a routine takes its snapshot before the pending locks of earlier statements are granted.
+    case readBeforePendingLock = "read-before-pending-lock"
 
     /// An update leaves the row's old entry in a secondary index, and adds no new one.
     case indexEntryKept = "index-entry-kept"

@@ -18,6 +18,9 @@ package protocol FunctionContext: TypeContext {
   /// Throws 23502 or 23514 if a value violates the constraints of a domain, not counting those of its underlying type.
   func check(_ value: Datum, against domain: UserType) throws
 
+  /// Takes the locks that earlier statements of a routine have left pending. Throws the error of such a statement.
+  func awaitLocks() throws
+
   func random() -> UInt64
   /// Throws 57014 or 57P01 if the statement has to stop. It counts as work, so it may switch threads (`WorkCounter`).
   func checkInterrupt() throws

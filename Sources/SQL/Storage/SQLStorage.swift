@@ -24,5 +24,6 @@
 //
 // # Invariants
 //
-// 1. A key is locked before it is written, unless it is part of a run.
+// 1. A key is locked before it is written, unless it is part of a run. A write that relies on `PendingLocks` reaches the node only
+//    after them.
 // 2. Stored bytes are not trusted. An invalid row is an error, never a trap.

@@ -25,6 +25,7 @@ private final class PlainContext: FunctionContext {
   func oid(named name: String, as type: SQLType) -> OID { 0 }
   func name(of oid: OID, as type: SQLType) -> String? { nil }
   func check(_ value: Datum, against domain: UserType) {}
+  func awaitLocks() {}
   func random() -> UInt64 { 0 }
   func checkInterrupt() {}
   func checkInterruptOccasionally() {}

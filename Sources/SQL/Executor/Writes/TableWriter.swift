@@ -11,7 +11,8 @@ import FSTables
 /// A list of changes is applied in three steps, so that all its locks need one request:
 ///
 /// 1. Each change is translated into the removals and the additions of keys in the table and its indexes.
-/// 2. All those keys are locked, rows before index entries. A row that loses a key is locked FOR UPDATE.
+/// 2. All those keys are locked, rows before index entries. A row that loses a key is locked FOR UPDATE. An INSERT in a routine may
+///    leave its locks pending.
 /// 3. The keys are written in order. Like PostgreSQL, this checks uniqueness row by row.
 ///
 /// A writer can serve many statements, one after the other. It keeps only empty buffers between calls.
@@ -59,6 +60,8 @@ package final class TableWriter {
 
   /// The work of encoding one key and its row, for `WorkCounter`.
   private static let workPerKey = 16
+  /// A statement with more keys is worth a request of its own.
+  private static let pendingKeysMax = 32
 
   /// Creates a writer that is ready for the context's current statement.
   package convenience init(_ rules: TableRules, _ context: ExecutionContext) throws {
@@ -117,14 +120,7 @@ package final class TableWriter {
       if let lastKey { try noteKey(lastKey) }
     }
     progress(nil)
-    if !rowsLosingKeys.isEmpty { try writes.lock(rowsLosingKeys, .update, areNew: true) }
-    // One call locks in key order, which usually has a table before its indexes.
-    if keys.count > 1, case let table = primary.stored.id, keys.contains(where: { StateKey.table(of: $0) < table }) {
-      try writes.lock(keys.filter { StateKey.table(of: $0) == table }, areNew: true)
-    }
-    try writes.lock(keys, areNew: true) {
-      environment.prefetch(for: changes, of: primary.table)
-    }
+    if try !(environment.locksLater && lockLater(for: changes, writes)) { try lock(for: changes, primary, writes) }
     var done = (removals: 0, additions: 0)
     for position in ends.indices {
       progress(position)
@@ -136,6 +132,40 @@ package final class TableWriter {
     if !keyChanges.isEmpty { try environment.keyChangeLog(for: primary.stored.id)?.add(keyChanges) }
     try environment.note(changes, of: primary.table)
     return lastKey
+  }
+
+  @inline(__always) private func lock(for changes: [Change], _ primary: TableLayout, _ writes: WriteSet) throws {
+    if !rowsLosingKeys.isEmpty { try writes.lock(rowsLosingKeys, .update, areNew: true) }
+    // One call locks in key order, which usually has a table before its indexes.
+    if keys.count > 1, case let table = primary.stored.id, keys.contains(where: { StateKey.table(of: $0) < table }) {
+      try writes.lock(keys.filter { StateKey.table(of: $0) == table }, areNew: true)
+    }
+    try writes.lock(keys, areNew: true) { context.environment.prefetch(for: changes, of: primary.table) }
+  }
+
+  /// Continues as if the keys of new rows were free. Returns false, without an effect, if they have to be locked now.
+  @inline(never) private func lockLater(for changes: [Change], _ writes: WriteSet) throws -> Bool {
+    let environment = context.environment
+    let table = primary.table
+    // A foreign key that has yet to lock its tables needs a request anyway.
+    guard removals.isEmpty, additions.count <= Self.pendingKeysMax, writes.isEmpty, environment.storage.mayLockLater,
+      environment.prefetch(for: changes, of: table).descriptors.isEmpty
+    else { return false }
+    // A statement's locks are taken in key order, and a row has to precede its index entries.
+    guard keys.allSatisfy({ StateKey.table(of: $0) >= primary.stored.id }) else { return false }
+    var locks: [PendingLock] = []
+    for addition in additions {
+      var lock = PendingLock(addition.key, orFailWith: nil)
+      if let unique = addition.unique {
+        // The error depends on the role and the settings, which may differ when the lock is taken.
+        guard let error = try? table.duplicate(unique.values, in: unique.index, environment) else { return false }
+        lock.error = error
+      }
+      locks.append(lock)
+    }
+    guard try environment.lockLater(locks, as: .newKey) else { return false }
+    try writes.assumeFree(keys)
+    return true
   }
 
   /// Like the other `apply`, but first checks the new rows. A row with large values is processed on its own, so that only the

@@ -4,7 +4,7 @@ import FSSQLSyntax
 import FSSQLTypes
 
 /// One call of a body. It decides which statement runs next, and leaves the simple statements to its collaborators.
-final class Activation {
+final class Activation: ProceduralCall {
   typealias Statement = ProceduralStatement
 
   /// How a statement has ended. A jump passes outward through the enclosing statements until it reaches its level.
@@ -129,7 +129,10 @@ final class Activation {
     case .cursor(let cursor, .open(let opening)): _ = try commands.open(cursor, opening)
     case .cursor(let cursor, .fetch(let movement, let count, let targets)):
       try noteRows(commands.fetch(cursor, movement, count: count, into: targets))
-    case .cursor(let cursor, .close): try frame.nested.session.cursors.close(commands.name(of: cursor))
+    case .cursor(let cursor, .close):
+      // A rollback does not open the cursor again.
+      try frame.context.awaitLocks()
+      try frame.nested.session.cursors.close(commands.name(of: cursor))
     case .returnNext(let value): try rows?.append(ResultConverter(assigner).row(value?.evaluate(frame)))
     case .returnQuery(let query): try noteRows(ResultConverter(assigner).append(query, to: rows))
     case .raise(let raise): try run(raise)
@@ -260,6 +263,8 @@ final class Activation {
 
   /// This call and those around it, from the inside.
   private var calls: some Sequence<Activation> { sequence(first: self) { $0.caller } }
+
+  var errorContext: String { callStack(startingWith: contextLine) }
 
   private func callStack(startingWith own: String) -> String {
     var lines = [own]

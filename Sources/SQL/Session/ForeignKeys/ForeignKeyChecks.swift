@@ -64,7 +64,7 @@ package final class ForeignKeyChecks {
   private var isRunning = false
 
   /// The values whose locks and rows travel in one request.
-  private static let prefetchedValuesMax = 64
+  private static let prefetchedValuesMax = 256
   /// Values are spilled once they exceed `work_mem`, but within these bounds.
   private static var unspilledBytes: ClosedRange<Int> { 32 << 10...8 << 20 }
 
@@ -435,7 +435,7 @@ package final class ForeignKeyChecks {
     if transaction.storage.locksByRequest {
       var prefetch = Prefetch()
       add(event, to: &prefetch)
-      try transaction.storage.prefetch(prefetch)
+      if !session.statement.locksLater || !prefetch.descriptors.isEmpty { try transaction.storage.prefetch(prefetch) }
     }
     if event.writesChild { try transaction.lockDescriptors([event.child], .share) }
     try transaction.lockDescriptors(tables, .keyShare)

@@ -48,6 +48,7 @@ package final class Reference {
 
   private static var keyShare: SessionLock { SessionLock(.keyShare, ignoresSnapshot: true) }
   private static let statementsMax = 256
+  private static let pendingParentsMax = 32
 
   package init(_ key: ForeignKeyDescriptor, of child: TableDescriptor, _ session: SessionState) throws {
     guard let parent = session.transaction.catalog.table(key.parent),
@@ -93,6 +94,7 @@ package final class Reference {
     if usesSnapshot { try checkParentsAtSnapshot(of: list) }
     let list = storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     guard !list.isEmpty else { return }
+    if session.statement.locksLater, try lockParentsLater(of: list) { return }
     if list.count == 1, indexedRows == nil, partitions == nil, let key = parentKey(list[0]),
       try storage.lock(key: key, Self.keyShare) != nil
     {
@@ -105,6 +107,19 @@ package final class Reference {
       .serializationFailure, "could not serialize access due to concurrent update",
       detail: "A referenced key of table \"\(parent.name)\" has been removed since the transaction's snapshot.",
       hint: "Run the transaction again.")
+  }
+
+  /// Continues as if the parents existed. Returns false, without an effect, if they have to be locked now.
+  ///
+  /// The statement has only inserted rows and has called no routine, so each of the values is still in a row.
+  @inline(never) private func lockParentsLater(of list: [[Datum]]) throws -> Bool {
+    guard indexedRows == nil, partitions == nil, list.count <= Self.pendingParentsMax else { return false }
+    var locks: [PendingLock] = []
+    for values in list {
+      guard let key = parentKey(values), let error = try? orphaned(values) else { return false }
+      locks.append(PendingLock(key, orFailWith: error))
+    }
+    return try session.statement.lockLater(locks, as: .parent)
   }
 
   /// Throws 23503 if a row has one of the values, and the transaction cannot see it in the referenced table.

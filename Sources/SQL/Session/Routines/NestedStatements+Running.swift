@@ -106,6 +106,7 @@ extension NestedStatements {
       transaction.definitionReads?.note(plan)
     } else {
       try transaction.prepare(for: plan)
+      session.statement.locksLater = mayLockLater(plan, of: statement, in: frame)
     }
     var result = StatementResult(tag: plan.verb)
     result.columns = plan.result
@@ -142,6 +143,7 @@ extension NestedStatements {
     let prepared = statement.prepared
     if case .unsupported(let error)? = statement.syntax { throw error }
     try checkCanWrite(prepared.spanName, in: frame)
+    try session.transaction.storage.awaitLocks()
     switch statement.syntax {
     case .call?:
       return try session.routines.call(procedure: start(prepared, in: frame), controlsTransaction: passesControl(frame))
@@ -231,7 +233,10 @@ extension NestedStatements {
     row: [Datum]?, count: Int, columns: [ResultColumn]
   ) {
     let cursor = try session.cursors.cursor(named: name, session)
-    if cursor.isHeld { noteLastingEffect() }
+    if cursor.isHeld {
+      try session.currentTransaction?.storage.awaitLocks()
+      noteLastingEffect()
+    }
     let next = try cursor.move(movement)
     var last: [Datum]?
     var count = 0

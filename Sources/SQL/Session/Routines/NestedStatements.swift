@@ -6,6 +6,12 @@ import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 
+/// A running call of a routine in a procedural language.
+package protocol ProceduralCall: AnyObject {
+  /// The lines that an error in the call's current statement gets as its context, from the inside.
+  var errorContext: String { get }
+}
+
 /// The interface through which a procedural language runs SQL. PostgreSQL calls it SPI (Docs/Decisions/0124).
 ///
 ///     the client's statement        suspended: its snapshot, command and foreign key events are set aside
@@ -18,6 +24,7 @@ import FSSQLTypes
 /// - A nested statement has computed all its rows before the routine gets the first. Statements thus end in the reverse order
 ///   of their starts, and no snapshot is in use between two statements of a volatile routine.
 /// - `StaleCatalog` never leaves a frame, because the caller would then run again.
+/// - No lock is pending outside `confirmingLocks`, or inside a subtransaction.
 package final class NestedStatements {
   package unowned(unsafe) let session: SessionState
   /// Nil in those of the node's own sessions that evaluate no expressions of users.
@@ -27,6 +34,9 @@ package final class NestedStatements {
   private(set) var innermost: RoutineFrame?
   /// The language's own record of its innermost call, from which it lists the call stack.
   package var proceduralCaller: AnyObject?
+  /// Whether `confirmingLocks` is running, and the number of blocks with exception handlers that are.
+  private var confirmsLocks = false
+  private var subtransactionCount = 0
   private var scopes = ScopeNumbers()
 
   /// Each level also holds the memory of its plans and variables, which the check of the stack does not limit.
@@ -102,6 +112,40 @@ package final class NestedStatements {
       }
       next = frame.parent
     }
+  }
+
+  // MARK: - Pending locks
+
+  /// Runs a routine, or the AFTER triggers of a statement. The outermost call awaits the locks that they have left pending.
+  @inline(__always) func confirmingLocks<Result>(_ body: () throws -> Result) throws -> Result {
+    let isNested = exchange(&confirmsLocks, with: true)
+    defer { confirmsLocks = isNested }
+    do {
+      let result = try body()
+      if !isNested { try session.currentTransaction?.storage.awaitLocks() }
+      return result
+    } catch {
+      guard !isNested, let storage = session.currentTransaction?.storage else { throw error }
+      throw storage.firstError(before: error)
+    }
+  }
+
+  /// Whether a statement may leave its locks pending (Docs/Decisions/0195).
+  ///
+  /// Inside a block with exception handlers it must not. A rollback keeps the variables, so the handler would see the assignments that
+  /// follow the statement that has failed.
+  func mayLockLater(_ plan: StatementPlan, of statement: PreparedStatement, in frame: RoutineFrame) -> Bool {
+    statement.kind == .insert && session.transaction.storage.locksByRequest && !plan.needsSnapshot
+      && !plan.routineCalls.areAny && confirmsLocks && subtransactionCount == 0
+      && frame.running?.statement.routine == nil && proceduralCaller != nil
+  }
+
+  /// Returns the context that an error of the running statement would have got on its way to the client.
+  func errorContext() -> String? {
+    guard let statement = innermost?.running?.statement, let call = proceduralCaller as? any ProceduralCall else {
+      return nil
+    }
+    return "SQL statement \"\(statement.prepared.excerpt)\"\n" + call.errorContext
   }
 
   // MARK: - Parsing and binding
@@ -211,6 +255,8 @@ package final class NestedStatements {
     let transaction = session.transaction
     let name = StorageTransaction.subtransaction
     try transaction.addSavepoint(name)
+    subtransactionCount += 1
+    defer { subtransactionCount -= 1 }
     // Releasing this kind of savepoint sends no request, and so cannot fail.
     defer { try? transaction.release(savepoint: name) }
     do {
@@ -234,6 +280,7 @@ package final class NestedStatements {
     guard session.transaction.savepointCount == 0 else {
       throw SQLError(invalid, "cannot \(commits ? "commit" : "roll back") while a subtransaction is active")
     }
+    try session.transaction.storage.awaitLocks()
     let kept = chains ? try SQLTransaction.characteristics.map { try session.show($0) } : []
     noteLastingEffect()
     try requireHost().endTransaction(commits: commits)
@@ -249,6 +296,7 @@ package final class NestedStatements {
   /// Sends a notice at once, unless `client_min_messages` hides it.
   package func notify(_ notice: SQLError) throws {
     guard session.settings.current.shows(notice.severity) else { return }
+    try session.currentTransaction?.storage.awaitLocks()
     session.notices.pending.append(notice)
     try sendNotices()
   }

@@ -196,7 +196,7 @@ package final class RoutineRunner {
     let settings = volatility == .volatile ? nil : session.settings.values
     if volatility == .volatile { volatileCalls += 1 }
     do {
-      return try body(frame)
+      return try nested.confirmingLocks { try body(frame) }
     } catch is StaleCatalog {
       throw SQLError.concurrentSchemaChange
     } catch var error as SQLError {

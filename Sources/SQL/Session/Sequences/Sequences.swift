@@ -184,8 +184,6 @@ package final class Sequences {
   private func takeWithoutLock(_ count: Int, from sequence: inout Resolved, _ transaction: SQLTransaction) throws
     -> SequenceValues
   {
-    var wait = Self.descriptorLock
-    wait.skipsExisting = true
     while true {
       let used = sequence
       let values = try take(count, from: used, transaction.node)
@@ -193,7 +191,8 @@ package final class Sequences {
       // This wait is a part of taking the values, and does not end their batch.
       let synchronizations = transaction.node.synchronizations
       defer { transaction.node.synchronizations = synchronizations }
-      sequence = try update(used, to: transaction.storage.lock(key: used.descriptorKey, wait), transaction)
+      let row = try transaction.storage.readAfterWriters(used.descriptorKey, Self.descriptorLock)
+      sequence = try update(used, to: row, transaction)
       if sequence.descriptor.counter == used.descriptor.counter, sequence.rule == used.rule { return values }
     }
   }

@@ -52,6 +52,8 @@ package final class StatementContext {
   package var shardsRead: Set<ShardID>?
   /// See `SessionRequest.freesSpace`.
   private(set) var freesSpace = false
+  /// See `ExecutionEnvironment.locksLater`.
+  package internal(set) var locksLater = false
   /// While this is the action of a foreign key: the statement that has caused it.
   var cause: StatementContext?
   /// While foreign keys are handled: the AFTER triggers of the statement and of the actions.
@@ -72,6 +74,7 @@ package final class StatementContext {
   func begin(inside enclosing: StatementContext) {
     counters = StatementCounters()
     if tablesInUse != nil { tablesInUse = nil }
+    locksLater = false
     routineAccess = enclosing.routineAccess
     readMode = enclosing.readMode
     actingOwner = enclosing.actingOwner
@@ -106,6 +109,7 @@ extension StatementContext: FunctionContext {
   package func check(_ value: Datum, against domain: UserType) throws {
     try domainChecks.check(value, against: domain, self)
   }
+  package func awaitLocks() throws { try session.currentTransaction?.storage.awaitLocks() }
   package func random() -> UInt64 { node.host.random() }
   package func checkInterrupt() throws { try timer.check() }
   package func checkInterruptOccasionally() throws { try timer.checkOccasionally() }
@@ -272,13 +276,20 @@ extension StatementContext: ExecutionEnvironment {
     session.transaction.foreignKeys.prefetch(for: changes, of: table)
   }
 
+  package func lockLater(_ locks: [PendingLock], as purpose: PendingLock.Purpose) throws -> Bool {
+    let context = session.nested.errorContext()
+    var located = locks
+    for position in located.indices { located[position].error?.context = context }
+    return try storage.lockLater(located, as: purpose)
+  }
+
   package func finishWrites(firing queue: TriggerQueue?) throws {
     guard cause == nil else { return }
     let transaction = session.transaction
     triggerQueue = queue
     defer { triggerQueue = nil }
     try transaction.foreignKeys.finishStatement()
-    if let triggerQueue { try transaction.triggers.fire(triggerQueue) }
+    if let triggerQueue { try session.nested.confirmingLocks { try transaction.triggers.fire(triggerQueue) } }
   }
 
   package var planning: any PlanningContext { self }

@@ -24,6 +24,7 @@ struct YieldingLock {
     var request = SessionLock(mode)
     let deadline = node.lockTimeout.map { node.host.now + $0 } ?? .never
     var timeout = Self.timeoutMilliseconds.lowerBound
+    try storage.awaitLocks()
     try storage.addDeferred(.savepoint(Self.savepoint))
     while true {
       try storage.execute(keys().map { .awaitHolders($0, mode) })

@@ -274,6 +274,8 @@ package final class SQLTransaction {
       try checkWritable(locked.command)
     }
     guard plan.usesCatalog else { return }
+    // An earlier INSERT may serve as a mutex, so its lock precedes this statement's snapshot and its check of the catalog.
+    if storage.hasPendingLocks, plan.needsSnapshot || plan.verb != "INSERT" { try storage.awaitLocks() }
     let callsRoutines = plan.routineCalls.areAny
     if callsRoutines { try prepareForRoutines(of: plan) }
     let storage = storage
@@ -466,6 +468,7 @@ package final class SQLTransaction {
   // MARK: - Savepoints
 
   package func addSavepoint(_ name: String) throws {
+    try storage.awaitLocks()
     let bytes = 2 * MemoryLayout<Savepoint>.stride + session.settings.byteCount + foreignKeys.state.copyBytes
     let memory = try MemoryReservation(node.memory, bytes: bytes)
     let savepoint = Savepoint(

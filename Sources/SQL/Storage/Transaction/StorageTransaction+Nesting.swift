@@ -163,6 +163,7 @@ extension StorageTransaction {
   // MARK: - Savepoints
 
   package func addSavepoint(_ name: String) throws {
+    assert(!hasPendingLocks, "pending locks are awaited before a savepoint")
     guard name == Self.subtransaction else {
       precondition(!hasUnsentSavepoint, "a subtransaction contains no statement about savepoints")
       // A deferred savepoint would make the next lock a request, which also needs a timestamp to begin the transaction.

@@ -42,6 +42,7 @@ extension StorageTransaction {
     #endif
     // The slot protects only its last local snapshot, which a parked query may need.
     return state.needsSnapshot && isolation == .readCommitted && outer == nil && !state.hasParkedReads
+      && !hasPendingLocks
   }
 
   /// Takes the statement's snapshot without a request, if its tables are in one shard that the lane leads. Otherwise the
@@ -90,7 +91,8 @@ extension StorageTransaction {
     #endif
     return switch read {
     case .locked, .validatedLatest: false
-    case .latest: directReads()?.hasRow(key, equalTo: row, at: nil) ?? false
+    // An INSERT that adds to the pending locks checks its plan without awaiting them. They write nothing to a catalog.
+    case .latest: (hasPendingLocks ? localForShortCall() : directReads())?.hasRow(key, equalTo: row, at: nil) ?? false
     case .snapshot: statementSnapshot.flatMap { directReads()?.hasRow(key, equalTo: row, at: $0) } ?? false
     }
   }

@@ -42,7 +42,7 @@ extension StorageTransaction {
     runs.nextNumber += new.count
     runs.isUsed = true
     state.mustCommit = true
-    prefetched = []
+    prefetched = PrefetchedRows()
     writeCount += 1
     for run in new where !run.isEmpty && !writtenTables.contains(run.table) { writtenTables.append(run.table) }
     var calls: [SessionCall] = [.stage(new, firstNumber: first)]

@@ -9,16 +9,7 @@ import FSTables
 // Each lock and each write first tries a direct call. If that is declined, a lock sends a request, and a write waits for the next
 // one (Docs/Decisions/0091).
 
-/// Rows that a statement is going to need. Fetching them in one request, or with its row locks, saves round trips.
-package struct Prefetch {
-  /// These are locked FOR KEY SHARE, one list after the other.
-  package var descriptors: [[UInt8]] = []
-  package var parents: [[UInt8]] = []
-
-  package init() {}
-
-  fileprivate var isEmpty: Bool { descriptors.isEmpty && parents.isEmpty }
-
+extension Prefetch {
   fileprivate var calls: [SessionCall] {
     let lock = SessionLock(.keyShare, ignoresSnapshot: true)
     var calls: [SessionCall] = descriptors.isEmpty ? [] : [.lock(descriptors, lock)]
@@ -27,16 +18,10 @@ package struct Prefetch {
   }
 }
 
-struct PrefetchedRow {
-  let key: [UInt8]
-  let row: [UInt8]?
-  let isDescriptor: Bool
-}
-
 extension StorageTransaction {
   /// The work that is counted for each row that is locked or written.
   private static var rowWork: Int { 16 }
-  /// A request for more rows than this may have to be divided, and prefetches nothing.
+  /// A guest that locks more rows than this prefetches nothing during its visit.
   private static var prefetchingKeysMax: Int { 8 }
 
   // MARK: - Locks
@@ -105,13 +90,13 @@ extension StorageTransaction {
     }
     // The node handles a request in one turn of its event loop, so a request must not have many keys.
     let requestKeysMax = Self.stepRowsMax
-    let extra = keys.count - count <= Self.prefetchingKeysMax ? early ?? prefetching() : Prefetch()
+    let extra = keys.count - count <= requestKeysMax ? early ?? prefetching() : Prefetch()
     locksByRequest = true
     for start in stride(from: count, to: keys.count, by: requestKeysMax) {
       let indexes = (start..<min(start + requestKeysMax, keys.count)).map { order?[$0] ?? $0 }
       let part = indexes.map { keys[$0] }
-      let found =
-        try extra.isEmpty ? rows(part) { .lock($0, lock) } : execute([.lock(part, lock)], prefetching: extra)[0].rows
+      let combined = try extra.isEmpty ? nil : execute([.lock(part, lock)], prefetching: extra)
+      let found = try combined?[0].rows ?? rows(part) { .lock($0, lock) }
       for (index, row) in zip(indexes, found) { try take(index, row) }
     }
   }
@@ -132,9 +117,7 @@ extension StorageTransaction {
   /// lock, and may throw `StaleCatalog`.
   package func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?) -> Bool {
     state.mustCommit = true
-    if mode == .keyShare, prefetched.contains(where: { $0.isDescriptor && $0.key == key && $0.row == row }) {
-      return true
-    }
+    if mode == .keyShare, prefetched.hasDescriptor(key, row: row) { return true }
     if !postponesCall(), let local = localForShortCall(), beginDirectLocks(local),
       local.lock(key, mode, expecting: row, in: slot)
     {
@@ -157,6 +140,75 @@ extension StorageTransaction {
     applyOrDefer(.passFence(table))
   }
 
+  // MARK: - Pending locks
+
+  @inline(__always) package var hasPendingLocks: Bool { if case .locksPending = state.status { true } else { false } }
+
+  /// Whether `lockLater` is possible and is likely to save a round trip.
+  package var mayLockLater: Bool {
+    locksByRequest && isolation == .readCommitted && beginTimestamp != nil && outer == nil && !hasPreconditions
+      && !session.hasTemporaryRows
+  }
+
+  /// Adds to the `PendingLocks`. Returns false if the caller has to lock the rows itself.
+  package func lockLater(_ locks: [PendingLock], as purpose: PendingLock.Purpose) throws -> Bool {
+    guard mayLockLater, !hasUnsentSavepoint else { return false }
+    if case .locksPending(let pending) = state.status { return pending.add(locks, as: purpose) }
+    if hasPendingCalls { try execute([]) }
+    let pending = PendingLocks()
+    guard !locks.isEmpty, pending.add(locks, as: purpose) else { return false }
+    state.mustCommit = true
+    state.status = .locksPending(pending)
+    return true
+  }
+
+  /// Takes the `PendingLocks`, if there are any. Throws the error of the first statement whose lock fails.
+  @inline(__always) package func awaitLocks() throws {
+    if case .locksPending(let pending) = state.status { try acquire(pending) }
+  }
+
+  @inline(never) private func acquire(_ pending: PendingLocks) throws {
+    #if PLANTED_BUGS
+      if PlantedBug.readBeforePendingLock.isPlanted, state.needsSnapshot,
+        case .snapshot(let timestamp) = try sendBeforeDeferredCalls([.takeSnapshot])[0]
+      {
+        use(snapshot: timestamp)
+      }
+    #endif
+    try pending.acquire(by: sendBeforeDeferredCalls)
+    state.status = .usable
+  }
+
+  /// Returns the error of a pending lock if there is one, because that lock's statement precedes the one that has failed with `error`.
+  @inline(never) package func firstError(before error: any Error) -> any Error {
+    guard case .locksPending(let pending) = state.status else { return error }
+    if let error = error as? SQLError, error.state == .queryCanceled || error.severity == .fatal { return error }
+    do { try acquire(pending) } catch { return error }
+    return error
+  }
+
+  /// Waits for the transactions that change a row of a catalog, and returns the row. It keeps no lock on a row that exists, so it cannot
+  /// be part of a deadlock with the pending locks, and does not await them.
+  package func readAfterWriters(_ key: [UInt8], _ request: SessionLock) throws -> [UInt8]? {
+    var wait = request
+    wait.skipsExisting = true
+    guard hasPendingLocks, !hasPreconditions else { return try lock(key: key, wait) }
+    return try sendBeforeDeferredCalls([.lock([key], wait)])[0].rows[0]
+  }
+
+  private func sendBeforeDeferredCalls(_ calls: [SessionCall]) throws -> [SessionResult] {
+    let reply = session.send(SessionRequest(slot, calls))
+    if let failure = reply.failure { throw session.error(for: failure) }
+    return reply.results
+  }
+
+  /// Precedes a rollback to a savepoint, which undoes all the statements that rely on the pending locks.
+  func discardPendingLocks() {
+    guard hasPendingLocks else { return }
+    deferred.removeAll { if case .write = $0 { true } else { false } }
+    state.status = .usable
+  }
+
   // MARK: - Prefetching
 
   package func prefetch(_ wanted: Prefetch) throws {
@@ -170,34 +222,34 @@ extension StorageTransaction {
     defer { endShortCalls() }
     guard !wanted.isEmpty, let local = session.local else { return }
     let lock = SessionLock(.keyShare, ignoresSnapshot: true)
-    prefetched = []
+    prefetched = PrefetchedRows()
     for key in wanted.descriptors {
       guard case .locked(let row) = local.lock(key, lock, in: slot) else { return }
-      prefetched.append(PrefetchedRow(key: key, row: row, isDescriptor: true))
+      prefetched.addDescriptor(key, row: row)
     }
     for key in wanted.parents {
       guard case .locked(let row) = local.lock(key, lock, in: slot) else { return }
-      prefetched.append(PrefetchedRow(key: key, row: row == nil ? nil : [], isDescriptor: false))
+      if row != nil { prefetched.addParent(key) }
     }
   }
 
   /// Whether the current statement has locked and found this parent of its `Prefetch`, and has not written it since.
-  package func hasPrefetchedRow(_ key: [UInt8]) -> Bool {
-    prefetched.contains { !$0.isDescriptor && $0.row != nil && $0.key == key }
-  }
+  package func hasPrefetchedRow(_ key: [UInt8]) -> Bool { prefetched.hasParent(key) }
 
   package var hasPrefetchedRows: Bool { !prefetched.isEmpty }
 
-  /// Returns the results of `calls`, and keeps those of `extra` in place of any earlier ones.
-  private func execute(_ calls: [SessionCall], prefetching extra: Prefetch) throws -> [SessionResult] {
-    let results = try execute(calls + extra.calls)
-    prefetched = zip(extra.descriptors, results[calls.count].rows).map {
-      PrefetchedRow(key: $0, row: $1, isDescriptor: true)
+  /// Returns the results of `calls`, and keeps those of `extra` in place of any earlier ones. Returns nil if the rows are too large for
+  /// one reply.
+  private func execute(_ calls: [SessionCall], prefetching extra: Prefetch) throws -> [SessionResult]? {
+    let results: [SessionResult]
+    do { results = try execute(calls + extra.calls) } catch let error as SQLError
+      where error.state == .programLimitExceeded
+    {
+      return nil
     }
-    // The contents of parents are not needed.
-    prefetched += zip(extra.parents, results[results.count - 1].rows).map {
-      PrefetchedRow(key: $0, row: $1 == nil ? nil : [], isDescriptor: false)
-    }
+    prefetched = PrefetchedRows()
+    for (key, row) in zip(extra.descriptors, results[calls.count].rows) { prefetched.addDescriptor(key, row: row) }
+    for (key, row) in zip(extra.parents, results[results.count - 1].rows) where row != nil { prefetched.addParent(key) }
     return results
   }
 
@@ -214,7 +266,7 @@ extension StorageTransaction {
       if table.isTemporary { hasTemporaryRows = true }
       if writtenTables.last != table, !writtenTables.contains(table) { writtenTables.append(table) }
     }
-    if !prefetched.isEmpty { prefetched.removeAll { row in changes.contains { $0.key == row.key } } }
+    if !prefetched.isEmpty { for change in changes { prefetched.remove(change.key) } }
     try session.noteWrites(changes)
     session.charge(work: Self.rowWork * changes.count)
     var count = 0
@@ -233,6 +285,7 @@ extension StorageTransaction {
       if count == changes.count { return }
     }
     let rest = count == 0 ? changes : Array(changes[count...])
+    if case .locksPending(let pending) = state.status { pending.noteWrites(rest) }
     try addDeferred(.write(rest), bytes: rest.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) + 64 })
   }
 }

@@ -60,8 +60,10 @@ package protocol StorageSession: WorkCounter {
 /// 3. Subtransactions are the innermost savepoints. All have ended before a client's savepoint is added or released, and before a reset.
 /// 4. Only read committed can begin without a snapshot.
 package final class StorageTransaction {
-  fileprivate enum Status {
+  enum Status {
     case usable
+    /// Locks precede the deferred calls. No direct call is possible, and the next request first awaits the locks.
+    case locksPending(PendingLocks)
     case rolledBack
     /// A deferred call has failed.
     indirect case failed(SQLError)
@@ -88,7 +90,7 @@ package final class StorageTransaction {
     fileprivate var beginTimestamp: Timestamp?
     fileprivate var commitTimestamp: Timestamp?
     var deferredBytes = 0
-    fileprivate var status = Status.usable
+    var status = Status.usable
   }
 
   package unowned(unsafe) let session: any StorageSession
@@ -120,7 +122,7 @@ package final class StorageTransaction {
   /// The rows at the local snapshot that the leader has sent together with their index entries. Never iterated.
   var indexedRows: [[UInt8]: [UInt8]] = [:]
   /// The rows that the statement has locked or read before it needs them.
-  var prefetched: [PrefetchedRow] = []
+  var prefetched = PrefetchedRows()
   /// Notes the statement's reads.
   package var footprint: ReadFootprint?
 
@@ -185,6 +187,7 @@ package final class StorageTransaction {
   private func checkUsable() throws {
     switch state.status {
     case .usable: break
+    case .locksPending: try awaitLocks()
     case .rolledBack: throw SQLError(.inFailedTransaction, "the transaction has been rolled back")
     case .failed(let error): throw error
     }
@@ -221,7 +224,7 @@ package final class StorageTransaction {
   @inline(__always) private func forgetStatement() {
     if !preconditions.isEmpty { preconditions = [] }
     forgetLocalSnapshot()
-    if !prefetched.isEmpty { prefetched = [] }
+    if !prefetched.isEmpty { prefetched = PrefetchedRows() }
     footprint = nil
   }
 
@@ -434,8 +437,9 @@ package final class StorageTransaction {
   }
 
   package func rollBack(toSavepoint name: String) throws {
-    prefetched = []
+    prefetched = PrefetchedRows()
     preconditions = []
+    discardPendingLocks()
     guard !hasUnsentSavepoint else { return try checkUsable() }
     runs.forgetDuplicates()
     prepareShortRequest()
@@ -493,7 +497,7 @@ package final class StorageTransaction {
     }
     state.holdsSnapshot = false
     forgetLocalSnapshot()
-    if isUsable { state.status = .rolledBack }
+    if isUsable || hasPendingLocks { state.status = .rolledBack }
   }
 }
 

@@ -113,6 +113,16 @@ package final class WriteSet {
     return row
   }
 
+  /// Whether no key has been locked since the last flush.
+  package var isEmpty: Bool { entries.isEmpty }
+
+  /// Treats new keys as locked and free, once they are among the transaction's `PendingLocks`. The set must be empty.
+  package func assumeFree(_ keys: [[UInt8]]) throws {
+    precondition(isEmpty && storage.hasPendingLocks, "a pending lock is the first that a statement has on its key")
+    writeCountAtLock = storage.writeCount
+    for key in keys where position(of: key) == nil { try add(key, nil, .noKeyUpdate) }
+  }
+
   /// Locks those keys that have no row, and reads the others. Returns the keys that are not locked.
   @discardableResult package func lockIfAbsent(_ keys: [[UInt8]]) throws -> [[UInt8]] {
     let wanted = keys.filter { key in position(of: key).flatMap { entries[$0].mode } == nil }

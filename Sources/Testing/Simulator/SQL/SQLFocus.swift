@@ -24,7 +24,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case access
   /// Advisory locks whose holders are paused and isolated.
   case advisory
-  /// Triggers that write and notify, and their listeners.
+  /// Triggers that write and notify, their listeners, and a function that uses an INSERT as a mutex.
   case triggers
   /// Partitions that are attached and detached beside writers.
   case partitions
@@ -60,7 +60,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .runs: [RunWorkload.table]
     case .values: [LargeValueWorkload.table]
     case .partitions: PartitionWorkload.tables
-    case .triggers: TriggerWorkload.tables
+    case .triggers: TriggerWorkload.tables + [MutexWorkload.table]
     case .exclusion: ExclusionWorkload.tables + ExclusionWorkload.indexes
     case .slots: SlotWorkload.tables
     case .storage: StorageWorkload.tables

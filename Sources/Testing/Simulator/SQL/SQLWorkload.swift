@@ -40,6 +40,7 @@ final class SQLWorkload {
   private lazy var advisoryLocks = AdvisoryLockWorkload(clients)
   private lazy var reclaims = ReclaimWorkload(clients, locks: advisoryLocks)
   private lazy var triggers = TriggerWorkload(clients)
+  private lazy var mutex = MutexWorkload(clients)
   private lazy var exclusion = ExclusionWorkload(clients)
   private lazy var partitions = PartitionWorkload(clients)
   private lazy var slots = SlotWorkload(clients)
@@ -83,6 +84,7 @@ final class SQLWorkload {
     try snapshots.createSchema(connection)
     try fences?.createSchema(connection)
     if clients.focus == .triggers { try triggers.createSchema(connection) }
+    if clients.focus == .triggers { try mutex.createSchema(connection) }
     if clients.focus == .exclusion { try exclusion.createSchema(connection) }
     if clients.focus == .partitions { try connection.query(PartitionWorkload.schema) }
     if clients.focus == .slots { try slots.createSchema(connection) }
@@ -107,7 +109,7 @@ final class SQLWorkload {
     case .values: try largeValues.act(connection)
     case .access: try conversions.act(connection)
     case .advisory: try advisoryLocks.act(connection)
-    case .triggers: try triggers.act(connection)
+    case .triggers: try clients.random.chance(1, outOf: 3) ? mutex.act(connection) : triggers.act(connection)
     case .exclusion: try exclusion.act(connection)
     case .partitions: try partitions.act(connection)
     case .slots: try slots.act(connection)
@@ -381,6 +383,7 @@ final class SQLWorkload {
     log.finalConversions = try conversions.convertedTables(connection)
     try advisoryLocks.checkAtTheEnd(connection)
     if clients.focus == .triggers { try triggers.checkTables(connection) }
+    if clients.focus == .triggers { try mutex.check(connection) }
     if clients.focus == .exclusion { try exclusion.check(connection) }
     if clients.focus == .partitions { try partitions.check(connection) }
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
@@ -388,7 +391,7 @@ final class SQLWorkload {
     let slotTables = clients.focus == .slots ? SlotWorkload.tables.count : 0
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
     let partitionTables = clients.focus == .partitions ? PartitionWorkload.tables.count : 0
-    let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count : 0
+    let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count + 1 : 0
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
     let pathTables = clients.focus == .paths ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0

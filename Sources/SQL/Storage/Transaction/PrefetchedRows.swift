@@ -1,0 +1,51 @@
+import FSEncoding
+
+/// Rows that a statement is going to need. Fetching them in one request, or with its row locks, saves round trips.
+package struct Prefetch {
+  /// These are locked FOR KEY SHARE, one list after the other.
+  package var descriptors: [[UInt8]] = []
+  package var parents: [[UInt8]] = []
+
+  package init() {}
+
+  var isEmpty: Bool { descriptors.isEmpty && parents.isEmpty }
+}
+
+/// What a statement has found under the keys of a `Prefetch`.
+struct PrefetchedRows {
+  private var descriptors: [(key: [UInt8], row: [UInt8]?)] = []
+  /// The keys of the parents that exist, in ascending order. Their contents are not needed.
+  private var parents: [[UInt8]] = []
+
+  var isEmpty: Bool { descriptors.isEmpty && parents.isEmpty }
+
+  mutating func addDescriptor(_ key: [UInt8], row: [UInt8]?) { descriptors.append((key, row)) }
+
+  mutating func addParent(_ key: [UInt8]) {
+    let place = locate(key)
+    if !place.isFound { parents.insert(key, at: place.position) }
+  }
+
+  func hasDescriptor(_ key: [UInt8], row: [UInt8]?) -> Bool { descriptors.contains { $0.key == key && $0.row == row } }
+  func hasParent(_ key: [UInt8]) -> Bool { locate(key).isFound }
+
+  /// Forgets a row that the statement writes.
+  mutating func remove(_ key: [UInt8]) {
+    descriptors.removeAll { $0.key == key }
+    let place = locate(key)
+    if place.isFound { parents.remove(at: place.position) }
+  }
+
+  /// Returns the position that a key has among the parents, or would have.
+  private func locate(_ key: [UInt8]) -> (position: Int, isFound: Bool) {
+    var low = 0
+    var high = parents.count
+    while low < high {
+      let middle = (low + high) / 2
+      let order = withBytes(parents[middle], key) { $0.order($1) }
+      if order == 0 { return (middle, true) }
+      if order < 0 { low = middle + 1 } else { high = middle }
+    }
+    return (low, false)
+  }
+}
