@@ -301,6 +301,9 @@ extension Node {
     return voters.count { $0.node == lane.settings.me.node || peerSet.isHeard($0.node) } > voters.count / 2
   }
 
+  /// Returns whether a peer has been heard within an election timeout, directly or through a relay.
+  package func hears(_ peer: NodeID) -> Bool { peerSet.isHeard(peer) }
+
   /// Whether a write of the `peers` file is in flight. A stopping process waits for it.
   package var isWritingPeerMemory: Bool { fencing.state.isWriting }
 

@@ -84,6 +84,7 @@ package final class Node {
   let peerSet: PeerSet
   let fencing: DiskFencing
   let liveness: Liveness
+  let peerRelay: PeerRelay
   let renderer: ReplyRenderer
   let router: RequestRouter
   let rerouter: Rerouter
@@ -157,6 +158,7 @@ package final class Node {
     peerSet = PeerSet(lane: lane, boot: start.boot)
     fencing = DiskFencing(lane: lane, peerSet: peerSet, start: start)
     liveness = Liveness(lane: lane, peerSet: peerSet)
+    peerRelay = PeerRelay(lane: lane, peerSet: peerSet)
     renderer = ReplyRenderer(lane: lane, replicaSet: replicaSet, peerSet: peerSet)
     router = RequestRouter(lane: lane, replicaSet: replicaSet, peerSet: peerSet, renderer: renderer)
     rerouter = Rerouter(lane: lane, peerSet: peerSet, router: router)
@@ -293,7 +295,8 @@ package final class Node {
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
         participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier))
     peerDispatcher = PeerDispatcher(
-      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
+      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay,
+      fencing: fencing, router: router,
       rerouter: rerouter, raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender,
       checkpointer: checkpointer, salvager: salvager, snapshotReceiver: snapshotReceiver,
       consistencyChecker: consistencyChecker, upgrades: upgrades, plaintextGuard: plaintextGuard, lifecycle: lifecycle,
@@ -430,6 +433,7 @@ package final class Node {
     fencing.checkInvariants()
     liveness.checkInvariants()
     quarantineKeeper.checkInvariants()
+    peerRelay.checkInvariants()
     router.checkInvariants()
     raftDriver.checkInvariants()
     leadership.checkInvariants()

@@ -54,6 +54,8 @@ package struct NodeStatistics: Sendable {
   package var leaderChanges: UInt64 = 0
   package var checkpoints: UInt64 = 0
   package var pageMisses: UInt64 = 0
+  /// The payloads that this lane has passed on between two nodes whose link is cut.
+  package var payloadsRelayed: UInt64 = 0
   package var payloadsUndecodable: UInt64 = 0
   /// The messages that other nodes and lanes have sent to this one.
   package var peerMessages: UInt64 = 0

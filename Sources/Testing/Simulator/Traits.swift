@@ -13,6 +13,8 @@ struct Traits {
   var changesCores = false
   var hasLeases: Bool
   var changesElectionTimeout = false
+  /// Whether one cut link at a time is the only fault, so that both of its ends must still hear each other.
+  var cutsSingleLinks = false
   /// Whether the clients' table has three replicas regardless of cluster size, and its shards are split, merged and
   /// moved. With `autoSplits`, shards are also split by size.
   var hasPlacement: Bool

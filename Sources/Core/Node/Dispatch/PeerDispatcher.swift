@@ -12,6 +12,7 @@ final class PeerDispatcher {
   private let replicaSet: ReplicaSet
   private let activity: ShardActivity
   private let peerSet: PeerSet
+  private let peerRelay: PeerRelay
   private let fencing: DiskFencing
   private let router: RequestRouter
   private let rerouter: Rerouter
@@ -35,7 +36,8 @@ final class PeerDispatcher {
   private let linkWorkers: LinkWorkers
 
   init(
-    lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, fencing: DiskFencing,
+    lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, peerRelay: PeerRelay,
+    fencing: DiskFencing,
     router: RequestRouter, rerouter: Rerouter, raftDriver: RaftDriver, timestamps: TimestampClient,
     snapshotSender: SnapshotSender, checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
     consistencyChecker: ConsistencyChecker, upgrades: UpgradeService, plaintextGuard: PlaintextGuard,
@@ -47,6 +49,7 @@ final class PeerDispatcher {
     self.replicaSet = replicaSet
     self.activity = activity
     self.peerSet = peerSet
+    self.peerRelay = peerRelay
     self.fencing = fencing
     self.router = router
     self.rerouter = rerouter
@@ -71,6 +74,20 @@ final class PeerDispatcher {
   }
 
   func linkOpened(_ node: NodeID) {
+    guard peerSet.admits(node) else { return }
+    peerSet.setLinked(node, true)
+    open(node)
+  }
+
+  func linkClosed(_ node: NodeID) {
+    peerSet.setLinked(node, false)
+    if peerSet.peer(node)?.route.detour == nil { close(node) }
+  }
+
+  /// Maintains the detours around cut links. Call it with the node heartbeats.
+  func reviewDetours() { for node in peerRelay.runRound() { close(node) } }
+
+  private func open(_ node: NodeID) {
     guard peerSet.markOpen(node) else { return }
     fencing.sendStarts(to: node)
     plaintextGuard.announce(to: node)
@@ -80,7 +97,7 @@ final class PeerDispatcher {
     router.routeWaiting()
   }
 
-  func linkClosed(_ node: NodeID) {
+  private func close(_ node: NodeID) {
     guard peerSet.markClosed(node) else { return }
     checkpointer.peerLost(node)
     rerouter.abandonForwards(to: node)
@@ -89,12 +106,13 @@ final class PeerDispatcher {
     raftDriver.notifyGroups(of: node) { .unreachable($0) }
   }
 
-  func received(_ payload: [UInt8], from node: NodeID) {
+  func received(_ payload: [UInt8], from node: NodeID, isRelayed: Bool = false) {
     guard lane.isOpen, peerSet.admits(node) else { return }
     do throws(DecodeError) {
       let envelope = try PayloadEnvelope(payload)
       var messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
-      take(&messages, envelope, from: node)
+      if isRelayed { messages.removeAll { if case .relay = $0 { true } else { false } } }
+      take(&messages, envelope, from: node, isRelayed: isRelayed)
     } catch {
       lane.statistics.payloadsUndecodable += 1
       lane.effects.notices.append(.undecodable(from: node, error.message))
@@ -104,15 +122,16 @@ final class PeerDispatcher {
   func received(_ batch: LaneBatch) {
     guard lane.isOpen, peerSet.admits(batch.sender) else { return }
     var messages = batch.messages
-    take(&messages, batch.envelope, from: batch.sender)
+    take(&messages, batch.envelope, from: batch.sender, isRelayed: false)
   }
 
-  private func take(_ messages: inout [PeerMessage], _ envelope: PayloadEnvelope, from node: NodeID) {
+  private func take(_ messages: inout [PeerMessage], _ envelope: PayloadEnvelope, from node: NodeID, isRelayed: Bool) {
     guard fencing.admits(envelope, messages, from: node) else { return }
     guard envelope.generation == lane.generation else {
       return receivedFromOtherGeneration(envelope, messages, from: node)
     }
-    let isNew = peerSet.acceptPayload(envelope, from: node)
+    let isNew = peerSet.acceptPayload(envelope, from: node, isRelayed: isRelayed)
+    if isRelayed, !isNew { return }
     if messages.contains(where: \.countsAsHeartbeat) { noteHeard(node) }
     replicaSet.prefetchReplicas(of: messages)
     lane.statistics.peerMessages &+= UInt64(messages.count)
@@ -185,6 +204,15 @@ final class PeerDispatcher {
     case .trace(let message): lane.tracer.received(message, from: node, at: lane.now)
     case .fencing(let message): fencing.handleMessage(message, by: node)
     case .checkpointing(let time): checkpointer.peerIsCheckpointing(node, for: time)
+    case .relay(let message): handleRelayMessage(message, from: node)
+    }
+  }
+
+  @inline(never) private func handleRelayMessage(_ message: RelayMessage, from node: NodeID) {
+    switch peerRelay.received(message, from: node) {
+    case .open(let origin): open(origin)
+    case .receive(let payload, let origin): received(payload, from: origin, isRelayed: true)
+    case nil: break
     }
   }
 
@@ -211,6 +239,7 @@ final class PeerDispatcher {
   /// forwarded. The peer's session counter is retained, because the other side may still remember earlier sessions.
   private func removePeer(_ node: NodeID) {
     peerSet.sendOutbox(to: node)
+    peerSet.setDetour(nil, to: node)
     linkClosed(node)
     peerSet.retire(node)
   }

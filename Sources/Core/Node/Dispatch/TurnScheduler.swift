@@ -175,6 +175,7 @@ final class TurnScheduler {
       timestamps.retryThroughPeer()
       plaintextGuard.announceWhenDue()
       peerDispatcher.forwardAudit.runWhenDue()
+      peerDispatcher.reviewDetours()
     }
     while let replica = replicaSet.takeDue() {
       // Usually the replica has been active since the timer was set, so its deadline is now later.

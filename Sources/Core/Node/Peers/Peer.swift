@@ -6,7 +6,9 @@ import FSRaft
 /// The state of this node's link to another node.
 struct Peer {
   let node: NodeID
+  /// Whether payloads can be sent, directly or through a relay.
   var isOpen = false
+  var route = PeerRoute()
   var outbox = Outbox()
   /// How often the link has opened in this process, and the payloads sent since it last opened.
   var opened: UInt64 = 0

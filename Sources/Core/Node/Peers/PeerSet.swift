@@ -50,6 +50,13 @@ final class PeerSet {
     isLinkOpen(node) && wasHeard(node, within: lane.settings.raft.electionTimeoutMin)
   }
 
+  /// Returns whether the direct link works in both directions, as far as this node knows.
+  func isDirect(_ node: NodeID) -> Bool {
+    guard let index = peerIndex(node), case let route = peers[index].route else { return false }
+    return route.isLinked && route.detour == nil
+      && lane.now - route.heardDirectlyAt < lane.settings.raft.electionTimeoutMin
+  }
+
   func wasHeard(_ node: NodeID, within time: Nanoseconds) -> Bool {
     peerIndex(node).map { lane.now - peers[$0].heardAt < time } ?? false
   }
@@ -98,9 +105,23 @@ final class PeerSet {
       let batch = peers[index].takeBatch(of: lane.settings.me, at: ownMark, in: lane.generation)
       return lane.effects.laneSends.append(batch)
     }
+    if let relay = peers[index].route.detour?.relay { return sendOutbox(at: index, alsoThrough: relay) }
     peers[index].takePayloads(of: lane.settings.me.incarnation, at: ownMark, in: lane.generation) {
       lane.effects.sends.append((node, $0))
     }
+  }
+
+  @inline(never) private func sendOutbox(at index: Int, alsoThrough relay: NodeID) {
+    let node = peers[index].node
+    var payloads: [[UInt8]] = []
+    peers[index].takePayloads(of: lane.settings.me.incarnation, at: ownMark, in: lane.generation) {
+      payloads.append($0)
+    }
+    if peers[index].route.isLinked { for payload in payloads { lane.effects.sends.append((node, payload)) } }
+    // The relay would take the message as a heartbeat of a node that has failed.
+    guard lane.fault == nil, isDirect(relay) else { return }
+    for payload in payloads { send(.relay(RelayMessage(.toRelay, node, payload: payload)), to: relay) }
+    sendOutbox(to: relay)
   }
 
   /// Drops all messages that wait to be sent.
@@ -121,8 +142,9 @@ final class PeerSet {
   }
 
   /// Records a received payload. Returns false if it may be a duplicate.
-  func acceptPayload(_ envelope: PayloadEnvelope, from node: NodeID) -> Bool {
+  func acceptPayload(_ envelope: PayloadEnvelope, from node: NodeID, isRelayed: Bool) -> Bool {
     guard let index = peerIndex(node) else { return false }
+    if !isRelayed { peers[index].route.heardDirectlyAt = lane.now }
     return peers[index].received.accept(envelope)
   }
 
@@ -137,9 +159,18 @@ final class PeerSet {
     }
   }
 
-  /// Starts a new session with a peer. Returns false if the node is not a peer.
+  func setLinked(_ node: NodeID, _ isLinked: Bool) {
+    if let index = peerIndex(node) { peers[index].route.isLinked = isLinked }
+  }
+
+  func setDetour(_ detour: PeerRoute.Detour?, to node: NodeID) {
+    if let index = peerIndex(node) { peers[index].route.detour = detour }
+  }
+
+  /// Starts a new session with a peer, unless a detour has kept the last one alive. Returns false if the node is not a peer.
   func markOpen(_ node: NodeID) -> Bool {
-    guard admits(node), let index = peerIndex(node) else { return false }
+    guard let index = peerIndex(node) else { return false }
+    if peers[index].isOpen, peers[index].route.detour != nil { return true }
     peers[index].isOpen = true
     peers[index].opened += 1
     peers[index].sent = 0

@@ -17,6 +17,7 @@ private enum Kind: UInt8 {
   case changeReport, linkWork
   case forwardsPending = 80
   case forwardsMissing
+  case relay = 90
   case storage = 94
 }
 
@@ -73,6 +74,7 @@ extension PeerMessage {
       writer.write(state.index.rawValue)
       writer.write(state.hash)
     case .checkpointing(let time): writer.write(time.rawValue)
+    case .relay(let message): message.encode(into: &writer)
     case .alive: break
     case .storage(let claim): claim.encode(into: &writer)
     case .version(let message): message.encode(into: &writer)
@@ -105,6 +107,7 @@ extension PeerMessage {
     case .snapshot: .snapshot
     case .stateHash: .stateHash
     case .checkpointing: .checkpointing
+    case .relay: .relay
     case .alive: .alive
     case .version: .version
     case .storage: .storage
@@ -187,6 +190,7 @@ extension PeerMessage {
       let shard = ShardID(try body.read())
       return .stateHash(shard, StateHash(index: LogIndex(try body.read()), hash: try body.read()))
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
+    case .relay: return .relay(try RelayMessage(from: &body))
     case .alive: return .alive
     case .storage: return .storage(try StorageClaim(from: &body))
     case .version: return .version(try VersionMessage(from: &body))

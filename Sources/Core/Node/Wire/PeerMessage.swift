@@ -26,6 +26,7 @@ package enum PeerMessage: Equatable, Sendable {
   case stateHash(ShardID, StateHash)
   /// The sender is checkpointing for at most this long. Zero means that the checkpoint has ended.
   case checkpointing(Nanoseconds)
+  indirect case relay(RelayMessage)
   /// A node heartbeat, sent when there has been no other message for a while.
   case alive
   case fencing(FencingMessage)
@@ -49,6 +50,7 @@ extension PeerMessage {
     if case .snapshot(_, .rows(_, let rows)) = self { return rows.payload.count + 1024 }
     if case .snapshot(_, .patch(_, let patch)) = self { return patch.edits.count + 1024 }
     if case .snapshot(_, .patchRequest(_, let request)) = self { return request.digestBytes + 1024 }
+    if case .relay(let message) = self { return message.payload.count + 32 }
     if case .raft(let message) = self { return message.byteCountGuess }
     return 256
   }

@@ -28,6 +28,8 @@ struct NodeMetrics {
       "forwards_lost_total", "Forwarded requests that were found to be lost, or whose replies were.",
       statistics.forwardsLost)
     page.counter(
+      "payloads_relayed_total", "Payloads passed on between two nodes whose link is cut.", statistics.payloadsRelayed)
+    page.counter(
       "writes_replayed_total", "Retried writes whose result was replayed from an idempotency record.",
       statistics.writesReplayed)
     page.counter("commands_applied_total", "Client commands applied on this node.", statistics.commandsApplied)

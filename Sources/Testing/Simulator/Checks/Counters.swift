@@ -38,7 +38,7 @@ enum InterestingState: Int, CaseIterable {
   case tableDetached, replicaCountChanged, leaderFollowedClients
   case movedBetweenLanes, laneDeleted, sessionChangedLane, diskLoanRefused
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
-  case logDiscarded
+  case logDiscarded, payloadRelayed
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
@@ -195,6 +195,7 @@ enum InterestingState: Int, CaseIterable {
     case .diskReplaced: "machine with an empty disk"
     case .onlyVoter: "group of one voter"
     case .oldCopyRejected: "old disk copy rejected"
+    case .payloadRelayed: "payload relayed around a cut link"
     case .leadersDiffer: "table and catalog have different leaders"
     case .staleLeaderResumed: "deposed leader resumes after a pause"
     case .slowLeaderTransferred: "leader with a slow disk transfers leadership"

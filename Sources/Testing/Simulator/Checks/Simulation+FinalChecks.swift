@@ -220,6 +220,7 @@ extension Simulation {
     counters.states[InterestingState.replicaReadDeclined.rawValue] += statistics.replicaReadsDeclined
     counters.states[InterestingState.lockReclaimed.rawValue] += statistics.locksReclaimed
     counters.states[InterestingState.reclaimRefused.rawValue] += statistics.reclaimsRefused
+    counters.states[InterestingState.payloadRelayed.rawValue] += statistics.payloadsRelayed
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds
     counters.scrubbedPages += statistics.scrubbedPages

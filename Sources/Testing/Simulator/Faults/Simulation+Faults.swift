@@ -306,6 +306,9 @@ extension Simulation {
   }
 
   private func heal(_ from: Int, _ to: Int) {
+    if traits.cutsSingleLinks, !isHealing, let node = machines[to].node, !node.hears(machines[from].id) {
+      fail("payloads go around a cut link", "\(machines[to].id) does not hear \(machines[from].id)")
+    }
     network.heal(from: from, to: to)
     guard !network.isCut(from: from, to: to) else { return }
     queue.add(.linkOpened(at: from, to: to), at: now + .milliseconds(1 + random.below(200)))

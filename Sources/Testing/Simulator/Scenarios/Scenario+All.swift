@@ -78,6 +78,12 @@ extension Scenario {
     Scenario(8, "two-cut-from-each-other", shows: [.leadersDiffer], outageMax: failover) {
       $0.every(4, .transfer(to: 0), .partition(.leader, .oneLink, .seconds(5)), .transfer(to: 1))
     },
+    Scenario(
+      8, "one-link-cut", shows: [.payloadRelayed], outageMax: failover,
+      traits: { ($0.cutsSingleLinks, $0.finalizedAt) = (true, .zero) }
+    ) {
+      $0.every(7, .partition(.leader, .oneLink, .seconds(5)), .partition(.follower, .oneLink, .seconds(5)))
+    },
     Scenario(9, "flapping-link", shows: [.leaderDeposed]) { $0.every(6, .flap(.leader, .seconds(5)), .swizzle) },
     Scenario(
       25, "lost-and-repeated-packets", shows: [.duplicate, .replyReplayed, .doubtResolved],

@@ -116,6 +116,8 @@ final class Harness {
   var now = Instant(nanoseconds: 1_000_000_000)
   /// The nodes that can neither send nor receive.
   var isolated: Set<UInt32> = []
+  /// The directions in which payloads are lost, each as the sender and the receiver.
+  var cuts: [[NodeID]] = []
   /// Rewrites a payload in transit. The first argument is the receiver.
   var interceptor: ((NodeID, [UInt8]) throws -> [UInt8])?
   private var boots: UInt64 = 0
@@ -344,7 +346,7 @@ final class Harness {
   }
 
   private func isCut(_ a: NodeID, _ b: NodeID) -> Bool {
-    isolated.contains(a.rawValue) || isolated.contains(b.rawValue)
+    isolated.contains(a.rawValue) || isolated.contains(b.rawValue) || !cuts.isEmpty && cuts.contains([a, b])
   }
 
   private func performJournal(_ effect: JournalEffect, _ machine: Machine) {
