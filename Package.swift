@@ -263,7 +263,7 @@ let package = Package(
         "FSAdmin", "FSBackup", "FSImport", "FSInspect", "FileStoreClient", "FSRaft", "FSTables", "FSSchema",
         "FSEncoding",
         "FSRing", "FSTransport", "FSSealing", "FSPrimitives", "FSVolume", "FSYAML", "FSCBlkid", "FSCLinux", "FSCZlib",
-        "FSCOpenSSL", "FSFindings", "FSMigration", "FSPGClient", argumentParser,
+        "FSCOpenSSL", "FSAPI", "FSFindings", "FSMigration", "FSPGClient", argumentParser,
       ], unoptimized),
     program(
       "fsbench",

@@ -69,6 +69,7 @@ extension Node {
   package var scrubStatus: ScrubStatus { scrubber.scrubStatus }
   package var transactionGauges: TransactionGauges { transactions.monitor.gauges }
   package var diskStatus: DiskStatus { statusCollector.diskStatus }
+  package var health: NodeHealth { statusCollector.health }
   package func ownStatus() -> NodeStatus { statusCollector.ownStatus() }
   package func knownShardsJSON(table name: String?) -> [UInt8] { renderer.knownShardsJSON(table: name) }
   package func joinStatus(_ token: String) -> JoinStatus? { membership.joinStatus(token) }
@@ -86,7 +87,7 @@ extension Node {
   package func addDiagnostics(to json: inout JSONObjectWriter, includesKeys: Bool, _ context: any WorkloadContext) {
     DiagnosticsRenderer(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, workload: workloadRenderer(context),
-      link: linkRunner.activity, load: activity.measureKeys()
+      relayedNodes: peerRelay.relayedNodes, load: activity.measureKeys()
     ).add(to: &json, includesKeys: includesKeys)
   }
 
@@ -98,7 +99,7 @@ extension Node {
   private func workloadRenderer(_ context: any WorkloadContext) -> WorkloadRenderer {
     WorkloadRenderer(
       lane: lane, replicaSet: replicaSet, transactions: transactions, sessions: sessions,
-      changeRetention: changeRetention, detachPolicy: detachPolicy, context: context)
+      changeRetention: changeRetention, detachPolicy: detachPolicy, link: linkRunner.activity, context: context)
   }
 
   /// Returns the bytes of a log write. They are 4096-aligned and stay valid until the write's completion is reported.

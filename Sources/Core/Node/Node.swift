@@ -280,7 +280,8 @@ package final class Node {
     quorumRecovery = QuorumRecovery(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, raftDriver: raftDriver, lifecycle: lifecycle)
     statusCollector = StatusCollector(
-      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, peerRelay: peerRelay,
+      router: router,
       scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery,
       linkRunner: linkRunner, laneRegistration: laneRegistration)
     diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)
@@ -295,8 +296,8 @@ package final class Node {
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
         participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier))
     peerDispatcher = PeerDispatcher(
-      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay,
-      fencing: fencing, router: router,
+      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay, fencing: fencing,
+      router: router,
       rerouter: rerouter, raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender,
       checkpointer: checkpointer, salvager: salvager, snapshotReceiver: snapshotReceiver,
       consistencyChecker: consistencyChecker, upgrades: upgrades, plaintextGuard: plaintextGuard, lifecycle: lifecycle,
@@ -377,6 +378,7 @@ package final class Node {
     case .drainRequested: leadership.drain()
     case .closeRequested: close()
     case .memoryMeasured(let status): statusCollector.noteMemory(status)
+    case .diskMeasured(let time): statusCollector.notePendingWrite(time)
     case .problemsObserved(let problems): statusCollector.noteDriverProblems(problems)
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
     case .utilizationMeasured(let percent): activity.noteUtilization(percent: percent)

@@ -48,6 +48,8 @@ package enum NodeEvent {
   case peerMemoryWritten(isDurable: Bool)
   /// A periodic measurement of the process's memory use, for status replies.
   case memoryMeasured(MemoryStatus)
+  /// A periodic measurement of how long the oldest log write has been in flight.
+  case diskMeasured(pendingWrite: Nanoseconds)
   /// The problems that only the driver can see, such as an exhausted connection limit. They replace the previous ones
   /// and appear in the cluster's status, each after this node's name.
   case problemsObserved([String])

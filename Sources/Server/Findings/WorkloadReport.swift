@@ -96,6 +96,7 @@ package struct WorkloadReport: Decodable {
   var usage: [Usage]?
   var failingSubscriptions: [FailingSubscription]?
   var containedTraps: [ContainedTraps]?
+  var standby: LinkReport?
   var mostSessions: UserSessions?
   var mostSqlMemory: MemoryHolder?
   var keys: Keys?

@@ -8,6 +8,11 @@ package struct ClusterInfo: Codable, Equatable {
   package var failuresTolerated: Int
   /// Descriptions of the current problems.
   package var limits: [String]
+  /// What has no quorum, such as `database shop`. Release 1.1 sends neither this nor `node`.
+  package var unavailable: [String]?
+  /// The node that has responded, and the leader of the system shard if it knows one.
+  package var node: String?
+  package var leader: String?
   /// The most vulnerable databases, worst first. Release 1.1 lists none.
   package var databases: [Database]?
 
@@ -26,7 +31,7 @@ package struct ClusterInfo: Codable, Equatable {
   }
 
   enum CodingKeys: String, CodingKey {
-    case name, id, version, health, limits, databases
+    case name, id, version, health, limits, unavailable, node, leader, databases
     case failuresTolerated = "failures_tolerated"
   }
 }

@@ -68,12 +68,19 @@ import Testing
   }
 
   @Test func anUnhealthyClusterAlwaysShowsAProblem() {
-    let draining = StatusReport(cluster: info("degraded"), nodes: [node(1), node(2, state: "draining")])
-    #expect(draining.problems == ["n2 at h:2 is draining"])
+    let degraded = StatusReport(cluster: info("degraded"), nodes: [node(1), node(2)])
+    #expect(degraded.problems == ["the cluster reported its health as degraded"])
     let lines = StatusReport(cluster: info("down"), nodes: [node(2)]).lines()
     #expect(lines[0] == "Problems:")
     #expect(hasLine(lines, "unavailable"))
     #expect(hasLine(lines, "1 shard without a leader"))
+  }
+
+  @Test func aDatabaseWithoutAQuorumMakesTheClusterUnavailable() {
+    var cluster = info("down")
+    (cluster.leader, cluster.unavailable) = ("n1", ["database shop"])
+    #expect(
+      hasLine(StatusReport(cluster: cluster, nodes: [node(1)]).lines(), "unavailable: no quorum for database shop"))
   }
 
   @Test func theSummaryFitsOnOneScreenAndVerboseShowsEverything() {

@@ -13,7 +13,7 @@ struct DiagnosticsRenderer {
   let replicaSet: ReplicaSet
   let peerSet: PeerSet
   let workload: WorkloadRenderer
-  let link: LinkActivity
+  let relayedNodes: [NodeID]
   let load: KeySampler.Measurement
 
   func add(to json: inout JSONObjectWriter, includesKeys: Bool) {
@@ -26,9 +26,6 @@ struct DiagnosticsRenderer {
     json.add("load", json: loadJSON)
     workload.add(to: &json)
     if isFirstLane, let warning = lane.catalog.capacity.warning { json.add("table_limit", warning) }
-    if isFirstLane, let record = lane.catalog.link, record.phase.isStandby {
-      json.add("standby", json: standbyJSON(record))
-    }
     guard includesKeys else { return }
     var keys = JSONObjectWriter()
     keys.add("rows", load.rows.map { lane.catalog.describe(StateKey.rowPrefix($0.table) + $0.key).key ?? "" })
@@ -44,9 +41,12 @@ struct DiagnosticsRenderer {
       var json = JSONObjectWriter()
       json.add("node", node.description)
       json.add("address", "\(lane.settings.scheme)://\(address)")
-      if let peer = peerSet.peers.first(where: { $0.node == node }), peer.heardAt > .zero {
-        json.add("heard_ms_ago", milliseconds(since: peer.heardAt))
+      if let peer = peerSet.peers.first(where: { $0.node == node }), peer.route.heardDirectlyAt > .zero,
+        peer.heardAt > .zero
+      {
+        json.add("heard_ms_ago", milliseconds(since: min(peer.heardAt, peer.route.heardDirectlyAt)))
       }
+      if relayedNodes.contains(node) { json.add("relayed", json: Array("true".utf8)) }
       return json.finish()
     }
   }
@@ -75,15 +75,6 @@ struct DiagnosticsRenderer {
     json.add("requests_per_second", load.requestsPerSecond)
     json.add("tables", load.tables.map { entry($0.table, $0.requestsPerSecond) })
     json.add("rows", load.rows.map { entry($0.table, $0.requestsPerSecond) })
-    return json.finish()
-  }
-
-  /// The reason for a failure is left out, because it may quote a row.
-  private func standbyJSON(_ record: LinkRecord) -> [UInt8] {
-    var json = JSONObjectWriter()
-    json.add("state", record.state)
-    json.add("failing", json: Array("\(link.problem != nil)".utf8))
-    if let position = link.position { json.add("lag_ms", position.lagMilliseconds(at: lane.wallTime)) }
     return json.finish()
   }
 

@@ -43,6 +43,7 @@ struct WorkloadRenderer {
   let sessions: SessionService
   let changeRetention: ChangeRetention
   let detachPolicy: DetachPolicy
+  let link: LinkActivity
   let context: any WorkloadContext
 
   /// The longest waits, longest first.
@@ -68,6 +69,18 @@ struct WorkloadRenderer {
     json.add("retained_bytes", replicaSet.retained.versionBytes)
     json.add("backlogs", changeRetention.backlogs.map(self.json))
     json.add("usage", (context.usage + usage).map(\.json) + largeDatabases)
+    if lane.settings.me.node.isHost, let record = lane.catalog.link, record.peer != nil || record.phase != .primary {
+      json.add("standby", json: linkJSON(record))
+    }
+  }
+
+  /// The reason for a failure is left out, because it may quote a row.
+  private func linkJSON(_ record: LinkRecord) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("state", record.state)
+    json.add("failing", json: Array("\(link.problem != nil)".utf8))
+    if let position = link.position { json.add("lag_ms", position.lagMilliseconds(at: lane.wallTime)) }
+    return json.finish()
   }
 
   private func json(_ transaction: Transaction, of session: NodeSession?) -> [UInt8] {

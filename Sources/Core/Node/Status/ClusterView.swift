@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSPlacement
 import FSPrimitives
@@ -7,6 +8,8 @@ import FSTables
 
 /// Renders the node statuses collected in one round as the responses of `/v1/cluster` and `/v1/nodes`.
 struct ClusterView {
+  private static let unavailableMax = 100
+
   let settings: NodeSettings
   let directory: NodeDirectory
   let generation: Generation
@@ -69,19 +72,50 @@ struct ClusterView {
     }
   }
 
-  private var health: String {
-    if leader == nil { return "down" }
-    return healthy == voters.count && limits.isEmpty ? "ok" : "degraded"
+  /// The shards of which too few voters persist entries. Unlike a missing leader, an election does not end this.
+  private var shardsWithoutQuorum: Set<ShardID> {
+    let voting = heard.filter { NodeHealth.isVoting(in: $0.state) }.map(\.node)
+    return Set(
+      replicaSet.replicas.filter { replica in
+        let voters = replica.members.voters
+        return !voters.isEmpty && voters.count { voting.contains($0.node.host) } <= voters.count / 2
+      }.map(\.shard))
   }
 
-  private var limits: [String] {
-    var limits = heard.flatMap(\.limits)
-    for (node, address) in directory.addresses where !heard.contains(where: { $0.node == node }) {
-      limits.append("\(node) at \(address) is not responding\(repair(of: node))")
+  /// Names what is stored in these shards: `database GROUP` for the shard of an SQL database, and otherwise `table NAME`. The server
+  /// replaces both with the names that users know.
+  private func subjects(in shards: Set<ShardID>) -> [String] {
+    guard !shards.isEmpty else { return [] }
+    var seen: Set<String> = []
+    var databases = shards.contains(.system) ? ["the system shard"] : []
+    var tables: [String] = []
+    for table in catalog.listedTables
+    where catalog.servingShards(of: table.id).contains(where: { shards.contains($0.id) }) {
+      guard let group = table.description.owningDatabase, group == table.description.colocation?.group else {
+        tables.append("table \(table.name)")
+        continue
+      }
+      if seen.insert(group).inserted { databases.append("database \(group)") }
     }
-    if leader == nil { limits.append("no leader is recognized by a majority of the nodes") }
-    if let warning = catalog.capacity.warning { limits.append(warning) }
-    return limits + tablesWithoutLeader
+    return databases + tables
+  }
+
+  private func problems(withoutQuorum: Set<ShardID>, _ unavailable: [String]) -> [String] {
+    var problems: [String] = []
+    if leader == nil {
+      problems.append(HealthProblem.noLeader(asked: [settings.me.node.host.description]).summary)
+    } else if !unavailable.isEmpty {
+      problems.append(HealthProblem.noQuorum(subjects: unavailable).summary)
+    }
+    problems += heard.flatMap(\.limits)
+    for (node, address) in directory.addresses where !heard.contains(where: { $0.node == node }) {
+      problems.append("\(node) at \(address) is not responding\(repair(of: node))")
+    }
+    if let warning = catalog.capacity.warning { problems.append(warning) }
+    let led = Set(heard.flatMap(\.replicas).filter { $0.role == "leader" }.map(\.shard))
+    let electing = subjects(in: Set(catalog.servingShards.map(\.id)).subtracting(led).subtracting(withoutQuorum))
+    if !electing.isEmpty { problems.append("no leader for \(HealthProblem.list(electing, countMax: 3))") }
+    return problems
   }
 
   /// Describes when the replicas of an unresponsive node will be rebuilt. Returns an empty string if no other member
@@ -99,20 +133,14 @@ struct ClusterView {
       "; \(count) of its replicas will be rebuilt on other nodes once it has been down for \(seconds) s (dead-after)"
   }
 
-  /// A problem that names the first few tables without a leader; empty if there are none.
-  private var tablesWithoutLeader: [String] {
-    let led = Set(heard.flatMap(\.replicas).filter { $0.role == "leader" }.map(\.shard))
-    guard catalog.servingShards.contains(where: { !led.contains($0.id) }) else { return [] }
-    let names = catalog.listedTables.filter { table in
-      catalog.servingShards(of: table.id).contains { !led.contains($0.id) }
-    }.map(\.name)
-    if names.isEmpty { return [] }
-    var more = names.count > 3 ? " and \(names.count - 3) more" : ""
-    if catalog.capacity.exceedsListing { more += ", and any others in the same shards" }
-    return ["no leader for \(names.count == 1 ? "table" : "tables") \(names.prefix(3).joined(separator: ", "))\(more)"]
-  }
-
   func clusterJSON() -> [UInt8] {
+    let withoutQuorum = shardsWithoutQuorum
+    let unavailable = subjects(in: withoutQuorum)
+    let limits = problems(withoutQuorum: withoutQuorum, unavailable)
+    let health =
+      if leader == nil || !unavailable.isEmpty { "down" } else if healthy < voters.count || !limits.isEmpty {
+        "degraded"
+      } else { "ok" }
     var json = JSONObjectWriter()
     json.add("name", settings.clusterName)
     json.add("id", settings.clusterID)
@@ -124,6 +152,8 @@ struct ClusterView {
     json.add("failures_tolerated", UInt64(toleratedFailures))
     json.add("databases", databases.json)
     json.add("limits", limits)
+    json.add("unavailable", Array(unavailable.prefix(Self.unavailableMax)))
+    json.add("node", settings.me.node.host.description)
     if let leader { json.add("leader", leader.description) }
     json.add("role", catalog.link?.role ?? "primary")
     if let link = catalog.link, link.peer != nil { json.add("replication", json: replicationJSON(link)) }

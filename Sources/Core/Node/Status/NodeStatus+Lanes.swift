@@ -1,3 +1,4 @@
+import FSAPI
 import FSPrimitives
 import FSRaft
 
@@ -20,7 +21,7 @@ extension NodeStatus {
   }
 
   private mutating func add(_ other: NodeStatus) {
-    if state != "failed", other.state != "up" { state = other.state }
+    if other.state == "failed" || other.state != "up" && NodeHealth.isVoting(in: state) { state = other.state }
     limits += other.limits.filter { !limits.contains($0) }
     for var replica in other.replicas where replica.shard != .system {
       replica.lane = other.node.lane

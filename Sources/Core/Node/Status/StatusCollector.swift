@@ -27,6 +27,7 @@ final class StatusCollector {
   private let replicaSet: ReplicaSet
   private let spaceBudget: SpaceBudget
   private let peerSet: PeerSet
+  private let peerRelay: PeerRelay
   private let router: RequestRouter
   private let scrubber: Scrubber
   private let placementAdvisor: PlacementAdvisor
@@ -38,10 +39,12 @@ final class StatusCollector {
   private(set) var statusRounds: [StatusRound] = []
   private var statusSequence: UInt64 = 0
   private var memory = MemoryStatus()
+  private var pendingWrite = Nanoseconds.zero
   private var driverProblems: [String] = []
 
   init(
-    lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
+    lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, peerRelay: PeerRelay,
+    router: RequestRouter,
     scrubber: Scrubber, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, quorumRecovery: QuorumRecovery,
     linkRunner: LinkRunner, laneRegistration: LaneRegistration
   ) {
@@ -51,6 +54,7 @@ final class StatusCollector {
     self.replicaSet = replicaSet
     self.spaceBudget = spaceBudget
     self.peerSet = peerSet
+    self.peerRelay = peerRelay
     self.router = router
     self.scrubber = scrubber
     self.placementAdvisor = placementAdvisor
@@ -59,6 +63,7 @@ final class StatusCollector {
   }
 
   func noteMemory(_ status: MemoryStatus) { memory = status }
+  func notePendingWrite(_ time: Nanoseconds) { pendingWrite = time }
   func noteDriverProblems(_ problems: [String]) { driverProblems = problems }
 
   func startStatusRound(_ handle: RequestHandle) {
@@ -111,8 +116,9 @@ final class StatusCollector {
   }
 
   func ownStatus() -> NodeStatus {
+    let health = health
     var status = NodeStatus(
-      node: lane.settings.me.node, version: lane.settings.version, state: stateName, limits: currentProblems(),
+      node: lane.settings.me.node, version: lane.settings.version, state: health.state, limits: currentProblems(health),
       replicas: replicaSet.replicas.filter { !$0.place.isElsewhere || !$0.isPlaceholder && $0.appliedIndex > .zero }
         .map(
           replicaStatus),
@@ -132,26 +138,29 @@ final class StatusCollector {
     return disk
   }
 
-  private var stateName: String {
-    if lane.fault != nil { return "failed" }
-    return lane.isDraining ? "draining" : "up"
+  var health: NodeHealth {
+    let me = lane.settings.me.node
+    var health = NodeHealth(node: me.host.description)
+    health.failure = lane.fault?.text
+    health.isDraining = lane.isDraining
+    health.pendingWriteMilliseconds = UInt64(pendingWrite.wholeMilliseconds)
+    health.shortage =
+      switch spaceBudget.shortage {
+      case .cap: .log
+      case .disk: .disk
+      case .pages: .diskLimit
+      case nil: nil
+      }
+    // A cut link costs as much as the failure of one of its ends, so only one of them reports it.
+    if me.isHost { health.relayedPeers = peerRelay.relayedNodes.filter { $0 < me }.map(\.description) }
+    return health
   }
 
   /// Describes the problems that currently affect this node.
-  private func currentProblems() -> [String] {
+  private func currentProblems(_ health: NodeHealth) -> [String] {
     let host = lane.settings.me.node.host
-    var limits = (driverProblems + [laneRegistration.problem].compactMap { $0 }).map { "\(host): \($0)" }
-    if let fault = lane.fault { limits.append("\(host) is out of service: \(fault.text)") }
-    switch spaceBudget.shortage {
-    case .cap:
-      limits.append(
-        "\(lane.settings.me.node): the log is full (\(lane.journal.liveBytes) bytes); writes are rejected (disk-full)")
-    case .disk: limits.append("\(host): the disk is full; writes are rejected (disk-full)")
-    case .pages:
-      limits.append("\(lane.settings.me.node): the data has reached disk-limit; writes are rejected (disk-full)")
-    case nil: break
-    }
-    return limits + replicaSet.replicas.flatMap(replicaProblems)
+    let observed = (driverProblems + [laneRegistration.problem].compactMap { $0 }).map { "\(host): \($0)" }
+    return health.problems.map(\.summary) + observed + replicaSet.replicas.flatMap(replicaProblems)
   }
 
   /// Describes the replica's problems: lagging followers, lost data, corruption and snapshot transfers.

@@ -1,3 +1,4 @@
+import FSAPI
 import FSFindings
 
 /// Tells a node that is down from a partition, by comparing which nodes respond to this program with which nodes hear
@@ -10,17 +11,16 @@ struct ConnectivityRules {
 
   let before: Survey
   let after: Survey
+  /// The member of that name in `GET /v1/cluster`.
+  let unavailable: [String]
 
   var findings: [Finding] { quorum + after.silent.map(finding) + partitions }
 
   private var quorum: [Finding] {
-    guard (before.reports + after.reports).allSatisfy({ $0.leader == nil }) else { return [] }
-    return [
-      Finding(
-        kind: .noQuorum, severity: .critical, nodes: [],
-        cause: "No responding node knows a leader, so they cannot serve requests.",
-        remedy: "Start or reconnect a majority of the nodes. If they are lost for good, use `fscluster recover`.")
-    ]
+    if (before.reports + after.reports).allSatisfy({ $0.leader == nil }) {
+      return [Finding(.noLeader(asked: after.reports.map(\.node)))].compactMap { $0 }
+    }
+    return unavailable.isEmpty ? [] : [Finding(.noQuorum(subjects: unavailable))].compactMap { $0 }
   }
 
   private func finding(_ silent: Survey.Silent) -> Finding {
@@ -72,13 +72,11 @@ struct ConnectivityRules {
         return findings
       }
       left.removeAll { $0 == node }
-      findings.append(
-        Finding(
-          kind: .partition, severity: .critical, nodes: [node] + peers,
-          cause: "\(node) cannot exchange messages with \(peers.joined(separator: ", ")), although all of them are "
-            + "running.",
-          remedy: "Check the firewalls and routes between these nodes in both directions, and their `advertise` "
-            + "addresses. Their logs say why connections fail. Restarting them will not help."))
+      let isRelayed = peers.allSatisfy { peer in
+        after[node]?.members.contains { $0.node == peer && $0.relayed == true } == true
+      }
+      let problem: HealthProblem = isRelayed ? .cutLink(node: node, peers: peers) : .partition(node: node, peers: peers)
+      if let finding = Finding(problem) { findings.append(finding) }
     }
   }
 }

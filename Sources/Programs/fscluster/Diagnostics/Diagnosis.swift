@@ -1,3 +1,4 @@
+import FSAdmin
 import FSFindings
 
 /// Derives findings from two surveys that are a few seconds apart. It is a pure function of them.
@@ -9,23 +10,32 @@ struct Diagnosis {
   struct Thresholds {
     var hotKeyRate: UInt64 = 1000
     var snapshotAgeSeconds = WorkloadRules.snapshotAgeSecondsDefault
-    var standbyLagSeconds: UInt64 = 60
+    var standbyLagSeconds = StandbyRules.lagSecondsDefault
   }
 
   let before: Survey
   let after: Survey
   var thresholds = Thresholds()
+  /// What `fscluster status` would show. Nil if no node knows a leader.
+  var cluster: ClusterInfo?
 
   var report: DoctorReport {
     let applications = ApplicationRules(survey: after, thresholds: thresholds)
-    var all = ConnectivityRules(before: before, after: after).findings
+    var all = ConnectivityRules(before: before, after: after, unavailable: cluster?.unavailable ?? []).findings
     for node in after.reports {
-      all += NodeRules(before: before[node.node], report: node, thresholds: thresholds).findings
+      all += NodeRules(before: before[node.node], report: node).findings
     }
-    all += authorities + applications.findings
+    all += standby + authorities + applications.findings
     return DoctorReport(
       examined: after.reports.map(\.node),
       findings: all.filter { $0.severity == .critical } + all.filter { $0.severity != .critical })
+  }
+
+  private var standby: [Finding] {
+    let findings = [before, after].map { survey in
+      StandbyRules(survey.reports.map { ($0.node, $0.standby) }, lagSeconds: thresholds.standbyLagSeconds).findings
+    }
+    return findings[0].isEmpty ? [] : findings[1]
   }
 
   /// The nodes share their CAs, so each is reported once.

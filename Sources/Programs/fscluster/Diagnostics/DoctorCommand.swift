@@ -49,7 +49,8 @@ struct DoctorOptions: ParsableArguments {
       standbyLagSeconds: try Self.seconds(standbyLag, "--standby-lag"))
     let before = try surveyor.survey()
     sleep(Self.pauseSeconds)
-    return Diagnosis(before: before, after: try surveyor.survey(query: query), thresholds: thresholds)
+    let after = try surveyor.survey(query: query)
+    return Diagnosis(before: before, after: after, thresholds: thresholds, cluster: surveyor.clusterInfo(from: after))
   }
 
   static func seconds(_ text: String, _ option: String) throws(CommandError) -> UInt64 {

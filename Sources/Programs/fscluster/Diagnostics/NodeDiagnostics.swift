@@ -1,4 +1,5 @@
 import FSAdmin
+import FSFindings
 import FoundationEssentials
 
 /// `GET /v1/diagnostics` on one node, apart from its `WorkloadReport`. Docs/API.md describes the members.
@@ -23,8 +24,9 @@ struct NodeDiagnostics: Decodable {
   struct Member: Decodable {
     var node: String
     var address: String
-    /// Nil for the node itself, and for a peer that it has never heard.
+    /// Nil for the node itself, and for a peer that it has never heard. Relayed payloads do not count.
     var heardMsAgo: UInt64?
+    var relayed: Bool?
   }
 
   struct Shard: Decodable {
@@ -45,12 +47,6 @@ struct NodeDiagnostics: Decodable {
     var requestsPerSecond: UInt64
     var tables: [Entry]
     var rows: [Entry]
-  }
-
-  struct Standby: Decodable {
-    var state: String
-    var failing: Bool
-    var lagMs: UInt64?
   }
 
   /// The keys of `load.rows`, in the same order.
@@ -99,7 +95,7 @@ struct NodeDiagnostics: Decodable {
   var load: Load
   /// Set if the number of tables is near a limit.
   var tableLimit: String?
-  var standby: Standby?
+  var standby: LinkReport?
   var keys: Keys?
   /// The stalls of 100 ms or more in the last minute. Nil if the node is too old to report them.
   var stalls: [Stall]?

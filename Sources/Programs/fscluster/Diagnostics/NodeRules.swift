@@ -1,3 +1,4 @@
+import FSAPI
 import FSAdmin
 import FSFindings
 
@@ -5,67 +6,38 @@ import FSFindings
 struct NodeRules {
   /// The mean disk wait at which a node transfers leadership of its shards.
   private static let slowWriteMicroseconds: UInt64 = 50_000
-  private static let hangingWriteMilliseconds: UInt64 = 5000
   /// A twentieth of the minute that the report covers. Occasional stalls are normal on a shared machine.
   private static let stalledMilliseconds: UInt64 = 3000
 
   /// The node's report in the first survey, if it responded to it.
   let before: NodeDiagnostics?
   let report: NodeDiagnostics
-  let thresholds: Diagnosis.Thresholds
   private var node: String { report.node }
 
   var findings: [Finding] {
-    [failure, fullDisk, slowDisk, certificate, standby, stall].compactMap { $0 } + latencies + problems
+    health.problems.compactMap { Finding($0) } + [slowDisk, certificate, stall].compactMap { $0 } + latencies + problems
   }
 
-  private var failure: Finding? {
-    report.failure.map {
-      Finding(
-        kind: .nodeFailed, severity: .critical, nodes: [node], cause: "\(node) has stopped serving: \($0).",
-        remedy: "Repair the disk and restart the node, or use `fscluster replace \(node)`.")
+  /// The facts from which the node derives its own state in `fscluster status`.
+  private var health: NodeHealth {
+    var health = NodeHealth(node: node)
+    health.failure = report.failure
+    health.pendingWriteMilliseconds = report.disk.pendingWriteMs
+    // A burst of writes fills the log for a moment.
+    if report.disk.shortage != "log" || before?.disk.shortage == "log" {
+      health.shortage = report.disk.shortage.flatMap { HealthProblem.Space(rawValue: $0) }
     }
-  }
-
-  private var fullDisk: Finding? {
-    func finding(_ cause: String, _ remedy: String) -> Finding {
-      Finding(kind: .fullDisk, severity: .critical, nodes: [node], cause: cause, remedy: remedy)
-    }
-    let (disk, effect) = (report.disk, "Writes are rejected while a majority of a shard's replicas lacks space.")
-    switch disk.shortage {
-    case "disk":
-      return finding(
-        "The disk of \(node) is full. \(effect)",
-        "Free space on its file system or enlarge it, or delete rows or tables. Writes resume automatically.")
-    case "disk-limit":
-      return finding(
-        "The data of \(node) has reached `disk-limit`. \(effect)",
-        "Raise `disk-limit` and restart the node, or delete rows or tables.")
-    case "log" where before?.disk.shortage == "log":
-      return finding(
-        "The log of \(node) is full, because checkpoints do not keep up. \(effect)",
-        "Write less, or use a faster disk. If `disk-limit` is set, raise it, which also enlarges the log.")
-    default: return nil
-    }
+    return health
   }
 
   private var slowDisk: Finding? {
-    let remedy =
-      "Check the device with `iostat -x` and `dmesg`, and look for other users of it or an IOPS limit. Until it is "
-      + "fixed, `fscluster drain \(node)` keeps leaders off the node."
-    if report.disk.pendingWriteMs >= Self.hangingWriteMilliseconds {
-      return Finding(
-        kind: .slowDisk, severity: .critical, nodes: [node],
-        cause:
-          "A log write on \(node) has been waiting for the disk for \(Pretty.milliseconds(report.disk.pendingWriteMs)).",
-        remedy: remedy)
-    }
+    guard !health.isDiskHanging else { return nil }
     let medians = report.history.suffix(Baseline.recentCount).map(\.logWrites).filter { $0.count > 0 }.map(\.medianUs)
     guard medians.count >= 2, let fastest = medians.min(), fastest >= Self.slowWriteMicroseconds else { return nil }
     return Finding(
       kind: .slowDisk, nodes: [node],
       cause: "The disk of \(node) is slow: the median log write takes about \(Pretty.microseconds(fastest)).",
-      remedy: remedy)
+      remedy: HealthProblem.hangingDisk(node: node).remedy)
   }
 
   private var certificate: Finding? {
@@ -75,29 +47,6 @@ struct NodeRules {
         cause: "The certificate of \(node) \($0.expiry).",
         remedy: "Renew it with `fscluster certs renew \(node)`. No restart is needed.")
     }
-  }
-
-  /// Only the node that runs the link knows its lag and its failures.
-  private var standby: Finding? {
-    guard let link = report.standby else { return nil }
-    let isFailing = link.failing && before?.standby?.failing == true
-    guard isFailing || link.lagMs ?? 0 > thresholds.standbyLagSeconds * 1000 else { return nil }
-    let lag = "This standby is \(link.lagMs.map { Pretty.milliseconds($0) + " " } ?? "")behind its primary"
-    let (cause, remedy) =
-      if link.state == "paused" {
-        ("\(lag), because replication is paused.", "Continue with `fscluster dc resume`.")
-      } else if link.failing {
-        (
-          "\(lag), because the link fails.",
-          "`fscluster dc status` shows the error. Check the primary, and the network between the datacenters."
-        )
-      } else {
-        (
-          "\(lag): changes arrive late or not at all, or are applied too slowly.",
-          "Check the network between the datacenters, their clocks, and the load here with `fscluster top`."
-        )
-      }
-    return Finding(kind: .standbyLag, nodes: [node], cause: cause, remedy: remedy)
   }
 
   private var stall: Finding? {
@@ -132,7 +81,7 @@ struct NodeRules {
       "Look at the other findings first. Then look for new load with `fscluster top`, and for CPU use with "
       + "`fscluster profile \(node)`."
     var findings = [latency(of: "reads", \.reads, requests), latency(of: "writes", \.writes, requests)]
-    if slowDisk == nil {
+    if slowDisk == nil, !health.isDiskHanging {
       findings.append(latency(of: "log writes", \.logWrites, "Check the device with `iostat -x`, and the CPU load."))
     }
     return findings.compactMap { $0 }

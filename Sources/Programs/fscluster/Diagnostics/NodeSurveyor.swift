@@ -46,7 +46,9 @@ final class NodeSurveyor {
     var outcomes = try get(path, from: endpoints.indices)
     var reports = outcomes.map(Self.report)
     var members: [String: Endpoint] = [:]
-    for member in reports.compactMap({ $0 }).flatMap(\.members) { members[member.node] = endpoint(member.address) }
+    for member in reports.compactMap({ $0 }).flatMap(\.members) {
+      members[member.node] = cluster.endpoint(advertisedAs: member.address)
+    }
     let added = Set(members.values).subtracting(endpoints)
     if !added.isEmpty {
       var configuration = cluster.client.configuration
@@ -87,31 +89,19 @@ final class NodeSurveyor {
     -> ClientResponse
   {
     guard let index = endpointOf[node] else { throw .failed("\(node) is not responding") }
-    return try cluster.response(to: Self.once(request, at: index, milliseconds: milliseconds))
-  }
-
-  private static func once(_ request: ClientRequest, at endpoint: Int, milliseconds: UInt32) -> ClientRequest {
-    var request = request
-    (request.endpoint, request.retries) = (endpoint, false)
-    (request.timeoutMilliseconds, request.attemptMilliseconds) = (milliseconds, milliseconds)
-    return request
+    return try cluster.response(to: Cluster.once(request, at: index, milliseconds: milliseconds))
   }
 
   private func get(_ path: String, from indexes: Range<Int>) throws(CommandError) -> [Outcome] {
-    var outcomes: [Int: Outcome] = [:]
-    for index in indexes {
-      let request = Self.once(ClientRequest(.get, path), at: index, milliseconds: Self.timeoutMilliseconds)
-      cluster.client.submit(request) { outcomes[index] = $0 }
-    }
-    do throws(ClientError) {
-      while outcomes.count < indexes.count { try cluster.client.turn() }
-    } catch { throw .failed("\(error)") }
-    return indexes.compactMap { outcomes[$0] }
+    try cluster.get(path, from: indexes, milliseconds: Self.timeoutMilliseconds)
   }
 
-  /// The scheme comes from the configuration, so that no response can make the client send its token in plain text.
-  private func endpoint(_ address: String) -> Endpoint? {
-    Endpoint(address).map { Endpoint(isSecure: endpoints.contains(where: \.isSecure), host: $0.host, port: $0.port) }
+  /// Returns the cluster's own verdict, from a node of `survey` that knows a leader.
+  func clusterInfo(from survey: Survey) -> ClusterInfo? {
+    guard let node = survey.reports.first(where: { $0.leader != nil && $0.failure == nil })?.node,
+      let response = try? send(ClientRequest(.get, "/v1/cluster"), to: node)
+    else { return nil }
+    return try? Cluster.decode(ClusterInfo.self, response.body, of: "/v1/cluster")
   }
 
   private static func report(_ outcome: Outcome) -> NodeDiagnostics? {

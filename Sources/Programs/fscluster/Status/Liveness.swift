@@ -84,8 +84,10 @@ struct Liveness: Encodable, Equatable {
     case stopped
     /// The node's host does not respond, so the node may or may not be running.
     case unreachable
-    /// The node is running, but it is starting, hung or partitioned from its peers.
+    /// The node is running, but it is starting or hung.
     case unresponsive
+    /// The node responds to this machine, but not to its peers.
+    case partitioned
   }
 
   /// The process state according to the node's pid file; `unknown` without a local pid file.
@@ -107,12 +109,17 @@ struct Liveness: Encodable, Equatable {
   }
 
   /// Diagnoses the nodes that the cluster reports as down, and returns the results by node name.
-  static func diagnose(_ nodes: [NodeList.Node], directory: ClusterDirectory?) -> [String: Liveness] {
+  static func diagnose(_ nodes: [NodeList.Node], responders: [String], directory: ClusterDirectory?) -> [String:
+    Liveness]
+  {
     let down = nodes.filter { $0.state == "down" }
     let probes = PortProbe.run(down.map { $0.hostAndPort })
     var results: [String: Liveness] = [:]
     for (node, probe) in zip(down, probes) {
-      results[node.id] = classify(probe, process: localProcess(of: node.id, in: directory))
+      results[node.id] =
+        responders.contains(node.id)
+        ? Liveness(state: .partitioned, reason: "it responds to this machine, so check the network between the nodes")
+        : classify(probe, process: localProcess(of: node.id, in: directory))
     }
     return results
   }

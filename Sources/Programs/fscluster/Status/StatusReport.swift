@@ -1,3 +1,4 @@
+import FSAPI
 import FSAdmin
 
 /// The state of a cluster, and its text form for `fscluster status`.
@@ -32,16 +33,16 @@ struct StatusReport {
 
   // MARK: Problems
 
-  /// All problems. Nodes that are not up come first, because they usually cause the other problems.
+  /// All problems. Nodes that are down come first, because they usually cause the other problems.
   var problems: [String] {
     var reported = cluster.limits
     var result: [String] = []
-    for node in nodes where node.state != "up" {
+    for node in nodes where node.state == "down" {
       let subject = "\(node.id) at \(node.hostAndPort) "
       let state: String = liveness[node.id]?.text ?? node.state
       var line = "\(subject)is \(state)"
       // This line replaces the server's line about the same node, but keeps its detail after the semicolon.
-      if node.state == "down", let index = reported.firstIndex(where: { $0.hasPrefix(subject) }) {
+      if let index = reported.firstIndex(where: { $0.hasPrefix(subject) }) {
         let original = reported.remove(at: index)
         if let semicolon = original.firstIndex(of: ";") { line += String(original[semicolon...]) }
       }
@@ -76,7 +77,12 @@ struct StatusReport {
   // MARK: Summary
 
   private var health: String {
-    if cluster.health == "down" { return "unavailable: no leader has a quorum" }
+    if cluster.health == "down" {
+      guard cluster.leader != nil, let subjects = cluster.unavailable else {
+        return "unavailable: no leader has a quorum"
+      }
+      return Pretty.printable("unavailable: " + HealthProblem.noQuorum(subjects: subjects).summary)
+    }
     if cluster.failuresTolerated < 1 { return "\(cluster.health), cannot tolerate a node failure" }
     return "\(cluster.health), tolerates \(Pretty.count(cluster.failuresTolerated, "node failure"))"
   }

@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
@@ -109,18 +110,11 @@ final class Diagnostics {
   }
 
   private func disk(at now: Instant) -> [UInt8] {
-    let shortage: String? =
-      switch node.shortage {
-      case .cap: "log"
-      case .disk: "disk"
-      case .pages: "disk-limit"
-      case nil: nil
-      }
     var json = JSONObjectWriter()
-    json.add("shortage", shortage)
+    json.add("shortage", node.health.shortage?.rawValue)
     json.add("data_bytes", node.diskStatus.data)
     if let bytes = diskSpace.availableBytes { json.add("available_bytes", bytes) }
-    json.add("pending_write_ms", (now - (logFiles.oldestWriteStartedAt ?? now)).rawValue / 1_000_000)
+    json.add("pending_write_ms", logFiles.pendingWriteTime(at: now).rawValue / 1_000_000)
     return json.finish()
   }
 

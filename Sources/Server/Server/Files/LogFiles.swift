@@ -57,11 +57,11 @@ package final class LogFiles {
   /// The latencies of durable writes.
   private(set) var writeTimes = Histogram()
 
-  /// When the oldest write in flight was submitted. A disk that hangs adds nothing to `writeTimes`.
-  var oldestWriteStartedAt: Instant? {
-    var oldest: Instant?
-    writes.forEach { _, write in oldest = min(oldest ?? .never, write.startedAt) }
-    return oldest
+  /// Returns how long the oldest write has been in flight. A disk that hangs adds nothing to `writeTimes`.
+  func pendingWriteTime(at now: Instant) -> Nanoseconds {
+    var oldest = now
+    writes.forEach { _, write in oldest = min(oldest, write.startedAt) }
+    return now - oldest
   }
 
   package static func name(of file: UInt32) -> String { LaneFile.segmentName(file) }

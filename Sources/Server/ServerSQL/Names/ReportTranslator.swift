@@ -33,6 +33,9 @@ struct ReportTranslator {
     if member.name == "databases", object.has("health"), case .array(let entries) = member.value {
       return [JSONValue.Member(name: member.name, value: .array(entries.compactMap(database)))]
     }
+    if member.name == "limits" || member.name == "unavailable", case .array(let sentences) = member.value {
+      return [JSONValue.Member(name: member.name, value: .array(sentences.map(translateSentence)))]
+    }
     guard case .string(let value) = member.value else {
       return [
         JSONValue.Member(name: member.name, value: member.name == "keys" ? keys(of: object) : translate(member.value))
@@ -69,6 +72,17 @@ struct ReportTranslator {
     guard names.database(ofGroup: group) != nil || !names.isCurrent else { return nil }
     let name = JSONValue.Member(name: "name", value: .string(names.name(ofGroup: group)))
     return .object(members.map { $0.name == name.name ? name : $0 })
+  }
+
+  /// Replaces stored tables, and the colocation groups that follow the word `database`.
+  private func translateSentence(_ value: JSONValue) -> JSONValue {
+    guard case .string(let sentence) = value else { return value }
+    var words = sentence.split(separator: " " as Character, omittingEmptySubsequences: false).map { String($0) }
+    for index in words.indices.dropFirst() where words[index - 1] == "database" {
+      let group = String(words[index].prefix { $0 != "," })
+      words[index] = names.name(ofGroup: group) + words[index].dropFirst(group.count)
+    }
+    return .string(names.translate(sentence: words.joined(separator: " ")))
   }
 
   /// `GET /v1/diagnostics` keeps keys apart from their tables, in lists of the same order.

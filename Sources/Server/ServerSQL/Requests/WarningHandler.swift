@@ -8,7 +8,7 @@ import FSSQLSession
 import FSServer
 import FSTransport
 
-/// Serves `GET /v1/warnings`: gathers the workload reports of all nodes, and applies `WorkloadRules` to them.
+/// Serves `GET /v1/warnings`: gathers the workload reports of all nodes, and applies the rules of `FSFindings` to them.
 ///
 /// Each request has a fiber, which decodes the reports on a worker thread. It needs no quorum, and waits only briefly for a
 /// node that is silent (Docs/Decisions/0061).
@@ -69,7 +69,9 @@ final class WarningHandler {
       }
     }
     var json = JSONObjectWriter()
-    json.add("warnings", json: WorkloadRules(reports, snapshotAgeSeconds: snapshotAgeSeconds).findings.json)
+    let findings =
+      StandbyRules(reports).findings + WorkloadRules(reports, snapshotAgeSeconds: snapshotAgeSeconds).findings
+    json.add("warnings", json: findings.json)
     json.add("missing", missing)
     return Reply(outcome: .result, body: json.finish())
   }

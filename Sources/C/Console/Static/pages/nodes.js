@@ -9,7 +9,7 @@ import { chartGrid } from "./metrics.js";
 function stateBadge({ state, member }) {
   if (state === "up" && member !== "voter")
     return badge({ tone: "info", label: format.capitalized(member ?? "not a member") });
-  return badge({ tone: { up: "good", draining: "warning" }[state] ?? "bad", label: format.capitalized(state) });
+  return badge({ tone: { up: "good", draining: "warning", relayed: "warning" }[state] ?? "bad", label: format.capitalized(state) });
 }
 
 /** A node that is down reports no replicas, which does not mean that it has none. */

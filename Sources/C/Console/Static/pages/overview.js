@@ -10,15 +10,9 @@ import { card, figures, link, loaded } from "../ui/widgets.js";
 import { latencyChart, throughputChart } from "./metrics.js";
 import { nodeTable } from "./nodes.js";
 
-/** The cluster's own list covers neither draining nodes, nor the link to another datacenter, nor the workload. */
-function listProblems(cluster, nodes, link, warnings) {
-  return [
-    ...cluster.limits,
-    ...nodes.filter((node) => node.state === "draining").map((node) => `${node.id} is draining`),
-    ["fenced", "deposed", "paused"].includes(link?.state) && `datacenter replication is in the state ${link.state}`,
-    link?.problem && `datacenter replication is not working: ${link.problem}`,
-    ...(warnings ?? []).map(({ cause, remedy }) => `${cause} ${remedy}`),
-  ].filter(Boolean);
+/** The same list as `fscluster status` shows. */
+function listProblems(cluster, warnings) {
+  return [...cluster.limits, ...(warnings ?? []).map(({ cause, remedy }) => `${cause} ${remedy}`)];
 }
 
 function healthBanner({ health, cluster: { value: cluster, error } }, knownProblems) {
@@ -29,9 +23,13 @@ function healthBanner({ health, cluster: { value: cluster, error } }, knownProbl
   const problems = error ? [] : knownProblems;
   const { tone, label } =
     health.tone === "good" && problems.length ? { tone: "warning", label: "Needs attention" } : health;
+  // A node that is cut off cannot tell whether the others still serve.
+  const outage = cluster.leader
+    ? "The cluster cannot serve all requests."
+    : `This is the view of ${cluster.node}, which has no quorum. Other nodes may still serve: open the console there.`;
   const summary = [
     tone === "good" && "No problems detected.",
-    cluster.health === "down" ? "The cluster cannot serve all requests." : tolerance,
+    cluster.health === "down" ? outage : tolerance,
   ];
   return h(
     `section.banner.${tone}`,
@@ -94,14 +92,13 @@ function keyFigures(nodes, now) {
 }
 
 export function overviewPage({ monitor, load }) {
-  const replication = load(async () => (monitor.cluster.value?.replication ? get("/v1/replication") : null), 2000);
   const workload = load(() => get("/v1/warnings"), 5000);
   const warnings = () => (workload.error ? null : workload.value?.warnings);
   const charts = [new Chart(throughputChart), new Chart(latencyChart)];
   const table = nodeTable(monitor);
   const view = () =>
     loaded([monitor.cluster, monitor.nodes], (cluster, nodes) => [
-      healthBanner(monitor, listProblems(cluster, nodes, replication.value, warnings())),
+      healthBanner(monitor, listProblems(cluster, warnings())),
       keyFigures(nodes, monitor.history.latest()),
       monitor.history.samples.length > 0 &&
         h(

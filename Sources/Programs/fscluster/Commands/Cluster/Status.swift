@@ -11,9 +11,10 @@ struct Status: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Show problems, health and nodes. Exits with 3 if the cluster is degraded or unavailable.",
     discussion: """
-      A node that does not respond to its peers is probed from this machine. It is "stopped" if the connection is \
-      refused or its local process has exited, "unreachable" if its host does not respond, and "unresponsive" if it \
-      is running. Warnings about blocked writers, old snapshots and limits that are near do not change the exit status.
+      If the first node misses a leader or a node, all nodes are asked, and the most complete view is shown. A node \
+      that does not respond to its peers is probed from this machine. It is "stopped" if the connection is refused or \
+      its local process has exited, "unreachable" if its host does not respond, "partitioned" if it responds to this \
+      machine, and "unresponsive" if it is running but does not. Warnings about blocked writers, old snapshots and limits that are near do not change the exit status.
       """)
 
   @Flag(help: "Show all problems, nodes and replicas, with disk, scrub and memory details.") var verbose = false
@@ -49,13 +50,11 @@ struct Status: ParsableCommand {
   private func fetch(
     _ cluster: Cluster, _ directory: ClusterDirectory?, snapshotAgeSeconds: UInt64
   ) throws(CommandError) -> (report: StatusReport, output: String) {
-    let about = try body(of: "/v1/cluster", from: cluster)
-    let nodes = try body(of: "/v1/nodes", from: cluster)
-    let list = try Cluster.decode(NodeList.self, nodes, of: "/v1/nodes")
-    let info = try Cluster.decode(ClusterInfo.self, about, of: "/v1/cluster")
-    let running = info.health == "down" ? nil : runningJobs(cluster)
-    let warnings = WarningList.fetch(from: cluster, snapshotAgeSeconds: snapshotAgeSeconds)
-    let liveness = Liveness.diagnose(list.nodes, directory: directory)
+    let source = try StatusSource(cluster) { (path) throws(CommandError) in try body(of: path, from: cluster) }
+    let (about, info, nodes, list) = (source.infoBody, source.info, source.listBody, source.list)
+    let running = info.leader == nil ? nil : runningJobs(source.cluster)
+    let warnings = WarningList.fetch(from: source.cluster, snapshotAgeSeconds: snapshotAgeSeconds)
+    let liveness = Liveness.diagnose(list.nodes, responders: source.responders, directory: directory)
     let report = StatusReport(
       cluster: info, nodes: list.nodes, change: list.change, running: running, liveness: liveness, warnings: warnings)
     guard json else { return (report, report.lines(verbose: verbose).joined(separator: "\n")) }
