@@ -273,6 +273,8 @@ components:
             required: [name, replicas, available, failures_tolerated]
             properties: {name: *text, replicas: *count, available: {type: boolean}, failures_tolerated: *count}
         limits: {type: array, items: *text, description: "Human-readable descriptions of current problems."}
+        unavailable: {type: array, items: *text, description: "What has no quorum, such as `database shop` or `table orders`."}
+        node: {type: string, description: The node whose view this is.}
         leader: *text
         role: &role {type: string, enum: [primary, standby]}
         replication:
@@ -341,7 +343,7 @@ components:
         address: *text
         member: {enum: [voter, learner, joining, leaving, null]}
         version: *textOrNull
-        state: {type: string, enum: [up, draining, failed, down]}
+        state: {type: string, enum: [up, draining, relayed, stalled, failed, down]}
         lanes: *count
         replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
         disk:
@@ -1645,5 +1647,12 @@ paths:
         "503": *problem
   /readyz:
     get: {operationId: ready, summary: Readiness probe, security: [], responses: {<<: *probe, "503": *problem}}
+  /leaderz:
+    get:
+      operationId: leads
+      summary: Succeeds on the ready node that leads a database
+      security: []
+      parameters: [{name: database, in: query, description: The default is filestore., schema: *text}]
+      responses: {<<: *probe, "400": *problem, "503": *problem}
   /metrics:
     get: {operationId: metrics, summary: Metrics for Prometheus, security: [], responses: {<<: *probe, "503": *problem}}

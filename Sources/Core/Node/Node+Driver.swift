@@ -296,12 +296,6 @@ extension Node {
   /// Whether a call of a row API transaction is pending. A stopping node accepts them even after it has reported `drained`.
   package var hasTransactionCalls: Bool { !router.requests.handles { $0.operation.isTransactionCall }.isEmpty }
 
-  /// Whether this node and the nodes that it hears are a majority of the system shard's voters.
-  package var hearsQuorum: Bool {
-    let voters = lane.system.raft.configuration.voters
-    return voters.count { $0.node == lane.settings.me.node || peerSet.isHeard($0.node) } > voters.count / 2
-  }
-
   /// Returns whether a peer has been heard within an election timeout, directly or through a relay.
   package func hears(_ peer: NodeID) -> Bool { peerSet.isHeard(peer) }
 
@@ -395,6 +389,7 @@ package struct ReplicaView {
 
   package var raft: RaftGroup { replica.raft }
   package var isLeader: Bool { replica.isLeader }
+  package var leader: NodeID? { replica.leader }
   package var isPlaceholder: Bool { replica.isPlaceholder }
   package var span: ShardSpan { replica.machine.span }
   /// The tables that the shard serves, sorted by ID, followed by the closed ones that still have rows.

@@ -33,7 +33,8 @@ package final class Backend {
   private var isBetweenTransactions = false
   /// Whether the client has just connected, prepared a statement, or checked the connection with an empty query, as pools do.
   private var expectsTransaction = true
-  /// Set once the node is stopping: until then, the session waits for a transaction that it expects.
+  private var stopReason = StopReason.nodeStops
+  /// Set once the session has to stop: until then, the session waits for a transaction that it expects.
   private var stopDeadline: Instant?
   private var isMoveProposed = false
   /// Whether some output was discarded, so that the client could not find the start of another message.
@@ -53,9 +54,17 @@ package final class Backend {
   private static let workOfMessage = 32
   private static let closed = SQLError(.connectionFailure, "connection to client lost").with(severity: .fatal)
   private static let stopGrace = Nanoseconds.seconds(1)
-  private static let stopped = SQLError(
-    .adminShutdown, "terminating connection because the node is shutting down",
-    detail: "The session had no open transaction.", hint: "Connect to another node.")
+
+  private var stopError: SQLError {
+    let (cause, hint) =
+      switch stopReason {
+      case .nodeStops: ("the node is shutting down", "Connect to another node.")
+      case .primaryMoved: ("this cluster is no longer the primary", "Connect to the primary.")
+      }
+    return SQLError(
+      .adminShutdown, "terminating connection because \(cause)", detail: "The session had no open transaction.",
+      hint: hint)
+  }
 
   package init(_ stream: any WireStream, host: any SessionHost) {
     self.stream = stream
@@ -145,13 +154,13 @@ package final class Backend {
       let deadline = closingTime ?? (endsTransactionFirst ? transactionDeadline : idleDeadline)
       switch stream.read(into: input.prepareSpace(for: count), until: deadline) {
       case .received(let added): input.didRead(added)
-      case .stopping: stopDeadline = host.now + Self.stopGrace
+      case .stopping(let reason): (stopReason, stopDeadline) = (reason, host.now + Self.stopGrace)
       case .moveProposed: isMoveProposed = true
       case .notified:
         guard isBetweenTransactions, let session, session.canDeliverNotifications else { continue }
         try appendNotifications(session, catchesUp: false)
         try flush()
-      case .timedOut where closingTime != nil: throw Self.stopped
+      case .timedOut where closingTime != nil: throw stopError
       case .timedOut where endsTransactionFirst: throw SQLError.transactionTimedOut
       case .timedOut: throw session?.idleTimeoutError ?? Self.closed
       case .closed: throw Self.closed
@@ -503,13 +512,13 @@ extension Backend: ReplicationClient {
       }
       switch stream.read(into: input.prepareSpace(for: wanted), until: host.now) {
       case .received(let added): input.didRead(added)
-      case .stopping: stopDeadline = host.now
+      case .stopping(let reason): (stopReason, stopDeadline) = (reason, host.now)
       case .moveProposed: isMoveProposed = true
       case .notified, .timedOut: return false
       case .closed: throw Self.closed
       }
     }
-    throw Self.stopped.with(severity: .fatal)
+    throw stopError.with(severity: .fatal)
   }
 }
 

@@ -38,8 +38,8 @@ package enum WireInput {
   /// At least one byte.
   case received(count: Int)
   case timedOut
-  /// The node has begun to stop, and the session should end after its transaction. It is reported once.
-  case stopping
+  /// The session should end after its transaction. It is reported once.
+  case stopping(StopReason)
   /// The session should call `changeLane` when it is next idle.
   case moveProposed
   /// Notifications have arrived for the session.
@@ -105,4 +105,11 @@ struct InputBuffer: ~Copyable {
     start = 0
     wasFilled = false
   }
+}
+
+/// Why a session has to end once it is between two transactions.
+package enum StopReason: Sendable {
+  case nodeStops
+  /// The session began in the primary datacenter, which no longer is the primary.
+  case primaryMoved
 }

@@ -338,7 +338,10 @@ package final class Server {
       perform()
     }
     if node.directoryGeneration != links.generation { followDirectory() }
-    if node.linkEpoch != remoteSites.linkEpoch { remoteSites.followLink() }
+    if node.linkEpoch != remoteSites.linkEpoch {
+      remoteSites.followLink()
+      health.reviewSessions(at: now)
+    }
     clients.followNode()
   }
 
@@ -368,6 +371,7 @@ package final class Server {
   private func measureResources() {
     nextMeasurement = now + .seconds(1)
     step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
+    step(.diskMeasured(pendingWrite: files.logFiles.pendingWriteTime(at: now)))
     if let free = diskSpace.freeBytes { step(.fileSystemMeasured(freeBytes: free)) }
     if let percent = utilizationMeter.measure(at: now, cpuTime: threadCPUTime(), polled: ring.polled) {
       step(.utilizationMeasured(percent: percent))

@@ -11,6 +11,7 @@ final class ClientHandlers: SQLHandlers {
   private let statements: StatementHandler
   private let accessCalls: AccessCallHandler
   private let warnings: WarningHandler
+  private let leaderProbes: LeaderProbeHandler
   private let directCalls: DirectTableCalls
   private let workers: SQLTableWorkers
 
@@ -28,6 +29,7 @@ final class ClientHandlers: SQLHandlers {
       lanes: parts.lanes, availability: parts.availability, sql: sql, identities: parts.identities,
       replies: parts.replies, statements: statements)
     warnings = WarningHandler(node: node, lanes: parts.lanes, clock: parts.clock, sql: sql)
+    leaderProbes = LeaderProbeHandler(node: node, lanes: parts.lanes, clock: parts.clock, sql: sql)
     directCalls = DirectTableCalls(access: parts.access, inbox: inbox, sessions: sql, availability: parts.availability)
     workers = SQLTableWorkers(sessions: sql, inbox: inbox, workersMax: parts.limits.sqlRequestsMax)
   }
@@ -48,7 +50,7 @@ final class ClientHandlers: SQLHandlers {
     postgreSQL.checkCredentials(.of(client), connection)
   }
 
-  func closeSessionsWithoutQuorum() { postgreSQL.closeSessionsWithoutQuorum() }
+  func endUnservedSessions() { postgreSQL.endUnservedSessions() }
 
   func moveSessions(utilizationPercent: Int, at now: Instant) {
     mover.runRound(utilizationPercent: utilizationPercent, at: now)
@@ -70,6 +72,10 @@ final class ClientHandlers: SQLHandlers {
     _ call: RestoreCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) { accessCalls.serve(call, head, view, handle, connection, session) }
+
+  func serveLeaderProbe(database: String?, _ handle: StreamHandle, _ connection: Connection) {
+    leaderProbes.serve(database: database, handle, connection)
+  }
 
   func serveWarnings(snapshotAgeSeconds: UInt64, _ handle: StreamHandle, _ connection: Connection) {
     warnings.serve(snapshotAgeSeconds: snapshotAgeSeconds, handle, connection)

@@ -5,23 +5,25 @@ import Testing
 @testable import FSServer
 
 @Suite struct QuorumMonitorTests {
-  /// Takes one sample a second: `L` has a leader, `e` hears a majority without one, and `.` hears nobody.
-  private func states(_ samples: String) -> [QuorumMonitor.State] {
+  /// Takes one sample a second: `L` has a leader, `.` has none, and `_` is skipped. Returns `!` where the quorum is lost.
+  private func losses(_ samples: String, electionTimeout: Nanoseconds = .milliseconds(300)) -> String {
     var monitor = QuorumMonitor()
     let log = Logger(label: "") { _ in SwiftLogNoOpLogHandler() }
-    return samples.enumerated().map { second, sample in
+    let marks = samples.enumerated().map { second, sample -> Character in
+      guard sample != "_" else { return sample }
       let now = Instant.zero + .seconds(UInt64(second))
-      monitor.observe(leader: sample == "L" ? NodeID(1) : nil, hearsQuorum: sample != ".", at: now, log: log)
-      return monitor.state
+      monitor.observe(leader: sample == "L" ? NodeID(1) : nil, electionTimeout: electionTimeout, at: now, log: log)
+      return monitor.isLost ? "!" : sample
     }
+    return String(marks)
   }
 
-  @Test func electionsAndShortOutagesCloseNoSession() {
-    #expect(states("LeeL...L...L").allSatisfy { $0 == .available })
-    #expect(!states("Leeeeee..e..eeL").contains(.cutOff))
+  @Test func electionsAndPausesOfTheNodeCloseNoSession() {
+    #expect(losses("L..L...L._______.L") == "L..L...L._______.L")
   }
 
-  @Test func aNodeThatHearsNoMajorityIsCutOffUntilItDoes() {
-    #expect(states("L....eL").suffix(4) == [.available, .cutOff, .leaderless, .available])
+  @Test func theQuorumIsLostAfterTenElectionTimeoutsUntilThereIsALeader() {
+    #expect(losses("L.....L") == "L...!!L")
+    #expect(losses("L.......L", electionTimeout: .milliseconds(500)) == "L.....!!L")
   }
 }

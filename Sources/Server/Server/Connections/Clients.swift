@@ -101,7 +101,7 @@ package final class Clients {
     let console = ConsoleHandler(replies: replies, submitter: submitter)
     let probes = ProbeHandler(
       lanes: lanes, counters: counters, availability: availability, connections: connections, replies: replies,
-      console: console)
+      console: console, sql: sql)
     let dispatcher = RouteDispatcher(
       clock: clock, log: log, limits: limits, authenticator: parts.authenticator, access: access,
       identities: identities, authorizer: authorizer, replies: replies, submitter: submitter,
@@ -317,12 +317,6 @@ package final class Clients {
     availability.beginDraining()
     sessions.stopAfterTransactions()
     http.drain()
-  }
-
-  /// Takes lane 0's view of the quorum. A node that is cut off closes its SQL sessions.
-  func follow(_ quorum: QuorumMonitor.State) {
-    availability.quorum = quorum
-    if quorum == .cutOff { sql.closeSessionsWithoutQuorum() }
   }
 
   /// Closes a connection whose output has all been sent, or lingers first if the client may still be sending.

@@ -81,6 +81,16 @@ extension Router {
     return seconds
   }
 
+  /// The `database` of `/leaderz`, or nil for the default database.
+  static func leaderProbeDatabase(_ target: Target) throws(Problem) -> String? {
+    var database: String?
+    try eachParameter(target) { (name, value) throws(Problem) in
+      guard name == "database" else { throw unknownParameter(name, "database") }
+      database = try text(value)
+    }
+    return database
+  }
+
   static func profileSeconds(_ target: Target) throws(Problem) -> Int {
     var seconds = Profiler.secondsDefault
     try eachParameter(target) { (name, value) throws(Problem) in

@@ -40,7 +40,7 @@ package enum Route: Equatable {
 }
 
 /// The endpoints that need no authentication.
-package enum Probe: Equatable, Sendable { case alive, ready, metrics, console }
+package enum Probe: Equatable, Sendable { case alive, ready, leader, metrics, console }
 
 /// Maps a request's method, path, query and headers to an operation. The router knows only the shape of the API. The
 /// node checks whether a table exists or a key is valid.
@@ -51,6 +51,7 @@ package enum Router {
     let path = target.part(0, target.offset(of: UInt8(ascii: "?")))
     if path.equals("/healthz") { return .alive }
     if path.equals("/readyz") { return .ready }
+    if path.equals("/leaderz") { return .leader }
     if path.equals("/metrics") { return .metrics }
     return ConsoleFile.isConsolePath(path) ? .console : nil
   }

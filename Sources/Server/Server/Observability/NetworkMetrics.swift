@@ -35,7 +35,7 @@ struct NetworkMetrics {
       "http_responses_total", "HTTP responses by status class.", by: "class",
       (2...5).map { ("\($0)xx", counters.responses[$0]) })
     page.counter("http_overloaded_total", "Responses with status 429.", counters.overloaded)
-    page.counter("http_probes_total", "Requests for /healthz, /readyz and /metrics.", counters.probes)
+    page.counter("http_probes_total", "Requests for /healthz, /readyz, /leaderz and /metrics.", counters.probes)
     page.counter("tokens_verified_total", "Token signature checks.", clients.trust.authenticator.tokensVerified)
     page.gauge(
       "http_requests_pending", "Requests waiting for the node's reply.", UInt64(clients.connections.pending.count))

@@ -1,7 +1,7 @@
 import FSAPI
 import FSTransport
 
-/// Serves the routes that need no credentials: `/healthz`, `/readyz`, `/metrics` and the files of the console.
+/// Serves the routes that need no credentials: `/healthz`, `/readyz`, `/leaderz`, `/metrics` and the files of the console.
 final class ProbeHandler {
   private let lanes: Lanes
   private let counters: EdgeCounters
@@ -9,10 +9,11 @@ final class ProbeHandler {
   private let connections: ConnectionTable
   private let replies: ReplyWriter
   private let console: ConsoleHandler
+  private let sql: any SQLHandlers
 
   init(
     lanes: Lanes, counters: EdgeCounters, availability: Availability, connections: ConnectionTable,
-    replies: ReplyWriter, console: ConsoleHandler
+    replies: ReplyWriter, console: ConsoleHandler, sql: any SQLHandlers
   ) {
     self.lanes = lanes
     self.counters = counters
@@ -20,6 +21,7 @@ final class ProbeHandler {
     self.connections = connections
     self.replies = replies
     self.console = console
+    self.sql = sql
   }
 
   func serve(_ probe: Probe, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
@@ -32,6 +34,13 @@ final class ProbeHandler {
     case .ready:
       if let problem = availability.readiness { return replies.respond(problem, to: handle, session) }
       replies.http.sendText(200, Array("ready\n".utf8), to: handle, of: session)
+    case .leader:
+      do throws(Problem) {
+        guard let view = session.request(handle) else { return }
+        let database = try Router.leaderProbeDatabase(Target(view.path))
+        if let problem = availability.readiness { throw problem }
+        sql.serveLeaderProbe(database: database, handle, connection)
+      } catch { replies.respond(error, to: handle, session) }
     case .metrics:
       do throws(Problem) {
         try Exposition.gather(from: lanes) { [self] text in

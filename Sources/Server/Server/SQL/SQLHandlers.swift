@@ -17,7 +17,8 @@ package protocol SQLHandlers: AnyObject {
   func acknowledgeOutput(_ client: any PostgreSQLClient, _ connection: Connection)
   /// Ends a session whose credentials are no longer valid. Call it once a second, and after a change of the access policy.
   func checkCredentials(_ client: any PostgreSQLClient, _ connection: Connection)
-  func closeSessionsWithoutQuorum()
+  /// Ends the sessions that `Availability` rules out. Call it once a second, and after a change of the quorum or the cluster's role.
+  func endUnservedSessions()
   /// Proposes moves of sessions to other lanes. Call it once a second if there are several lanes.
   func moveSessions(utilizationPercent: Int, at now: Instant)
 
@@ -32,6 +33,8 @@ package protocol SQLHandlers: AnyObject {
   func serve(
     _ call: RestoreCall, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession)
+  /// `database` is nil for the default database. The node must be ready.
+  func serveLeaderProbe(database: String?, _ handle: StreamHandle, _ connection: Connection)
   func serveWarnings(snapshotAgeSeconds: UInt64, _ handle: StreamHandle, _ connection: Connection)
 
   // MARK: - The row API on tables of SQL

@@ -1,12 +1,18 @@
 import FSAPI
 import FSNode
+import FSPrimitives
 
 /// Whether this lane takes new work, as the probes report it.
 package final class Availability {
   private let node: Node
   private let lanes: Lanes
   package private(set) var isDraining = false
-  package var quorum = QuorumMonitor.State.available
+  /// Lane 0's verdict, which is up to a second old.
+  var isQuorumLost = false
+  /// The lanes whose disk hangs.
+  var stalledLanes: Set<LaneID> = []
+  /// Whether the cluster rejects writes because of its role, or has lacked the primary's lease for longer than an election explains.
+  package internal(set) var isStandby = false
 
   init(node: Node, lanes: Lanes) {
     self.node = node
@@ -22,17 +28,22 @@ package final class Availability {
     return isDraining ? Problem(.draining, "The node is stopping.") : nil
   }
 
-  /// Why a client of PostgreSQL's protocol should connect to another node, or nil.
+  /// Why the node can serve no SQL session, or nil. It then rejects new sessions, and ends the open ones.
   package var obstacleToSessions: String? {
     if node.failure != nil { return "the node has failed" }
-    if isDraining { return "the node is shutting down" }
-    // `quorum` is up to a second old.
-    return quorum == .available || node.knowsSystemLeader ? nil : "the node cannot reach a quorum"
+    if node.nodeDirectory.isSelfRemoved { return "the node was removed from the cluster" }
+    return isQuorumLost && !node.knowsSystemLeader ? "the node cannot reach a quorum" : nil
   }
+
+  /// Whether a new session would report that it can write.
+  package var acceptsWrites: Bool { !node.isFenced }
 
   /// Why `/readyz` fails, or nil.
   var readiness: Problem? {
     if let problem = endOfService ?? lanes.hangProblem { return problem }
+    if !stalledLanes.isEmpty {
+      return Problem(.notReady, HealthProblem.hangingDisk(node: node.settings.me.node.host.description).summary + ".")
+    }
     guard node.isReady else { return Problem(.notReady, "The node does not know of a leader.") }
     // A new cluster would reject the features of its own version until its first leader has recorded that.
     return node.catalog.clusterVersion > .first ? nil : Problem(.notReady, "The node has yet to load the catalog.")

@@ -1,8 +1,10 @@
+import FSAPI
 import FSNode
 import FSPrimitives
 import Logging
 
-/// Watches what keeps a lane from serving: exhausted limits, hung lanes, the loss of the quorum and the node's removal.
+/// Watches what keeps a lane from serving: exhausted limits, hung lanes and disks, the loss of the quorum or of the primary's role,
+/// and the node's removal.
 final class HealthMonitor {
   private let node: Node
   private let lanes: Lanes
@@ -14,6 +16,7 @@ final class HealthMonitor {
   private var hasLoggedRemoval = false
   private(set) var limitMonitor: LimitMonitor
   private var quorumMonitor = QuorumMonitor()
+  private var missingLease = Outage()
 
   init(node: Node, lanes: Lanes, clients: Clients, links: LinkTable, lifecycle: Lifecycle, log: Logger) {
     self.node = node
@@ -35,7 +38,7 @@ final class HealthMonitor {
     log.error("a lane does not respond; restart the node if this lasts", metadata: ["hung-lane": "\(hung.rawValue)"])
   }
 
-  /// Checks the limits, and in lane 0 also the quorum. Call it once a second.
+  /// Checks the limits, the disk and the sessions, and in lane 0 also the quorum. Call it once a second.
   func observe(at now: Instant) {
     let rejections: [Limit: UInt64] = [
       .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(lanes.dropped) { $0 + $1.dropped },
@@ -43,13 +46,36 @@ final class HealthMonitor {
     ]
     limitMonitor.observe(
       reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log.recording(.limit))
-    guard lifecycle.phase != .opening, lanes.isFirst else { return }
-    if node.failure == nil, !hasLoggedRemoval {
-      quorumMonitor.observe(
-        leader: node.leader, hearsQuorum: node.hearsQuorum, at: now, delay: node.settings.raft.extended(.zero),
-        log: log.recording(.quorum))
-      let state = quorumMonitor.state
-      if state != clients.availability.quorum { lanes.runInAll { $0.clients.follow(state) } }
+    guard lifecycle.phase != .opening else { return }
+    observeDisk()
+    reviewSessions(at: now)
+    guard lanes.isFirst, node.failure == nil, !hasLoggedRemoval else { return }
+    quorumMonitor.observe(leader: node.leader, electionTimeout: electionTimeout, at: now, log: log.recording(.quorum))
+    let isLost = quorumMonitor.isLost
+    guard isLost != clients.availability.isQuorumLost else { return }
+    lanes.runInAll {
+      $0.clients.availability.isQuorumLost = isLost
+      $0.clients.sql.endUnservedSessions()
+    }
+  }
+
+  private var electionTimeout: Nanoseconds { node.settings.raft.electionTimeoutMin }
+
+  /// Ends the SQL sessions that this lane cannot serve. Also call it when the cluster's role may have changed.
+  func reviewSessions(at now: Instant) {
+    missingLease.observe(isPresent: node.isPrimaryWithoutLease, electionTimeout: electionTimeout, at: now)
+    clients.availability.isStandby = node.catalog.isFenced || missingLease.isLasting
+    clients.sql.endUnservedSessions()
+  }
+
+  /// Any lane may serve a probe, so all of them learn of this one's disk.
+  private func observeDisk() {
+    let (isHanging, own) = (node.health.isDiskHanging, lanes.own)
+    guard isHanging != clients.availability.stalledLanes.contains(own) else { return }
+    if isHanging { log.error("the disk hangs; the node is not ready") } else { log.info("the disk responds again") }
+    lanes.runInAll { server in
+      let availability = server.clients.availability
+      if isHanging { availability.stalledLanes.insert(own) } else { availability.stalledLanes.remove(own) }
     }
   }
 

@@ -21,6 +21,8 @@ final class PostgreSQLConnection: PostgreSQLClient {
   fileprivate var incarnation: UInt64?
   fileprivate(set) var loggedInAt = Instant.never
   fileprivate var hasMoved = false
+  /// Whether the cluster has accepted writes during the session, and the session has not been told to end since.
+  fileprivate var hasSeenPrimary = false
   /// The session's output that has not been reported as sent.
   fileprivate var unacknowledgedBytes = 0
   fileprivate(set) var isInputFull = false
@@ -301,7 +303,8 @@ final class PostgreSQLHandler {
 
   /// Throws 57P03, which is the only error after which libpq tries its next host.
   private func checkAvailability() throws {
-    guard let obstacle = availability.obstacleToSessions else { return }
+    let stopping = availability.isDraining ? "the node is shutting down" : nil
+    guard let obstacle = stopping ?? availability.obstacleToSessions else { return }
     throw SQLError(.cannotConnectNow, obstacle, hint: "Connect to another node.")
   }
 
@@ -336,6 +339,7 @@ final class PostgreSQLHandler {
     state.handshake = nil
     state.fiber = fiber
     state.loggedInAt = now
+    state.hasSeenPrimary = availability.acceptsWrites
     connection.isOpened = true
     state.isInputFull = !fiber.deliverInput { $0 += handshake.input }
   }
@@ -359,8 +363,8 @@ final class PostgreSQLHandler {
     sql.adopt(fiber) { [unowned self] in deliver($0, state, connection) }
     // The session has missed what the lanes announced while it was on its way.
     checkCredentials(state, connection)
-    if availability.isDraining { fiber.stopAfterTransaction() }
-    if availability.quorum == .cutOff { closeSessionsWithoutQuorum() }
+    if availability.isDraining { fiber.stopAfterTransaction(.nodeStops) }
+    endIfUnserved(state, connection, obstacle: availability.obstacleToSessions)
   }
 
   private func withDefaultParameters(_ request: StartupRequest) -> StartupRequest {
@@ -425,20 +429,32 @@ final class PostgreSQLHandler {
     fiber.terminate(isDisconnected: false)
   }
 
-  /// Closes all sessions with 08006, so that pools reconnect elsewhere. The handler sends the error itself, because a session
-  /// that waits for a commit cannot be interrupted.
-  func closeSessionsWithoutQuorum() {
-    let error = SQLError(
-      .connectionFailure, "terminating connection because the node cannot reach a quorum",
-      detail: "The outcome of a commit in progress is unknown. Any other open transaction is rolled back.",
-      hint: "Connect to another node.")
-    var message = MessageWriter()
-    message.report(error.with(severity: .fatal))
+  /// Ends the sessions that this node cannot serve, so that pools and clients with several hosts connect elsewhere.
+  func endUnservedSessions() {
+    let obstacle = availability.obstacleToSessions
     for case let connection? in connections.slots where !connection.isEnding {
-      guard let state = PostgreSQLConnection.of(connection), let fiber = state.fiber else { continue }
+      if let state = PostgreSQLConnection.of(connection) { endIfUnserved(state, connection, obstacle: obstacle) }
+    }
+  }
+
+  private func endIfUnserved(_ state: PostgreSQLConnection, _ connection: Connection, obstacle: String?) {
+    guard let fiber = state.fiber else { return }
+    if let obstacle {
+      // The handler sends the error itself, because a session that waits for a commit cannot be interrupted.
+      let error = SQLError(
+        .connectionFailure, "terminating connection because \(obstacle)",
+        detail: "The outcome of a commit in progress is unknown. Any other open transaction is rolled back.",
+        hint: "Connect to another node.")
+      var message = MessageWriter()
+      message.report(error.with(severity: .fatal))
       fiber.terminate(isDisconnected: true)
       if !fiber.isInsideMessage { connection.transport.send(message.bytes) }
       close(state, connection)
+    } else if availability.acceptsWrites {
+      state.hasSeenPrimary = true
+    } else if availability.isStandby, exchange(&state.hasSeenPrimary, with: false) {
+      // The node still works, so the client can learn the outcome of its transaction.
+      fiber.stopAfterTransaction(.primaryMoved)
     }
   }
 }

@@ -271,7 +271,7 @@ final class SQLSessions: SessionRunner {
   }
 
   func stopAfterTransactions() {
-    for entry in entries.values where entry.kind == .connection { entry.fiber.stopAfterTransaction() }
+    for entry in entries.values where entry.kind == .connection { entry.fiber.stopAfterTransaction(.nodeStops) }
   }
 
   func terminate(_ ids: [SessionID]) {

@@ -59,7 +59,7 @@ final class SessionFiber: @unchecked Sendable {
   /// Whether the session has left the lane for work that it does not count.
   private var needsWorker = false
   /// Whether the session has yet to learn that the node is stopping.
-  private var hasStopNotice = false
+  private var stopNotice: StopReason?
   /// Set while the home lane wants the session to change its lanes.
   private var proposal: SessionMove?
   /// Whether the session has yet to learn of that.
@@ -237,8 +237,8 @@ final class SessionFiber: @unchecked Sendable {
   }
 
   /// Makes the session of a connection end once it is between two transactions.
-  func stopAfterTransaction() {
-    hasStopNotice = true
+  func stopAfterTransaction(_ reason: StopReason) {
+    stopNotice = reason
     wake()
   }
 
@@ -426,7 +426,7 @@ extension SessionFiber: WireStream {
   func read(into buffer: UnsafeMutableRawBufferPointer, until deadline: Instant?) -> WireInput {
     fiber.on(home.lane) {
       while input.isEmpty, !isTerminated {
-        if exchange(&hasStopNotice, with: false) { return .stopping }
+        if let reason = stopNotice.take() { return .stopping(reason) }
         if exchange(&hasMoveNotice, with: false) { return .moveProposed }
         if exchange(&isSignalled, with: false) { return .notified }
         guard let deadline else {
