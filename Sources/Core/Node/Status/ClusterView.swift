@@ -67,19 +67,20 @@ struct ClusterView {
   }
 
   private var databases: DatabaseHealth {
-    DatabaseHealth(catalog, system: configuration, up: heard.filter { $0.state == "up" }.map(\.node)) {
+    DatabaseHealth(catalog, system: configuration, up: heard.filter { $0.state == "up" }.map(\.node), voting: voting) {
       replicaSet.replica($0)?.members
     }
   }
 
+  /// The nodes that count towards a quorum, although some of them may not be `up`.
+  private var voting: [NodeID] { heard.filter { NodeHealth.isVoting(in: $0.state) }.map(\.node) }
+
   /// The shards of which too few voters persist entries. Unlike a missing leader, an election does not end this.
   private var shardsWithoutQuorum: Set<ShardID> {
-    let voting = heard.filter { NodeHealth.isVoting(in: $0.state) }.map(\.node)
+    let voting = voting
     return Set(
-      replicaSet.replicas.filter { replica in
-        let voters = replica.members.voters
-        return !voters.isEmpty && voters.count { voting.contains($0.node.host) } <= voters.count / 2
-      }.map(\.shard))
+      replicaSet.replicas.filter { $0.members.isKnown && DatabaseHealth.margin(of: $0.members, up: voting) < 0 }.map(
+        \.shard))
   }
 
   /// Names what is stored in these shards: `database GROUP` for the shard of an SQL database, and otherwise `table NAME`. The server

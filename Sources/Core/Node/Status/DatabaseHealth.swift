@@ -14,8 +14,9 @@ struct DatabaseHealth {
     let group: String
     /// The number of replicas that its tables have unless they have their own.
     let replicas: Int
-    /// Negative if a quorum is lost.
+    /// Negative if a quorum is lost, or depends on a node that is not up.
     let margin: Int
+    let isAvailable: Bool
   }
 
   /// The most vulnerable databases, worst first.
@@ -23,32 +24,41 @@ struct DatabaseHealth {
 
   private static let entriesMax = 100
 
-  /// `voters` returns the configuration of a shard, and `up` has the nodes that work.
-  init(_ catalog: Catalog, system: Configuration, up: [NodeID], voters: (ShardID) -> Configuration?) {
+  /// `voters` returns the configuration of a shard, `up` has the nodes that work, and `voting` also those that are draining or
+  /// relayed.
+  init(_ catalog: Catalog, system: Configuration, up: [NodeID], voting: [NodeID], voters: (ShardID) -> Configuration?) {
     var shared = Self.margin(of: system, up: up)
+    var hasSharedQuorums = Self.margin(of: system, up: voting) >= 0
+    var unavailable: Set<String> = []
     var groups = [KeyValueTable.defaultDatabase]
     // Never iterated.
     var margins = [KeyValueTable.defaultDatabase: Int.max]
     for record in catalog.servingShards where catalog.placement(record.table)?.state == .ready {
       guard let table = catalog.table(record.table)?.description else { continue }
-      let configuration = voters(record.id).flatMap { $0.isKnown ? $0 : nil }
-      let margin = Self.margin(
-        of: configuration ?? Configuration(voters: record.initialVoters.map(Member.init)), up: up)
+      let known = voters(record.id).flatMap { $0.isKnown ? $0 : nil }
+      let configuration = known ?? Configuration(voters: record.initialVoters.map(Member.init))
+      let margin = Self.margin(of: configuration, up: up)
+      let hasQuorum = Self.margin(of: configuration, up: voting) >= 0
       let group = table.databaseGroup
       if margins[group] == nil { groups.append(group) }
       margins[group] = min(margins[group] ?? .max, margin)
-      if table.holdsMetadata, group == KeyValueTable.defaultDatabase { shared = min(shared, margin) }
+      if !hasQuorum { unavailable.insert(group) }
+      guard table.holdsMetadata, group == KeyValueTable.defaultDatabase else { continue }
+      shared = min(shared, margin)
+      if !hasQuorum { hasSharedQuorums = false }
     }
     let counts = ReplicaCounts(catalog)
     let all = groups.map {
-      Entry(group: $0, replicas: counts.count(ofDatabase: $0), margin: min(shared, margins[$0] ?? .max))
+      Entry(
+        group: $0, replicas: counts.count(ofDatabase: $0), margin: min(shared, margins[$0] ?? .max),
+        isAvailable: hasSharedQuorums && !unavailable.contains($0))
     }
     let ordered = Set(all.map(\.margin)).sorted().flatMap { margin in all.filter { $0.margin == margin } }
     entries = Array(ordered.prefix(Self.entriesMax))
   }
 
   /// During a membership change, both the old and the new voters need a quorum.
-  private static func margin(of configuration: Configuration, up: [NodeID]) -> Int {
+  static func margin(of configuration: Configuration, up: [NodeID]) -> Int {
     let margins = [configuration.voters, configuration.outgoing].filter { !$0.isEmpty }.map { voters in
       voters.count { up.contains($0.node.host) } - (voters.count / 2 + 1)
     }
@@ -63,7 +73,7 @@ struct DatabaseHealth {
       var json = JSONObjectWriter()
       json.add("name", isDefault ? String(entry.group.dropFirst(KeyValueTable.namePrefix.count)) : entry.group)
       json.add("replicas", UInt64(entry.replicas))
-      json.add("available", json: Array(String(entry.margin >= 0).utf8))
+      json.add("available", json: Array(String(entry.isAvailable).utf8))
       json.add("failures_tolerated", UInt64(max(0, entry.margin)))
       return json.finish()
     }
