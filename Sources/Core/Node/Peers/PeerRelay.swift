@@ -22,6 +22,8 @@ struct PeerRoute {
   /// The relay through which the peer has asked for its payloads.
   struct Detour {
     var relay: NodeID
+    /// The boot nonce of the peer's process.
+    var nonce: UInt64
     let since: Instant
     var until: Instant
   }
@@ -80,7 +82,7 @@ final class PeerRelay {
         if !route.isLinked { lost.append(node) }
       }
       if directSilence(on: route) >= lane.settings.raft.electionTimeoutMin, isEnabled, let relay = relay(for: node) {
-        peerSet.send(.relay(RelayMessage(.toRelay, node, payload: [])), to: relay)
+        peerSet.send(.relay(RelayMessage(.toRelay, node, nonce: peerSet.ownMark.nonce, payload: [])), to: relay)
       }
     }
     return lost
@@ -107,24 +109,27 @@ final class PeerRelay {
     case .toRelay:
       guard peerSet.isDirect(other) else { return nil }
       lane.statistics.payloadsRelayed += message.payload.isEmpty ? 0 : 1
-      peerSet.send(.relay(RelayMessage(.fromRelay, sender, payload: message.payload)), to: other)
+      peerSet.send(.relay(RelayMessage(.fromRelay, sender, nonce: message.nonce, payload: message.payload)), to: other)
       return nil
     case .fromRelay:
       guard peerSet.admits(other) else { return nil }
-      if message.payload.isEmpty { return probed(by: other, through: sender) }
+      if message.payload.isEmpty { return probed(by: other, nonce: message.nonce, through: sender) }
+      // An earlier process may have executed the direct copy, and this one would not recognize the duplicate.
+      guard message.nonce == peerSet.ownMark.nonce else { return nil }
       lastRelays[other] = sender
       return .receive(message.payload, from: other)
     }
   }
 
-  private func probed(by origin: NodeID, through relay: NodeID) -> Action? {
+  private func probed(by origin: NodeID, nonce: UInt64, through relay: NodeID) -> Action? {
     guard let peer = peerSet.peer(origin) else { return nil }
     if peer.route.detour == nil {
       // Without a link, no hello has named the origin's other lanes.
       for member in lane.system.raft.configuration.lanes(of: origin.host) { _ = peerSet.admits(member.node) }
     }
     let lifetime = max(.seconds(1), lane.settings.raft.electionTimeoutMin + lane.settings.raft.electionTimeoutMin)
-    let detour = PeerRoute.Detour(relay: relay, since: peer.route.detour?.since ?? lane.now, until: lane.now + lifetime)
+    let detour = PeerRoute.Detour(
+      relay: relay, nonce: nonce, since: peer.route.detour?.since ?? lane.now, until: lane.now + lifetime)
     peerSet.setDetour(detour, to: origin)
     return peer.isOpen ? nil : .open(origin)
   }

@@ -105,14 +105,14 @@ final class PeerSet {
       let batch = peers[index].takeBatch(of: lane.settings.me, at: ownMark, in: lane.generation)
       return lane.effects.laneSends.append(batch)
     }
-    if let relay = peers[index].route.detour?.relay { return sendOutbox(at: index, alsoThrough: relay) }
+    if let detour = peers[index].route.detour { return sendOutbox(at: index, alsoThrough: detour) }
     peers[index].takePayloads(of: lane.settings.me.incarnation, at: ownMark, in: lane.generation) {
       lane.effects.sends.append((node, $0))
     }
   }
 
-  @inline(never) private func sendOutbox(at index: Int, alsoThrough relay: NodeID) {
-    let node = peers[index].node
+  @inline(never) private func sendOutbox(at index: Int, alsoThrough detour: PeerRoute.Detour) {
+    let (node, relay) = (peers[index].node, detour.relay)
     var payloads: [[UInt8]] = []
     peers[index].takePayloads(of: lane.settings.me.incarnation, at: ownMark, in: lane.generation) {
       payloads.append($0)
@@ -120,7 +120,9 @@ final class PeerSet {
     if peers[index].route.isLinked { for payload in payloads { lane.effects.sends.append((node, payload)) } }
     // The relay would take the message as a heartbeat of a node that has failed.
     guard lane.fault == nil, isDirect(relay) else { return }
-    for payload in payloads { send(.relay(RelayMessage(.toRelay, node, payload: payload)), to: relay) }
+    for payload in payloads {
+      send(.relay(RelayMessage(.toRelay, node, nonce: detour.nonce, payload: payload)), to: relay)
+    }
     sendOutbox(to: relay)
   }
 

@@ -16,18 +16,22 @@ package struct RelayMessage: Equatable, Sendable {
 
   var hop: Hop
   var node: NodeID
+  /// The boot nonce of the process that has sent the probe, in the probe and in the payloads that it gets.
+  var nonce: UInt64
   /// The origin's payload, with its envelope.
   var payload: [UInt8]
 
-  init(_ hop: Hop, _ node: NodeID, payload: [UInt8]) {
+  init(_ hop: Hop, _ node: NodeID, nonce: UInt64, payload: [UInt8]) {
     self.hop = hop
     self.node = node
+    self.nonce = nonce
     self.payload = payload
   }
 
   func encode(into writer: inout ByteWriter) {
     writer.write(hop.rawValue)
     writer.write(node.rawValue)
+    writer.write(nonce)
     writer.writeSized(payload)
   }
 
@@ -35,6 +39,7 @@ package struct RelayMessage: Equatable, Sendable {
     guard let hop = Hop(rawValue: try reader.read()) else { throw .invalid("unknown hop of a relayed payload") }
     self.hop = hop
     node = NodeID(try reader.read(UInt32.self))
+    nonce = try reader.read()
     payload = try reader.readOwned(limit: Self.payloadBytesMax)
   }
 }

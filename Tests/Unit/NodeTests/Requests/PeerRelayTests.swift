@@ -85,18 +85,31 @@ import Testing
 
   @Test func aRelayAcceptsNoPayloadInTheNameOfAStrangerOrOfItsReceiver() {
     for origin in [NodeID(9), leader.identity.node, third.identity.node] {
-      let message = RelayMessage(.fromRelay, origin, payload: [1])
+      let message = RelayMessage(.fromRelay, origin, nonce: leader.node.peerSet.ownMark.nonce, payload: [1])
       #expect(leader.node.peerRelay.received(message, from: third.identity.node) == nil)
     }
   }
 
+  @Test func aPayloadForAnEarlierProcessIsDropped() {
+    let nonce = leader.node.peerSet.ownMark.nonce
+    let isAccepted = [nonce, nonce &- 1].map { nonce in
+      let message = RelayMessage(.fromRelay, follower.identity.node, nonce: nonce, payload: [1])
+      return leader.node.peerRelay.received(message, from: third.identity.node) != nil
+    }
+    #expect(isAccepted == [true, false])
+  }
+
   @Test func relayedPayloadsHaveTheirGoldenBytes() throws {
     let messages: [PeerMessage] = [
-      .relay(RelayMessage(.toRelay, NodeID(3), payload: [])), .relay(RelayMessage(.fromRelay, NodeID(2), payload: [7])),
+      .relay(RelayMessage(.toRelay, NodeID(3), nonce: 5, payload: [])),
+      .relay(RelayMessage(.fromRelay, NodeID(2), nonce: 6, payload: [7])),
     ]
     var writer = ByteWriter()
     for message in messages { message.encode(into: &writer) }
-    let expected: [UInt8] = [90, 6, 0, 0, 0, 1, 3, 0, 0, 0, 0, 90, 7, 0, 0, 0, 2, 2, 0, 0, 0, 1, 7]
+    let expected: [UInt8] = [
+      90, 14, 0, 0, 0, 1, 3, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 90, 15, 0, 0, 0, 2, 2, 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0,
+      1, 7,
+    ]
     #expect(writer.bytes == expected)
     #expect(try PeerMessage.decodeAll(expected) == messages)
   }
