@@ -24,13 +24,15 @@ struct LockGroup {
   /// Enough for the most keys that a session locks in one call, as many parents, and their tables.
   private static let keysMax = 576
 
-  /// Groups the first calls. Returns nil unless at least two of them fit, and one of these locks.
+  /// Groups the first calls. Returns nil unless at least two of them fit, and one of these needs a lock from a shard.
   init?(_ candidates: ArraySlice<SessionCall>, in transaction: Transaction, _ client: ShardClient) {
     // A transaction with intents checks after each read that it has not been aborted.
     guard transaction.end == nil, transaction.anchor == nil, !transaction.mustSpillLocks else { return nil }
     for call in candidates { guard add(call, in: transaction, client) else { break } }
-    guard calls.count > 1, !rows.isEmpty, calls.contains(where: \.locks) else { return nil }
+    guard calls.count > 1, requestsLock else { return nil }
   }
+
+  private var requestsLock: Bool { rows.contains { !$0.options.contains(.onlyReads) } }
 
   private mutating func add(_ call: SessionCall, in transaction: Transaction, _ client: ShardClient) -> Bool {
     guard let (all, lock) = call.groupedAccess, !all.isEmpty, keys.count + known.count + all.count <= Self.keysMax
@@ -51,7 +53,7 @@ struct LockGroup {
     let place = shard ?? wanted.first.map { client.shard(of: $0) }
     let isSpread = spansShards || wanted.contains { client.shard(of: $0) != place }
     // Only one shard can make a read follow the locks before it. A read before the first lock may need no request at all.
-    guard !isSpread || lock != nil && (calls.isEmpty || calls.contains(where: \.locks)) else { return false }
+    guard !isSpread || lock != nil && (rows.isEmpty || requestsLock) else { return false }
     for key in wanted.sorted(by: [UInt8].precedes) where keys.insert(key).inserted {
       rows.append(LockRequest.Row(key: key, isHeld: false, options: LockRequest.Row.Options(lock), mode: lock?.mode))
     }
