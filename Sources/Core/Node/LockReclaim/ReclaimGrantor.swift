@@ -55,7 +55,7 @@ final class ReclaimGrantor {
 
   /// How long requests are held back for a live lane that makes no progress. A lane that has just failed counts as live for one
   /// election timeout.
-  private var holdTime: Nanoseconds { lane.settings.raft.electionTimeoutMin + lane.settings.raft.electionTimeoutMin }
+  private var holdTime: Nanoseconds { lane.settings.raft.extended(.milliseconds(600)) }
 
   /// Returns the leader's term, or nil if its locks cannot be reclaimed later.
   func reclaimableTerm(of replica: Replica) -> Term? {
