@@ -142,6 +142,30 @@ class Standby(Case):
             self.assertGreater(promoted.execute("insert into t (name) values ('c') returning id").fetchone()[0], 2)
             self.assertRaises(psycopg.errors.UniqueViolation, promoted.execute, "insert into t (name) values ('a')")
 
+    def test_a_switchover_ends_the_sessions_of_the_old_primary_between_their_transactions(self):
+        self.passes(self.west, *self.link_options(self.east))
+        idle, reading = (self.enterContext(contextlib.closing(postgres.connect(self.east.cluster, node))) for node in (1, 2))
+        standby = self.enterContext(contextlib.closing(postgres.connect(self.west.cluster)))
+        idle.execute("update orders set v = 0")
+        reading.execute("begin; select 1")
+        self.passes(self.west, "switchover", "--yes")
+
+        def wait_until_ended(session):
+            with self.assertRaises(psycopg.OperationalError):
+                self.west.cluster.wait(lambda: not session.execute("select 1"), "the session is ended")
+
+        wait_until_ended(idle)
+        reading.execute("select 1")
+        reading.execute("commit")
+        wait_until_ended(reading)
+        with postgres.connect(self.east.cluster) as reader:
+            # The session that began on the standby has stayed, and can write. It ends once its cluster is a standby again.
+            standby.execute("update orders set v = 7")
+            self.passes(self.east, "switchover", "--yes")
+            wait_until_ended(standby)
+            reader.execute("update orders set v = v + 1")
+        self.wait_for(self.copy, {A: 8, B: 8, C: 8})
+
     def test_a_rewritten_table_is_replaced_on_the_standby(self):
         self.passes(self.west, *self.link_options(self.east))
         once = {"idempotency-key": "a"}

@@ -13,7 +13,7 @@ from client import Database, retrying
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.database = Database(self.addCleanup, {1: {"FILESTORED_FAULTS": "on", "FILESTORED_CORES": "2"}})
+        self.database = Database(self.addCleanup, {1: {"FILESTORED_FAULTS": "on", "FILESTORED_CORES": "2"}, 3: {"FILESTORED_FAULTS": "on"}})
         self.cluster = self.database.cluster
         # n1 leads the table.
         self.rows = self.database.create("t")
@@ -103,3 +103,40 @@ class NodeWithoutQuorum(Case):
         self.rows.call("PUT", "/v1/faults", {"drop_from": ""})
         self.cluster.wait(lambda: "quorum restored" in self.cluster.log_end(1, 1000), "n1 is back")
         self.begin(2).execute("commit")
+
+    def test_a_node_that_hears_a_majority_but_no_leader_ends_its_sessions(self):
+        idle = self.connect()
+        # n1 cannot persist a vote, so the election never ends.
+        retrying(self.rows.call, "POST", "/v1/shards/1/leader", {"to": "n3"})
+        self.rows.call("PUT", "/v1/faults", {"disk_delay": "60000ms"})
+        self.cluster.kill(3)
+        self.assertEqual(self.closing_code(idle), "08006")
+        self.assertRaisesRegex(psycopg.OperationalError, "cannot reach a quorum", self.connect)
+        self.cluster.kill_all()
+
+    def test_a_failed_node_ends_its_sessions(self):
+        idle = self.connect()
+        self.rows.call("PUT", "/v1/faults", {"disk_error": "on"})
+        retrying(self.rows.via(2).put, 1, 0)
+        self.assertEqual(self.closing_code(idle), "08006")
+        self.assert_libpq_skips_n1("the node has failed")
+
+
+@marks.full
+class CutLink(Case):
+    def test_sessions_are_served_through_the_third_node(self):
+        retrying(self.rows.call, "POST", "/v1/shards/1/leader", {"to": "n1"})
+        session = self.connect(3)
+        session.execute("insert into t values (1, 0)")
+        self.rows.call("PUT", "/v1/faults", {"drop_from": "n3"})
+        self.rows.via(3).call("PUT", "/v1/faults", {"drop_from": "n1"})
+        # By then, the links have closed, and a node without a leader would have ended its sessions.
+        self.cluster.wait(
+            lambda: all("ping timed out" in self.cluster.log_end(node, 1000) for node in (1, 3)) and self.cluster.member(3)["state"] == "relayed",
+            "the cut has lasted")
+        session.execute("begin; update t set v = 1; insert into t values (2, 0); commit")
+        session.execute("create table other (k int primary key)")
+        self.assertEqual(self.connect(3).execute("select k, v from t order by k").fetchall(), [(1, 1), (2, 0)])
+        self.assertEqual(self.rows.via(3).get(1), 1)
+        self.assertEqual(self.cluster.leader(via=3), 1)
+        self.assertGreater(self.cluster.metric(2, "filestore_payloads_relayed_total"), 0)
