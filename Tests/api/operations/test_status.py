@@ -82,7 +82,7 @@ class Faults(Case):
     def test_a_database_without_a_quorum_is_unavailable_under_its_own_name(self):
         with postgres.connect(self.cluster) as session:
             session.execute("create database shop")
-            session.execute("alter database shop set filestore.replicas = 1")
+            session.execute("alter database shop replicas 1")
         with postgres.connect(self.cluster, dbname="shop") as session:
             session.execute("create table orders (id int primary key)")
 
