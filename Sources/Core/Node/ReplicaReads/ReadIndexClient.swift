@@ -28,6 +28,8 @@ final class ReadIndexClient {
     var lastSentAt = Instant.zero
     /// Whether a task will send the next request.
     var isScheduled = false
+    /// Whether a timer will call `schedule` again.
+    var hasTimer = false
   }
 
   /// Closing a timestamp can take a replication round, so the reads that need it do not share a request with the others.
@@ -94,13 +96,20 @@ final class ReadIndexClient {
     return queue
   }
 
-  /// Sends a request at the end of this turn, unless it is too early for one.
+  /// Sends a request at the end of this turn, or as soon as the earlier ones allow it.
   private func schedule(_ queue: Queue, _ key: QueueKey, _ replica: Replica, _ release: @escaping Release) {
-    guard !queue.isScheduled, queue.requestsInFlight < Self.requestsInFlightMax,
-      queue.requestsInFlight == 0 || lane.now - queue.lastSentAt >= Self.requestSpacing
-    else { return }
-    queue.isScheduled = true
-    lane.tasks.soon { self.send(queue, key, replica, release) }
+    guard !queue.isScheduled, queue.requestsInFlight < Self.requestsInFlightMax else { return }
+    let dueAt = queue.lastSentAt + Self.requestSpacing
+    if queue.requestsInFlight == 0 || lane.now >= dueAt {
+      queue.isScheduled = true
+      lane.tasks.soon { self.send(queue, key, replica, release) }
+    } else if !queue.hasTimer {
+      queue.hasTimer = true
+      lane.tasks.at(dueAt) {
+        queue.hasTimer = false
+        if !queue.reads.isEmpty { self.schedule(queue, key, replica, release) }
+      }
+    }
   }
 
   private func send(_ queue: Queue, _ key: QueueKey, _ replica: Replica, _ release: @escaping Release) {
