@@ -31,7 +31,7 @@ package struct CompactionSettings: Sendable {
 /// also works on a busy lane, and checks more often on the others.
 ///
 /// Invariants:
-/// - At most `passesMax` passes run without a long pause between them.
+/// - At most `passesMax` passes run without a long pause between them, unless space is freed meanwhile.
 /// - The next step is due within one interval.
 final class Compactor {
   private struct Pass {
@@ -72,6 +72,8 @@ final class Compactor {
   private var nextPassAt = Instant.zero
   /// The most live pages since the last long pause began.
   private var peakLivePages = 0
+  /// The page below which the last pass has tried to move the others.
+  private var lastEnd: UInt32 = 0
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, raftDriver: RaftDriver,
@@ -143,7 +145,8 @@ final class Compactor {
         passes = 0
         return checkpointer.requestCheckpoints(1)
       }
-      if lane.now >= nextPassAt { return startPass(end: end) }
+      if lane.now >= nextPassAt || beginsSeries(end: end) { return startPass(end: end) }
+      if endsWithUnusedPages(usage, count: settings.pagesMin) { return checkpointer.requestCheckpoints(1) }
     }
     if idleIntervals >= Self.idleIntervalsForLog { raftDriver.removeUnusedSegments() }
   }
@@ -162,15 +165,32 @@ final class Compactor {
         return checkpointer.requestCheckpoints(1)
       }
       // Space that has been freed since the pause began must not wait for its end.
-      if lane.now >= nextPassAt || usage.live + least <= peakLivePages { return startPass(end: end) }
+      if lane.now >= nextPassAt || usage.live + least <= peakLivePages || beginsSeries(end: end) {
+        return startPass(end: end)
+      }
+      if endsWithUnusedPages(usage, count: least) { return checkpointer.requestCheckpoints(1) }
     }
     if usage.garbage >= least { return checkpointer.requestCheckpoints(1) }
     if idleIntervals >= Self.idleIntervalsForLog { raftDriver.removeUnusedSegments() }
   }
 
+  /// Whether the file can now become much shorter than the last pass has tried, as during the purge of a dropped table. The earlier
+  /// passes then show nothing about pages that cannot move.
+  private func beginsSeries(end: UInt32) -> Bool { end < lastEnd / 2 }
+
+  /// Whether checkpoints alone would shorten the file by `count` pages. The last pass of a series leaves its garbage there.
+  private func endsWithUnusedPages(_ usage: PageFileUsage, count: Int) -> Bool {
+    !lane.store.hasLivePage(from: UInt32(usage.live + usage.garbage + usage.held + usage.free - count))
+  }
+
   /// The first pass reads only the pages that it moves. Later passes read every leaf, to find overflow pages. A page
   /// that no tree leads to can never be moved, so the third pass is followed by a long pause.
   private func startPass(end: UInt32) {
+    if beginsSeries(end: end) {
+      passes = 0
+      nextPassAt = .zero
+    }
+    lastEnd = end
     let shards = [nil] + replicaSet.replicas.map { Optional($0.shard) }
     pass = Pass(trees: shards.map { TreeCompaction(shard: $0, end: end, readsEveryLeaf: passes > 0) })
     passes += 1
