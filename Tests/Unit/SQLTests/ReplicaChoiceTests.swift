@@ -23,9 +23,10 @@ import Testing
     #expect(node.run("select setconfig from pg_db_role_setting") == ["{filestore.replicas=5}"])
   }
 
-  @Test(arguments: ["replicas default", "reset filestore.replicas", "set filestore.replicas to default", "reset all"])
+  @Test(arguments: ["replicas default", "reset filestore.replicas", "set filestore.replicas to default"])
   func aDatabaseCanFollowTheClusterAgain(clause: String) {
     node.run("create database d replicas 1")
+    node.run("alter database d reset all")
     #expect(rules.map(\.count) == [1])
     node.run("alter database d \(clause)")
     #expect(rules.isEmpty)

@@ -55,16 +55,17 @@ struct PropertyEditor {
     try editor.write(defaults.key, defaults.assignments.isEmpty ? nil : entry, isRestrictive: true)
   }
 
-  /// Applies a change to the parameter in which pg_dump carries the number of replicas. Returns whether nothing else remains to do.
+  /// Applies a change to the parameter in which pg_dump carries the number of replicas. Returns false for any other change.
+  /// RESET ALL is one, because it is meant for the defaults of sessions, and must not remove replicas.
   private func changeReplicas(_ change: Syntax.DefaultChange, of database: DatabaseDescriptor) throws -> Bool {
     let editor = ReplicaChoiceEditor(session, for: database)
     switch change {
     case .set(let name, let values) where name.asciiLowercased == ReplicaChoices.parameterName:
       try editor.setCount(ReplicaChoices.count(parsing: values.joined(separator: ", ")))
       return true
-    case .reset(let name) where name == nil || name?.asciiLowercased == ReplicaChoices.parameterName:
+    case .reset(let name?) where name.asciiLowercased == ReplicaChoices.parameterName:
       try editor.setCount(nil)
-      return name != nil
+      return true
     default: return false
     }
   }
