@@ -27,7 +27,8 @@ final class TableReader {
     vectors = positions.map { _ in Vector() }
     keys = wantsKeys ? Vector() : nil
     output = ScanOutput(vectors + (keys.map { [$0] } ?? []))
-    scan = RangeScan(try BlockDecoder(ScanColumns(layout: layout, positions: positions, returnsKey: wantsKeys)))
+    let columns = ScanColumns(layout: layout, positions: positions, returnsKey: wantsKeys)
+    scan = RangeScan(try BlockDecoder(columns), isReadToEnd: false)
     var ranges = [range ?? layout.wholeRange]
     scan.begin(&ranges, program: nil, validation, environment)
   }
