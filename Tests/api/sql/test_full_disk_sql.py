@@ -51,6 +51,7 @@ class FullDisk(unittest.TestCase):
         for statement in ("create table more (k int)", "comment on table small is 'x'",
                           "drop table doomed; insert into second values ('x')"):
             self.assertFalse(self.accepts(statement), statement)
+        self.sql.execute("alter role reader connection limit 0; revoke select on doomed from reader")
         for statement in ("drop index by_v", "truncate small restart identity", "drop table doomed", "drop schema extra cascade",
                           "drop database scratch", "truncate typed", "drop table typed"):
             self.sql.execute(statement)

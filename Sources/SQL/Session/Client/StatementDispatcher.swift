@@ -178,10 +178,13 @@ final class StatementDispatcher {
       }
       return StatementResult(try define(definition, of: statement))
     case .access(let change):
-      try withCatalog {
-        try AuditLog(session).recording(
-          .privilegeChange, change.tag, statement: statement.auditedText(hidesConstants: false)
-        ) { try definitions.run(change, session) }
+      // A superuser must be able to lock out the role that has filled the disk.
+      try session.statement.freeingSpace(if: session.access.isAdministrator || session.access.isKnownSuperuser) {
+        try withCatalog {
+          try AuditLog(session).recording(
+            .privilegeChange, change.tag, statement: statement.auditedText(hidesConstants: false)
+          ) { try definitions.run(change, session) }
+        }
       }
       return StatementResult(tag: change.tag)
     case .set(let name, let values, let isLocal, let tag):
