@@ -143,6 +143,7 @@ struct RoutineDeclaration {
         let position = routine.settings.firstIndex { $0.name.asciiLowercased == name.asciiLowercased }
         if let position { routine.settings[position] = setting } else { routine.settings.append(setting) }
       case .reset(let name):
+        if let name { try session.access.checkCanSet(name) }
         routine.settings.removeAll { name == nil || $0.name.asciiLowercased == name?.asciiLowercased }
       case _ where routine.kind == .procedure:
         throw SQLError.invalidRoutine("invalid attribute in procedure definition")
