@@ -31,12 +31,15 @@ struct LimitRules {
     let shards = usages.filter { $0.limit == "database-shard" && Self.reaches($0, percent: Self.largeDatabasePercent) }
     return shards.sorted { $0.used > $1.used }.map { usage in
       let database = usage.database.map { "Database \($0)" } ?? "A database"
+      let limit = Phrase.size(bytes: usage.max)
+      let when = usage.used > usage.max ? "That is over the limit of \(limit), so" : "From \(limit),"
       return Finding(
         kind: .nearLimit, nodes: [],
         cause: "\(database) has \(Phrase.size(bytes: usage.used)) in shard \(usage.shard ?? 0). "
-          + "From \(Phrase.size(bytes: usage.max)), its largest tables leave that shard for good, and their commits become slower.",
-        remedy: "Enlarge the disk or `disk-limit` of the smallest node, raise `database-shard-size`, or delete rows. "
-          + "A higher limit needs cluster version 3. Or choose the tables that leave, with `fscluster detach`.")
+          + "\(when) its largest tables leave that shard for good, and their commits become slower.",
+        remedy:
+          "Delete rows, raise `database-shard-size`, or if that is `auto`, enlarge the disk or `disk-limit` of the smallest node. "
+          + "During an upgrade from 1.1, finalize it first. Or choose the tables that leave, with `fscluster detach`.")
     }
   }
 
@@ -65,7 +68,10 @@ struct LimitRules {
     let (unit, remedy) = Self.advice(on: usage.limit)
     var cause = "\(nodes.first ?? "The cluster") uses \(amounts[0]) of at most \(amounts[1]) \(unit)."
     if let culprit = largestUser(of: usage.limit, in: report) { cause += " " + culprit }
-    return Finding(kind: .nearLimit, nodes: nodes, cause: cause, remedy: remedy)
+    let terminate = usage.limit == "sql-memory" ? report.mostSqlMemory?.session : nil
+    return Finding(
+      kind: .nearLimit, nodes: nodes, cause: cause,
+      remedy: remedy + (terminate.map { " `select pg_terminate_backend(\($0.pid))` ends the session." } ?? ""))
   }
 
   private func largestUser(of limit: String, in report: WorkloadReport) -> String? {
