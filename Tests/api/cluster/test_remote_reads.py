@@ -63,7 +63,7 @@ class RemoteReads(unittest.TestCase):
     def test_a_limit_keeps_a_scan_from_reading_ahead(self):
         def blocks(query):
             plan = connection.execute(f"explain (analyze, buffers, format json) {query}").fetchone()[0][0]["Plan"]
-            return plan["Shared Hit Blocks"] + plan["Shared Read Blocks"]
+            return plan["Shared Hit Blocks"]
 
         connection = self.connect(2)
         self.assertLess(4 * blocks("select k, v from items limit 1000"), blocks("select k, v from items"))
