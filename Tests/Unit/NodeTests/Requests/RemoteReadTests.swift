@@ -15,7 +15,7 @@ import Testing
     var leader: Int { (oracle + 1) % 3 }
     var third: Int { (oracle + 2) % 3 }
     var harness: Harness { tables.harness }
-    /// One payload for each message that `hold` has kept back.
+    /// The payloads that `hold` has kept back.
     var held: [[UInt8]] = []
 
     init() throws {
@@ -30,19 +30,12 @@ import Testing
     func hold(to node: Int, where isHeld: @escaping (PeerMessage) -> Bool) {
       let receiver = harness.machines[node].identity.node
       harness.interceptor = { [unowned self] to, payload in
-        guard to == receiver else { return payload }
-        let envelope = Array(payload[..<PayloadEnvelope.byteCount])
-        var rest = ByteWriter(continuing: envelope)
-        for message in try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount) {
-          guard isHeld(message) else {
-            message.encode(into: &rest)
-            continue
-          }
-          var single = ByteWriter(continuing: envelope)
-          message.encode(into: &single)
-          held.append(single.bytes)
-        }
-        return rest.bytes
+        guard to == receiver,
+          try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount).contains(where: isHeld)
+        else { return payload }
+        held.append(payload)
+        // The receiver ignores this. Any valid part of the payload would make the rest a duplicate.
+        return []
       }
     }
 
