@@ -131,9 +131,8 @@ class CutLink(Case):
         self.rows.call("PUT", "/v1/faults", {"drop_from": "n3"})
         self.rows.via(3).call("PUT", "/v1/faults", {"drop_from": "n1"})
         # By then, the links have closed, and a node without a leader would have ended its sessions.
-        self.cluster.wait(
-            lambda: all("ping timed out" in self.cluster.log_end(node, 1000) for node in (1, 3)) and self.cluster.member(3)["state"] == "relayed",
-            "the cut has lasted")
+        self.cluster.wait(lambda: all("ping timed out" in self.cluster.log_end(node, 1000) for node in (1, 3)), "the links have closed")
+        self.cluster.wait(lambda: self.rows.call("GET", "/v1/nodes").json["nodes"][2]["state"] == "relayed", "the cut has lasted")
         session.execute("begin; update t set v = 1; insert into t values (2, 0); commit")
         session.execute("create table other (k int primary key)")
         self.assertEqual(self.connect(3).execute("select k, v from t order by k").fetchall(), [(1, 1), (2, 0)])
