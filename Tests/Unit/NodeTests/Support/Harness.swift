@@ -138,6 +138,7 @@ final class Harness {
     var waitingBytesMax = JournalSettings().waitingBytesMax
     var placement = PlacementSettings()
     var changes = ChangeSettings()
+    var transactions = TransactionSettings()
     /// Maps a node number to the cluster versions that its binary supports. A cluster starts at the oldest one. By default it
     /// therefore records no version, and its log has only the test's commands.
     var versions: (UInt32) -> VersionRange = { _ in .readable }
@@ -182,6 +183,7 @@ final class Harness {
     settings.historyRetention = retention
     (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
     settings.changes = resources.changes
+    settings.transactions = resources.transactions
     settings.storage = resources.storage(identity.node.rawValue)
     settings.diskPool = resources.diskPool(identity.node.rawValue)
     settings.supportedVersions = resources.versions(identity.node.rawValue)

@@ -14,7 +14,8 @@ import Testing
     var harness: Harness { shards.harness }
 
     init() throws {
-      shards = try ShardTests.World(retention: .seconds(10))
+      // A change of leader is the simplest way to lose a lock.
+      shards = try ShardTests.World(retention: .seconds(10)) { $0.transactions.allowsReclaims = false }
       shards.harness.finalize()
       try shards.fill(30)
       try shards.split(at: 10)
