@@ -5,10 +5,12 @@ import os
 import pathlib
 import secrets
 import subprocess
+import time
 import unittest
 
 import yaml
 
+import marks
 import postgres
 from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
 
@@ -69,6 +71,7 @@ class ClusterSettings(SettingsCase):
         self.assertEqual([self.setting(name, node) for node in (1, 2)], [("2h", "node"), ("off", "default")])
         self.assertEqual([self.idle_timeout(node) for node in (1, 2)], ["2h", "0"])
 
+    @marks.full
     def test_changes_are_validated_and_audited_and_apply_to_open_transactions(self):
         self.start({})
         cluster = self.cluster
@@ -90,10 +93,32 @@ class ClusterSettings(SettingsCase):
                      "the transaction expires", pause=0.3)
 
         def is_audited():
-            records = [json.dumps(record) for record in cluster.call("GET", "/v1/audit").json.get("records", [])]
-            return any("PUT /v1/settings/transaction-timeout" in record and "3s" in record for record in records)
+            records = [json.loads(link["record"]) for link in cluster.call("GET", "/v1/audit").json.get("records", [])]
+            return any(record["action"] == "PUT /v1/settings/transaction-timeout" and "3s" in record["statement"] for record in records)
 
         cluster.wait(is_audited, "the audit log has the change")
+
+    @marks.full
+    def test_a_longer_election_timeout_outlasts_a_pause_of_the_leader(self):
+        self.start({})
+        cluster = self.cluster
+        self.fscluster("settings", "set", "election-timeout", "2s")
+        for node in (1, 2, 3):
+            self.assertEqual(self.setting("election-timeout", node)[0], "2s")
+
+        def term_after_pause(seconds):
+            leader = cluster.leader()
+            other = leader % 3 + 1
+            before = cluster.replicas(other)[f"n{other}"][1]["term"]
+            cluster.pause(leader)
+            time.sleep(seconds)
+            cluster.resume(leader)
+            return cluster.replicas(other)[f"n{other}"][1]["term"] - before
+
+        # A busy machine can lengthen a pause, or delay an election.
+        cluster.wait(lambda: term_after_pause(1) == 0, "a pause of one second causes no election")
+        self.fscluster("settings", "set", "election-timeout", "100ms")
+        cluster.wait(lambda: term_after_pause(0.25) > 0, "a pause shorter than the default timeout causes an election", pause=0.5)
 
 
 class JoiningAnEncryptedCluster(SettingsCase):
@@ -134,6 +159,7 @@ class JoiningAnEncryptedCluster(SettingsCase):
         self.assertEqual(self.setting("dead-after", 4), ("90s", "node"))
         self.assertEqual(self.idle_timeout(4), "3h")
 
+    @marks.full
     def test_the_operator_can_insist_on_plaintext_unless_the_cluster_requires_encryption(self):
         home = pathlib.Path(self.cluster.directory, "far")
         self.addCleanup(self.fscluster, "stop", "--force", "--directory", home, is_local=False)
