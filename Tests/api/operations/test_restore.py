@@ -467,7 +467,8 @@ class FromPreviousRelease(RestoreCase):
             self.assert_indexes_match(self.connect(database), table)
 
 
-class Sharding(RestoreCase):
+@marks.full
+class Replicas(RestoreCase):
     def test_restores_keep_the_numbers_of_replicas(self):
         self.new_database("counted", """
             alter database counted replicas 2;
@@ -487,6 +488,8 @@ class Sharding(RestoreCase):
                 lambda: (counts(f"{name}.public.plain", *options), counts(f"{name}.public.changed", *options)) == ([2], [1, 1]),
                 f"{name} has its replicas")
 
+
+class Sharding(RestoreCase):
     def test_restores_and_templates_keep_the_options_of_tables(self):
         self.new_database("placed", """
             create table hashed (k int primary key, v int unique) with (partition = hash, shards = 2);
