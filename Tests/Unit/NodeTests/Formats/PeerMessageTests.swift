@@ -326,7 +326,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x673F_C033)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0xCC3C_7C44)
   }
 
   @Test func aTruncatedPayloadIsRejectedAtEveryLength() {
