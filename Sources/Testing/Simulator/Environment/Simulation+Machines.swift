@@ -47,7 +47,7 @@ extension Simulation {
     guard machine.generation == generation, let node = machine.node else { return }
     if isPaused(machine) { return queue.add(.turnEnd(machine.index, generation: generation), at: machine.pausedUntil) }
     machine.isTurnScheduled = false
-    if traits.hasMinimalLoadThresholds { measureLoadWhenDue(of: machine, node) }
+    if traits.hasMinimalLoadThresholds || traits.hasGatheringClients { measureLoadWhenDue(of: machine, node) }
     if machines[machine.host].cacheResizer?.resize(node.pageCache, isHealing: isHealing) == true {
       counters.count(.cacheResized)
       node.step(.cacheResized, at: machine.clock(now), into: &machine.effects)
@@ -66,16 +66,17 @@ extension Simulation {
     scheduleTick(machine)
   }
 
-  /// Does what a server and `fscluster top` do periodically: reports the lane's CPU use, and reads the busiest keys.
+  /// Does what a server and `fscluster top` do periodically: reports its clients and the lane's CPU use, and reads the busiest keys.
   /// The machines take turns at being saturated, so that others have spare capacity.
   private func measureLoadWhenDue(of machine: Machine, _ node: Node) {
     guard node.isOpen, now >= machine.loadMeasurementAt else { return }
     machine.loadMeasurementAt = now + .milliseconds(200)
-    let isSaturated = (Int(now.nanoseconds / Nanoseconds.seconds(4).rawValue) + machine.index) % 3 == 0
-    node.step(.utilizationMeasured(percent: isSaturated ? 100 : 0), at: machine.clock(now), into: &machine.effects)
     if case let loads = clientLoads(at: machine, node.catalog), !loads.isEmpty {
       node.step(.clientLoadMeasured(loads), at: machine.clock(now), into: &machine.effects)
     }
+    guard traits.hasMinimalLoadThresholds else { return }
+    let isSaturated = (Int(now.nanoseconds / Nanoseconds.seconds(4).rawValue) + machine.index) % 3 == 0
+    node.step(.utilizationMeasured(percent: isSaturated ? 100 : 0), at: machine.clock(now), into: &machine.effects)
     var json = JSONObjectWriter()
     node.addDiagnostics(to: &json, includesKeys: true, NoSessions())
   }
