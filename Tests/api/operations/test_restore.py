@@ -479,13 +479,13 @@ class Replicas(RestoreCase):
         self.restore("--database counted --as recounted")
         self.restore("", into=self.target)
 
-        def counts(name, *options):
-            shards = json.loads(self.fscluster("shards", name, "--json", *options).stdout)["shards"]
+        def counts(name, directory):
+            shards = json.loads(self.fscluster("shards", name, "--json", "--directory", directory).stdout)["shards"]
             return [len(shard.get("replicas") or ()) for shard in shards]
 
-        for name, options in (("recounted", ()), ("counted", ("--directory", self.target))):
+        for name, directory in (("recounted", self.source), ("counted", self.target)):
             self.database.wait(
-                lambda: (counts(f"{name}.public.plain", *options), counts(f"{name}.public.changed", *options)) == ([2], [1, 1]),
+                lambda: (counts(f"{name}.public.plain", directory), counts(f"{name}.public.changed", directory)) == ([2], [1, 1]),
                 f"{name} has its replicas")
 
 
