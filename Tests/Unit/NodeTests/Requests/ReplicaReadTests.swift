@@ -106,7 +106,7 @@ import Testing
   }
 
   @Test func aCorruptReplicaDeclines() {
-    follower.node.rows.corruption = ReplicaCorruption(text: "a test", isDivergent: false, nextRequestAt: .never)
+    follower.node.repair.handleCorruption(of: follower.node.rows, "a test")
     #expect(hasValue(1, world.request(follower, Harness.get)))
     #expect(counts == (0, 1, 0))
   }

@@ -54,7 +54,8 @@ import Testing
       for machine in harness.machines {
         harness.deliver(machine, .utilizationMeasured(percent: machine === leader ? leaderPercent : otherPercent))
       }
-      for key in 0..<40 { _ = harness.request(client, .get(path(key), columns: nil)) }
+      // Another node would serve reads from its own replica.
+      for key in 0..<40 { _ = harness.request(client, .delete(path(key), .none)) }
       harness.pass(.milliseconds(50))
     }
     #expect(sharingTables == (leaves ? ["t"] : ["t", "u"]))
