@@ -108,6 +108,15 @@ class Guide(Case):
 
 @marks.full
 class Standby(Case):
+    @marks.full
+    def test_the_number_of_replicas_follows_the_primary(self):
+        self.passes(self.west, *self.link_options(self.east))
+        for count in (1, 2):
+            self.east.client.call("PATCH", "/v1/databases/filestore", {"replicas": count})
+            self.west.cluster.wait(
+                lambda: {len(shard["replicas"] or ()) for shard in self.west.shards("orders")} == {count},
+                f"the standby's shards have {count} replicas", pause=0.5)
+
     @marks.alone
     def test_the_largest_values_are_copied_and_followed(self):
         query = "select id, n, length(body), md5(body) from t order by id"

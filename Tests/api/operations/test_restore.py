@@ -470,6 +470,8 @@ class FromPreviousRelease(RestoreCase):
 @marks.full
 class Replicas(RestoreCase):
     def test_restores_keep_the_numbers_of_replicas(self):
+        # Maintenance then surveys the target before the restore, and not again for minutes.
+        self.in_target("create role early")
         self.new_database("counted", """
             alter database counted replicas 2;
             create table plain (k int primary key);
@@ -477,16 +479,16 @@ class Replicas(RestoreCase):
             alter table changed set (replicas = 1)""").close()
         self.fscluster(*self.creating())
         self.restore("--database counted --as recounted")
+
+        def counts(name):
+            return [len(shard["replicas"] or ()) for shard in self.database.shards(f"recounted.public.{name}")]
+
+        self.database.wait(lambda: (counts("plain"), counts("changed")) == ([2], [1, 1]), "the copy has its replicas")
+        # The target has one node, so only its scheduler's goal can be seen.
         self.restore("", into=self.target)
-
-        def counts(name, directory):
-            shards = json.loads(self.fscluster("shards", name, "--json", "--directory", directory).stdout)["shards"]
-            return [len(shard.get("replicas") or ()) for shard in shards]
-
-        for name, directory in (("recounted", self.source), ("counted", self.target)):
-            self.database.wait(
-                lambda: (counts(f"{name}.public.plain", directory), counts(f"{name}.public.changed", directory)) == ([2], [1, 1]),
-                f"{name} has its replicas")
+        query = "select table_name, replicas from fs_table_sharding order by 1"
+        self.database.cluster.wait(
+            lambda: self.in_target(query, "counted") == [["changed", 1], ["plain", 2]], "the target has the numbers", pause=0.5)
 
 
 class Sharding(RestoreCase):

@@ -5,8 +5,8 @@ import FSTables
 
 /// Copies the committed `ReplicaChoices` to the system shard, where the scheduler finds them (Docs/Decisions/0198).
 ///
-/// A session runs it after a commit that has changed them. Maintenance runs it too, which covers a node that fails in between, a
-/// restore and a standby.
+/// A session runs it after a commit that has changed them. Maintenance runs it too, which covers a node that fails in between.
+/// The server runs it after a restore, and on a standby.
 ///
 /// It takes no lock, so one publisher's command can overwrite another's newer one. Each therefore compares again after it has written,
 /// and the one that writes last sees the latest policy.
@@ -36,7 +36,7 @@ package struct ReplicaRulePublisher {
     try session.node.perform(.refreshDirectory)
     let counts = session.node.directory.replicaCounts
     let policy = try session.access.read()
-    // A restore has written only a part of the policy. A survey follows its end.
+    // A restore has written only a part of the policy. The server runs this again after its end.
     guard !policy.isProvisional else { return [] }
     return counts.commands(toReach: policy.replicaChoices.flatMap { $0.choices.rules })
   }

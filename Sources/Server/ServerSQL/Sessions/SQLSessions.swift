@@ -63,6 +63,7 @@ final class SQLSessions: SessionRunner {
   private let helpers: ScanHelpers
   private let trapReporter: TrapReporter
   private let adoption: AdoptionScheduler
+  private let replicaRules = ReplicaRuleScheduler()
   private let node: Node
   private let inbox: Inbox
   /// Iterated only where the order does not matter.
@@ -295,6 +296,7 @@ final class SQLSessions: SessionRunner {
   func startBackgroundWork(at now: Instant) {
     launchSubscriptions()
     adoption.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
+    replicaRules.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     if node.isLeader, node.catalog.table(named: StorageName.catalog) != nil { sweepIfDue(at: now) }
   }
 
