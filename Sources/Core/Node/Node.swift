@@ -100,6 +100,7 @@ package final class Node {
   let applier: Applier
   let historyGC: HistoryGC
   let transactions: Transactions
+  let readIndexes: ReadIndexClient
   let sessions: SessionService
   let feeds: ChangeFeeds
   let changeRetention: ChangeRetention
@@ -191,12 +192,14 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, directReads: directReads, proposer: proposer,
       writePath: writePath, timestamps: timestamps)
+    readIndexes = ReadIndexClient(lane: lane, raftDriver: raftDriver, client: transactions.client)
     sessions = SessionService(
       lane: lane, client: transactions.client, coordinator: transactions.coordinator,
       statements: transactions.statements, runs: transactions.runs, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
       leases: transactions.leaseHolder, freshness: transactions.freshnessExpiry,
-      participant: transactions.participant, spaceBudget: spaceBudget, advisoryLocks: transactions.advisoryLocks)
+      participant: transactions.participant, spaceBudget: spaceBudget, advisoryLocks: transactions.advisoryLocks,
+      replicaGets: ReplicaGets(lane: lane, replicaSet: replicaSet, activity: activity, readIndexes: readIndexes))
     feeds = ChangeFeeds(
       lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions,
       survey: ChangeSurvey(lane: lane, replicaSet: replicaSet, peerSet: peerSet))
@@ -314,7 +317,8 @@ package final class Node {
       membership: membership, statusCollector: statusCollector, requestDispatcher: requestDispatcher,
       replicaReader: ReplicaReader(
         lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router,
-        raftDriver: raftDriver, readPath: readPath, client: transactions.client, coordinator: transactions.coordinator))
+        readPath: readPath, client: transactions.client, coordinator: transactions.coordinator, readIndexes: readIndexes
+      ))
     turns = TurnScheduler(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, fencing: fencing, liveness: liveness, router: router,
       terminator: terminator, raftDriver: raftDriver, leadership: leadership, timestamps: timestamps,
@@ -333,6 +337,7 @@ package final class Node {
   deinit {
     lane.tasks.cancelAll()
     transactions.client.cancelAll()
+    readIndexes.cancelAll()
     transactions.coordinator.cancelAll()
     transactions.reclaimer.cancelAll()
     transactions.sqlTables.cancelAll()

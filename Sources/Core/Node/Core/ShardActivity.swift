@@ -91,6 +91,11 @@ final class ShardActivity {
     if keySampler.isOn { sampleKey(replica, operation) }
   }
 
+  /// Like the other `countReplicaRead`, for the row with this state key.
+  func countReplicaRead(_ replica: Replica, key: UnsafeRawBufferPointer) {
+    if keySampler.isOn { sampleKey(replica, key, isScan: false) }
+  }
+
   /// Counts a direct call of a session. It is not sampled for a split, because a session cannot follow its rows to another lane.
   @inline(__always) func countDirectCall(_ replica: Replica) {
     replica.place.requests &+= 1

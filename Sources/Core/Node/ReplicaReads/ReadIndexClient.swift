@@ -19,9 +19,12 @@ import FSRaft
 /// - A read is released only by a request that was sent after the read was added.
 /// - Each read is released once, by the deadline of its request or shortly after the reply.
 final class ReadIndexClient {
-  /// The reads of one replica that no request covers yet. The request table limits their number.
+  /// Continues a read, and says whether the replica has applied its read index.
+  typealias Read = (_ isCurrent: Bool) -> Void
+
+  /// The reads of one replica that no request covers yet. Each is a pending request or belongs to a session, which limits their number.
   private final class Queue {
-    var reads: [RequestHandle] = []
+    var reads: [Read] = []
     /// The newest snapshot of `reads`.
     var closing: Timestamp?
     var requestsInFlight = 0
@@ -37,9 +40,6 @@ final class ReadIndexClient {
     let shard: ShardID
     let closesTimestamp: Bool
   }
-
-  /// Receives reads, and whether the replica has applied their read index.
-  typealias Release = ([RequestHandle], _ isCurrent: Bool) -> Void
 
   private let lane: Lane
   private let raftDriver: RaftDriver
@@ -69,20 +69,26 @@ final class ReadIndexClient {
       && replica.apply.applyStall == nil
   }
 
+  /// A request that takes longer declines its reads.
+  var requestTimeout: Nanoseconds { lane.settings.raft.electionTimeoutMin + lane.settings.raft.electionTimeoutMin }
+
+  /// Drops the waiting reads, which hold references to their components.
+  func cancelAll() { queues = [:] }
+
   /// Adds a read to the next request. With `closing`, the replica is then also complete through that timestamp.
-  func add(_ read: RequestHandle, to replica: Replica, closing: Timestamp?, then release: @escaping Release) {
+  func add(to replica: Replica, closing: Timestamp?, _ read: @escaping Read) {
     let key = QueueKey(shard: replica.shard, closesTimestamp: closing != nil)
     #if PLANTED_BUGS
       if PlantedBug.replicaReadOldIndex.isPlanted, closing == nil,
         let answeredAt = answeredAt[replica.shard], lane.now - answeredAt < .milliseconds(50)
       {
-        return lane.tasks.soon { release([read], true) }
+        return lane.tasks.soon { read(true) }
       }
     #endif
     let queue = queues[key] ?? makeQueue(key)
     queue.reads.append(read)
     if let closing { queue.closing = max(queue.closing ?? closing, closing) }
-    schedule(queue, key, replica, release)
+    schedule(queue, key, replica)
   }
 
   #if PLANTED_BUGS
@@ -97,22 +103,22 @@ final class ReadIndexClient {
   }
 
   /// Sends a request at the end of this turn, or as soon as the earlier ones allow it.
-  private func schedule(_ queue: Queue, _ key: QueueKey, _ replica: Replica, _ release: @escaping Release) {
+  private func schedule(_ queue: Queue, _ key: QueueKey, _ replica: Replica) {
     guard !queue.isScheduled, queue.requestsInFlight < Self.requestsInFlightMax else { return }
     let dueAt = queue.lastSentAt + Self.requestSpacing
     if queue.requestsInFlight == 0 || lane.now >= dueAt {
       queue.isScheduled = true
-      lane.tasks.soon { self.send(queue, key, replica, release) }
+      lane.tasks.soon { self.send(queue, key, replica) }
     } else if !queue.hasTimer {
       queue.hasTimer = true
       lane.tasks.at(dueAt) {
         queue.hasTimer = false
-        if !queue.reads.isEmpty { self.schedule(queue, key, replica, release) }
+        if !queue.reads.isEmpty { self.schedule(queue, key, replica) }
       }
     }
   }
 
-  private func send(_ queue: Queue, _ key: QueueKey, _ replica: Replica, _ release: @escaping Release) {
+  private func send(_ queue: Queue, _ key: QueueKey, _ replica: Replica) {
     let reads = exchange(&queue.reads, with: [])
     precondition(!reads.isEmpty, "a request is scheduled only for waiting reads")
     let request = ReadIndexRequest(shard: key.shard, readCount: UInt32(reads.count), closing: queue.closing.take())
@@ -120,18 +126,17 @@ final class ReadIndexClient {
     queue.requestsInFlight += 1
     queue.lastSentAt = lane.now
     lane.statistics.readIndexRequests += 1
-    let electionTimeout = lane.settings.raft.electionTimeoutMin
-    client.call(.readIndex(request), until: lane.now + electionTimeout + electionTimeout) { [self] reply in
+    client.call(.readIndex(request), until: lane.now + requestTimeout) { [self] reply in
       queue.requestsInFlight -= 1
       if !queue.reads.isEmpty {
-        schedule(queue, key, replica, release)
+        schedule(queue, key, replica)
       } else if queue.requestsInFlight == 0 {
         queues[key] = nil
       }
       guard let answer = ReadIndex(reply), commit(through: answer, at: replica) else {
-        return decline(reads, at: replica, release)
+        return decline(reads, at: replica)
       }
-      awaitApply(of: answer, at: replica, for: reads, pause: Self.firstApplyPause, release)
+      awaitApply(of: answer, at: replica, for: reads, pause: Self.firstApplyPause)
     }
   }
 
@@ -144,8 +149,7 @@ final class ReadIndexClient {
 
   /// Applying is usually finished already, so the rare wait polls instead of adding work to `Applier`.
   private func awaitApply(
-    of answer: ReadIndex, at replica: Replica, for reads: [RequestHandle], pause: Nanoseconds,
-    _ release: @escaping Release
+    of answer: ReadIndex, at replica: Replica, for reads: [Read], pause: Nanoseconds
   ) {
     guard replica.appliedIndex < answer.index || replica.lacksState else {
       if !replica.isLeader, replica.raft.term == answer.term {
@@ -154,16 +158,17 @@ final class ReadIndexClient {
       #if PLANTED_BUGS
         answeredAt[replica.shard] = lane.now
       #endif
-      return release(reads, true)
+      for read in reads { read(true) }
+      return
     }
-    guard pause <= Self.applyPauseMax, !replica.lacksState else { return decline(reads, at: replica, release) }
+    guard pause <= Self.applyPauseMax, !replica.lacksState else { return decline(reads, at: replica) }
     lane.tasks.at(lane.now + pause) {
-      self.awaitApply(of: answer, at: replica, for: reads, pause: pause + pause, release)
+      self.awaitApply(of: answer, at: replica, for: reads, pause: pause + pause)
     }
   }
 
-  private func decline(_ reads: [RequestHandle], at replica: Replica, _ release: Release) {
+  private func decline(_ reads: [Read], at replica: Replica) {
     replica.reads.readIndexAllowedAt = lane.now + Self.backoff
-    release(reads, false)
+    for read in reads { read(false) }
   }
 }

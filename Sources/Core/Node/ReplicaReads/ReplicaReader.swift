@@ -52,7 +52,7 @@ final class ReplicaReader {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, router: RequestRouter,
-    raftDriver: RaftDriver, readPath: ReadPath, client: ShardClient, coordinator: TransactionCoordinator
+    readPath: ReadPath, client: ShardClient, coordinator: TransactionCoordinator, readIndexes: ReadIndexClient
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -62,7 +62,7 @@ final class ReplicaReader {
     self.readPath = readPath
     self.client = client
     self.coordinator = coordinator
-    readIndexes = ReadIndexClient(lane: lane, raftDriver: raftDriver, client: client)
+    self.readIndexes = readIndexes
   }
 
   // MARK: - Admission
@@ -90,10 +90,9 @@ final class ReplicaReader {
         return false
       }
       router.setStage(.waitingForReadIndex, of: handle)
-      readIndexes.add(handle, to: replica, closing: closing) { [self] reads, isCurrent in
-        for read in reads where router.requests.stage(of: read) == .waitingForReadIndex {
-          if isCurrent { run(read) } else { decline(read) }
-        }
+      readIndexes.add(to: replica, closing: closing) { [self] isCurrent in
+        guard router.requests.stage(of: handle) == .waitingForReadIndex else { return }
+        if isCurrent { run(handle) } else { decline(handle) }
       }
     }
     return true

@@ -25,6 +25,7 @@ final class SessionCalls {
   private let leases: CatalogLeaseHolder
   private let freshness: FreshnessExpiry
   private let leaderSnapshots: LeaderSnapshots
+  private let replicaGets: ReplicaGets
 
   /// The time for a call without a timeout. It covers a failover. A lock wait is renewed after it.
   private static let callTime = Nanoseconds.seconds(30)
@@ -36,12 +37,14 @@ final class SessionCalls {
 
   init(
     lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
-    writePath: WritePath, leases: CatalogLeaseHolder, freshness: FreshnessExpiry, leaderSnapshots: LeaderSnapshots
+    writePath: WritePath, leases: CatalogLeaseHolder, freshness: FreshnessExpiry, leaderSnapshots: LeaderSnapshots,
+    replicaGets: ReplicaGets
   ) {
     self.runs = runs
     self.leases = leases
     self.freshness = freshness
     self.leaderSnapshots = leaderSnapshots
+    self.replicaGets = replicaGets
     self.writePath = writePath
     (self.lane, self.client, self.coordinator, self.statements) = (lane, client, coordinator, statements)
   }
@@ -457,8 +460,17 @@ final class SessionCalls {
     return true
   }
 
-  /// Adjacent keys of one shard share a request.
   private func getLatest(_ keys: [[UInt8]], until deadline: Instant, then done: @escaping Completion) {
+    guard let replica = replicaGets.replica(for: keys, until: deadline) else {
+      return requestLatest(keys, until: deadline, then: done)
+    }
+    replicaGets.get(keys, from: replica) { [self] states in
+      if let states { done(.success(.states(states))) } else { requestLatest(keys, until: deadline, then: done) }
+    }
+  }
+
+  /// Adjacent keys of one shard share a request.
+  private func requestLatest(_ keys: [[UInt8]], until deadline: Instant, then done: @escaping Completion) {
     var rows = Array(repeating: RowState(version: nil, storedBytes: 0, row: nil, isOwn: false), count: keys.count)
     let reader = TransactionID.placeholder(on: lane.settings.me.node)
     let runs = client.partition(Array(keys.indices), countMax: TransactionLimits.keysMax) {

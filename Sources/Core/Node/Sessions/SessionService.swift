@@ -13,12 +13,12 @@ final class SessionService {
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
     heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, freshness: FreshnessExpiry,
     participant: TransactionParticipant,
-    spaceBudget: SpaceBudget, advisoryLocks: AdvisoryLockService
+    spaceBudget: SpaceBudget, advisoryLocks: AdvisoryLockService, replicaGets: ReplicaGets
   ) {
     let leaderSnapshots = LeaderSnapshots(lane: lane, client: client, heldSnapshots: heldSnapshots)
     let calls = SessionCalls(
       lane: lane, client: client, coordinator: coordinator, statements: statements, runs: runs, writePath: writePath,
-      leases: leases, freshness: freshness, leaderSnapshots: leaderSnapshots)
+      leases: leases, freshness: freshness, leaderSnapshots: leaderSnapshots, replicaGets: replicaGets)
     let directWrites = DirectWrites(lane: lane, reads: directReads, coordinator: coordinator, participant: participant)
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,

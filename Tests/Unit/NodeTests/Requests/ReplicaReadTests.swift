@@ -166,6 +166,19 @@ import Testing
     #expect(statistics.readIndexRequests == 1 && statistics.replicaTransactionReads == 2)
   }
 
+  @Test func eachGetOfTheLatestVersionTakesANewReadIndex() throws {
+    let key = world.key(world.a, 2)
+    for number in [20, 30] as [UInt8] {
+      try world.write([(key, [number])])
+      guard case .states(let states) = try world.run([.getLatest([key])], at: 1)[0] else {
+        Issue.record("the call has returned no rows")
+        return
+      }
+      #expect(states.map(\.row) == [KeyValueTable.row([number])])
+    }
+    #expect(statistics.readIndexRequests == 2 && statistics.replicaTransactionReads == 2)
+  }
+
   @Test func aSnapshotFromTheOracleIsClosedOnce() throws {
     guard case .began(let snapshot) = try world.run([.begin(.repeatableRead, user: "ada")], at: 1)[0] else {
       Issue.record("the transaction has not begun")
