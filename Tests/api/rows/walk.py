@@ -20,7 +20,7 @@ getReplication getIdentity attachStandby followPrimary pauseReplication resumeRe
 enableFailover disableFailover bypassWitness setSequenceMargin
 getUpgrade finalizeUpgrade getCaller issueToken listTokens deleteToken changeDatabase readAuditLog
 planRecovery recover getCertificates updateCertificates getDiagnostics listWarnings profileNode
-listSettings setSetting resetSetting getEncryption rotateKeys injectFaults describeAPI alive ready metrics""".split()
+listSettings setSetting resetSetting getEncryption rotateKeys injectFaults describeAPI alive ready leads metrics""".split()
 # In order: needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
@@ -34,6 +34,8 @@ EXPECTED_FAILURES |= {"attachStandby": 403, "followPrimary": 400}
 EXPECTED_FAILURES |= dict.fromkeys(("pauseReplication", "resumeReplication", "switchOver", "promote", "reclaim"), 409)
 # These are covered by test_failover.py.
 EXPECTED_FAILURES |= {"enableFailover": 400} | dict.fromkeys(("disableFailover", "bypassWitness", "setSequenceMargin"), 409)
+# This succeeds on only one node and is covered by test_status.py.
+EXPECTED_FAILURES["leads"] = 503
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 
@@ -63,7 +65,7 @@ for name in ORDER:
         path_parameters={key: text for key, text in segments.items() if f"{{{key}}}" in path}, query=QUERIES.get(name, {}), **body)
     for _ in range(100):
         response = case.call_and_validate(base_url=url, headers=headers, checks=CHECKS)
-        if "retry-after" not in response.headers:
+        if "retry-after" not in response.headers or name == "leads":
             break
         time.sleep(0.1)
     assert response.status_code < 300 or response.status_code == EXPECTED_FAILURES.get(name), (name, response.text)

@@ -40,7 +40,7 @@ NO_USER = "no user"
 
 # The users who may make each request, and its body or query. Most name objects that do not exist.
 ROUTES = {
-    "GET /healthz": PUBLIC, "GET /readyz": PUBLIC, "GET /metrics": PUBLIC,
+    "GET /healthz": PUBLIC, "GET /readyz": PUBLIC, "GET /leaderz": PUBLIC, "GET /metrics": PUBLIC,
     "GET /v1/openapi.json": (EVERYONE,), "GET /v1/identity": (EVERYONE,),
     "GET /v1/tokens": (EVERYONE,), "POST /v1/tokens": (SUPERUSER, {}), "DELETE /v1/tokens/{serial}": (EVERYONE,),
     "GET /v1/audit": ({"auditor"},), "PATCH /v1/databases/{database}": (SUPERUSER, {"replicas": None}),
@@ -266,7 +266,7 @@ class Matrices(unittest.TestCase):
             return status(caller, method, (template + ("?" + query if query else "")).format(**{**PLACEHOLDERS, "table": table, **values}), body)
 
         if rule == PUBLIC:
-            self.assertEqual(attempt(None), 200)
+            self.assertIn(attempt(None), (200, 503) if template == "/leaderz" else (200,))
         elif rule == NO_USER:
             self.check(route, set(), attempt)
         elif rule == "owner":
