@@ -43,6 +43,15 @@ def setUpModule():
         connection.execute("insert into lookups select n, -n from generate_series(1, 1000) n")
         # This also waits until the rows of the large transactions are written.
         connection.execute("analyze")
+    # Collecting the history of the load takes dozens of internal commands. They begin after `history-retention`, and would be
+    # counted by whichever test runs then. Leaders propose the periodic ones until nothing is left.
+    counts = [None]
+
+    def is_collected():
+        counts.append(total("internal_commands_applied"))
+        return counts[-1] == counts[-2]
+
+    cluster.wait(is_collected, "the history of the load has been collected", seconds=300, pause=3)
 
 
 def leader():
