@@ -27,7 +27,7 @@ final class CatalogNameTranslator: NameTranslator {
   private func run(_ work: @escaping @Sendable (SessionState) -> Reply, then done: @escaping (Reply) -> Void) -> Bool {
     guard fiberCount < Self.fibersMax else { return false }
     let hasStarted = sql.call(for: .task("table names")) { fiber, engine in
-      work(SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0))
+      work(SQLSessions.administratorSession(on: fiber, engine))
     } then: { [self] reply in
       fiberCount -= 1
       done(reply)

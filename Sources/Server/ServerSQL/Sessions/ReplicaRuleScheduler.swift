@@ -31,7 +31,7 @@ final class ReplicaRuleScheduler {
     let nextTable = catalog.nextTable
     isRunning = sessions.call(for: .task("replica rules")) { fiber, engine in
       fiber.leaveLane()
-      let session = SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0)
+      let session = SQLSessions.administratorSession(on: fiber, engine)
       return ReplicaRulePublisher(session).publish()
         ? Reply(outcome: .done) : Reply(Problem(.conflict, "The replica rules may be out of date."))
     } then: { [self] reply in

@@ -222,6 +222,11 @@ final class SQLSessions: SessionRunner {
     sessionsByProcessID[entry.key.processID] = nil
   }
 
+  /// Returns a session with the administrator's rights, for the work that `call` runs on behalf of the node.
+  static func administratorSession(on fiber: SessionFiber, _ engine: SQLEngine) -> SessionState {
+    SessionState(engine: engine, host: fiber, user: Role.administratorName, processID: 0)
+  }
+
   /// Runs `work` in a session of its own, and then calls `done` once on the lane, with its reply or with the problem of a trap. The
   /// work must leave the lane before it blocks or computes for long. Returns false, and does neither, if no session can be started.
   func call(
