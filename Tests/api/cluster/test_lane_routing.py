@@ -119,10 +119,14 @@ class LaneRouting(unittest.TestCase):
         admin.execute("prepare item as select * from items where k = $1")
         admin.execute("declare held cursor with hold for select k from items order by k; fetch 2 held")
         moved = self.metric('lane_connections_moved_total{protocol="sql"}')
+        # A guest's reads are local while its connection is still in another lane, which can be the one that it would move to.
+        next_lane = f'lane_connections{{lane="{(self.leading_lane("items") + 1) % LANES}"}}'
+        moving = 1 + LANES - self.metric(next_lane)
 
         self.move_to_next_lane("items")
         self.leading_lane("items")
-        self.cluster.wait(lambda: self.metric('lane_connections_moved_total{protocol="sql"}') >= moved + 1 + LANES, "idle sessions move")
+        self.cluster.wait(lambda: self.metric('lane_connections_moved_total{protocol="sql"}') >= moved + moving
+                          and self.metric(next_lane) >= 1 + LANES, "idle sessions move")
         self.assertEqual(admin.execute("execute item(1)").fetchall(), [(1, 0, None)])
         self.assertEqual(admin.execute("fetch held").fetchall(), [(2,)])
         self.assertEqual(admin.execute("select currval('ids'), pg_backend_pid()").fetchone(), (1, admin.info.backend_pid))
