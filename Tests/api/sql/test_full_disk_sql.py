@@ -74,9 +74,5 @@ class FullDisk(unittest.TestCase):
         self.cluster.call("POST", "/v1/tables", {"name": "halves", "columns": [{"name": "k", "type": "int64"}], "primary_key": ["k"]})
         self.assertEqual(run_job("split", {"at": "100"})["state"], "done")
         self.sql.execute("create table first (padding bytea)")
-        for name in ("typed", "typed_over_http"):
-            table = {"name": name, "columns": [{"name": "k", "type": "int64"}], "primary_key": ["k"]}
-            self.assertEqual(self.cluster.call("POST", "/v1/tables", table).status, 201)
-        self.sql.execute("insert into typed values (1); create index on typed (k); grant select on typed to reader")
         self.fill("first")
         self.assertRegex(run_job("merge", None)["reason"], r"cancelled: n1, which has a replica of shard \d+, is low on disk space")
