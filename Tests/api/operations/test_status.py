@@ -105,7 +105,7 @@ class LeaderProbe(Case):
         return [node for node in NODES if self.cluster.call("GET", f"/leaderz{query}", node=node, token=None).status == 200]
 
     def test_only_the_leader_of_a_database_succeeds(self):
-        self.cluster.wait(lambda: self.leaders() == [self.cluster.leader()], "the system leader stands in for an empty database")
+        self.cluster.wait(lambda: self.leaders() == [self.cluster.leader()], "the system leader counts as the leader of an empty database")
         with postgres.connect(self.cluster) as session:
             session.execute("create table t (k int primary key)")
             session.execute('create database "my shop"')

@@ -116,15 +116,17 @@ final class LockReclaimer {
     let shard = client.shard(of: loss.key)
     func verdict() -> Conflict? {
       guard transaction.end == nil, let history = transaction.reclaims else { return loss }
-      if let refusal = history.refusals.first(where: { $0.shard == shard }) { return refusal.conflict }
+      if let rejection = history.rejections.first(where: { $0.shard == shard }) { return rejection.conflict }
       return call <= history.lastCallBeforeReclaim[shard] ?? 0 ? nil : loss
     }
     guard verdict() != nil else { return done(nil) }
     reclaim(in: shard, for: transaction) { done(verdict()) }
   }
 
-  /// Returns the first refusal of one of the transaction's reclaims.
-  func refusal(for id: TransactionID) -> Conflict? { coordinator.transaction(id)?.reclaims?.refusals.first?.conflict }
+  /// Returns the first rejection of one of the transaction's reclaims.
+  func rejection(for id: TransactionID) -> Conflict? {
+    coordinator.transaction(id)?.reclaims?.rejections.first?.conflict
+  }
 
   // MARK: - One reclaim
 
@@ -179,7 +181,7 @@ final class LockReclaimer {
       if term.term > attempt.grantedIn.term { history.lastCallBeforeReclaim[shard] = client.lastCall }
     case .refused(let conflict):
       transaction.noteGrant(in: shard, nil)
-      history.refusals.append((shard, conflict))
+      history.rejections.append((shard, conflict))
     case .unfinished: transaction.noteGrant(in: shard, attempt.grantedIn)
     }
     // The messages that release locks may have arrived before the reclaim.

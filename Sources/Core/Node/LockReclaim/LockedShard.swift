@@ -28,7 +28,7 @@ struct LockedShard {
 /// What has become of a transaction's reclaims. Most transactions never need one.
 final class ReclaimHistory {
   /// The reclaims that leaders have refused, oldest first.
-  var refusals: [(shard: ShardID, conflict: Conflict)] = []
+  var rejections: [(shard: ShardID, conflict: Conflict)] = []
   /// For each shard, `ShardClient.lastCall` when the locks last passed to a new leader. Never iterated.
   var lastCallBeforeReclaim: [ShardID: UInt64] = [:]
   var startedCount = 0

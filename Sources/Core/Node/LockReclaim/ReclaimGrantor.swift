@@ -205,8 +205,8 @@ final class ReclaimGrantor {
     }
     let held = HeldLocks(of: id, in: locks)
     let missing = request.claims.filter { !held.include($0.key, $0.mode) }
-    if let refusal = obstacle(to: missing, grantedIn: request.grantedIn.term, for: id, in: replica, locks) {
-      return refusal
+    if let rejection = obstacle(to: missing, grantedIn: request.grantedIn.term, for: id, in: replica, locks) {
+      return rejection
     }
     for claim in missing { locks.restore(claim, for: id) }
     lane.statistics.locksReclaimed += UInt64(missing.count)

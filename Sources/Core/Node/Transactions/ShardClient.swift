@@ -349,8 +349,8 @@ final class ShardClient {
     case .success(.shardLost): return .unrecoverable(shard(of: request.key))
     case .success(.tableDropped):
       // The new tables of a schema change are dropped once it has lost its locks.
-      if let refusal = lane.hooks.lockReclaimer.refusal(for: request.transaction) {
-        return Problem(refusal, lane.catalog)
+      if let rejection = lane.hooks.lockReclaimer.rejection(for: request.transaction) {
+        return Problem(rejection, lane.catalog)
       }
       var problem = Problem(.tableNotFound, "The table was dropped.")
       problem.table = lane.catalog.table(request.table)?.name

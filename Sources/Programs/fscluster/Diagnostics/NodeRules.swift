@@ -23,7 +23,7 @@ struct NodeRules {
     var health = NodeHealth(node: node)
     health.failure = report.failure
     health.pendingWriteMilliseconds = report.disk.pendingWriteMs
-    // A burst of writes fills the log for a moment.
+    // A burst of writes fills the log briefly.
     if report.disk.shortage != "log" || before?.disk.shortage == "log" {
       health.shortage = report.disk.shortage.flatMap { HealthProblem.Space(rawValue: $0) }
     }

@@ -21,7 +21,7 @@ final class PostgreSQLConnection: PostgreSQLClient {
   fileprivate var incarnation: UInt64?
   fileprivate(set) var loggedInAt = Instant.never
   fileprivate var hasMoved = false
-  /// Whether the cluster has accepted writes during the session, and the session has not been told to end since.
+  /// Whether the cluster has accepted writes during the session, and no end of the session has been requested since.
   fileprivate var hasSeenPrimary = false
   /// The session's output that has not been reported as sent.
   fileprivate var unacknowledgedBytes = 0

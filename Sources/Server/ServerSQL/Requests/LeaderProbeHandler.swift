@@ -71,7 +71,7 @@ final class LeaderProbeHandler {
     return Reply(outcome: .text, body: Array("leader\n".utf8))
   }
 
-  /// A database has no shard until its first object is created. The leader of the system shard stands in until then.
+  /// A database has no shard until its first object is created. Until then, the leader of the system shard counts as its leader.
   private func leads(_ database: DatabaseDescriptor) -> Bool {
     guard let table = node.table(named: database.catalogName) else {
       return node.leader?.host == node.settings.me.node.host
