@@ -175,6 +175,8 @@ class Choices(Case):
         self.fscluster("settings", "set", "replicas", "1")
         self.wait_for_voters({"t": [1, 1], "shop.pg_catalog.catalog": [1], "own.pg_catalog.catalog": [3], "pg_catalog.access": [3]})
         self.assertEqual(self.tolerated(), {"filestore": 0, "shop": 0, "own": 1})
+        self.sql.execute("alter database own replicas default")
+        self.wait_for_voters({"own.pg_catalog.catalog": [1], "pg_catalog.access": [3]})
 
     def test_only_the_owner_changes_a_database(self):
         self.sql.execute("create role ada login")

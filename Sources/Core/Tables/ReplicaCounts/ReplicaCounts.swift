@@ -52,7 +52,7 @@ package struct ReplicaCounts: Sendable {
 ///
 /// That is its table's count, but a table is of no use without the metadata that its statements need. So a database's catalog has as
 /// many replicas as the best replicated table of that database. The default database also has the list of databases, the roles and
-/// the audit log. Those have as many replicas as any table in the cluster, and never fewer than the cluster setting.
+/// the audit log. Those have as many replicas as any table in the cluster, and never fewer than three or the cluster setting.
 ///
 /// Making one takes time in proportion to the number of tables and groups that have shards.
 package struct ReplicaTargets: Sendable {
@@ -67,7 +67,7 @@ package struct ReplicaTargets: Sendable {
     counts = ReplicaCounts(catalog)
     // Release 1.1 may lead the system shard again, and would undo the difference.
     guard catalog.clusterVersion >= .third else { return }
-    var highest = counts.ofCluster
+    var highest = max(counts.ofCluster, Int(TableDescription.defaultReplicas))
     for rule in counts.allRules where rule.subject.kind == .table {
       guard let table = catalog.table(named: rule.subject.name.text)?.description,
         catalog.sharedShard(of: table.id) != nil, let parent = table.colocation?.parent
