@@ -197,6 +197,8 @@
     case localSnapshotAtRepeatableRead = "local-snapshot-at-repeatable-read"
     /// A read from a follower's replica uses a read index that was requested before the read began.
     case replicaReadOldIndex = "replica-read-old-index"
+    /// A leader commits an entry that a follower with a lease has not received.
+    case commitIgnoresFollowerLease = "commit-ignores-follower-lease"
     /// Direct reads check the lease against the time of the node's last step.
     case directReadOldClock = "direct-read-old-clock"
     /// A schema change commits while other nodes still have a lease on the catalog's version.

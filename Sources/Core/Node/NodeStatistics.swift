@@ -22,6 +22,8 @@ package struct NodeStatistics: Sendable {
   /// of transactions. A session's direct calls are not included.
   package var replicaRowReads: UInt64 = 0
   package var replicaTransactionReads: UInt64 = 0
+  /// The reads that a follower has served under a lease, without a read index. Direct calls are included.
+  package var leasedReads: UInt64 = 0
   /// The reads that went to the leader after all, because the replica lagged, was being repaired or could not decide.
   package var replicaReadsDeclined: UInt64 = 0
   /// The requests for a read index that followers on this lane have sent.

@@ -6,8 +6,8 @@ extension RaftGroup {
   /// Advances the commit index to the entry that is durable on a quorum, counting the leader's own disk.
   func maybeCommit(into effects: inout RaftEffects) {
     guard isLeader, heldByAll < log.lastIndex else { return }
-    if log.commitIndex < log.lastIndex {
-      let reached = LogIndex(configuration.quorumValue(above: log.commitIndex.rawValue) { match(of: $0) })
+    if log.commitIndex < log.lastIndex, !hasLeaseHolders {
+      let reached = quorumMatch
       if reached > log.commitIndex, mayCommit(log.term(at: reached)) {
         commit(through: reached, into: &effects)
         maybeReleaseReads(into: &effects)
@@ -17,6 +17,11 @@ extension RaftGroup {
     // Learners count too, so that the entries after a snapshot are retained while a learner receives it.
     let held = LogIndex(configuration.allMembersValue { match(of: $0) })
     heldByAll = max(heldByAll, min(held, log.commitIndex))
+  }
+
+  /// The last entry that is durable on a quorum, and at least the commit index.
+  @inline(__always) var quorumMatch: LogIndex {
+    LogIndex(configuration.quorumValue(above: log.commitIndex.rawValue) { match(of: $0) })
   }
 
   private func mayCommit(_ entryTerm: Term?) -> Bool {

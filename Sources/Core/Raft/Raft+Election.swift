@@ -260,7 +260,7 @@ extension RaftGroup {
 
   private func endLeadership(into effects: inout RaftEffects) {
     guard let ended = leadership else { return }
-    (leadership, isLeader, progresses) = (nil, false, [])
+    (leadership, isLeader, progresses, followerLeases) = (nil, false, [], nil)
     effects.changes.append(.steppedDown(term))
     effects.readsRejected.append(contentsOf: ended.reads.all)
   }

@@ -21,6 +21,8 @@ struct FollowerState: Sendable {
   var isQuiescent = false
   /// Whether the commit index of the newest append was at least `pacedLagMin` entries beyond this log.
   var isFarBehind = false
+  /// The end of the follower's lease, or zero if it has taken an entry since that was granted (Raft+FollowerLeases.swift).
+  var leaseExpiry = Instant.zero
 }
 
 extension RaftGroup {
@@ -37,12 +39,15 @@ extension RaftGroup {
     let through = take(append)
     following.verified = max(following.verified, through)
     following.owesAcknowledgement = following.owesAcknowledgement || through > log.durableIndex
+    // The leader commits nothing until it hears that the lease has ended.
+    let endsLease = following.leaseExpiry != .zero && log.lastIndex > log.commitIndex
+    if endsLease { following.leaseExpiry = .zero }
     state = .follower(following)
     heldByAll = max(heldByAll, min(append.heldByAll, append.commit, following.verified))
     let committed = committed(by: append, following)
     if committed > log.commitIndex { commit(through: committed, into: &effects) }
     maybeQuiesceFollower(append)
-    if append.entries.isEmpty || through <= log.durableIndex { acknowledge(into: &effects) }
+    if append.entries.isEmpty || through <= log.durableIndex || endsLease { acknowledge(into: &effects) }
   }
 
   func handleLeaderCommitted(_ index: LogIndex, into effects: inout RaftEffects) {

@@ -64,6 +64,8 @@ extension RaftGroup {
       configuration.quorumValue({ $0 == me || progress(of: $0)?.isQuiescent == true ? 1 : 0 }) == 1
     else { return }
     leadership?.isQuiescent = true
+    endLeases()
+    if followerLeases?.holders.isEmpty == true { followerLeases = nil }
     releaseMemory()
   }
 

@@ -40,13 +40,15 @@ struct Leadership: Sendable {
 extension RaftGroup {
   var leaderDeadline: Instant {
     if leadership?.isQuiescent == true { return .never }
-    return min(leadership?.heartbeatAt ?? .never, quorumDeadline, leadership?.transfer?.deadline ?? .never)
+    let transferDeadline = leadership?.transfer?.deadline ?? .never
+    return min(min(leadership?.heartbeatAt ?? .never, quorumDeadline), min(transferDeadline, followerLeaseDeadline))
   }
 
   func tickLeader(into effects: inout RaftEffects) {
     if leadership?.isQuiescent == true { return }
     if clock >= quorumDeadline { return becomeFollower(in: term, leader: nil, into: &effects) }
     if let transfer = leadership?.transfer, clock >= transfer.deadline { abandonTransfer(into: &effects) }
+    expireLeases(into: &effects)
     guard let due = leadership?.heartbeatAt, clock >= due else { return }
     leadership?.heartbeatAt = clock + (usesIdleHeartbeats ? settings.idleHeartbeatInterval : settings.heartbeatInterval)
     leadership?.noteHeartbeat(logEnd: log.lastIndex)
@@ -253,6 +255,7 @@ extension RaftGroup {
     case .accepted(let match, let received):
       guard match <= received, received <= log.lastIndex else { return }
       progresses[i].accepted(match: match, received: received)
+      if hasLeaseHolders { endLeases(of: (message.from, received)) }
       if wasAbsent { followerReturned(i) }
       if isMembershipChanging {
         progresses[i].measure(

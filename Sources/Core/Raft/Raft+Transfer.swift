@@ -23,12 +23,13 @@ extension RaftGroup {
     wakeLeader()
     self.leadership?.transfer = Transfer(target: target, deadline: clock + settings.transferTimeout)
     if isCatchingUp(target), let i = progresses.position(of: target) { sendAppends(i, into: &effects) }
+    endLeases()
     maybeSendTimeoutNow(into: &effects)
   }
 
-  /// Sends TimeoutNow once the target has the whole log. From then on, another leader may be elected at any time.
+  /// Sends TimeoutNow once the target has the whole log, and no follower has a lease. From then on, another leader may be elected at any time.
   func maybeSendTimeoutNow(into effects: inout RaftEffects) {
-    guard let leadership, let transfer = leadership.transfer, !transfer.isSent,
+    guard let leadership, let transfer = leadership.transfer, !transfer.isSent, !hasLeaseHolders,
       progress(of: transfer.target)?.match == log.lastIndex
     else { return }
     self.leadership?.transfer?.isSent = true

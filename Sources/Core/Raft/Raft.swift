@@ -35,6 +35,9 @@
 // message that this quorum acknowledged. It is valid only once an entry of the current term is committed. Without a
 // lease, one ReadIndex round serves all reads that were waiting when it started.
 //
+// *Follower leases* (Raft+FollowerLeases.swift). While a group takes no writes, the leader lets its voters serve reads for a short
+// time. It commits nothing that such a voter has not received.
+//
 // *Leadership transfer* (Raft+Transfer.swift). The leader stops accepting proposals, waits for the target to catch up,
 // sends it TimeoutNow, and does not use its lease for the rest of the term.
 //
@@ -115,6 +118,8 @@ package final class RaftGroup {
   /// The progress of every other member, sorted by member; empty on a non-leader. Stored outside `leadership` because
   /// it is updated several times per entry.
   var progresses: [Progress] = []
+  /// Nil unless this replica is a leader, and has been asked for a lease since it was last quiescent.
+  var followerLeases: FollowerLeases?
   /// The highest index that a leader saw durable on all members at the time. Members that joined later, or whose
   /// removal was cancelled, may lack some of these entries. It guides log retention and is never used to commit.
   package internal(set) var heldByAll: LogIndex

@@ -36,11 +36,14 @@ class ReplicaReads(unittest.TestCase):
 
     def assert_served_by_replica(self, node, write_and_read, reads):
         """A busy machine can make a replica lag, so one of several series must be served almost wholly."""
+        def served():
+            return self.count(node, "replica_reads") + self.count(node, "leased_reads")
+
         def is_served():
-            before = self.count(node, "replica_reads")
+            before = served()
             for value in range(ROUNDS):
                 write_and_read(value)
-            return self.count(node, "replica_reads") - before >= 0.9 * reads * ROUNDS
+            return served() - before >= 0.9 * reads * ROUNDS
 
         self.cluster.wait(is_served, f"n{node} reads its replica")
 

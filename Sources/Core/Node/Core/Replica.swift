@@ -302,6 +302,9 @@ final class Replica {
     raft.isInUse = true
     return true
   }
+
+  /// Returns whether this follower's applied state is the shard's latest, because it has a lease (Docs/Decisions/0212).
+  func isCurrentFollower(at now: Instant) -> Bool { raft.hasFollowerLease(at: now) && appliedIndex == raft.lastIndex }
 }
 
 /// A compact summary of a checkpointed `ReplicaRecord`.

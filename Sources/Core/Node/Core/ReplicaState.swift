@@ -108,6 +108,10 @@ struct ReplicaReads {
   var freshness = Freshness()
   /// The earliest time at which a follower that has lagged requests a read index again.
   var readIndexAllowedAt = Instant.zero
+  /// Until when a follower's next request for a read index also asks for a lease.
+  var wantsLeaseUntil = Instant.zero
+  /// The reads under a lease that have not been reported to the leader.
+  var leasedReadCount: UInt32 = 0
 }
 
 /// The state of `HistoryGC` for one replica.

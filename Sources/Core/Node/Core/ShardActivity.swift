@@ -86,6 +86,12 @@ final class ShardActivity {
     noteBusy(replica)
   }
 
+  /// Counts a read under a follower's lease. The leader hears of it with the next request for a read index.
+  func countLeasedRead(_ replica: Replica) {
+    lane.statistics.leasedReads += 1
+    replica.reads.leasedReadCount &+= 1
+  }
+
   /// Samples the key of a read that a follower has served. The leader measures the shard's load.
   func countReplicaRead(_ replica: Replica, _ operation: Operation) {
     if keySampler.isOn { sampleKey(replica, operation) }

@@ -24,7 +24,8 @@ import FSTables
 // # Followers
 //
 // A read at a snapshot needs no leader if the state is complete through that timestamp, so a follower serves it too. `ReplicaReader`
-// gets the statement its snapshot, and brings the replica that far. Only the leader reads the latest version directly.
+// gets the statement its snapshot, and brings the replica that far. The latest version, and so a local snapshot, is read directly
+// only while the follower has a lease (Docs/Decisions/0212).
 
 /// Serves the direct reads of sessions. Each method declines unless this lane can serve the read now.
 ///
@@ -90,7 +91,26 @@ final class DirectReads {
   /// Like `leader(of:at:)`, for a read that a follower may serve too.
   @inline(__always) private func replica(of key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> Replica? {
     if let replica = leader(of: key, at: timestamp) { return replica }
-    return timestamp.flatMap { follower(of: key, at: $0) }
+    guard let timestamp else { return currentFollower(of: key) }
+    return follower(of: key, at: timestamp)
+  }
+
+  /// Returns whether a follower's state is the latest one, and can be read now.
+  private func isCurrentFollower(_ replica: Replica) -> Bool {
+    replica.isCurrentFollower(at: lane.now) && replicaSet.canReadFollower(replica)
+  }
+
+  @inline(never) private func currentFollower(of key: UnsafeRawBufferPointer) -> Replica? {
+    guard let replica = replicaSet.replica(shard(of: key)), isCurrentFollower(replica), replica.machine.owns(key) else {
+      return nil
+    }
+    return replica
+  }
+
+  @inline(never) private func currentFollower(ofWhole table: TableID) -> Replica? {
+    guard let replica = follower(ofWhole: table), replica.isCurrentFollower(at: lane.now) else { return nil }
+    activity.countLeasedRead(replica)
+    return replica
   }
 
   @inline(never) private func follower(of key: UnsafeRawBufferPointer, at timestamp: Timestamp) -> Replica? {
@@ -161,7 +181,8 @@ final class DirectReads {
   /// Returns a local snapshot for these tables, of which there is at least one. The caller must protect it from garbage
   /// collection.
   func localSnapshot(of tables: [TableID]) -> Timestamp? {
-    guard let replica = leader(ofWhole: tables[0]), owns(replica, all: tables) else { return nil }
+    guard let replica = leader(ofWhole: tables[0]) ?? currentFollower(ofWhole: tables[0]), owns(replica, all: tables)
+    else { return nil }
     let latest = replica.latestTimestamp()
     guard latest > .zero, reader(replica).isFresh(at: latest),
       !system.machine.catalog.arrives(anyOf: tables, after: latest)
@@ -201,6 +222,7 @@ final class DirectReads {
   /// See `DirectReader.row`.
   func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> DirectRow {
     guard let replica = replica(of: key, at: timestamp) else { return .declined }
+    if timestamp == nil, !replica.isLeader { activity.countLeasedRead(replica) }
     let row = reader(replica).row(key, at: timestamp)
     switch row {
     case .declined: break
@@ -215,7 +237,10 @@ final class DirectReads {
   func hasRow(_ key: [UInt8], equalTo row: [UInt8]?, at timestamp: Timestamp?) -> Bool {
     var previous: ConfirmedRow?
     if timestamp == nil, let row, let known = confirmed, Self.equal(known.key, key), Self.equal(known.row, row) {
-      if known.latestVersion == known.replica.latestVersion, canServe(known.replica) { return true }
+      if known.latestVersion == known.replica.latestVersion, canServe(known.replica) || isCurrentFollower(known.replica)
+      {
+        return true
+      }
       previous = known
     }
     return key.withBytes { bytes in

@@ -388,8 +388,12 @@ final class ReadPath {
   /// The leader has been confirmed like that of any other read. The reply has no result if followers must not serve reads.
   @inline(never) private func replyWithReadIndex(_ replica: Replica, _ request: ReadIndexRequest) -> Reply {
     guard !lane.isFenced, !replicaSet.isUnrecoverable(replica),
-      let answer = ReadIndex(for: request, at: replica, now: lane.now)
+      var answer = ReadIndex(for: request, at: replica, now: lane.now)
     else { return Reply(outcome: .done) }
+    // A cluster with a standby can lose its role without an entry in this shard's log.
+    if let holder = request.leaseHolder, !lane.catalog.wasLinked {
+      answer.hasLease = replica.raft.grantLease(to: holder, at: lane.now)
+    }
     activity.countLoad(replica, ofReadIndex: request)
     // `HistoryGC` must see the local snapshots that the follower takes.
     if lane.now >= replica.history.advanceAt { replicaSet.touch(replica) }

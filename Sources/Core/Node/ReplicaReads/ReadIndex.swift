@@ -10,12 +10,15 @@ struct ReadIndex: Equatable {
   var index: LogIndex
   /// No command after `index` has a timestamp up to this one.
   var closed: Timestamp
+  /// Whether the follower has been granted a lease at `index`.
+  var hasLease = false
 
   var reply: Reply {
     var writer = ByteWriter()
     writer.write(term.rawValue)
     writer.write(index.rawValue)
     writer.write(closed.rawValue)
+    writer.write(hasLease)
     return Reply(outcome: .result, body: writer.bytes)
   }
 }
@@ -26,7 +29,8 @@ extension ReadIndex {
     guard reply.outcome == .result else { return nil }
     let decoded = try? decode(reply.body) { (reader) throws(DecodeError) in
       ReadIndex(
-        term: Term(try reader.read()), index: LogIndex(try reader.read()), closed: Timestamp(try reader.read()))
+        term: Term(try reader.read()), index: LogIndex(try reader.read()), closed: Timestamp(try reader.read()),
+        hasLease: try reader.readFlag())
     }
     guard let decoded else { return nil }
     self = decoded

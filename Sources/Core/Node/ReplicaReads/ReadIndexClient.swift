@@ -12,6 +12,8 @@ import FSRaft
 //
 // A follower usually learns of a commit only with the next append or heartbeat. The reply is itself a commit index, so the follower
 // commits and applies the entries at once. They were sent before the reply, and a follower that lacks them is lagging.
+//
+// A follower that reads often and is near its leader also asks for a lease. Until that ends, its reads need no request at all.
 
 /// Gets read indexes from the leaders of shards, and waits until this lane's replicas have applied them.
 ///
@@ -54,6 +56,8 @@ final class ReadIndexClient {
   /// The pauses between the checks of a replica that is still applying. They double, and add up to 16 ms.
   private static let firstApplyPause = Nanoseconds.microseconds(250)
   private static let applyPauseMax = Nanoseconds.milliseconds(8)
+  /// A follower with a longer round trip asks for no lease, because writes would wait for that round trip.
+  private static let leaseRoundTripMax = Nanoseconds.milliseconds(5)
   /// How long a replica is left alone after a request has been in vain. Each such read takes a second round trip.
   private static let backoff = Nanoseconds.milliseconds(100)
 
@@ -121,10 +125,14 @@ final class ReadIndexClient {
   private func send(_ queue: Queue, _ key: QueueKey, _ replica: Replica) {
     let reads = exchange(&queue.reads, with: [])
     precondition(!reads.isEmpty, "a request is scheduled only for waiting reads")
-    let request = ReadIndexRequest(shard: key.shard, readCount: UInt32(reads.count), closing: queue.closing.take())
+    let sentAt = lane.now
+    let request = ReadIndexRequest(
+      shard: key.shard,
+      readCount: UInt32(clamping: reads.count + Int(exchange(&replica.reads.leasedReadCount, with: 0))),
+      closing: queue.closing.take(), leaseHolder: sentAt < replica.reads.wantsLeaseUntil ? replica.raft.me : nil)
     queue.isScheduled = false
     queue.requestsInFlight += 1
-    queue.lastSentAt = lane.now
+    queue.lastSentAt = sentAt
     lane.statistics.readIndexRequests += 1
     client.call(.readIndex(request), until: lane.now + requestTimeout) { [self] reply in
       queue.requestsInFlight -= 1
@@ -136,8 +144,17 @@ final class ReadIndexClient {
       guard let answer = ReadIndex(reply), commit(through: answer, at: replica) else {
         return decline(reads, at: replica)
       }
+      updateLease(of: replica, with: answer, requestedAt: sentAt)
       awaitApply(of: answer, at: replica, for: reads, pause: Self.firstApplyPause)
     }
+  }
+
+  /// Takes a lease that was granted, and decides whether the next request asks for one.
+  private func updateLease(of replica: Replica, with answer: ReadIndex, requestedAt: Instant) {
+    if answer.hasLease { replica.raft.acceptLease(at: answer.index, in: answer.term, requestedAt: requestedAt) }
+    let duration = replica.raft.followerLeaseDuration
+    let isNear = lane.now <= requestedAt + Self.leaseRoundTripMax
+    replica.reads.wantsLeaseUntil = isNear ? lane.now + duration + duration : .zero
   }
 
   /// Returns false if the replica lacks the entries.

@@ -9,6 +9,7 @@ import FSTables
 //
 //     the read needs                                      the replica waits for
 //     the latest version, or a local snapshot             a read index that was requested after the read arrived
+//     the same, while the replica has a lease             nothing
 //     a snapshot through which the replica is complete    nothing
 //     a newer snapshot of a transaction                   a read index, with which the leader closes that snapshot
 //
@@ -84,6 +85,9 @@ final class ReplicaReader {
     }
     switch need {
     case .nothing: runSoon(handle)
+    case .readIndex(closing: nil) where replica.isCurrentFollower(at: lane.now):
+      activity.countLeasedRead(replica)
+      runSoon(handle)
     case .readIndex(let closing):
       guard readIndexes.isPromising(replica) else {
         noteDeclined(handle)

@@ -44,6 +44,9 @@ struct NodeMetrics {
       "replica_reads_total", "Linearizable reads that a follower served from its own replica.",
       statistics.replicaRowReads + statistics.replicaTransactionReads)
     page.counter(
+      "leased_reads_total", "Reads that a follower served under a lease, without asking the leader.",
+      statistics.leasedReads)
+    page.counter(
       "replica_reads_declined_total",
       "Reads that a follower left to the leader, because it lagged or could not decide.",
       statistics.replicaReadsDeclined)

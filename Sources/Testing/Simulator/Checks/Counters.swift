@@ -26,7 +26,7 @@ enum InterestingState: Int, CaseIterable {
   case olderSuperblockOpened, pageFileCompacted, reencrypted, cacheResized
   case electionTimeoutChanged, longLeaseChecked
   case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
-  case replicaRowRead, replicaReadDeclined, replicaTransactionRead
+  case replicaRowRead, replicaReadDeclined, replicaTransactionRead, leasedRead
   case followerRead, replyReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, pinnedRead, pinnedReleased
   case segmentAllocationFailed, growthFailed, writesRejected
@@ -211,6 +211,7 @@ enum InterestingState: Int, CaseIterable {
     case .redirected: "client redirected to the leader"
     case .followerRead: "follower read"
     case .replicaRowRead: "replica read of the row API"
+    case .leasedRead: "read under a follower's lease"
     case .replicaTransactionRead: "replica read of SQL or a transaction"
     case .replicaReadDeclined: "replica read left to the leader"
     case .snapshotRead: "historical read repeated"

@@ -216,6 +216,7 @@ extension Simulation {
     counters.states[InterestingState.twoPhaseCommit.rawValue] += statistics.twoPhaseCommits
     counters.states[InterestingState.transactionAbandoned.rawValue] += statistics.transactionsAbandoned
     counters.states[InterestingState.replicaRowRead.rawValue] += statistics.replicaRowReads
+    counters.states[InterestingState.leasedRead.rawValue] += statistics.leasedReads
     counters.states[InterestingState.replicaTransactionRead.rawValue] += statistics.replicaTransactionReads
     counters.states[InterestingState.replicaReadDeclined.rawValue] += statistics.replicaReadsDeclined
     counters.states[InterestingState.lockReclaimed.rawValue] += statistics.locksReclaimed

@@ -96,6 +96,36 @@ import Testing
     #expect(world.reply(request)?.problem != nil)
   }
 
+  /// Reads until the follower has a lease.
+  private func acquireLease() {
+    for _ in 0..<3 {
+      world.pass(.milliseconds(6))
+      world.request(follower, Harness.get)
+    }
+    #expect(follower.node.rows.raft.hasFollowerLease(at: follower.node.lane.now))
+  }
+
+  @Test func aLeaseSavesTheRequestsUntilTheNextWrite() {
+    acquireLease()
+    let requests = counts.requests
+    #expect(hasValue(1, world.request(follower, Harness.get)))
+    #expect(counts.requests == requests && follower.node.statistics.leasedReads == 1)
+    #expect(world.reply(world.request(leader, Harness.put(2)))?.outcome == .result, "the write waits for no timer")
+    #expect(hasValue(2, world.request(follower, Harness.get)))
+    #expect(counts.requests == requests + 1)
+  }
+
+  @Test func aWriteWaitsForTheLeaseOfAFollowerThatIsCutOff() {
+    acquireLease()
+    world.isolated = [follower.identity.node.rawValue]
+    let write = world.request(leader, Harness.put(2))
+    #expect(world.reply(write) == nil)
+    #expect(hasValue(1, world.request(follower, Harness.get)))
+    world.pass(.milliseconds(25))
+    #expect(world.reply(write)?.outcome == .result)
+    #expect(world.reply(world.request(follower, Harness.get))?.outcome != .result)
+  }
+
   @Test func aQuiescentLeaderConfirmsItselfFirst() {
     world.pass(.seconds(5))
     let rounds = leader.node.statistics.readRounds
@@ -125,10 +155,10 @@ import Testing
     let operation = Operation.readIndex(ReadIndexRequest(shard: ShardID(5), readCount: 3, closing: Timestamp(9)))
     var writer = ByteWriter()
     operation.encode(into: &writer)
-    #expect(writer.bytes == [96, 5, 3, 9, 0, 0, 0, 0, 0, 0, 0])
+    #expect(writer.bytes == [96, 5, 3, 9, 0, 0, 0, 0, 0, 0, 0, 0])
     #expect(try decode(writer.bytes) { reader throws(DecodeError) in try Operation(from: &reader) } == operation)
-    let answer = ReadIndex(term: Term(2), index: LogIndex(7), closed: Timestamp(9))
-    #expect(answer.reply.body == [2, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0])
+    let answer = ReadIndex(term: Term(2), index: LogIndex(7), closed: Timestamp(9), hasLease: true)
+    #expect(answer.reply.body == [2, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 1])
     #expect(ReadIndex(answer.reply) == answer)
   }
 }
