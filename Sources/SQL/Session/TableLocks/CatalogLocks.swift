@@ -13,7 +13,8 @@ import FSTables
 ///
 /// 1. It locks the schema key if the table is known to be detached. Writers take the two locks in this order too.
 /// 2. It locks the descriptor. If that excludes writers, no session can now learn which schema epoch belongs to the descriptor.
-/// 3. It refreshes the directory. If the table is not detached, no session has learned that before.
+/// 3. It refreshes the directory. If the table is not detached, no session has learned that before. If it has been detached since step 1,
+///    it releases the descriptor and starts again, because a session that holds the schema key may be waiting for the descriptor.
 /// 4. Otherwise it locks the schema key of the current descriptor. If it excludes writers, it also raises the epoch. That fences the
 ///    writers that have lost their lock, and makes all sessions read the descriptor again.
 /// 5. If it excludes writers and the table has typed storage, it raises the table's fence, because the node's own writes take no lock.
@@ -56,17 +57,7 @@ final class CatalogLocks {
       else { return nil }
       return (index, oid)
     }
-    for stored in Self.detachedTables(of: objects.map(\.oid), in: catalog, node) {
-      try storage.lockSchemaKey(of: stored, lock)
-    }
-    let rows = try storage.lock(keys, lock)
-    let tables = try objects.compactMap { index, oid -> TableDescriptor? in
-      guard let row = rows[index],
-        case .table(let current) = try catalog.decode(row, of: oid)
-      else { return nil }
-      return current
-    }
-    if !tables.isEmpty { try node.perform(.refreshDirectory) }
+    let tables = try lockInOrder(keys, of: objects, lock, as: catalog, storage, node)
     for stored in tables.compactMap({ node.directory.detachedTable(named: $0.storage) }) {
       try storage.lockSchemaKey(of: stored, lock)
       #if PLANTED_BUGS
@@ -78,6 +69,33 @@ final class CatalogLocks {
       for table in tables { try TransactionFences(storage: storage, node: node).raise(table, to: .writes) }
     }
     for (index, _) in objects { completed[keys[index]] = lock.mode }
+  }
+
+  /// Takes steps 1 to 3, and returns the current descriptors of the tables among `objects`.
+  private func lockInOrder(
+    _ keys: [[UInt8]], of objects: [(index: Int, oid: OID)], _ lock: SessionLock, as catalog: StoredCatalog,
+    _ storage: StorageTransaction, _ node: NodeClient
+  ) throws -> [TableDescriptor] {
+    var detached = Self.detachedTables(of: objects.map(\.oid), in: catalog, node)
+    let hasTables = objects.contains { if case .table? = catalog.relation($0.oid) { true } else { false } }
+    while true {
+      if hasTables { try storage.beginTentativeLocks() }
+      for stored in detached { try storage.lockSchemaKey(of: stored, lock) }
+      let rows = try storage.lock(keys, lock)
+      let tables = try objects.compactMap { index, oid -> TableDescriptor? in
+        guard let row = rows[index], case .table(let current) = try catalog.decode(row, of: oid) else { return nil }
+        return current
+      }
+      if !tables.isEmpty { try node.perform(.refreshDirectory) }
+      guard hasTables else { return tables }
+      let current = tables.compactMap { node.directory.detachedTable(named: $0.storage) }
+      if current.allSatisfy(detached.contains) {
+        storage.keepTentativeLocks()
+        return tables
+      }
+      try storage.settleTentativeLock(keeps: false)
+      detached = current
+    }
   }
 
   private static func detachedTables(of oids: [OID], in catalog: StoredCatalog, _ node: NodeClient) -> [TableID] {

@@ -43,6 +43,17 @@ extension StorageTransaction {
     _ = try lock(keys, request)
   }
 
+  /// Makes the next locks tentative, without a request of its own. `keepTentativeLocks` or `settleTentativeLock` must follow, unless
+  /// the statement fails.
+  package func beginTentativeLocks() throws {
+    try checkPreconditions()
+    try awaitLocks()
+    if boundaries.areUnsent { sendBoundaries() }
+    applyOrDefer(.savepoint(Self.tentativeSavepoint))
+  }
+
+  package func keepTentativeLocks() { applyOrDefer(.release(savepoint: Self.tentativeSavepoint)) }
+
   /// Keeps the lock of `lockTentatively` until the transaction ends, or returns to the previous mode.
   package func settleTentativeLock(keeps: Bool) throws {
     let name = Self.tentativeSavepoint
