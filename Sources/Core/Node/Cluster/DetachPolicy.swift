@@ -34,9 +34,9 @@ final class DetachPolicy {
   /// Returns a table that is too large or too busy for the shard of `parent`. `bytes` is the size of all the shard's rows.
   func tableToDetach(from replica: Replica, of parent: Table, bytes: UInt64) -> TableID? {
     let isDatabase = parent.description.isInSQLDatabase
-    if let table = isDatabase ? saturatingTable(of: replica) : busyTable(of: replica, load: replica.place.load) {
-      return table.id
-    }
+    let busy: Table? =
+      isDatabase ? saturatingTable(of: replica, in: parent) : busyTable(of: replica, load: replica.place.load)
+    if let busy { return busy.id }
     // The rows of a dropped table count until they are purged, and must not make a database lose another table.
     let isLarge =
       isDatabase
@@ -67,8 +67,12 @@ final class DetachPolicy {
   }
 
   /// Only requests from other lanes count. The lane's own sessions would cost it more if their rows were elsewhere.
-  private func saturatingTable(of replica: Replica) -> Table? {
+  ///
+  /// A further group of a database stays whole unless it causes most of the lane's load. Otherwise moving whole groups relieves the lane,
+  /// and their transactions still commit in one shard (Docs/Decisions/0204).
+  private func saturatingTable(of replica: Replica, in parent: Table) -> Table? {
     guard activity.utilization.isSaturated(for: lane.settings.placement.saturatedFor, at: lane.now),
+      parent.description.holdsMetadata || activity.hasMostLoad(replica),
       replica.place.remoteLoad >= replica.place.load / 2, canAnotherLaneLead(replica),
       let table = busyTable(of: replica, load: replica.place.remoteLoad), !KeyValueTable.isMetadata(table.name)
     else { return nil }

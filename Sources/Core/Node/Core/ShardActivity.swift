@@ -175,6 +175,12 @@ final class ShardActivity {
     return taken
   }
 
+  /// Whether a shard has at least three quarters of the load that this lane has measured.
+  func hasMostLoad(_ replica: Replica) -> Bool {
+    let total: UInt64 = busy.reduce(0) { $0 + UInt64($1.place.load) }
+    return 4 * UInt64(replica.place.load) >= 3 * total
+  }
+
   func measureLoadWhenDue() { if lane.now - measuredAt >= .seconds(1) { measureLoad() } }
 
   /// Updates each load as a moving average in which the last interval has half the weight.

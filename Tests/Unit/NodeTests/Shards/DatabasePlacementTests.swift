@@ -78,6 +78,40 @@ import Testing
   }
 }
 
+/// When a table leaves a further group of an SQL database for its load.
+@Suite struct GroupLoadTests {
+  @Test(arguments: [false, true]) func aGroupStaysWholeWhileOtherShardsLoadItsLane(hasNeighbor: Bool) throws {
+    let world = try ShardTests.World(more: #","colocation":"sql.db""#) {
+      $0.placement.splitLoad = 300
+      $0.placement.saturatedFor = .seconds(1)
+      $0.placement.balances = false
+    }
+    let harness = world.harness
+    harness.finalize()
+    let name = "sql.db.1.a.u"
+    let members = #""columns":[{"name":"k","type":"int64"}],"primary_key":["k"],"database":"sql.db""#
+    let table = #"{"name":"\#(name)",\#(members),"colocation":"sql.db (list 1)"}"#
+    try #require(try world.execute(.createTable(body: Array(table.utf8))).status == 201)
+    let parentID = try #require(world.catalog.table(named: name)?.description.colocation?.parent)
+    let parent = try #require(world.catalog.table(parentID))
+    for shard in [ShardID(100), parentID.shard] { try world.execute(.transferLeadership(shard, to: NodeID(1))) }
+    let leader = harness.machines[0]
+    for _ in 0..<80 {
+      for machine in harness.machines {
+        harness.deliver(machine, .utilizationMeasured(percent: machine === leader ? 100 : 0))
+      }
+      for target in hasNeighbor ? [name, "t"] : [name] {
+        for key in 0..<40 {
+          _ = harness.request(harness.machines[1], .delete(RowPath(table: target, key: Array("\(key)".utf8)), .none))
+        }
+      }
+      harness.pass(.milliseconds(50))
+    }
+    let replica = try #require(leader.node.replicaSet.replica(parentID.shard))
+    #expect((leader.node.detachPolicy.tableToDetach(from: replica, of: parent, bytes: 0) == nil) == hasNeighbor)
+  }
+}
+
 /// The size up to which an SQL database keeps its shard without a setting. The third node has 16 MiB for pages, and the others 48.
 @Suite struct DatabaseSizeTests {
   private func world() throws -> ShardTests.World {
