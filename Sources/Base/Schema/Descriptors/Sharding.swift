@@ -17,6 +17,16 @@ package struct Sharding: Codable, Hashable, Sendable {
   package var autoSplits = true
   /// The name that the user has given to the group.
   package var colocation: String?
+  /// The group that `filestore.shard_by` has chosen. Nil if `colocation` is set.
+  package var automaticGroup: AutomaticGroup?
+  /// Present only if it is true, so that other descriptors keep their stored form.
+  private var byPartition: Bool?
+
+  /// Whether each partition of this partitioned table gets the group of its bound.
+  package var groupsPartitions: Bool {
+    get { byPartition == true }
+    set { byPartition = newValue ? true : nil }
+  }
 
   package init() {}
 

@@ -13,18 +13,31 @@ extension KeyValueTable {
     return description
   }
 
-  /// Each database has its own names for groups. Those of the default database are the row API's.
-  fileprivate static func group(for sharding: Sharding, in database: String) -> String? {
+  /// Returns the stored name of the group in which storage with these options starts, or nil if it has shards of its own.
+  ///
+  /// Each database has its own names for groups. Those that users give in the default database are the row API's.
+  package static func group(for sharding: Sharding, in database: String) -> String? {
     guard sharding.shards == 1 else { return nil }
-    guard let name = sharding.colocation else {
-      return sharding.replicas.map { "\(database) (replicas: \($0))" } ?? database
+    if let name = sharding.colocation {
+      return database == defaultDatabase ? name : shortened(group: "\(database)/\(name)", distinguishedBy: name)
     }
-    guard database != defaultDatabase else { return name }
-    var qualified = "\(database)/\(name)"
-    guard qualified.utf8.count > TableLimits.nameBytesMax else { return qualified }
-    let digest = "~" + String(withText(name) { stableHash($0) }, radix: 36)
-    while qualified.utf8.count + digest.utf8.count > TableLimits.nameBytesMax { qualified.unicodeScalars.removeLast() }
-    return qualified + digest
+    var parts: [String] = []
+    if let group = sharding.automaticGroup { parts.append(group.label) }
+    if let count = sharding.replicas { parts.append("replicas: \(count)") }
+    guard !parts.isEmpty else { return database }
+    return shortened(group: prefixOfUnnamedGroups(in: database) + parts.joined(separator: ", ") + ")")
+  }
+
+  /// The start of the names of a database's automatic groups, and of those for a number of replicas.
+  package static func prefixOfUnnamedGroups(in database: String) -> String { database + " (" }
+
+  /// Replaces the end of a name that is too long with a hash of `part`, or else of the whole name.
+  package static func shortened(group name: String, distinguishedBy part: String? = nil) -> String {
+    guard name.utf8.count > TableLimits.nameBytesMax else { return name }
+    let digest = "~" + String(withText(part ?? name) { stableHash($0) }, radix: 36)
+    var start = name
+    while start.utf8.count + digest.utf8.count > TableLimits.nameBytesMax { start.unicodeScalars.removeLast() }
+    return start + digest
   }
 
   /// Splits the stored name of a reserved group into the group of its database and the rest.

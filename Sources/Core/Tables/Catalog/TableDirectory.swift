@@ -17,6 +17,8 @@ package final class TableDirectory: Sendable {
   private let retainedIDs: [TableID]
   /// The tables that have left their colocation group's shard. Never iterated.
   private let detached: Set<TableID>
+  /// The colocation groups by their stored names, including those that are being dropped. Their order is never used.
+  private let groups: [Name: [Table]]
 
   /// The lowest name after all those that start with `KeyValueTable.namePrefix`.
   private static let afterSQLNames = "sql/"
@@ -30,6 +32,7 @@ package final class TableDirectory: Sendable {
     index = catalog.tableIndex
     retainedIDs = catalog.dropping + catalog.retained
     detached = catalog.detachedTables
+    groups = catalog.directory.groups
   }
 
   /// Creates a directory without a node's catalog.
@@ -45,6 +48,9 @@ package final class TableDirectory: Sendable {
     index = TableIndex(tables)
     retainedIDs = []
     detached = []
+    var groups: [Name: [Table]] = [:]
+    for case let colocation? in tables.map(\.description.colocation) { groups[Name(colocation.group)] = [] }
+    self.groups = groups
   }
 
   /// All tables, sorted by name. It takes O(n).
@@ -73,6 +79,13 @@ package final class TableDirectory: Sendable {
   package func table(_ id: TableID) -> Table? {
     guard let found = index[id], table(named: found.name) === found else { return nil }
     return found
+  }
+
+  package func hasGroup(_ storedName: String) -> Bool { groups[Name(storedName)] != nil }
+
+  /// Counts the colocation groups whose stored names start with `prefix`. It takes time in proportion to the cluster's groups.
+  package func groupCount(withPrefix prefix: String) -> Int {
+    groups.keys.count { $0.text.utf8.starts(with: prefix.utf8) }
   }
 
   /// Whether any table has left its colocation group's shard.

@@ -43,9 +43,7 @@ struct TableEditor {
       guard position < columns.count else { break }
       descriptors.append(try columnEditor.descriptor(columns[position], id: UInt16(clamping: descriptors.count + 1)))
     }
-    guard
-      let oid = try start(name, descriptors, parent: parent, hasRows: partitioning.key == nil, ifNotExists: ifNotExists)
-    else { return }
+    guard let oid = try start(name, descriptors, partitioning, parent: parent, ifNotExists: ifNotExists) else { return }
     try editor.updateTable(oid) { table in
       table.ofType = type?.oid
       for clause in clauses { try clause.addDefaults(to: &table) }
@@ -91,21 +89,20 @@ struct TableEditor {
 
   /// Returns nil if the table exists and `ifNotExists` is set.
   func start(
-    _ name: Syntax.Name, _ columns: [ColumnDescriptor], parent: TableDescriptor? = nil, hasRows: Bool = true,
-    ifNotExists: Bool
+    _ name: Syntax.Name, _ columns: [ColumnDescriptor], _ partitioning: Syntax.Partitioning? = nil,
+    parent: TableDescriptor? = nil, ifNotExists: Bool
   ) throws -> OID? {
     for column in columns { try ColumnEditor.checkName(column.name) }
     try ColumnEditor(editor).check(columns)
     guard let schema = try editor.claim(name, ifNotExists: ifNotExists) else { return nil }
-    let sharding = try ShardingEditor(editor).applying(
-      [editor.tableParameters], to: parent?.sharding ?? Sharding(), in: schema.oid)
+    let sharding = try ShardingEditor(editor).sharding(ofNew: name.name, in: schema.oid, partitioning, parent: parent)
     let oid = try editor.allocateOID(in: schema.oid)
     editor.storageBatch?.tables.insert(oid)
     var table = TableDescriptor(
       oid: oid, schema: schema.oid, name: name.name, owner: editor.identity.user,
       columns: columns,
       lastColumn: columns.last?.id ?? 0,
-      storage: try editor.createStorage(for: name.name, in: oid, hasRows ? sharding : Sharding()))
+      storage: try editor.createStorage(for: name.name, in: oid, partitioning?.key == nil ? sharding : Sharding()))
     table.sharding = sharding
     try editor.add(.table(table), as: .table(table))
     if let action = name.commitAction { editor.session.temporary.schema?.setCommitAction(action, of: table.oid) }

@@ -140,6 +140,8 @@ struct PartitionEditor {
     try PartitionRequirements.checkPlace(of: table, below: parent, in: catalog)
     let link = try PartitionClauses(editor).link(values, of: table.name, to: parent.oid)
     try PartitionRequirements.checkDefinition(of: table, against: parent, editor)
+    // The move comes first, so that the inherited indexes are built only once.
+    try ShardingEditor(exclusive).follow(parent, attaching: table.oid, by: link)
     try add(table.oid, by: link, isEmpty: false)
   }
 

@@ -153,6 +153,8 @@ package final class Settings {
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("filestore.disabled_rules", "") { $0 },
+    Definition(ShardBy.limitName, String(ShardBy.defaultLimit), groupCount),
+    Definition(ShardBy.parameterName, ShardBy.database.rawValue) { ShardBy(rawValue: $0.asciiLowercased)?.rawValue },
     Definition("idle_in_transaction_session_timeout", "0", duration),
     Definition("idle_session_timeout", "0", duration),
     Definition("lock_timeout", "0", duration),
@@ -257,6 +259,10 @@ package final class Settings {
 
   @Sendable private static func workerCount(_ value: String) -> String? {
     Int(value).flatMap { (0...1_024).contains($0) ? String($0) : nil }
+  }
+
+  @Sendable private static func groupCount(_ value: String) -> String? {
+    Int(value).flatMap { ShardBy.limits.contains($0) ? String($0) : nil }
   }
 
   private static func milliseconds(_ value: String) -> Double? {
@@ -432,6 +438,11 @@ package final class Settings {
       return (name, value)
     }
   }
+
+  package var shardBy: ShardBy { values[ShardBy.parameterName].flatMap { ShardBy(rawValue: $0) } ?? .database }
+
+  /// The value of `filestore.max_groups`.
+  package var groupsMax: Int { values[ShardBy.limitName].flatMap { Int($0) } ?? ShardBy.defaultLimit }
 
   /// The value of `wal_sender_timeout`, or nil if it is off.
   package var senderTimeout: Nanoseconds? {

@@ -77,6 +77,9 @@ struct ParameterListing {
     "escape_string_warning": withoutEffect,
     "extra_float_digits": "The precision with which floating-point numbers are printed.",
     "filestore.disabled_rules": "The rules that the optimizer must not use, or all.",
+    "filestore.max_groups":
+      "The number of colocation groups in a database from which new schemas and bounds share one.",
+    "filestore.shard_by": "Which new tables share a colocation group: those of a database, a partition or a schema.",
     "idle_in_transaction_session_timeout": "How long a session may be idle in a transaction. 0 means no limit.",
     "idle_session_timeout": "How long a session may be idle outside a transaction. 0 means no limit.",
     "in_hot_standby": "Whether the cluster is a standby.",
