@@ -88,6 +88,7 @@ extension SimulationOptions {
     if let drainsLocks { words.append(drainsLocks ? "--lock-drain" : "--no-lock-drain") }
     if standby { words.append(witness ? "--witness" : "--standby") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
+    if let groups { words.append(groups ? "--groups" : "--no-groups") }
     if let lanes { words.append("--lanes \(lanes)") }
     if let scenario { words.append("--scenario \(scenario.name)") }
     if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }

@@ -28,6 +28,8 @@ struct Traits {
   var hasMinimalLoadThresholds = false
   /// Whether all tables start in a shared shard. With placement, they are detached from it during the run.
   var colocates: Bool
+  /// Whether SQL's tables are in several colocation groups (`TableGroups`). The cluster then starts at version 3.
+  var groupsTables = false
   /// Whether nodes have datacenter and zone labels and leader preferences.
   var hasLabels: Bool
   /// Whether processes also crash at critical points, and logs are corrupted between restarts.
@@ -148,6 +150,10 @@ struct Traits {
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
     if options.sql, options.scenario == nil { focus = options.focus ?? SQLFocus(seed: seed) }
     if focus != .mixed { concentrate(options) }
+    if options.sql, options.scenario == nil {
+      groupsTables = options.groups ?? (seed % 113 % 3 == 1 && finalizedAt == .zero)
+      if groupsTables { finalizedAt = .zero }
+    }
     // A short timeout causes elections, which the other runs must not have, or which they measure.
     if focus != .planned, !options.killsLeaders, !options.standby, options.scenario == nil {
       changesElectionTimeout = options.electionTimeouts ?? (seed % 107 % 4 == 1)

@@ -27,6 +27,10 @@ struct Simulate: ParsableCommand {
   var transactions: Bool?
   @Flag(inversion: .prefixedNo, help: "Colocate the tables in every seed or in none (default: in a third).")
   var colocation: Bool?
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Spread the tables of --sql over several groups in every seed or in none (default: in a fifth).")
+  var groups: Bool?
   @Option(help: "Lanes per node, from 1 to 4 (default: 2 in a quarter of the seeds, 4 in another, otherwise 1).")
   var lanes: Int?
   @Flag(
@@ -96,6 +100,8 @@ struct Simulate: ParsableCommand {
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
     (options.changes, options.standby, options.sql) = (changes, standby || witness, sql)
     options.witness = witness
+    options.groups = groups
+    if groups == true, !sql { throw usageError("--groups requires --sql") }
     options.electionTimeouts = electionTimeouts
     if witness, sql || scenario != nil { throw usageError("--witness cannot be combined with --sql or --scenario") }
     options.focus = focus.flatMap { SQLFocus(rawValue: $0) }

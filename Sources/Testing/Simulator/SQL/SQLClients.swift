@@ -24,6 +24,8 @@ final class SQLClients: ScriptedClient {
   private lazy var access = AccessWorkload(self, log: log)
   private lazy var shards = SQLShards(self)
   private(set) lazy var workers = TableWorkers(self)
+  /// Nil if all tables start in the database's group.
+  private(set) lazy var groups: TableGroups? = world.traits.groupsTables ? TableGroups(self) : nil
   private let log: TransferLog
   private(set) var isStopped = false
   private var hasSchema = false
@@ -180,6 +182,7 @@ final class SQLClients: ScriptedClient {
             if phase == .primary, let accessPeriod, random.chance(1, outOf: accessPeriod) {
               try access.act(connection)
             } else {
+              try groups?.act(connection)
               try workload.act(connection)
             }
           } catch { check(error) }

@@ -70,7 +70,8 @@ final class SQLConnection {
 
   /// Runs a simple query, and returns its rows as text. After an error, the transaction has been rolled back or, with 40003, may
   /// have committed.
-  @discardableResult func query(_ text: String) throws(SQLError) -> [[String]] {
+  @discardableResult func query(_ script: String) throws(SQLError) -> [[String]] {
+    let text = clients.groups?.placingTables(in: script) ?? script
     clients.world.trace.log(clients.world.now, "session \(id.rawValue) on \(machine.id): \(text)")
     if !clients.spreadsSessions, !clients.random.chance(1, outOf: 4 * movePeriod) { enterLane() }
     // The workload must not run within a slice.
@@ -79,7 +80,8 @@ final class SQLConnection {
       session =
         try session
         ?? Session(
-          engine: engine, host: self, client: self, user: user, database: nil, parameters: [],
+          engine: engine, host: self, client: self, user: user, database: nil,
+          parameters: clients.groups?.parameters ?? [],
           processID: Int32(id.rawValue))
       rows = []
       try session?.query(Array(text.utf8))
