@@ -71,6 +71,19 @@ class GuestSessions(unittest.TestCase):
         self.assertAlmostEqual(self.metric("sql_lane_moves_total") - moves, 2 * 600, delta=150)
         self.assertLess(self.metric("lane_forwarded_total") - forwards, 90)
 
+    def test_reading_back_a_postponed_write_needs_no_visit(self):
+        (session,) = self.guests(1)
+        session.execute("begin")
+        moves = self.metric("sql_lane_moves_total")
+        for number in range(1, 201):
+            session.execute("update items set v = %s where k = 3", [number])
+            self.assertEqual(session.execute("select v from items where k = 3").fetchone(), (number,))
+        self.assertAlmostEqual(self.metric("sql_lane_moves_total") - moves, 2 * 200, delta=150)
+        self.assertEqual(session.execute("select v from items where k = 4").fetchone(), (0,))
+        session.execute("delete from items where k = 3")
+        self.assertIsNone(session.execute("select v from items where k = 3").fetchone())
+        session.execute("rollback")
+
     def test_postponed_calls_are_not_overtaken(self):
         self.admin.execute("create table orders (id int primary key, k int references items); grant all on orders to ada")
         session, other = self.guests(2)

@@ -29,6 +29,14 @@ extension StorageTransaction {
   /// Follows the direct calls for a few rows. The session may leave the lane here.
   @inline(__always) func endShortCalls() { if isGuest, readsWithoutSnapshot { session.returnHome() } }
 
+  /// Returns the transaction's last write, if that is still postponed and has this key. Reading it back then needs no visit.
+  @inline(never) func postponedWrite(to key: UnsafeRawBufferPointer) -> (key: [UInt8], row: [UInt8]?)? {
+    guard isUsable, preconditions.isEmpty, boundaries.command == 0, case .write(let changes)? = deferred.last else {
+      return nil
+    }
+    return changes.last { $0.key.elementsEqual(key) }
+  }
+
   /// Executes the postponed calls in their order, until one is declined. The rest are left to the next request.
   @inline(never) func executePostponedCalls(_ local: any LocalSession) {
     state.hasPostponedCalls = false

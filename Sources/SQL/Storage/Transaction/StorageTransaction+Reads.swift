@@ -107,6 +107,11 @@ extension StorageTransaction {
 
   /// Like `get`, for the latest version.
   package func getLatest(_ key: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) throws -> Void) throws -> Bool {
+    if state.hasPostponedCalls, let written = postponedWrite(to: key) {
+      footprint?.invalidate()
+      charge(rows: 1, bytes: written.row?.count ?? 0)
+      return try Self.visit(written.row, visit)
+    }
     if let isFound = try getLatestDirectly(key, visit: visit) { return isFound }
     let row = try rows([Array(key)]) { .inspect($0, .latest) }[0]
     session.noteValue(bytes: row?.count ?? 0)
