@@ -42,6 +42,30 @@ import Testing
     #expect(shard.machine.totals.rows == 1 && shard.machine.totals.tables.entries == 1)
   }
 
+  @Test mutating func eachTableOfASharedShardHasItsSchemaEpoch() {
+    let (first, second) = (table(101), table(102))
+    let id = TransactionID(begin: Timestamp(1), coordinator: NodeID(1), user: "ada")
+    for (table, epoch) in [(first, Timestamp(7)), (second, Timestamp(2))] {
+      apply(.define(table.description))
+      var writer = CommandWriter()
+      writer.transaction(ShardRequest(id, .raiseSchemaEpoch(SchemaEpoch.schemaKey(of: table.id), to: epoch)))
+      _ = shard.apply(writer.bytes)
+    }
+    var writer = CommandWriter()
+    writer.expireRecords(retention: 0, oldestActive: nil)
+    _ = shard.apply(writer.bytes)
+    let golden: [[UInt8]] = [
+      [0x2C, 0xFF, 0, 0, 0, 101, 7, 0, 0, 0, 0, 0, 0, 0], [0x2C, 0xFF, 0, 0, 0, 102, 2, 0, 0, 0, 0, 0, 0, 0],
+    ]
+    #expect(epochEntries == golden)
+    apply(.close(first.id))
+    apply(.purge)
+    #expect(epochEntries == [golden[1]])
+    shard.checkTotals()
+  }
+
+  private var epochEntries: [[UInt8]] { shard.entries().filter { $0.key[0] == 0x2C }.map { $0.key + $0.value } }
+
   @Test mutating func tableDefinitionsHaveTheirGoldenBytes() {
     let description: [UInt8] =
       [1, 101, 0, 0, 0, 4] + Array("t101".utf8) + [1, 0, 0, 0, 2, 0, 2, 1, 0, 0, 0, 3, 0, 0, 0]

@@ -101,6 +101,20 @@ package final class TableDirectory: Sendable {
     return hasLostGroup ? nil : table.id
   }
 
+  /// Returns a table of SQL if it was created in another colocation group than its catalog's. Unlike a table that is detached later, it
+  /// has had a `SchemaEpoch` from the start, so no schema change can have missed its schema key (Docs/Decisions/0205).
+  package func groupedTable(named name: String) -> TableID? {
+    guard clusterVersion >= .third, let table = table(named: name), let database = table.description.database,
+      let group = table.description.colocation?.group, group != database
+    else { return nil }
+    return table.id
+  }
+
+  /// Returns a table if its writers may lock its schema key in place of its descriptor.
+  package func schemaKeyTable(named name: String) -> TableID? {
+    groupedTable(named: name) ?? detachedTable(named: name)
+  }
+
   /// Returns the marked level of a stored table's fence. Its shards can have a higher one.
   package func fence(of storage: String) -> FenceLevel { fenceMarkers.level(of: storage) }
 

@@ -87,6 +87,7 @@ struct SharedTableCommands {
       guard let entry = try area.entry(key) else { preconditionFailure("a closed table has both of its entries") }
       try area.remove(entry)
     }
+    try TransactionEntryWriter(area: area).removeSchemaEpoch(of: id)
     var next = area.totals.tables
     next.entries -= 2
     area.stage(contentsOf: [.removed(id), .fenceSet(id, TableFence()), .tableTotalsSet(next)])

@@ -149,7 +149,7 @@ package struct DirectReader {
       let checksIntents = hasParticipants
     #endif
     do throws(PageMissing) {
-      if SchemaEpoch.isSchemaKey(key) { return try SchemaEpoch.row(in: applied) }
+      if SchemaEpoch.isSchemaKey(key) { return try SchemaEpoch.row(of: StateKey.table(of: key), in: applied) }
       if checksIntents {
         guard try transactions.writer(of: key) == nil,
           try StoredLockLookup(applied)?.holder(of: key, conflictingWith: .update) == nil

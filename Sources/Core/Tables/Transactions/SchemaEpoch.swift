@@ -12,14 +12,21 @@ import FSStore
 /// A schema change raises the epoch in all shards of the table, in key order. A split copies it, and a merge keeps the higher one.
 /// The first shard therefore has the highest. A commit in one phase may check the schema key in *any* shard of the table, and passes
 /// unless that shard's epoch is higher than the one that it saw.
+///
+/// A shared shard has an epoch for each table, so that a schema change does not disturb the rest of the group (Docs/Decisions/0205). A
+/// detach copies that epoch, and it stands for the new shard's own until that is first raised.
 package enum SchemaEpoch {
   package static func schemaKey(of table: TableID) -> [UInt8] { StateKey.rowPrefix(table) }
   package static func isSchemaKey(_ key: [UInt8]) -> Bool { key.count == StateKey.rowPrefixBytes }
   static func isSchemaKey(_ key: UnsafeRawBufferPointer) -> Bool { key.count == StateKey.rowPrefixBytes }
 
   /// Returns what a transaction sees at a schema key. The bytes are valid until the next call to the store.
-  static func row(in applied: ShardView) throws(PageMissing) -> LockableRow {
-    let value = try applied.get(TransactionKey.schemaEpoch)
+  static func row(of table: TableID, in applied: ShardView) throws(PageMissing) -> LockableRow {
+    var value: UnsafeRawBufferPointer?
+    if !applied.state.isShared { value = try applied.get(TransactionKey.schemaEpoch) }
+    if value == nil {
+      value = try TransactionKey.withSchemaEpoch(of: table) { (key) throws(PageMissing) in try applied.get(key) }
+    }
     let state = RowState(
       version: value.map { Timestamp($0.littleEndian(0)) }, storedBytes: 0, row: value == nil ? nil : [], isOwn: false)
     return LockableRow(state: state, bytes: value)
@@ -31,6 +38,6 @@ package enum SchemaEpoch {
     #if PLANTED_BUGS
       if PlantedBug.schemaEpochIgnored.isPlanted { return true }
     #endif
-    return try row(in: applied).state.version ?? .zero <= epoch ?? .zero
+    return try row(of: table, in: applied).state.version ?? .zero <= epoch ?? .zero
   }
 }

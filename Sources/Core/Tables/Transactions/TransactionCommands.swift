@@ -73,7 +73,7 @@ struct TransactionCommands {
       response = isFenced ? .fenced : try lockCommands.lockTable(request, anchor: anchor, generation: generation)
     case .raiseSchemaEpoch(_, let epoch):
       guard !area.catalog.isSystemCatalog else { return .malformed }
-      try transactionEntries.raiseSchemaEpoch(to: epoch)
+      try transactionEntries.raiseSchemaEpoch(of: request.table, to: epoch)
       response = .schemaEpochRaised(spanEnd: area.span.end)
     case .changeFence(_, let change):
       guard !area.catalog.isSystemCatalog else { return .malformed }

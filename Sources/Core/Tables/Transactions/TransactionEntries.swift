@@ -10,6 +10,7 @@ import FSStore
 //     2C                                                         the horizon: records up to this begin may be gone
 //     2C 00                                                      the `SchemaEpoch`
 //     2C | transaction id                                        a `TransactionRecord`
+//     2C FF | table id 4                                         the `SchemaEpoch` of a table in a shared shard
 //     34 | state key without its kind | begin 8 | generation 4   an intent: an `IntentTag`, and the row unless it is deleted
 //     35 | begin 8 | generation 4 | state key                    nothing; lists a transaction's intents in order
 //     36 | begin 8                                               a `Participant`
@@ -32,6 +33,26 @@ enum TransactionKey {
   static let schemaEpoch = [recordKind, 0]
   /// The bytes of `begin` and `generation`.
   static let writerBytes = 12
+
+  /// Sorts after the record of every transaction that has begun.
+  static func schemaEpoch(of table: TableID) -> [UInt8] { withSchemaEpoch(of: table) { Array($0) } }
+
+  /// Calls `body` with the key of a table's epoch, without allocating.
+  @inline(__always) static func withSchemaEpoch<Result, Failure: Error>(
+    of table: TableID, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
+  ) throws(Failure) -> Result {
+    var storage: UInt64 = 0
+    return try withUnsafeMutablePointer(to: &storage) { (start) throws(Failure) in
+      var fields = FieldWriter(start, capacity: 6)
+      fields.write(recordKind)
+      fields.write(UInt8.max)
+      fields.write(table.rawValue.byteSwapped)
+      return try body(UnsafeRawBufferPointer(start: start, count: fields.count))
+    }
+  }
+
+  /// Whether a key of the kind `recordKind` is that of a table's epoch.
+  static func isEpochOfTable(_ key: UnsafeRawBufferPointer) -> Bool { key.count == 6 && key[1] == UInt8.max }
 
   static func record(_ id: TransactionID) -> [UInt8] { withRecord(id) { Array($0) } }
 
@@ -101,7 +122,7 @@ enum TransactionKey {
   static func isEntry(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
     switch key.first {
     case recordKind:
-      key.elementsEqual(horizon) || key.elementsEqual(schemaEpoch)
+      key.elementsEqual(horizon) || key.elementsEqual(schemaEpoch) || isEpochOfTable(key)
         ? value.count == 8 : key.count == 1 + TransactionID.byteCount && TransactionRecord(value) != nil
     case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && value.first.flatMap(IntentTag.mode) != nil
     case listKind: key.count >= 1 + writerBytes + StateKey.rowPrefixBytes && value.isEmpty

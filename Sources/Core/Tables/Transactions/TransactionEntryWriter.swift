@@ -77,6 +77,7 @@ struct TransactionEntryWriter {
     var isOn = try cursor.seek(atOrAfter: Self.firstRecordKey)
     while isOn, sums.count < countMax, try cursor.key()[0] == TransactionKey.recordKind {
       let (key, value) = try cursor.row()
+      if TransactionKey.isEpochOfTable(key) { break }
       let id = TransactionID(bytes: key.rest(1))
       guard let record = TransactionRecord(value), id.begin.rawValue < oldestActive,
         record.clock + retention <= area.totals.history.clock
@@ -93,7 +94,15 @@ struct TransactionEntryWriter {
   func raiseRecordHorizon(to timestamp: Timestamp) throws(PrepareFailure) {
     try raise(TransactionKey.horizon, to: timestamp)
   }
-  func raiseSchemaEpoch(to epoch: Timestamp) throws(PrepareFailure) { try raise(TransactionKey.schemaEpoch, to: epoch) }
+
+  func raiseSchemaEpoch(of table: TableID, to epoch: Timestamp) throws(PrepareFailure) {
+    try raise(area.state.isShared ? TransactionKey.schemaEpoch(of: table) : TransactionKey.schemaEpoch, to: epoch)
+  }
+
+  /// Removes the epoch of a table that a shared shard has purged, if it has one.
+  func removeSchemaEpoch(of table: TableID) throws(PrepareFailure) {
+    try set(TransactionKey.schemaEpoch(of: table), to: nil)
+  }
 
   private func raise(_ key: [UInt8], to timestamp: Timestamp) throws(PrepareFailure) {
     let old: UInt64 = try area.entry(key)?.value.withBytes { $0.littleEndian(0) } ?? 0

@@ -114,7 +114,7 @@ struct TransactionReader {
     return try readEach(keys) { (index) throws(PageMissing) in
       let key = keys[index]
       if SchemaEpoch.isSchemaKey(key) {
-        let epoch = try SchemaEpoch.row(in: applied)
+        let epoch = try SchemaEpoch.row(of: StateKey.table(of: key), in: applied)
         var state = epoch.state
         state.row = epoch.bytes.map { Array($0) }
         return .row(state)
@@ -310,7 +310,7 @@ struct TransactionReader {
         return .row(RowState(version: nil, storedBytes: 0, row: nil, isOwn: false))
       }
       if SchemaEpoch.isSchemaKey(key) {
-        let epoch = try SchemaEpoch.row(in: applied).state
+        let epoch = try SchemaEpoch.row(of: StateKey.table(of: key), in: applied).state
         return epoch.version == checks[index].version ? .row(epoch) : .stop(.conflict(Conflict(.lockLost, key: key)))
       }
       if let other = try others.writer(of: key), other.blocksRead(at: through) {
