@@ -180,6 +180,8 @@ package struct TableDescriptor: Codable, Sendable {
   }
   /// The storage of a partitioned table stays empty, and so needs no shards of its own.
   package var shardingOfStorage: Sharding { isPartitioned ? Sharding() : sharding }
+  /// False if the table was created in its database's group, or has typed storage.
+  package var hasOwnSharding: Bool { fields.value.sharding != nil }
   /// Whether rows are ordered only within each value of the first key column.
   package var isHashed: Bool { fields.value.sharding?.isHashed ?? typedStorage?.description.isHashed ?? false }
   /// Whether the descriptor was derived from typed storage that has not been adopted yet, and so has no entry in the catalog.

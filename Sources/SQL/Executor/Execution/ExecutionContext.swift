@@ -26,6 +26,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   var callsVolatileRoutine = false
   /// Whether a stable call with the same arguments has the same result for all rows (`evaluate_stable_once`).
   var sharesStableResults = false
+  /// See `StatementPlan.leafBinding`.
+  var leafBinding: LeafBinding?
   /// The keys of the rows that the statement has changed, if it could reach them again.
   var changedKeys: Set<[UInt8]> = []
   private var writeSet: WriteSet?

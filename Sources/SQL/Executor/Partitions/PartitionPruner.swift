@@ -98,6 +98,7 @@ package final class PartitionPruner {
 
   /// Returns the leaves in the order of their bounds.
   func leaves() throws -> [TableDescriptor] {
+    if let leaf = context.leafBinding?.leaf(of: tree) { return [leaf] }
     var found: [TableDescriptor] = []
     if !tree.excludesPartitions { try addLeaves(of: root, to: &found) }
     return found

@@ -16,6 +16,26 @@ enum StatementTraits {
       result.needsSnapshot && result.usesCatalog && !result.hasTransientValues && result.lockedTables.isEmpty
       && !(parts.count == 1 && isShortLookup(result.plan)) && parts.allSatisfy(isImmutable) && result.rowKeys.isEmpty
     if result.routineCalls.areAny { allowForRoutines(in: result, parts: parts) }
+    if result.scannedTables == nil, result.usesCatalog { result.leafRoutes = LeafRoutes(of: result, parts: parts) }
+  }
+
+  /// Like `derive`, for a plan that is bound to leaves. `otherParts` are its subqueries and common tables, and `scanned` are all its
+  /// parts with leaves in place of partitioned tables.
+  static func derive(forBound result: StatementPlan, otherParts: [Plan], scanned: [Plan]) {
+    result.needsSnapshot = !otherParts.isEmpty || !(accessesOneRow(&result.plan) || insertsGeneratedRows(result))
+    result.scannedTables = ScannedTables(scanned, written: result.lockedTables.map(\.table))
+    // A scan of one key cannot meet the row again.
+    if !result.needsSnapshot { stopBuffering(in: &result.plan) }
+    if result.routineCalls.areAny { allowForRoutines(in: result, parts: [result.plan] + otherParts) }
+  }
+
+  private static func stopBuffering(in plan: inout Plan) {
+    if case .modify(var change) = plan.operation {
+      change.buffersInput = change.buffersInput && change.source == nil
+      plan.operation = .modify(change)
+    } else if !plan.inputs.isEmpty {
+      stopBuffering(in: &plan.inputs[0])
+    }
   }
 
   /// Takes back the shortcuts that assume that a statement reads only the tables in its plan.

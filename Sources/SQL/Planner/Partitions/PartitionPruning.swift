@@ -64,6 +64,12 @@ package struct PartitionFilter {
     }
   }
 
+  /// Returns the value that a condition requires of a column, if it can be computed before the statement runs.
+  static func fixedValue(of column: Expression, in condition: Expression) -> Expression? {
+    guard case (.compared(.equal), let value)? = match(condition, key: column), value.isFixedValue else { return nil }
+    return value
+  }
+
   private var isEmpty: Bool { restrictions.isEmpty && disjunctions.isEmpty }
 
   private static func match(_ condition: Expression, key: Expression) -> (Test, Expression)? {

@@ -91,10 +91,29 @@ package final class PartitionTree {
     return (rules, try binder.triggers(of: table, for: [.insert, .update, .delete], assigned: updated))
   }
 
-  /// Returns an INSERT with ON CONFLICT for one leaf. It reads its new rows from the columns `conflict.excluded`.
+  /// Returns a modification of one leaf that has the root's order of columns. Each new row must belong to that leaf.
+  package func modification(of leaf: TableDescriptor, for whole: Modification, _ context: any PlanningContext) throws
+    -> Modification
+  {
+    var change = whole
+    if let conflict = whole.onConflict {
+      change = try upsert(into: leaf, for: whole, conflict, values: whole.values, context)
+      change.buffersInput = whole.buffersInput
+      return change
+    }
+    (change.rules, change.triggers) = try rules(of: leaf, context)
+    change.rules.partition = nil
+    change.partitions = nil
+    change.source?.table = leaf
+    change.source?.partitions = nil
+    if !change.rules.generated.isEmpty { change.addGeneratedValues() }
+    return change
+  }
+
+  /// Returns an INSERT with ON CONFLICT for one leaf. Without `values`, it reads its new rows from the columns `conflict.excluded`.
   package func upsert(
     into leaf: TableDescriptor, for whole: Modification, _ conflict: Modification.OnConflict,
-    _ context: any PlanningContext
+    values: [Expression]? = nil, _ context: any PlanningContext
   ) throws -> Modification {
     var own = conflict
     own.excluded = try arranged(conflict.excluded, for: leaf)
@@ -115,9 +134,10 @@ package final class PartitionTree {
     change.rules = rules
     change.triggers = triggers
     change.onConflict = own
-    change.values = zip(own.excluded, leaf.columns).map {
+    let excluded: [Expression] = zip(own.excluded, leaf.columns).map {
       Expression(.column($0), type: $1.type, modifier: $1.modifier)
     }
+    change.values = values ?? excluded
     change.partitions = nil
     change.buffersInput = false
     change.addGeneratedValues()

@@ -7,6 +7,11 @@ package struct LockedTable {
   /// The command that does so, for error messages.
   package let command: String
   package let isWritten: Bool
+
+  /// Returns the same lock on one of the table's leaves.
+  package func applied(to leaf: TableDescriptor) -> LockedTable {
+    LockedTable(table: leaf, command: command, isWritten: isWritten)
+  }
 }
 
 /// The users' functions that a statement calls, directly or through triggers (Docs/Decisions/0124).
@@ -60,6 +65,10 @@ package final class StatementPlan {
   package var isCacheable = false
   /// Nil if the statement may read more than stored tables, or reads none.
   package var scannedTables: ScannedTables?
+  /// Set if the parameters can confine each of the statement's partitioned tables to one leaf.
+  package var leafRoutes: LeafRoutes?
+  /// Set in a copy of such a plan for particular leaves.
+  package private(set) var leafBinding: LeafBinding?
   /// The rules that have shaped the plan.
   package var appliedRules: RuleSet = []
   /// What must hold for the values of the parameters before the plan may run.
@@ -100,7 +109,16 @@ package final class StatementPlan {
   }
 
   /// Returns a copy that reads at a snapshot even if it accesses only one row.
-  package func atSnapshot() -> StatementPlan {
+  package func atSnapshot() -> StatementPlan { copy(locking: lockedTables) }
+
+  /// Returns a copy that uses only some leaves, and locks `lockedTables`. The caller derives its traits.
+  package func bound(to binding: LeafBinding, locking lockedTables: [LockedTable]) -> StatementPlan {
+    let bound = copy(locking: lockedTables)
+    bound.leafBinding = binding
+    return bound
+  }
+
+  private func copy(locking lockedTables: [LockedTable]) -> StatementPlan {
     let copy = StatementPlan(
       plan: plan, result: result, outputs: outputs, verb: verb, sideEffects: sideEffects, columns: columns,
       lockedTables: lockedTables, holdsWrites: holdsWrites, usesCatalog: usesCatalog,

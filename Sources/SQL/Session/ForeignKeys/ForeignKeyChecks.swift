@@ -293,7 +293,7 @@ package final class ForeignKeyChecks {
   /// Adds nothing before the session has checked the foreign key once, with the descriptors locked.
   private func add(_ event: Event, to prefetch: inout Prefetch) {
     guard event.kind == .referenced, prefetch.parents.count + event.values.count <= Self.prefetchedValuesMax,
-      let reference = cachedReference(for: event),
+      let reference = cachedReference(for: event)?.knownReference(to: event.values),
       reference.addParents(of: event.values, to: &prefetch)
     else { return }
     for key in session.transaction.unlockedDescriptors(among: reference.tables)
@@ -429,16 +429,13 @@ package final class ForeignKeyChecks {
   private func run(_ event: Event) throws {
     guard event.kind != .indexed else { return try ConflictCheck(session).run(event) }
     let transaction = session.transaction
-    guard let tables = cachedReference(for: event)?.tables ?? find(event).map({ [event.child, $0.key.parent] }) else {
-      return
-    }
-    if transaction.storage.locksByRequest {
-      var prefetch = Prefetch()
-      add(event, to: &prefetch)
-      if !session.statement.locksLater || !prefetch.descriptors.isEmpty { try transaction.storage.prefetch(prefetch) }
-    }
-    if event.writesChild { try transaction.lockDescriptors([event.child], .share) }
-    try transaction.lockDescriptors(tables, .keyShare)
+    let known = cachedReference(for: event)
+    if known?.hasPartitions != false, try checkInOneLeaf(event, known) { return }
+    guard let tables = known?.tables ?? find(event).map({ [event.child, $0.key.parent] }) else { return }
+    if transaction.storage.locksByRequest { try prefetch(for: event) }
+    let mayBeGrouped = known?.hasOwnSharding != false
+    if event.writesChild { try transaction.lockDescriptors([event.child], .share, prefersSchemaKeys: mayBeGrouped) }
+    try transaction.lockDescriptors(tables, .keyShare, prefersSchemaKeys: mayBeGrouped)
     // Locking may have loaded a newer catalog.
     guard let reference = try cachedReference(for: event) ?? addReference(for: event) else { return }
     for part in event.spilled {
@@ -448,6 +445,29 @@ package final class ForeignKeyChecks {
     }
     guard !event.values.isEmpty else { return }
     try reference.handle(event.kind, event.values, replacements: event.replacements)
+  }
+
+  private func prefetch(for event: Event) throws {
+    var prefetch = Prefetch()
+    add(event, to: &prefetch)
+    guard !session.statement.locksLater || !prefetch.descriptors.isEmpty else { return }
+    try session.transaction.storage.prefetch(prefetch)
+  }
+
+  /// Checks new references to a partitioned table as if they referred to a leaf, and so without locking that table. The leaf's
+  /// descriptor confirms that the values belong to it (Docs/Decisions/0205). Returns false unless one leaf has all of them.
+  @inline(never) private func checkInOneLeaf(_ event: Event, _ known: Reference?) throws -> Bool {
+    let transaction = session.transaction
+    guard event.kind == .referenced, event.spilled.isEmpty,
+      known != nil || find(event).flatMap({ transaction.catalog.table($0.key.parent) })?.isPartitioned == true,
+      let leaf = try (known ?? addReference(for: event))?.reference(toLeafOf: event.values)
+    else { return false }
+    let catalog = transaction.stored
+    if transaction.storage.locksByRequest { try prefetch(for: event) }
+    try transaction.lockDescriptors(leaf.tables, .keyShare, prefersSchemaKeys: true)
+    guard transaction.stored === catalog else { return false }
+    try leaf.handle(.referenced, event.values, replacements: [])
+    return true
   }
 
   /// Returns nil if the foreign key has been dropped.

@@ -42,6 +42,8 @@ package final class Reference {
   /// Set if the referenced table is partitioned. Its leaves then have references of their own, which are never iterated.
   private let partitions: ReferencedPartitions?
   private var leaves: [OID: Reference] = [:]
+  /// For the reference to a leaf: the partitioned table that the foreign key names.
+  private var namedParent: TableDescriptor?
   /// A deep cascade runs the same statement for each level. Never iterated.
   private var templates: [Purpose: Template] = [:]
   private unowned(unsafe) let session: SessionState
@@ -72,6 +74,42 @@ package final class Reference {
     return layout.uniqueKey(order.map { values[$0] })
   }
 
+  var hasPartitions: Bool { partitions != nil }
+  /// Whether either table may be outside its database's colocation group.
+  var hasOwnSharding: Bool { child.hasOwnSharding || parent.hasOwnSharding }
+
+  /// Returns the reference to the leaf to which all the values belong, or nil if there is no such leaf. Throws XX001.
+  func reference(toLeafOf list: [[Datum]]) throws -> Reference? {
+    guard let partitions, let table = try onlyLeaf(of: list) else { return nil }
+    return try reference(to: table, partitions)
+  }
+
+  /// Returns the reference to the stored table that has all the values, if that needs no request.
+  @inline(__always) func knownReference(to list: [[Datum]]) -> Reference? {
+    partitions == nil ? self : (try? onlyLeaf(of: list)).flatMap { leaves[$0.oid] }
+  }
+
+  private func onlyLeaf(of list: [[Datum]]) throws -> TableDescriptor? {
+    let catalog = session.transaction.catalog
+    var only: TableDescriptor?
+    session.charge(work: 16 * list.count)
+    for values in list {
+      guard let table = try partitions?.leaf(for: values, in: catalog), table.oid == only?.oid ?? table.oid else {
+        return nil
+      }
+      only = table
+    }
+    return only
+  }
+
+  private func reference(to table: TableDescriptor, _ partitions: ReferencedPartitions) throws -> Reference {
+    if let known = leaves[table.oid] { return known }
+    let leaf = try Reference(partitions.key(to: table, in: session.transaction.catalog), of: child, session)
+    leaf.namedParent = parent
+    leaves[table.oid] = leaf
+    return leaf
+  }
+
   /// Runs the check or the action for some values of an event.
   func handle(_ kind: ForeignKeyEvent.Kind, _ list: [[Datum]], replacements: [[Datum]]) throws {
     guard kind != .referenced else { return try checkParents(of: list) }
@@ -90,7 +128,7 @@ package final class Reference {
     #endif
     let storage = session.transaction.storage
     // PostgreSQL looks for the parent in a partitioned table with a new snapshot.
-    let usesSnapshot = storage.isolation != .readCommitted && partitions == nil
+    let usesSnapshot = storage.isolation != .readCommitted && partitions == nil && namedParent == nil
     if usesSnapshot { try checkParentsAtSnapshot(of: list) }
     let list = storage.hasPrefetchedRows ? list.filter { !hasPrefetchedParent($0) } : list
     guard !list.isEmpty else { return }
@@ -197,8 +235,7 @@ package final class Reference {
     }
     for table in tables {
       try session.statement.lock(partition: table, .keyShare, isRestartable: false)
-      let leaf = try leaves[table.oid] ?? Reference(partitions.key(to: table, in: catalog), of: child, session)
-      leaves[table.oid] = leaf
+      let leaf = try reference(to: table, partitions)
       missing.formUnion(try leaf.missingInLeaves(among: groups[table.oid] ?? [], read: read))
     }
     return list.filter { missing.contains($0) }
@@ -360,7 +397,7 @@ package final class Reference {
   package func orphaned(_ values: [Datum]) throws -> SQLError {
     key.violation(
       in: child,
-      "\(try child.describeKey(values, columns: key.columns, session.statement)) is not present in table \"\(parent.name)\".",
+      "\(try child.describeKey(values, columns: key.columns, session.statement)) is not present in table \"\((namedParent ?? parent).name)\".",
       session)
   }
 

@@ -38,7 +38,7 @@ package struct MovedRows {
     #if PLANTED_BUGS
       if PlantedBug.movedRowSkipped.isPlanted { return }
     #endif
-    guard let snapshot = storage.snapshot else { return }
+    guard let snapshot = storage.statementSnapshot ?? storage.snapshot else { return }
     let states = try storage.inspect(marks(of: rowKeys), .latest)
     guard states.contains(where: { snapshot < $0.version ?? .zero }) else { return }
     throw SQLError(

@@ -14,14 +14,17 @@ package final class PlanInstance: @unchecked Sendable {
   let plan: StatementPlan
   var clearance: Clearance?
   private var compiled: CompiledPlan?
-  private var reportedBytes = 0
+  /// The size at the last call of `compileIfNeeded`, or 0 before the first.
+  private(set) var reportedBytes = 0
+  /// Set by the first execution of a plan that has `leafRoutes`.
+  var leafPlans: LeafPlans?
 
   init(_ plan: StatementPlan) { self.plan = plan }
 
   /// False while an execution uses the instance.
-  var isIdle: Bool { compiled?.isIdle ?? true }
+  var isIdle: Bool { compiled?.isIdle != false && leafPlans?.areIdle != false }
   /// The approximate memory apart from the plan, in bytes.
-  var byteCount: Int { 256 + (compiled?.byteCount ?? 0) }
+  var byteCount: Int { 256 + (compiled?.byteCount ?? 0) + (leafPlans?.byteCount ?? 0) }
 
   /// Returns true if the size of the instance has changed since the last call.
   func compileIfNeeded(_ environment: StatementContext) throws -> Bool {

@@ -535,6 +535,16 @@ package final class PreparedStatement {
     return literalValues.isEmpty ? parameters : parameters + literalValues[parameters.count...]
   }
 
+  /// Returns the copy of a plan for the leaves that these parameters select, or else the plan itself (Docs/Decisions/0205).
+  @inline(never) func narrow(_ plan: StatementPlan, for parameters: [Datum], _ context: StatementContext)
+    -> StatementPlan
+  {
+    let instance = instance(of: plan)?.instance
+    let plans = instance?.leafPlans ?? LeafPlans()
+    instance?.leafPlans = plans
+    return plans.select(for: plan, parameters: addingLiterals(to: parameters), context) ?? plan
+  }
+
   /// Starts the plan that `plan` has just returned, or a copy of it. A modification runs to completion here.
   package func start(_ plan: StatementPlan, parameters: [Datum], _ session: SessionState) throws -> Execution {
     let context = session.statement
@@ -543,7 +553,11 @@ package final class PreparedStatement {
       context.noteValue(bytes: value.byteCount)
     }
     guard let instance = planned?.instance, instance.plan === plan else {
-      return try Execution(plan, parameters: values, context)
+      guard let plans = planned?.instance.leafPlans, let instance = plans.selected, instance.plan === plan else {
+        return try Execution(plan, parameters: values, context)
+      }
+      if try plans.compileSelected(context) { try chargePlan(session) }
+      return try instance.start(parameters: values, context)
     }
     if try instance.compileIfNeeded(context) { try chargePlan(session) }
     return try instance.start(parameters: values, context)

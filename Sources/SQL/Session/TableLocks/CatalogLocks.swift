@@ -9,7 +9,7 @@ import FSTables
 /// Locks rows of a catalog for a schema change or `LOCK TABLE` (Docs/Decisions/0092 and 0115).
 ///
 /// The writers of a table lock either its descriptor or, if the table is detached, its schema key. A lock that is stronger than theirs
-/// is taken on both:
+/// is taken on both. A table that was created in another group than the catalog counts as detached.
 ///
 /// 1. It locks the schema key if the table is known to be detached. Writers take the two locks in this order too.
 /// 2. It locks the descriptor. If that excludes writers, no session can now learn which schema epoch belongs to the descriptor.
@@ -58,7 +58,7 @@ final class CatalogLocks {
       return (index, oid)
     }
     let tables = try lockInOrder(keys, of: objects, lock, as: catalog, storage, node)
-    for stored in tables.compactMap({ node.directory.detachedTable(named: $0.storage) }) {
+    for stored in tables.compactMap({ node.directory.schemaKeyTable(named: $0.storage) }) {
       try storage.lockSchemaKey(of: stored, lock)
       #if PLANTED_BUGS
         if PlantedBug.schemaEpochNotRaised.isPlanted { continue }
@@ -88,7 +88,7 @@ final class CatalogLocks {
       }
       if !tables.isEmpty { try node.perform(.refreshDirectory) }
       guard hasTables else { return tables }
-      let current = tables.compactMap { node.directory.detachedTable(named: $0.storage) }
+      let current = tables.compactMap { node.directory.schemaKeyTable(named: $0.storage) }
       if current.allSatisfy(detached.contains) {
         storage.keepTentativeLocks()
         return tables
@@ -101,7 +101,7 @@ final class CatalogLocks {
   private static func detachedTables(of oids: [OID], in catalog: StoredCatalog, _ node: NodeClient) -> [TableID] {
     oids.compactMap { oid in
       guard case .table(let table)? = catalog.relation(oid) else { return nil }
-      return node.directory.detachedTable(named: table.storage)
+      return node.directory.schemaKeyTable(named: table.storage)
     }
   }
 

@@ -14,11 +14,14 @@ import FSTables
 ///
 /// A writer of a table that has left the catalog's shard locks the table's schema key instead, so that it can commit in one phase
 /// (Docs/Decisions/0092). The first transaction takes both locks, which shows that the descriptor belongs to the schema epoch. Later
-/// ones only expect that epoch, because every change of the descriptor raises it.
+/// ones only expect that epoch, because every change of the descriptor raises it. For a table that was created in another
+/// group, a read of the catalog takes the place of that first lock on the descriptor (Docs/Decisions/0205).
 final class DescriptorLocks {
   private struct Epoch {
     let key: [UInt8]
     let row: [UInt8]?
+    /// The strongest lock for which it confirms the descriptor. The schema changes that a weak lock admits may have been missed.
+    var mode = LockMode.share
   }
 
   /// The lock on one key. The modes that are used here are totally ordered.
@@ -75,7 +78,7 @@ final class DescriptorLocks {
   private(set) var usesSchemaKeys = false
 
   /// The descriptors that are remembered after their transaction.
-  private static let rememberedMax = 64
+  private static let rememberedMax = 512
 
   /// Whether the descriptor in `catalog` remains valid for reading and locking rows.
   /// With `share`, it cannot change at all.
@@ -94,6 +97,19 @@ final class DescriptorLocks {
     return descriptor.rowLock.isRequested(.keyShare, in: period) ? nil : descriptor.key
   }
 
+  /// Like `keyToLock`, for a table in another group than the catalog.
+  func keyToLock(_ oid: OID, bySchemaKeyOf stored: TableID, in table: CatalogTable, as catalog: StoredCatalog)
+    -> [UInt8]?
+  {
+    let descriptor = descriptor(oid, in: table, as: catalog)
+    let isRequested =
+      descriptor.epochLock.isRequested(.keyShare, in: period) || descriptor.rowLock.isRequested(.keyShare, in: period)
+    return isRequested ? nil : SchemaEpoch.schemaKey(of: stored)
+  }
+
+  /// Whether the next request, or one that has failed, expects a schema epoch.
+  var expectsEpoch: Bool { pending.contains { $0.epochLock.pending != nil } }
+
   /// Locks a descriptor, or arranges for the next request to do so.
   func lock(
     _ oid: OID, _ mode: LockMode, in table: CatalogTable, as catalog: StoredCatalog, _ storage: StorageTransaction
@@ -111,10 +127,10 @@ final class DescriptorLocks {
     }
   }
 
-  /// Like `lock`, for a table whose rows are in the detached table `stored`. It may wait, and throw `StaleCatalog`.
+  /// Like `lock`, for a table whose rows are in `stored`, which is detached or grouped. It may wait, and throw `StaleCatalog`.
   func lock(
-    _ oid: OID, _ mode: LockMode, bySchemaKeyOf stored: TableID, in table: CatalogTable, as catalog: StoredCatalog,
-    _ storage: StorageTransaction
+    _ oid: OID, _ mode: LockMode, bySchemaKeyOf stored: TableID, isGrouped: Bool, in table: CatalogTable,
+    as catalog: StoredCatalog, _ storage: StorageTransaction
   ) throws {
     usesSchemaKeys = true
     let descriptor = descriptor(oid, in: table, as: catalog)
@@ -125,10 +141,14 @@ final class DescriptorLocks {
     if descriptor.rowLock.isRequested(.accessShare, in: period), descriptor.schemaKeyLockedIn != period {
       return lock(oid, mode, in: table, as: catalog, storage)
     }
-    guard let epoch = descriptor.epoch, StateKey.table(of: epoch.key) == stored else {
+    guard let epoch = descriptor.epoch, StateKey.table(of: epoch.key) == stored, epoch.mode.covers(mode) else {
       let key = SchemaEpoch.schemaKey(of: stored)
       let row = try storage.lock(key: key, SessionLock(mode))
       descriptor.schemaKeyLockedIn = period
+      if isGrouped, try isLatest(descriptor, in: table, as: catalog, storage) {
+        descriptor.epoch = Epoch(key: key, row: row, mode: mode)
+        return descriptor.epochLock.noteGranted(mode, in: period)
+      }
       lock(oid, mode, in: table, as: catalog, storage)
       try storage.checkPreconditions()
       // A weaker lock admits a schema change that has raised the epoch, and has yet to commit its descriptor.
@@ -144,6 +164,15 @@ final class DescriptorLocks {
       descriptor.epochLock.pending = mode
       pending.append(descriptor)
     }
+  }
+
+  /// Whether a descriptor is the latest. Once its schema key is locked, a conflicting change has either been prepared, and then this
+  /// read waits for it, or it has yet to raise the epoch, or it has lost its lock and cannot commit.
+  private func isLatest(
+    _ descriptor: Descriptor, in table: CatalogTable, as catalog: StoredCatalog, _ storage: StorageTransaction
+  ) throws -> Bool {
+    if storage.hasRow(table.key(.version), equalTo: catalog.version, .latest) { return true }
+    return try storage.getLatest([descriptor.key])[0] == descriptor.row
   }
 
   private func descriptor(_ oid: OID, in table: CatalogTable, as catalog: StoredCatalog) -> Descriptor {

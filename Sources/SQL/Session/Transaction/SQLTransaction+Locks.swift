@@ -2,30 +2,65 @@ import FSAPI
 import FSSQLCatalog
 import FSSQLStorage
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 // The locks on definitions that no plan requests.
 
 extension SQLTransaction {
   /// Locks the descriptors of some tables, which are then current in `catalog`. A table may turn out to have been dropped.
-  /// A mode that is stronger than `share` requires `lockCatalogRows`.
-  package func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share) throws {
+  /// A mode that is stronger than `share` requires `lockCatalogRows`. With `prefersSchemaKeys`, a table in another group than the
+  /// catalog is locked only there.
+  package func lockDescriptors(_ tables: [OID], _ mode: LockMode = .share, prefersSchemaKeys: Bool = false) throws {
     for _ in 0..<Self.plansMax {
       locks.settlePending()
-      if !tables.isEmpty {
-        let table = try catalogTable()
-        for oid in tables { locks.descriptors.lock(oid, mode, in: table, as: stored, storage) }
-        for oid in tables where mode == .share { try stored.table(oid).map(passFence) }
-      }
-      do { return try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
+      do {
+        if !tables.isEmpty { try arrangeLocks(on: tables, mode, prefersSchemaKeys: prefersSchemaKeys) }
+        return try checkPreconditions()
+      } catch is StaleCatalog { try reloadCatalog() }
     }
     throw StaleCatalog()
   }
 
-  /// Returns the state keys of those descriptors that `lockDescriptors` would still have to lock.
+  private func arrangeLocks(on tables: [OID], _ mode: LockMode, prefersSchemaKeys: Bool) throws {
+    let table = try catalogTable()
+    for oid in tables {
+      if prefersSchemaKeys, let id = groupedStorage(of: oid) {
+        try locks.descriptors.lock(oid, mode, bySchemaKeyOf: id, isGrouped: true, in: table, as: stored, storage)
+      } else {
+        locks.descriptors.lock(oid, mode, in: table, as: stored, storage)
+      }
+    }
+    for oid in tables where mode == .share { try stored.table(oid).map(passFence) }
+  }
+
+  private func groupedStorage(of oid: OID) -> TableID? {
+    stored.table(oid).flatMap { locks.groupedStorage(of: $0, in: node.directory) }
+  }
+
+  /// Returns the state keys that `lockDescriptors` with `prefersSchemaKeys` would still have to lock.
   func unlockedDescriptors(among tables: [OID]) -> [[UInt8]] {
     guard let table = try? catalogTable() else { return [] }
-    return tables.compactMap { locks.descriptors.keyToLock($0, in: table, as: stored) }
+    return tables.compactMap { oid -> [UInt8]? in
+      guard let id = groupedStorage(of: oid) else { return locks.descriptors.keyToLock(oid, in: table, as: stored) }
+      return locks.descriptors.keyToLock(oid, bySchemaKeyOf: id, in: table, as: stored)
+    }
+  }
+
+  /// Locks a partition in the middle of a statement, which must have no preconditions. Throws `StaleCatalog`.
+  func lock(partition: TableDescriptor, _ mode: LockMode) throws {
+    func attempt() throws {
+      locks.settlePending()
+      if let location = try catalogLocation() { try locks.lock(partition, mode, at: location, as: stored) }
+      if mode == .share { try passFence(of: partition) }
+      try checkPreconditions()
+    }
+    do { try attempt() } catch is StaleCatalog where locks.descriptors.expectsEpoch {
+      // LOCK TABLE, or a schema change that was rolled back, raises the epoch without changing the descriptor.
+      locks.settlePending()
+      storage.discardPreconditions()
+      try attempt()
+    }
   }
 
   /// Locks rows of a catalog. The lock on a table's descriptor is the lock on the table.

@@ -188,7 +188,7 @@ package final class SQLTransaction {
       hidden: definitions.changes?.hiddenTables ?? [], context: session)
   }
 
-  private func catalogLocation() throws -> CatalogLocation? { try node.catalogLocation(of: database) }
+  func catalogLocation() throws -> CatalogLocation? { try node.catalogLocation(of: database) }
 
   func existingCatalogTable() throws -> CatalogTable? { try catalogLocation()?.table }
 
@@ -295,18 +295,14 @@ package final class SQLTransaction {
       definitions.noteCheckedByLocks()
     }
     expectCatalog(at: location)
+    if let binding = plan.leafBinding, !binding.lockedParents.isEmpty {
+      let isLatest = storage.isolation == .readCommitted || definitions.isKnownToBeLatest(at: location)
+      try locks.lockParents(of: binding, isCatalogLatest: isLatest, at: location, as: stored)
+    }
     for locked in plan.lockedTables where !locked.table.isImplicit {
       try locks.lock(locked.table, locked.isWritten ? .share : .keyShare, at: location, as: stored)
       if locked.isWritten { try passFence(of: locked.table) } else { node.synchronizations &+= 1 }
     }
-  }
-
-  /// Locks a partition in the middle of a statement. Throws `StaleCatalog`.
-  func lock(partition: TableDescriptor, _ mode: LockMode) throws {
-    locks.settlePending()
-    if let location = try catalogLocation() { try locks.lock(partition, mode, at: location, as: stored) }
-    if mode == .share { try passFence(of: partition) }
-    try checkPreconditions()
   }
 
   @inline(__always) func passFence(of table: TableDescriptor) throws {

@@ -3,6 +3,7 @@ import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSSchema
 import FSTables
 
 /// The table locks of a transaction. It chooses the key that stands for a table, and knows which locks need no further call.
@@ -27,19 +28,41 @@ package final class TransactionLocks {
   @inline(__always) func lock(
     _ table: TableDescriptor, _ mode: LockMode, at location: CatalogLocation, as catalog: StoredCatalog
   ) throws {
-    if location.directory.hasDetachedTables || table.hasNamedStorage || table.isHashed, !catalogRows.isUsed,
+    if let id = groupedStorage(of: table, in: location.directory) {
+      try descriptors.lock(
+        table.oid, mode, bySchemaKeyOf: id, isGrouped: true, in: location.table, as: catalog, storage)
+    } else if location.directory.hasDetachedTables || table.hasNamedStorage || table.isHashed, !catalogRows.isUsed,
       let id = location.directory.detachedTable(named: table.storage)
     {
-      try descriptors.lock(table.oid, mode, bySchemaKeyOf: id, in: location.table, as: catalog, storage)
+      try descriptors.lock(
+        table.oid, mode, bySchemaKeyOf: id, isGrouped: false, in: location.table, as: catalog, storage)
     } else {
       descriptors.lock(table.oid, mode, in: location.table, as: catalog, storage)
     }
   }
 
+  /// Returns the stored table of a table that is locked in its colocation group alone, without the catalog's shard.
+  @inline(__always) func groupedStorage(of table: TableDescriptor, in directory: TableDirectory) -> TableID? {
+    table.hasOwnSharding && !catalogRows.isUsed ? directory.groupedTable(named: table.storage) : nil
+  }
+
+  /// Locks the partitioned tables through which a plan has reached its leaves, unless these are locked in their groups.
+  ///
+  /// A leaf's lock alone keeps the routing valid, because a change of its bounds rewrites its descriptor. `isCatalogLatest` says that
+  /// the statement's catalog has the latest definition of the partitioned table too.
+  @inline(never) func lockParents(
+    of binding: LeafBinding, isCatalogLatest: Bool, at location: CatalogLocation, as catalog: StoredCatalog
+  ) throws {
+    for (parent, leaf) in binding.lockedParents
+    where !isCatalogLatest || groupedStorage(of: leaf, in: location.directory) == nil {
+      try lock(parent.table, parent.isWritten ? .share : .keyShare, at: location, as: catalog)
+    }
+  }
+
   /// Whether the descriptor of each object that a plan names is locked, or will be by the plan.
   func coverAllObjects(of plan: StatementPlan, in catalog: StoredCatalog) -> Bool {
-    // A plan without `scannedTables` can reach partitions that it does not name.
-    plan.scannedTables != nil
+    // Any other plan can reach partitions that it does not name.
+    plan.scannedTables != nil && plan.leafBinding == nil
       && plan.namedObjects.allSatisfy { oid in
         plan.lockedTables.contains { $0.table.oid == oid && !$0.table.isImplicit }
           || descriptors.isLocked(oid, in: catalog)

@@ -340,6 +340,9 @@ package final class StorageTransaction {
     if hasPreconditions { _ = try execute([], needsTransaction: false) }
   }
 
+  /// Drops the checks that have just failed, for a caller that arranges others in their place.
+  package func discardPreconditions() { preconditions = [] }
+
   /// Makes the checks now that the statement has got a local snapshot, which may be stale for the catalog's shard.
   func checkPreconditionsAtLatest() throws {
     for call in exchange(&preconditions, with: []) {

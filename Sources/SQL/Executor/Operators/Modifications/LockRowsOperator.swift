@@ -58,7 +58,7 @@ final class LockRowsOperator: UnaryOperator {
       if target.refresher.isCurrent(latest) { continue }
       // A row that has moved was locked while the statement ran, so SKIP LOCKED may skip it.
       let moved = try target.lock.waiting == .skips ? [] : follow(&latest, of: target, layout)
-      if leaves != nil, target.lock.waiting != .skips {
+      if leaves != nil || isReadFromPartition(target), target.lock.waiting != .skips {
         let gone = latest.indices.filter { latest[$0] == nil }
         try context.environment.requireNotMoved(rowKeys: gone.map { target.refresher.keys[$0].bytes })
       }
@@ -66,6 +66,10 @@ final class LockRowsOperator: UnaryOperator {
       rechecker.note(changed: target.refresher.changed.rows, kept: target.refresher.kept.rows, of: latest.count)
     }
     return try rechecker.finish(count: count)
+  }
+
+  private func isReadFromPartition(_ target: Target) -> Bool {
+    target.table.partitionOf != nil && !context.environment.readsLatest
   }
 
   private func mode(of target: Target) -> LockMode {

@@ -66,6 +66,11 @@ final class RowRefresher {
     } read: { _, key in
       context.changedKeys.contains(key) ? nil : context.writes[key]
     }
+    if table.partitionOf != nil, !context.environment.readsLatest {
+      let gone = latest.indices.filter { latest[$0] == nil }.map { keys[$0].bytes }
+      try context.environment.requireNotMoved(
+        rowKeys: gone.filter { context.writes[$0] == nil && !context.changedKeys.contains($0) })
+    }
     return try refresh(with: latest, moved: moved) { _ in layout }
   }
 

@@ -1,0 +1,62 @@
+import FSSQLOptimizer
+import FSSQLPlanner
+import FSSQLTypes
+
+/// The copies of one plan for the leaves that its executions have selected, with their compiled operators (Docs/Decisions/0205).
+///
+/// It belongs to a `PlanInstance`, and so to one statement at a time.
+final class LeafPlans {
+  private var instances: [PlanInstance] = []
+  /// The position in `instances`, by the OIDs of the leaves. Never iterated.
+  private var positions: [[OID]: Int] = [:]
+  /// Reused for each lookup.
+  private var leaves: [OID] = []
+  /// The instance of the plan that `select` has returned last.
+  private(set) var selected: PlanInstance?
+  /// The approximate memory of the copies that have been compiled, in bytes.
+  private(set) var byteCount = 0
+
+  /// All copies are discarded beyond these limits.
+  private static var bytesMax: Int { 8 << 20 }
+  private static var countMax: Int { 2_048 }
+  /// An estimate of a copy without its operators, in bytes.
+  private static var planBytes: Int { 2_048 }
+
+  var areIdle: Bool { instances.allSatisfy(\.isIdle) }
+
+  /// Returns the copy for the values of all the plan's parameters. Returns nil if they do not select one leaf of each table, and after
+  /// any error, which the plan itself then reports at the right time.
+  func select(for plan: StatementPlan, parameters: [Datum], _ context: StatementContext) -> StatementPlan? {
+    guard let routes = plan.leafRoutes else { return nil }
+    leaves.removeAll(keepingCapacity: true)
+    let inputs = FixedValue.Inputs(parameters: parameters, literals: parameters, context)
+    guard (try? routes.findLeaves(inputs, appendingTo: &leaves)) == true else { return nil }
+    selected = positions[leaves].map { instances[$0] } ?? add(for: plan, routes, context)
+    return selected?.plan
+  }
+
+  @inline(never) private func add(for plan: StatementPlan, _ routes: LeafRoutes, _ context: StatementContext)
+    -> PlanInstance?
+  {
+    context.charge(work: 1_024)
+    guard let copy = try? LeafPlanner(plan, routes, leaves: leaves, context).plan() else { return nil }
+    if byteCount > Self.bytesMax || instances.count == Self.countMax {
+      instances = []
+      positions = [:]
+      byteCount = 0
+    }
+    let instance = PlanInstance(copy)
+    positions[leaves] = instances.count
+    instances.append(instance)
+    return instance
+  }
+
+  /// Compiles the selected copy if necessary. Returns true if `byteCount` has changed.
+  func compileSelected(_ context: StatementContext) throws -> Bool {
+    guard let selected else { return false }
+    let earlier = selected.reportedBytes
+    guard try selected.compileIfNeeded(context) else { return false }
+    byteCount += selected.reportedBytes - earlier + (earlier == 0 ? Self.planBytes : 0)
+    return true
+  }
+}
