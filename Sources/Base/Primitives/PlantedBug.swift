@@ -181,6 +181,8 @@
     case localSnapshotIgnoresPrepared = "local-snapshot-ignores-prepared"
     /// A statement uses the local snapshot of its first table for tables in other shards.
     case localSnapshotSpansShards = "local-snapshot-spans-shards"
+    /// The local snapshot of one colocation group is also used for the tables of another.
+    case localSnapshotForSecondGroup = "local-snapshot-for-second-group"
     /// A statement uses a local snapshot for a table that has been split.
     case localSnapshotAfterSplit = "local-snapshot-after-split"
     /// The cluster expires a lane's lease while the lane still relies on it.

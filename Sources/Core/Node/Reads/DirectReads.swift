@@ -196,6 +196,11 @@ final class DirectReads {
   private func owns(_ replica: Replica, all tables: [TableID]) -> Bool {
     #if PLANTED_BUGS
       if PlantedBug.localSnapshotSpansShards.isPlanted { return true }
+      if PlantedBug.localSnapshotForSecondGroup.isPlanted,
+        tables.allSatisfy({ lane.catalog.sharedShard(of: $0) != nil })
+      {
+        return true
+      }
     #endif
     for position in 1..<tables.count where !replica.machine.ownsWhole(tables[position]) { return false }
     return true

@@ -26,7 +26,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case advisory
   /// Triggers that write and notify, their listeners, and a function that uses an INSERT as a mutex.
   case triggers
-  /// Partitions that are attached and detached beside writers.
+  /// Partitions that are attached and detached beside writers, and tenants with colocation groups of their own.
   case partitions
   /// Exclusion constraints and deferred keys on split tables.
   case exclusion
@@ -59,7 +59,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .epochs: [EpochWorkload.table]
     case .runs: [RunWorkload.table]
     case .values: [LargeValueWorkload.table]
-    case .partitions: PartitionWorkload.tables
+    case .partitions: PartitionWorkload.tables + TenantWorkload.tables
     case .triggers: TriggerWorkload.tables + [MutexWorkload.table]
     case .exclusion: ExclusionWorkload.tables + ExclusionWorkload.indexes
     case .slots: SlotWorkload.tables

@@ -43,6 +43,7 @@ final class SQLWorkload {
   private lazy var mutex = MutexWorkload(clients)
   private lazy var exclusion = ExclusionWorkload(clients)
   private lazy var partitions = PartitionWorkload(clients)
+  private lazy var tenants = TenantWorkload(clients, log: log.snapshots)
   private lazy var slots = SlotWorkload(clients)
   private lazy var paths = PathWorkload(clients)
   private lazy var storage = StorageWorkload(clients)
@@ -87,6 +88,7 @@ final class SQLWorkload {
     if clients.focus == .triggers { try mutex.createSchema(connection) }
     if clients.focus == .exclusion { try exclusion.createSchema(connection) }
     if clients.focus == .partitions { try connection.query(PartitionWorkload.schema) }
+    if clients.focus == .partitions { try tenants.createSchema(connection) }
     if clients.focus == .slots { try slots.createSchema(connection) }
     if clients.focus == .paths { try paths.createSchema(connection) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
@@ -111,7 +113,7 @@ final class SQLWorkload {
     case .advisory: try advisoryLocks.act(connection)
     case .triggers: try clients.random.chance(1, outOf: 3) ? mutex.act(connection) : triggers.act(connection)
     case .exclusion: try exclusion.act(connection)
-    case .partitions: try partitions.act(connection)
+    case .partitions: try below(2) == 0 ? tenants.act(connection) : partitions.act(connection)
     case .slots: try slots.act(connection)
     case .paths: try paths.act(connection)
     case .storage: try storage.act(connection)
@@ -386,11 +388,13 @@ final class SQLWorkload {
     if clients.focus == .triggers { try mutex.check(connection) }
     if clients.focus == .exclusion { try exclusion.check(connection) }
     if clients.focus == .partitions { try partitions.check(connection) }
+    if clients.focus == .partitions { try tenants.check(connection) }
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
     if clients.focus == .slots { try slots.checkAtTheEnd(connection) }
     let slotTables = clients.focus == .slots ? SlotWorkload.tables.count : 0
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
-    let partitionTables = clients.focus == .partitions ? PartitionWorkload.tables.count : 0
+    let partitionTables =
+      clients.focus == .partitions ? PartitionWorkload.tables.count + TenantWorkload.tables.count : 0
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count + 1 : 0
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
     let pathTables = clients.focus == .paths ? 1 : 0
