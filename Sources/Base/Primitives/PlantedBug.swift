@@ -114,6 +114,10 @@
     case lostUpdate = "lost-update"
     /// The commit timestamp is that of the last reply instead of the largest of all prepares.
     case commitTimestampTooLow = "commit-timestamp-too-low"
+    /// The recovery of a parallel commit aborts it without preventing the prepare that is missing.
+    case recoveryDoesNotPrevent = "recovery-does-not-prevent"
+    /// A part of a parallel commit is resolved with the timestamp of its own prepare, which can be below the commit's.
+    case resolutionBelowCommit = "resolution-below-commit"
     /// Intents that were rolled back to a savepoint are still read and committed.
     case savepointIgnored = "savepoint-ignored"
     /// A row written by a transaction that spans shards is not linked to its previous version.

@@ -294,7 +294,14 @@ extension Node {
   package var hasAdvisoryLocks: Bool { lane.fault == nil && transactions.advisoryLocks.delaysStop }
 
   /// Whether a call of a row API transaction is pending. A stopping node accepts them even after it has reported `drained`.
-  package var hasTransactionCalls: Bool { !router.requests.handles { $0.operation.isTransactionCall }.isEmpty }
+  /// The decision of a parallel commit counts too, because its rows would otherwise stay blocked until the recovery.
+  package var hasTransactionCalls: Bool {
+    let pending = router.requests.handles { request in
+      if case .shard(let call) = request.operation, case .decide = call.action { return true }
+      return request.operation.isTransactionCall
+    }
+    return !pending.isEmpty
+  }
 
   /// Returns whether a peer has been heard within an election timeout, directly or through a relay.
   package func hears(_ peer: NodeID) -> Bool { peerSet.isHeard(peer) }

@@ -45,6 +45,11 @@ package struct NodeStatistics: Sendable {
   package var transactionsAborted: UInt64 = 0
   /// Commits that took the protocol for several shards.
   package var twoPhaseCommits: UInt64 = 0
+  /// Those of them that were reported after one replication round.
+  package var parallelCommits: UInt64 = 0
+  /// The recoveries of parallel commits by this node that ended with a commit, and with an abort.
+  package var commitsRecovered: UInt64 = 0
+  package var commitsPrevented: UInt64 = 0
   /// How often a shard that this node leads discarded the intents of a transaction whose coordinator was silent.
   package var transactionsAbandoned: UInt64 = 0
   /// The locks that transactions have reclaimed from this node after a change of leader, and the reclaims that it has refused.

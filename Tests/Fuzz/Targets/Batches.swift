@@ -112,7 +112,11 @@ extension FuzzTarget {
     var run = SortedRun()
     key.withBytes { key in row.withBytes { run.append(.put, key: key, row: $0) } }
     let stage = ShardRequest.Action.stage(RunRequest(run, generation: 1, attempt: 0, anchor: key))
+    var part = WriteRequest(key: key, rows: [write], anchor: key, prepares: true)
+    part.part = CommitPart(number: 0)
+    part.part?.otherKeys = [StateKey.systemShardKey]
     let flows: [[ShardRequest.Action]] = [
+      [.write(part), .abort(key), .preventPrepare(key, part: 1), .forceAbort(key)],
       [stage, prepare, .resolve(key, committedAt: Timestamp(3)), .resolve(key, committedAt: Timestamp(3))],
       [.commit([write], [])], [prepare, decide, .resolve(key, committedAt: Timestamp(2)), .forget(key)],
       [prepare, .abort(key), .abort(StateKey.systemShardKey)],

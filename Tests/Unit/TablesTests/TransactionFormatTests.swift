@@ -78,6 +78,18 @@ import Testing
       .decide(.init(anchor: a, timestamp: seven, participants: [b], result: nil)), "09", Golden.a, Golden.seven, "01",
       Golden.b, "00")
     try expect(.abort(a), "0a", Golden.a)
+    try expect(.preventPrepare(a, part: 2), "8c", Golden.a, "02")
+    try expect(.forceAbort(a), "8d", Golden.a)
+    var part = CommitPart(number: 0)
+    part.otherKeys = [b]
+    part.locks = [RowWrite(key: b, version: seven, row: nil, generation: 0)]
+    part.epochs = [CommitPart.Epoch(table: TableID(100), seen: seven)]
+    var parallel = WriteRequest(key: a, rows: [write], anchor: a, prepares: true)
+    parallel.part = part
+    let partBytes = [
+      "00", "01", Golden.b, "01", Golden.b, Golden.seven, "00", "00000000", "00", "01", "64000000", Golden.seven,
+    ]
+    try expect(.write(parallel), "07", Golden.a, "01", writeBytes, Golden.a, "09", partBytes.joined())
     try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
     try expect(.forget(a), "0c", Golden.a)
     try expect(.raiseSchemaEpoch(a, to: seven), "5c", Golden.a, Golden.seven)
@@ -157,6 +169,8 @@ import Testing
       .pages([[], [KeyedRow(key: a, row: [0xAA])]], covered: KeyRange(lower: a, upper: b)), "82", "02", "00", "01",
       Golden.a, "01aa", Golden.a, Golden.b, "00")
     try expect(.checked(2), "03", "02")
+    let undecided = UndecidedCommit(anchor: a, preparedAt: seven, otherKeys: [b])
+    try expect(.undecided(undecided), "8c", Golden.a, Golden.seven, "01", Golden.b)
     try expect(.reclaimed(LockTerm(term: Term(7), spanEpoch: 0)), "78", Golden.seven, Golden.zero)
     try expect(.conflict(Conflict(.reclaimTooLate, key: a)), "08", Golden.a, "0b", "00", Golden.zero)
     try expect(.written(2, ShardID(100), at: seven), "04", "02", Golden.shard, Golden.seven)
@@ -315,6 +329,20 @@ import Testing
     let decoded: Participant? = stored.withUnsafeBytes { Participant($0) }
     #expect(decoded?.intents == 2)
     #expect(decoded?.storedLocks == 1)
+  }
+
+  @Test func aParticipantWithAPartHasItsGoldenBytes() throws {
+    var participant = Participant(id, anchor: b, key: a)
+    participant.preparedAt = seven
+    participant.part = CommitPart(number: 1)
+    let golden: [String] = [
+      Golden.id, Golden.b, Golden.a, Golden.a, Golden.zero, Golden.seven,  // anchor, range, intents, prepared at
+      "04", "01", "00", "00", "00",  // flags, part
+      Golden.zero, "00", "00",
+    ]
+    #expect(hex(participant.encoded) == golden.joined())
+    let decoded: Participant? = participant.encoded.withUnsafeBytes { Participant($0) }
+    #expect(decoded == participant)
   }
 
   @Test func theSchemaEpochHasItsGoldenBytes() throws {

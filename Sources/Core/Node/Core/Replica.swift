@@ -237,6 +237,7 @@ final class Replica {
     proposals.batch = EntryBuilder()
     proposals.batchHandles.removeAll()
     proposals.batchCommits = 0
+    proposals.batchIsAwaited = false
     proposals.unstamped.removeAll()
     (proposals.unstampedBytes, proposals.isThrottled, proposals.unlockedWrites) = (0, false, WriteBarrier())
     return handles

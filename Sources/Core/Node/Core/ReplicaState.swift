@@ -78,9 +78,10 @@ struct ReplicaProposals {
   var isThrottled = false
   /// The number of batches finished so far, which is also the number of the last one.
   var finishedBatches: UInt64 = 0
-  /// The number of one-phase commits in the open batch.
+  /// The number of commands in the open batch that have a `GroupCommitRole`, and whether one of them is a commit.
   var batchCommits = 0
-  /// The last finished batch that had one-phase commits, and until when further commits may wait for it.
+  var batchIsAwaited = false
+  /// The last finished batch that had commits, and until when further commits may wait for it.
   var lastCommits = (batch: UInt64(0), awaitedUntil: Instant.zero)
   /// The last write that holds no row locks. A lock request has to wait for it.
   var unlockedWrites = WriteBarrier()

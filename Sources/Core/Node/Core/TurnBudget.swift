@@ -30,7 +30,7 @@ extension ShardRequest {
     case .lock(let lock): lock.rows.count
     case .reclaim(let reclaim): reclaim.claims.count
     case .check(let checks, _, _): checks.count
-    case .write(let write): write.rows.count
+    case .write(let write): write.rowCount
     // An entry of a run is neither copied nor locked.
     case .stage(let run): run.entries.count / 4 + 1
     case .commit(let writes, let checks): writes.count + checks.count

@@ -125,12 +125,15 @@ final class Proposer {
 
   private func batchCommand(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int, holdsLocks: Bool = false)
   {
-    let isCommit = lane.commands.isOnePhaseCommit
+    let role = lane.commands.groupCommitRole
     if !replica.proposals.batch.canAppend(lane.commands.bytes) { proposeBatch(replica) }
     if !holdsLocks { replica.proposals.unlockedWrites.batch = replica.proposals.finishedBatches &+ 1 }
     replica.proposals.batch.append(lane.commands.bytes)
     replica.proposals.batchHandles.append(handle)
-    if isCommit { replica.proposals.batchCommits += 1 }
+    if role != .other {
+      replica.proposals.batchCommits += 1
+      if role == .commit { replica.proposals.batchIsAwaited = true }
+    }
     replica.proposals.batchPatchedPages += patchedPages
     replicaSet.noteClaim(of: replica)
     replicaSet.touch(replica)
@@ -278,10 +281,12 @@ final class Proposer {
   //     rounds      [ a ───────── ][ b c d ───── ][ e ──────── ]
   //
   // A lone commit never waits. Where a round takes long, because the replicas are far apart, the wait ends early and rounds overlap
-  // (Docs/Decisions/0088).
+  // (Docs/Decisions/0088). The commands that complete a commit across shards travel with the commits.
 
   private func noteCommitsFinished(_ replica: Replica) {
     replica.proposals.batchCommits = 0
+    guard replica.proposals.batchIsAwaited else { return }
+    replica.proposals.batchIsAwaited = false
     replica.proposals.lastCommits.batch = replica.proposals.finishedBatches
     replica.proposals.lastCommits.awaitedUntil = lane.now + lane.settings.limits.groupCommitTimeMax
   }

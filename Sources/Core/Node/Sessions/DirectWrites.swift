@@ -50,7 +50,8 @@ final class DirectWrites {
         return row?.count ?? 0 <= DirectReader.rowBytesMax ? .locked(row: row) : .declined
       }
       let since = request.ignoresSnapshot ? nil : transaction.snapshot
-      guard let replica = reads.leader(of: bytes, at: nil), let found = read(bytes, since: since, held, at: replica)
+      guard let replica = reads.leader(of: bytes, at: nil),
+        let found = read(bytes, request.mode, since: since, held, at: replica)
       else { return .declined }
       let row = found.bytes.map { Array($0) }
       if request.skipsExisting, row != nil || request.mode == .accessShare {
@@ -66,7 +67,8 @@ final class DirectWrites {
       let held = transaction.buffer.lockState(of: bytes)
       if case .written = held { return false }
       guard let replica = reads.leader(of: bytes, at: nil),
-        let found = read(bytes, since: transaction.snapshot, held, at: replica), matches(found, key: key, row: row)
+        let found = read(bytes, mode, since: transaction.snapshot, held, at: replica),
+        matches(found, key: key, row: row)
       else { return false }
       return acquire(key, mode, found, held, at: replica, in: transaction)
     }
@@ -88,9 +90,11 @@ final class DirectWrites {
 
   /// Returns the row, unless something other than the lock table requires a request.
   private func read(
-    _ key: UnsafeRawBufferPointer, since: Timestamp?, _ held: WriteBuffer.LockState, at replica: Replica
+    _ key: UnsafeRawBufferPointer, _ wanted: LockMode, since: Timestamp?, _ held: WriteBuffer.LockState,
+    at replica: Replica
   ) -> LockableRow? {
-    guard participant.canLockDirectly(in: replica), let found = reads.reader(replica).rowToLock(key, since: since)
+    guard participant.canLockDirectly(in: replica),
+      let found = reads.reader(replica).rowToLock(key, wanted, since: since)
     else { return nil }
     if case .locked(let mode, let version) = held, version != found.state.version, !mode.isValidatedByHolder {
       return nil

@@ -57,7 +57,7 @@ extension ShardRequest.Action {
     case .stage: "write"
     case .commit: "commit"
     case .decide: "decide"
-    case .abort: "abort"
+    case .abort, .forceAbort, .preventPrepare: "abort"
     case .sequence: "sequence"
     case .takeSnapshot: "snapshot read"
     case .leaseVersion: "lease"

@@ -139,6 +139,8 @@ final class ShardClient {
   private func mayRepeat(_ call: Call, after problem: Problem) -> Bool {
     // Storing an intent twice has no further effect. The next leader accepts it if it needs no locks, or they can be reclaimed.
     if problem.retry == .unknown, case .shard(let request) = call.operation, case .write(let write) = request.action {
+      // `ParallelCommit` has to know whether a rejection concerns the only copy.
+      guard write.part == nil else { return false }
       let reclaims = lane.settings.transactions.reclaimsLocks(at: lane.catalog.clusterVersion)
       return (reclaims || write.isReplicated || write.rows.isEmpty) && lane.now < call.deadline
     }
@@ -150,7 +152,7 @@ final class ShardClient {
     if case .changes = operation { return false }
     guard case .shard(let request) = operation else { return true }
     switch request.action {
-    case .decide, .abort, .resolve, .forget, .releaseTable, .reclaim: return true
+    case .decide, .abort, .resolve, .forget, .releaseTable, .reclaim, .forceAbort, .preventPrepare: return true
     default: return false
     }
   }

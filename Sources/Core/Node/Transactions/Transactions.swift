@@ -8,7 +8,8 @@
 //     write      lock the row and read its version, then buffer; a full buffer is stored in the shards as intents
 //     load       send sorted runs, which the shards check and store as intents without locks (`RunSender`)
 //     commit     one shard: one command
-//                several: prepare all ─► validate the reads at the commit timestamp ─► decide at the anchor
+//                several: prepare all (`ParallelCommit`); the decision follows the response
+//                otherwise: prepare all ─► validate the reads at the commit timestamp ─► decide at the anchor
 //
 // After the decision the anchor's leader completes the transaction (`TransactionResolver`). Coordinators report their
 // transactions to all nodes (`TransactionMonitor`), which keeps locks, intents and snapshots alive and reveals deadlocks.
@@ -17,7 +18,7 @@
 // # Invariants
 //
 // 1. A transaction is committed exactly if one shard, its anchor, has applied the commit. An abort that is applied there
-//    first prevents it.
+//    first prevents it. A parallel commit is certain earlier, once its coordinator knows that all parts are prepared.
 // 2. No participant discards a prepared intent unless the anchor or the coordinator has ruled out a commit.
 // 3. A lock that was lost fails the commit. Commands also check row versions, so no update is lost even if the check of
 //    a lock in memory is overtaken.
@@ -125,6 +126,11 @@ package struct TransactionSettings: Sendable {
   package var drainsLocks = true
   /// Whether locks survive a change of leader, from cluster version 3 on. The simulator also turns this off.
   package var allowsReclaims = true
+  /// Whether a commit across shards may take one replication round, from cluster version 3 on. The simulator also turns this off.
+  package var allowsParallelCommits = true
+  /// For the simulator, which needs recoveries that race with live coordinators. If set, some parallel commits delay a part or their
+  /// decision by this time, and the shards recover every part that they find undecided.
+  package var parallelCommitStall: Nanoseconds?
   /// How long a renewal of its lease lets a lane rely on its sessions' advisory locks. It must be the same on all nodes.
   package var laneLeaseTime = Nanoseconds.seconds(10)
 

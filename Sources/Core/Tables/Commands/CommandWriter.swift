@@ -27,8 +27,7 @@ package struct CommandWriter {
   private var recordPages = 0
   private static let recordPagesMax = 20 + internalCommandPagesMax
   package private(set) var isBatch = false
-  /// Whether the command commits a transaction whose rows are all in one shard.
-  package private(set) var isOnePhaseCommit = false
+  package private(set) var groupCommitRole = GroupCommitRole.other
   private var hasDeletes = false
 
   package init() {}
@@ -309,13 +308,21 @@ package struct CommandWriter {
     request.encode(into: &writer)
     swap(&writer.bytes, &bytes)
     switch request.action {
-    case .write(let write): (operations, addsData) = (2 * write.rows.count + 1, write.addsData)
+    case .write(let write):
+      (operations, addsData) = (2 * write.rowCount + 1, write.addsData)
+      if write.part != nil { groupCommitRole = .commit }
     case .stage(let run): (operations, addsData) = (run.entries.count + 2, run.entries.addsData)
     case .commit(let writes, _):
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
       hasDeletes = writes.contains { $0.row == nil }
-      isOnePhaseCommit = true
-    case .forget, .releaseTable, .raiseSchemaEpoch: operations = 1
+      groupCommitRole = .commit
+    case .decide, .resolve:
+      operations = 2 * request.intentsMax
+      groupCommitRole = .completion
+    case .forget:
+      operations = 1
+      groupCommitRole = .completion
+    case .releaseTable, .raiseSchemaEpoch: operations = 1
     case .lockTable, .changeFence: operations = 2
     default: operations = 2 * request.intentsMax
     }
@@ -558,7 +565,7 @@ package struct CommandWriter {
     (operations, recordPages) = (0, 0)
     addsData = kind == .createTable || kind == .pin
     usesReserve = false
-    isOnePhaseCommit = false
+    groupCommitRole = .other
     (hasPatches, hasDeletes, isBatch) = (false, false, kind == .batch)
   }
 }

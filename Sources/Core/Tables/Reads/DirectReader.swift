@@ -139,9 +139,9 @@ package struct DirectReader {
     }
   }
 
-  /// Reads a row that the shard owns, for a direct lock. Declines with nil if any transaction has an intent on the row, or if the
-  /// row has changed after `since`.
-  package func rowToLock(_ key: UnsafeRawBufferPointer, since: Timestamp?) -> LockableRow? {
+  /// Reads a row that the shard owns, for a direct lock. Declines with nil if any transaction has an intent on the row or a stored
+  /// lock that conflicts with `mode`, or if the row has changed after `since`.
+  package func rowToLock(_ key: UnsafeRawBufferPointer, _ mode: LockMode, since: Timestamp?) -> LockableRow? {
     guard canRead(at: since) else { return nil }
     #if PLANTED_BUGS
       let checksIntents = hasParticipants && !PlantedBug.directLockIgnoresIntents.isPlanted
@@ -152,7 +152,7 @@ package struct DirectReader {
       if SchemaEpoch.isSchemaKey(key) { return try SchemaEpoch.row(of: StateKey.table(of: key), in: applied) }
       if checksIntents {
         guard try transactions.writer(of: key) == nil,
-          try StoredLockLookup(applied)?.holder(of: key, conflictingWith: .update) == nil
+          try StoredLockLookup(applied)?.holder(of: key, conflictingWith: mode) == nil
         else { return nil }
       }
       guard let stored = try applied.get(key) else {

@@ -42,8 +42,9 @@ extension ShardRequest {
       writer.write(7, key: write.key)
       writer.writeList(write.rows) { $1.encode(into: &$0) }
       writer.writeSized(write.anchor)
-      let kind: UInt64 = write.storesLocks ? 4 : write.isReplicated ? 2 : 0
+      let kind: UInt64 = write.part != nil ? 8 : write.storesLocks ? 4 : write.isReplicated ? 2 : 0
       writer.writeVarint(kind | (write.prepares ? 1 : 0))
+      write.part?.encode(into: &writer)
     case .stage(let run):
       writer.write(RunRequest.tag)
       run.encode(into: &writer)
@@ -58,6 +59,10 @@ extension ShardRequest {
       writer.writeBool(decision.result != nil)
       decision.result?.encode(into: &writer)
     case .abort(let key): writer.write(10, key: key)
+    case .forceAbort(let key): writer.write(141, key: key)
+    case .preventPrepare(let key, let part):
+      writer.write(140, key: key)
+      writer.writeVarint(UInt64(part))
     case .resolve(let key, let timestamp):
       writer.write(Self.resolveTag, key: key)
       writer.writeTimestamp(timestamp)
@@ -154,10 +159,12 @@ extension ShardRequest.Action {
     case 6: self = .checkActive(try reader.readKey())
     case 7:
       let (key, rows) = (try reader.readKey(), try RowWriteView.list(from: &reader, atLeast: 0))
-      let (anchor, flags) = (try reader.readKey(), try reader.readCount(0...4))
+      let (anchor, flags) = (try reader.readKey(), try reader.readCount(0...9))
+      guard flags <= 4 || flags == 9 else { throw .invalid("unknown write flags") }
       var write = WriteRequest(key: key, rows: rows.map { $0.copied }, anchor: anchor, prepares: flags & 1 != 0)
       write.isReplicated = flags & 2 != 0
       write.storesLocks = flags & 4 != 0
+      if flags & 8 != 0 { write.part = try CommitPart(from: &reader) }
       self = .write(write)
     case RunRequest.tag: self = .stage(try RunRequest(from: &reader))
     case CommitView.tag: self = try CommitView(from: &reader).copied
@@ -167,6 +174,8 @@ extension ShardRequest.Action {
       let result = try reader.readBool() ? try RecordedResult(from: &reader, mayOnlyAsk: timestamp == nil) : nil
       self = .decide(CommitDecision(anchor: anchor, timestamp: timestamp, participants: participants, result: result))
     case 10: self = .abort(try reader.readKey())
+    case 140: self = .preventPrepare(try reader.readKey(), part: try reader.readCount(1...CommitPart.countMax - 1))
+    case 141: self = .forceAbort(try reader.readKey())
     case ShardRequest.resolveTag: self = .resolve(try reader.readKey(), committedAt: try reader.readTimestamp())
     case 12: self = .forget(try reader.readKey())
     case 13:
@@ -250,7 +259,7 @@ extension RowCheck {
 }
 
 extension RowWrite {
-  fileprivate func encode(into writer: inout ByteWriter) {
+  func encode(into writer: inout ByteWriter) {
     writer.writeFields(bytesMax: key.count + (row?.count ?? 0) + 2 * FieldWriter.varintBytesMax + 14) { fields in
       fields.writeVarint(UInt64(key.count))
       key.withBytes { fields.writeBytes($0) }
@@ -349,6 +358,9 @@ extension ShardResponse {
     case .status(let status, let spanEnd):
       writer.write(5, key: spanEnd)
       status.encode(into: &writer)
+    case .undecided(let commit):
+      writer.write(140 as UInt8)
+      commit.encode(into: &writer)
     case .notExecuted(let result):
       writer.write(6 as UInt8)
       result.encode(into: &writer)
@@ -417,6 +429,7 @@ extension ShardResponse {
     case 6: self = .notExecuted(try CommandResult(from: &reader, isNested: true))
     case RunRequest.tag: self = .staged(try RunResponse(from: &reader))
     case ReclaimRequest.tag: self = .reclaimed(try LockTerm(from: &reader))
+    case 140: self = .undecided(try UndecidedCommit(from: &reader))
     case 7: self = .done
     case 8:
       let key = try reader.readKey()
@@ -447,28 +460,6 @@ extension ShardResponse {
     case 90: self = .declined
     case 95: self = .sequence(try SequenceValues(from: &reader))
     default: throw .invalid("an unknown shard response")
-    }
-  }
-}
-
-extension TransactionStatus {
-  fileprivate func encode(into writer: inout ByteWriter) {
-    switch self {
-    case .committed(let timestamp, let isResolving):
-      writer.write(UInt8(isResolving ? 2 : 1))
-      writer.write(timestamp.rawValue)
-    case .aborted: writer.write(3 as UInt8)
-    case .forgotten: writer.write(4 as UInt8)
-    }
-  }
-
-  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
-    let tag: UInt8 = try reader.read()
-    switch tag {
-    case 1, 2: self = .committed(Timestamp(try reader.read()), isResolving: tag == 2)
-    case 3: self = .aborted
-    case 4: self = .forgotten
-    default: throw .invalid("an unknown transaction status")
     }
   }
 }

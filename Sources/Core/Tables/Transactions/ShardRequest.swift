@@ -48,8 +48,14 @@ package struct ShardRequest: Equatable, Sendable {
     case commit([RowWrite], [RowCheck])
     /// Commits a prepared transaction at its anchor.
     case decide(CommitDecision)
-    /// Prevents the transaction from committing in this shard unless it already has, and returns its status.
+    /// Prevents the transaction from committing in this shard unless it already has, and returns its status. The anchor of a parallel
+    /// commit responds with `undecided` instead.
     case abort([UInt8])
+    /// Like `abort`, for a sender who knows that no commit has been or will be reported on the strength of the prepares alone. It needs
+    /// cluster version 3.
+    case forceAbort([UInt8])
+    /// Returns the timestamp of a `CommitPart` if it is prepared, and is otherwise like `abort`. It needs cluster version 3.
+    case preventPrepare([UInt8], part: Int)
     /// Applies the transaction's outcome to some of its intents. A nil timestamp means that it was aborted.
     case resolve([UInt8], committedAt: Timestamp?)
     /// Tells the anchor that all other participants have recorded the commit.
@@ -96,6 +102,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .decide(let decision): decision.anchor
     case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
     case .lockTable(let key, _, _), .releaseTable(let key), .raiseSchemaEpoch(let key, _), .sequence(let key, _): key
+    case .forceAbort(let key), .preventPrepare(let key, _): key
     case .readRecords(let position): position.shardKey
     case .takeSnapshot(let read): read.key
     case .leaseVersion(let key), .revokeLeases(let key), .changeFence(let key, _): key
@@ -123,7 +130,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
     case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .reclaim: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
-    case .changeFence: true
+    case .changeFence, .forceAbort, .preventPrepare: true
     }
   }
 
@@ -157,7 +164,8 @@ package struct ShardRequest: Equatable, Sendable {
     case .reclaim(let reclaim): reclaim.claims.reduce(64) { $0 + $1.key.count }
     case .check(let checks, _, _): checks.reduce(64) { $0 + $1.key.count }
     case .stage(let run): 64 + run.entries.byteCount
-    case .write(let write): write.rows.reduce(64) { $0 + $1.byteCount }
+    case .write(let write):
+      write.rows.reduce(64) { $0 + $1.byteCount } + (write.part?.locks ?? []).reduce(0) { $0 + $1.byteCount }
     case .commit(let writes, let checks):
       writes.reduce(64) { $0 + $1.byteCount } + checks.reduce(0) { $0 + $1.key.count }
     default: 64
@@ -293,6 +301,8 @@ package struct WriteRequest: Equatable, Sendable {
   package var isReplicated = false
   /// Whether the rows are not written, and only their locks are stored (`StoredLocks`).
   package var storesLocks = false
+  /// Set if the request prepares a part of a parallel commit. The shard then stores all rows or none.
+  package var part: CommitPart?
 
   package init(key: [UInt8], rows: [RowWrite], anchor: [UInt8], prepares: Bool) {
     (self.key, self.rows, self.anchor, self.prepares) = (key, rows, anchor, prepares)

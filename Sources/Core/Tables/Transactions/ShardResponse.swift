@@ -17,12 +17,14 @@ package enum ShardResponse: Hashable, Sendable {
   case checked(Int)
   /// For `reclaim`: the term in which the transaction now holds the locks.
   case reclaimed(LockTerm)
-  /// For `write`: the number of rows that were stored, and the command's timestamp.
+  /// For `write`: the number of rows that were stored, and the command's timestamp. For `preventPrepare`: the part's timestamp.
   case written(Int, ShardID, at: Timestamp)
   /// For `stage`.
   indirect case staged(RunResponse)
   /// For `commit`, `decide` and `abort`. `spanEnd` is the key at which the next shard starts, or empty.
   case status(TransactionStatus, spanEnd: [UInt8])
+  /// For `abort`: the outcome depends on the other parts of a parallel commit. Nothing was changed.
+  indirect case undecided(UndecidedCommit)
   /// For `decide`: the idempotency key was used before, or cannot be recorded. The transaction is aborted.
   indirect case notExecuted(CommandResult)
   /// For `lockTable`. `spanEnd` is the key at which the next shard starts, or empty.
@@ -44,8 +46,8 @@ package enum ShardResponse: Hashable, Sendable {
 
   /// The transaction cannot continue.
   case conflict(Conflict)
-  /// For `commit`: some rows are in another shard, one command lacks the space for all, or the schema epoch has been raised.
-  /// Nothing was changed.
+  /// For `commit` and a `CommitPart`: some rows are in another shard, one command lacks the space for all, or the schema epoch has
+  /// been raised. Nothing was changed.
   case spansShards
   case tableDropped
   /// The cluster accepts no writes of this kind: a client's on a standby, or a replicated one on a primary.
@@ -97,6 +99,28 @@ package enum TransactionStatus: Hashable, Sendable {
   case aborted
   /// The transaction cannot commit any more, but it is too old for the shard to know whether it did.
   case forgotten
+}
+
+extension TransactionStatus {
+  func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .committed(let timestamp, let isResolving):
+      writer.write(UInt8(isResolving ? 2 : 1))
+      writer.write(timestamp.rawValue)
+    case .aborted: writer.write(3 as UInt8)
+    case .forgotten: writer.write(4 as UInt8)
+    }
+  }
+
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    let tag: UInt8 = try reader.read()
+    switch tag {
+    case 1, 2: self = .committed(Timestamp(try reader.read()), isResolving: tag == 2)
+    case 3: self = .aborted
+    case 4: self = .forgotten
+    default: throw .invalid("an unknown transaction status")
+    }
+  }
 }
 
 /// The reason why a transaction has to be rolled back.

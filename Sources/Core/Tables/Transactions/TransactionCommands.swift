@@ -9,6 +9,8 @@ import FSStore
 ///     one shard        commit (`OnePhaseCommit`)
 ///     several shards   write (prepares) in each ─► decide at the anchor ─► resolve in each ─► forget at the anchor
 ///
+/// If the prepares are the parts of a parallel commit (`CommitPart`), the transaction is committed as soon as all are applied.
+///
 /// The commit timestamp is the largest timestamp of the prepares. Intents are resolved by later commands, so a row's
 /// version can be older than the command that wrote it.
 struct TransactionCommands {
@@ -19,6 +21,7 @@ struct TransactionCommands {
   private var rowIntents: RowIntents { RowIntents(area: area) }
   private var storedLocks: StoredLocks { StoredLocks(area: area) }
   private var locks: TableLockLookup { TableLockLookup(applied: area.applied) }
+  private var parts: PartLookup { PartLookup(applied: area.applied) }
   private var lockCommands: TableLockCommands { TableLockCommands(area: area) }
   private var fences: TableFenceCommands { TableFenceCommands(area: area) }
   private var idempotency: IdempotentWrites { IdempotentWrites(area: area) }
@@ -36,6 +39,11 @@ struct TransactionCommands {
     guard let request = try? ShardRequest(from: &reader), reader.isAtEnd, request.isWrite else { return .malformed }
     let id = request.transaction
     if let response = area.state.misrouting(of: request) { return .transaction(id, response) }
+    if case .write(let write) = request.action, let part = write.part,
+      let response = try staging({ () throws(PageMissing) in try parts.earlyResponse(to: write, part, of: id) })
+    {
+      return .transaction(id, response)
+    }
     if area.totals.transactions.hasTableLocks,
       let response = try staging({ () throws(PageMissing) in try locks.tableLockObstacle(to: request) })
     {
@@ -63,7 +71,9 @@ struct TransactionCommands {
     case .decide(let decision):
       guard decision.timestamp ?? .zero < version else { return .malformed }
       response = try decide(decision, request, version)
-    case .abort: response = status(try abort(request, version))
+    case .abort: response = try abortUnlessUndecided(request, version)
+    case .forceAbort: response = status(try abort(request, version))
+    case .preventPrepare(_, let number): response = try preventPrepare(ofPart: number, request, version)
     case .resolve(_, let timestamp):
       guard timestamp ?? .zero < version else { return .malformed }
       try resolve(committedAt: timestamp, request, version)
@@ -71,10 +81,12 @@ struct TransactionCommands {
     case .lockTable(_, let anchor, let generation):
       guard !area.catalog.isSystemCatalog else { return .malformed }
       response = isFenced ? .fenced : try lockCommands.lockTable(request, anchor: anchor, generation: generation)
-    case .raiseSchemaEpoch(_, let epoch):
+    case .raiseSchemaEpoch(let key, let epoch):
       guard !area.catalog.isSystemCatalog else { return .malformed }
+      // The epoch is raised in any case, so that no further parts delay the schema change.
+      let writer = try staging { () throws(PageMissing) in try parts.undecidedWriter(of: request.table, before: epoch) }
       try transactionEntries.raiseSchemaEpoch(of: request.table, to: epoch)
-      response = .schemaEpochRaised(spanEnd: area.span.end)
+      response = writer.map { .blocked(by: $0, key: key) } ?? .schemaEpochRaised(spanEnd: area.span.end)
     case .changeFence(_, let change):
       guard !area.catalog.isSystemCatalog else { return .malformed }
       response = try fences.change(change, request, version)
@@ -115,6 +127,7 @@ struct TransactionCommands {
       guard own.id == id, !own.isDecided, try transactions.recordedStatus(of: id) == nil else {
         return Conflict(.aborted, key: write.key)
       }
+      if let part = write.part, let conflict = try storedLocks.conflict(with: part.locks) { return conflict }
       return try write.storesLocks ? storedLocks.conflict(with: write.rows) : rowIntents.conflict(with: write, of: id)
     }
     if let obstacle { return .conflict(obstacle) }
@@ -122,6 +135,11 @@ struct TransactionCommands {
       try storedLocks.store(write.rows, for: &own)
     } else {
       try rowIntents.store(write, for: &own)
+    }
+    if var part = write.part {
+      try storedLocks.store(part.locks, for: &own)
+      part.locks = []
+      own.part = part
     }
     if write.prepares {
       own.preparedAt = own.preparedAt ?? version
@@ -153,6 +171,8 @@ struct TransactionCommands {
         return status(.committed(timestamp, isResolving: false))
       }
     #endif
+    // A merge can bring a record of an abort, and the horizon can pass. Neither undoes a parallel commit that has been reported.
+    if found?.undecidedCommit != nil { recorded = nil }
     guard var own = found, !own.isDecided, recorded == nil, let preparedAt = own.preparedAt, preparedAt <= timestamp
     else {
       recorded = try abort(request, version)
@@ -170,6 +190,27 @@ struct TransactionCommands {
     try transactionEntries.record(id, committedAt: timestamp)
     try resolveIntents(of: &own, request.intentsMax, version)
     return status(.committed(timestamp, isResolving: !own.isFinished))
+  }
+
+  private func abortUnlessUndecided(_ request: ShardRequest, _ version: Timestamp) throws(PrepareFailure)
+    -> ShardResponse
+  {
+    let found = try staging { () throws(PageMissing) in try transactions.participant(request.transaction) }
+    if let commit = found?.undecidedCommit { return .undecided(commit) }
+    return status(try abort(request, version))
+  }
+
+  private func preventPrepare(ofPart number: Int, _ request: ShardRequest, _ version: Timestamp) throws(PrepareFailure)
+    -> ShardResponse
+  {
+    let id = request.transaction
+    if let timestamp = try staging({ () throws(PageMissing) in try parts.preparedAt(part: number, of: id) }) {
+      return .written(0, area.shard, at: timestamp)
+    }
+    #if PLANTED_BUGS
+      if PlantedBug.recoveryDoesNotPrevent.isPlanted { return status(.aborted) }
+    #endif
+    return status(try abort(request, version))
   }
 
   /// Only the anchor can abort a participant. Any other shard just records that it accepts no further writes.
@@ -198,6 +239,9 @@ struct TransactionCommands {
       let isPart = own.preparedAt.map { $0 <= timestamp ?? .zero } ?? false
       own.isDecided = true
       own.committedAt = isPart ? timestamp : nil
+      #if PLANTED_BUGS
+        if PlantedBug.resolutionBelowCommit.isPlanted, isPart, own.part != nil { own.committedAt = own.preparedAt }
+      #endif
     }
     try resolveIntents(of: &own, request.intentsMax, version)
   }
@@ -209,9 +253,11 @@ struct TransactionCommands {
     if own.hasRuns, own.intents == before {
       try RunResolver(area: area).resolveExtent(of: &own, intentsMax: countMax, version)
     }
-    // Readers wait for the other intents, so stored locks come after them.
-    if own.storedLocks > 0, before - own.storedLocks == own.lockedTables.count {
-      try storedLocks.remove(of: &own, countMax: countMax)
+    // Readers wait for the other intents, so stored locks come after them. Those of a parallel commit are few, and share the command.
+    let intentsLeft = own.part == nil ? before : own.intents
+    let locksMax = countMax - Int(before - own.intents)
+    if own.storedLocks > 0, intentsLeft - own.storedLocks == own.lockedTables.count, locksMax > 0 {
+      try storedLocks.remove(of: &own, countMax: locksMax)
     }
     if own.intents == own.lockedTables.count {
       try lockCommands.resolveTableLocks(of: &own, max(0, countMax - Int(before - own.intents)))

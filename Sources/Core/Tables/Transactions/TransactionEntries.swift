@@ -203,8 +203,8 @@ extension TransactionRecord {
 /// A shard's part in a transaction that has stored intents there. It exists until the intents are resolved and, at the
 /// anchor, until all other participants have recorded the commit.
 ///
-///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | flags 1 (1: decided, 2: has stored locks)
-///         | with stored locks, their number 8 | committed at 8
+///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | flags 1 (1: decided, 2: has stored locks, 4: has a part)
+///         | with stored locks, their number 8 | with a part, the `CommitPart` | committed at 8
 ///         | discarded generations | keys of the other participants | with table locks or runs, the locked tables
 ///         | with runs, their attempt 4
 package struct Participant: Equatable, Sendable {
@@ -227,6 +227,8 @@ package struct Participant: Equatable, Sendable {
   package internal(set) var others: [[UInt8]] = []
   /// The highest `RunRequest.attempt` so far. Nil if the transaction has sent no run to this shard.
   var runAttempt: UInt32?
+  /// The part of a parallel commit that was prepared at `preparedAt`, without its locks.
+  var part: CommitPart?
 
   init(_ id: TransactionID, anchor: [UInt8], key: [UInt8]) {
     (self.id, self.anchor) = (id, anchor)
@@ -256,7 +258,9 @@ package struct Participant: Equatable, Sendable {
 
   /// Whether the participant may have intents in the table, or may be addressed by one of its keys.
   package func uses(_ table: TableID) -> Bool {
-    StateKey.table(of: anchor) == table || StateKey.table(of: lowest) <= table && table <= StateKey.table(of: highest)
+    if let part, part.epochs.contains(where: { $0.table == table }) { return true }
+    return StateKey.table(of: anchor) == table
+      || StateKey.table(of: lowest) <= table && table <= StateKey.table(of: highest)
   }
 
   /// Extends the range of the intents to a key.
@@ -282,8 +286,10 @@ package struct Participant: Equatable, Sendable {
     for key in [anchor, lowest, highest] { writer.writeSized(key) }
     writer.write(intents)
     writer.writeTimestamp(preparedAt)
-    writer.write(UInt8((isDecided ? 1 : 0) | (storedLocks > 0 ? 2 : 0)))
+    let flags: UInt8 = (isDecided ? 1 : 0) | (storedLocks > 0 ? 2 : 0)
+    writer.write(part == nil ? flags : flags | 4)
     if storedLocks > 0 { writer.write(storedLocks) }
+    part?.encode(into: &writer)
     writer.writeTimestamp(committedAt)
     writer.writeGenerations(discarded)
     writer.writeKeys(others)
@@ -299,9 +305,10 @@ package struct Participant: Equatable, Sendable {
       id = try TransactionID(from: &reader)
       (anchor, lowest, highest) = (try reader.readKey(), try reader.readKey(), try reader.readKey())
       (intents, preparedAt) = (try reader.read(), try reader.readTimestamp())
-      let flags = try reader.readCount(0...3)
+      let flags = try reader.readCount(0...7)
       isDecided = flags & 1 != 0
       if flags & 2 != 0 { storedLocks = try reader.read() }
+      if flags & 4 != 0 { part = try CommitPart(from: &reader) }
       committedAt = try reader.readTimestamp()
       discarded = try reader.readGenerations()
       others = try reader.readKeys(0...TransactionLimits.participantsMax)

@@ -91,6 +91,13 @@ struct NodeMetrics {
     page.counter(
       "two_phase_commits_total", "Commits that used the protocol for several shards.", statistics.twoPhaseCommits)
     page.counter(
+      "parallel_commits_total", "Commits in several shards that took one replication round.", statistics.parallelCommits
+    )
+    page.counter(
+      "parallel_commit_recoveries_total",
+      "Times that a parallel commit's outcome was determined without its coordinator.",
+      statistics.commitsRecovered + statistics.commitsPrevented)
+    page.counter(
       "transactions_abandoned_total",
       "Times that a shard discarded the writes of a transaction whose coordinator was silent.",
       statistics.transactionsAbandoned)

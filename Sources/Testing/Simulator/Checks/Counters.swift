@@ -49,6 +49,7 @@ enum InterestingState: Int, CaseIterable {
   case failedOver, promotedThroughWitness, standbyLost, witnessLost
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case lockReclaimed, reclaimRefused
+  case parallelCommit, parallelCommitRecovered, parallelCommitPrevented, commitTimestampChecked
   case statusFound, statusForgotten, readSkew, writeSkew
 
   /// States that only seeds with transactions reach. The two skews show that the checker can find anomalies.
@@ -107,6 +108,10 @@ enum InterestingState: Int, CaseIterable {
     case .sqlCommitted: "SQL transfer committed"
     case .indexChecked: "new index compared with its table"
     case .twoPhaseCommit: "two-phase commit"
+    case .parallelCommit: "parallel commit"
+    case .parallelCommitRecovered: "parallel commit completed by recovery"
+    case .parallelCommitPrevented: "parallel commit aborted by recovery"
+    case .commitTimestampChecked: "row's version compared with its commit timestamp"
     case .crossShardBatch: "batch across tables"
     case .serializationFailure: "serialization failure"
     case .deadlock: "deadlock"

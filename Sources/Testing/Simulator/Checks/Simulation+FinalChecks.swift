@@ -214,6 +214,9 @@ extension Simulation {
     counters.states[InterestingState.heldBack.rawValue] += statistics.writesThrottled
     counters.states[InterestingState.batchStaged.rawValue] += statistics.batchesStaged
     counters.states[InterestingState.twoPhaseCommit.rawValue] += statistics.twoPhaseCommits
+    counters.states[InterestingState.parallelCommit.rawValue] += statistics.parallelCommits
+    counters.states[InterestingState.parallelCommitRecovered.rawValue] += statistics.commitsRecovered
+    counters.states[InterestingState.parallelCommitPrevented.rawValue] += statistics.commitsPrevented
     counters.states[InterestingState.transactionAbandoned.rawValue] += statistics.transactionsAbandoned
     counters.states[InterestingState.replicaRowRead.rawValue] += statistics.replicaRowReads
     counters.states[InterestingState.leasedRead.rawValue] += statistics.leasedReads

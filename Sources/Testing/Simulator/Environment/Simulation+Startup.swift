@@ -253,10 +253,12 @@ extension Simulation {
     if options.seed % 3 == 2, [.tables, .runs, .mixed].contains(traits.focus) {
       settings.bufferedLocksMax = 1 + Int(variant % 3)
     }
+    settings.allowsParallelCommits = options.seed % 13 != 12
     // The following timeouts abort transactions in a healthy cluster.
     guard traits.focus != .planned else { return settings }
     if traits.focus == .advisory { settings.laneLeaseTime = AdvisoryLockWorkload.leaseTime }
     if variant % 5 < 2 { settings.silentChecksMax = variant % 5 == 0 ? 1 : 4 }
+    if options.seed % 13 % 3 == 1, traits.focus != .reclaims { settings.parallelCommitStall = .milliseconds(150) }
     if variant % 7 < 3 { settings.statusRetention = .seconds(variant % 7 == 0 ? 1 : 15) }
     return settings
   }

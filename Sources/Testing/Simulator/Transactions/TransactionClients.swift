@@ -17,6 +17,8 @@ final class TransactionClients: ScriptedClient {
     /// The position in `history`, for a list-append transaction.
     var entry: Int?
     var hasWritten = false
+    /// The rows to which it has given a content that no other transaction writes.
+    var uniqueWrites: [(path: RowPath, content: String)] = []
     /// Whether it has committed, once a reply has said so for certain.
     var isCommitted: Bool?
 
@@ -106,6 +108,7 @@ final class TransactionClients: ScriptedClient {
       count(reply?.problem)
       if let reply, reply.outcome == .result {
         note(isCommitted: true, session)
+        if let timestamp = Self.json(reply)?["timestamp"]?.text { checkVersions(of: session, committedAt: timestamp) }
         // A transaction that has no writes left commits at its snapshot, and no shard keeps a record of it.
         if Self.json(reply)?["timestamp"]?.text == session.id.begin.description { session.hasWritten = false }
       } else if [.serializationFailure, .deadlock, .transactionExpired, .snapshotTooOld].contains(reply?.problem?.code)
@@ -116,6 +119,19 @@ final class TransactionClients: ScriptedClient {
         after(.milliseconds(session.isCommitted == nil ? 10 : random.below(5000))) { self.findStatus(of: session) }
       }
       actLater()
+    }
+  }
+
+  /// A row that still has the transaction's content must have the timestamp that the commit has reported.
+  private func checkVersions(of session: Session, committedAt timestamp: String) {
+    for write in session.uniqueWrites {
+      call(.get(write.path, columns: nil), at: anyNode()) { [self] reply in
+        guard let reply, Self.json(reply)?["pad"]?.text == write.content, let version = reply.etag else { return }
+        world.counters.count(.commitTimestampChecked)
+        guard version.description != timestamp else { return }
+        world.fail(
+          "a row's version is its commit timestamp", "\(session.id): \(version), but committed at \(timestamp)")
+      }
     }
   }
 

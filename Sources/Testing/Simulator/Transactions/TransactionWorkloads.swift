@@ -166,7 +166,9 @@ extension TransactionClients {
       if let entry {
         history[entry].steps += [.read(Self.name(of: row), Self.list(content)), .append(Self.name(of: row), lastValue)]
       }
-      write(row, "\(content ?? "") \(lastValue)", exists: content != nil, in: session, then: next)
+      let list = "\(content ?? "") \(lastValue)"
+      session.uniqueWrites.append((Self.path(row), list))
+      write(row, list, exists: content != nil, in: session, then: next)
     }
   }
 

@@ -6,7 +6,8 @@ import FSTables
 /// Finds the outcome of a transaction without its coordinator, which alone knew the anchor.
 ///
 /// Every shard is asked to abort the transaction. One that has committed it says so, and the others record that it
-/// cannot commit there any more. The answer is therefore final, even if the coordinator is still running.
+/// cannot commit there any more. The answer is therefore final, even if the coordinator is still running. The anchor of a
+/// parallel commit may first need its recovery.
 ///
 /// It has no state of its own.
 final class StatusSearch {
@@ -104,7 +105,7 @@ final class StatusSearch {
     then done: @escaping () -> Void
   ) {
     let request = ShardRequest(id, .abort(start))
-    client.send(request, until: deadline) { [self] result in
+    CommitRecovery(lane: lane, client: client).abort(id, at: start, until: deadline) { [self] result in
       switch result {
       case .success(.status(let status, let next)):
         if case .committed = status { findings.committed = status }

@@ -7,7 +7,8 @@ import FSTables
 ///
 /// It has no state of its own.
 ///
-/// Invariant: once a commit or a decision may have reached a log, the end is reported only as a shard has confirmed it.
+/// Invariant: once a commit, a decision or all parts of a parallel commit may have reached their logs, the end is reported only as the
+/// shards have confirmed it.
 final class TransactionCommitter {
   typealias Ending = (TransactionEnd) -> Void
 
@@ -42,14 +43,14 @@ final class TransactionCommitter {
       return done(.aborted(.expired("began before a change of the link to another datacenter")))
     }
     guard let request = onePhaseCommit(of: transaction) else {
-      return commitInSteps(transaction, until: deadline, result: result, then: done)
+      return commitAcrossShards(transaction, until: deadline, result: result, then: done)
     }
     let anchor = request.key
     client.send(request, until: deadline) { [self] response in
       guard case .success(.spansShards) = response else {
         return conclude(transaction, at: anchor, response, until: deadline, then: done)
       }
-      commitInSteps(transaction, until: deadline, result: result, then: done)
+      commitAcrossShards(transaction, until: deadline, result: result, then: done)
     }
   }
 
@@ -113,6 +114,28 @@ final class TransactionCommitter {
   }
 
   // MARK: - Several shards
+
+  private func commitAcrossShards(
+    _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
+    then done: @escaping Ending
+  ) {
+    // An idempotency record contains the commit timestamp, and its anchor may still reject the commit.
+    guard result == nil, let plan = ParallelCommitPlan(transaction, lane: lane, client: client) else {
+      return commitInSteps(transaction, until: deadline, result: result, then: done)
+    }
+    let abort = ShardRequest(transaction.id, .forceAbort(plan.parts[0].anchor))
+    ParallelCommit(plan, of: transaction, lane: lane, client: client).run(until: deadline) { [self] outcome in
+      switch outcome {
+      case .committed(let timestamp):
+        lane.statistics.twoPhaseCommits += 1
+        lane.statistics.parallelCommits += 1
+        done(.committed(timestamp))
+      case .declined: commitInSteps(transaction, until: deadline, result: nil, then: done)
+      case .rejected(let problem): done(.aborted(problem))
+      case .unknown(let problem): settleDoubt(by: abort, problem, until: lane.now + Self.doubtTimeout, then: done)
+      }
+    }
+  }
 
   private func commitInSteps(
     _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,

@@ -17,6 +17,18 @@ struct HeldLocks {
     wanted.first { !include($0.key, $0.mode) }.map { .conflict(Conflict(.lockLost, key: $0.key)) }
   }
 
+  /// Returns the response to a write if the shard does not own all its rows, or a lock has been lost.
+  func obstacle(to write: WriteRequest, in machine: ShardMachine) -> ShardResponse? {
+    var lost: [UInt8]?
+    for rows in [write.rows, write.part?.locks ?? []] {
+      for row in rows where !include(row.key, row.mode) {
+        guard machine.owns(row.key) else { return .spansShards }
+        lost = lost ?? row.key
+      }
+    }
+    return lost.map { .conflict(Conflict(.lockLost, key: $0)) }
+  }
+
   /// Returns the response to a commit in one phase if the shard does not own all its rows, or a lock has been lost.
   func obstacleToCommit(_ writes: [RowWrite], _ checks: [RowCheck], in machine: ShardMachine) -> ShardResponse? {
     var lost: [UInt8]?

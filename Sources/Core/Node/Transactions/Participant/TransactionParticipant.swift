@@ -465,11 +465,13 @@ final class TransactionParticipant {
     switch request.action {
     case .stage(let run): return propose(run, replica, handle, request)
     case .write(var write):
-      let fitting = write.rows.prefix(spaceBudget.storableRows(of: request, at: replica))
-      write.rows = Array(fitting.prefix { replica.machine.owns($0.key) })
-      request.action = .write(write)
+      let countMax = spaceBudget.storableRows(of: request, at: replica)
+      if write.part == nil {
+        write.rows = Array(write.rows.prefix(countMax).prefix { replica.machine.owns($0.key) })
+        request.action = .write(write)
+      }
       let locks = locks(of: replica)
-      if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holder(id)?.hasProposed != true,
+      if lane.now < locks.drainUntil, !write.rows.isEmpty || write.part != nil, locks.holder(id)?.hasProposed != true,
         !isAwaited(id, in: replica)
       {
         return wait(replica, handle, id, write.key, .drain)
@@ -484,7 +486,8 @@ final class TransactionParticipant {
         case .tooEarly: return router.finish(handle, Reply(.overloaded))
         }
       } else {
-        obstacle = held(by: id, in: replica).firstLost(among: write.rows.lazy.map { (key: $0.key, mode: $0.mode) })
+        let fits = write.rowCount <= countMax
+        obstacle = fits ? held(by: id, in: replica).obstacle(to: write, in: replica.machine) : .spansShards
       }
     case .commit(let writes, let checks):
       let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)

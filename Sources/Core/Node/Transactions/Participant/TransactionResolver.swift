@@ -8,7 +8,7 @@ import FSTables
 ///
 ///     decided, with intents        resolve them, with a few commands in flight (`ResolutionWindow`)
 ///     committed, at the anchor     tell the other participants, then forget them
-///     undecided and abandoned      abort at the anchor, and discard the intents unless it has committed
+///     undecided and abandoned      abort at the anchor (`CommitRecovery`), and discard the intents unless it has committed
 ///     committed, with a table lock drop the table in the catalog, then release the lock
 ///
 /// Invariants:
@@ -68,7 +68,9 @@ final class TransactionResolver {
     let hasParticipants = replica.machine.totals.transactions.participants > 0
     if hasParticipants { watch(replica) }
     switch response {
-    case .written, .staged, .blocked, .wrongShard, .spansShards, .schemaEpochRaised, .fenceChanged, .declined: break
+    case .written, .staged, .blocked, .wrongShard, .spansShards, .schemaEpochRaised, .fenceChanged, .declined,
+      .undecided:
+      break
     // If this response is lost, the transaction repeats its command, and may reclaim its locks for that. Its coordinator releases them.
     case .conflict, .tableDropped, .fenced: break
     // A shard without participants has nothing to examine. Waiters for intents must not run while a command is being applied.
@@ -118,6 +120,8 @@ final class TransactionResolver {
         #endif
         if found.isDecided {
           complete(found, in: replica)
+        } else if found.isPartOfParallelCommit, lane.settings.transactions.parallelCommitStall != nil {
+          abort(found, in: replica)
         } else if !isActive(found.id) {
           silent[found.id] = silentChecks[found.id, default: 0] + 1
           if silent[found.id, default: 0] > silentChecksMax { abort(found, in: replica) }
@@ -237,7 +241,8 @@ final class TransactionResolver {
   private func abort(_ found: Participant, in replica: Replica) {
     let (id, request) = (found.id, ShardRequest(found.id, .abort(found.anchor)))
     run(.abort, id, in: replica) { done in
-      client.send(request, until: lane.now + Self.requestTimeout) { [self] result in
+      let recovery = CommitRecovery(lane: lane, client: client)
+      recovery.abort(id, at: found.anchor, until: lane.now + Self.requestTimeout) { [self] result in
         switch result {
         // The anchor has not finished telling the participants.
         case .success(.status(.committed(_, isResolving: true), _)): return done(nil)

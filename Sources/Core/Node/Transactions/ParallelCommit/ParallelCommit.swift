@@ -1,0 +1,133 @@
+// A commit across shards in one replication round, after CockroachDB's parallel commits (Docs/Decisions/0208).
+//
+// The coordinator sends one prepare, a *part*, to each shard. The anchor's part lists the others.
+//
+//     coordinator              anchor                 other shard
+//          │── part 0, with list ─►│                       │
+//          │── part 1 ─────────────┼──────────────────────►│
+//          │◄─ prepared at 7 ──────│                       │
+//          │◄─ prepared at 9 ──────┼───────────────────────│     committed at 9: the client gets its response
+//          │── decide at 9 ───────►│── resolve at 9 ──────►│
+//
+// The decision only writes down what is already true. If the coordinator fails before it, `CommitRecovery` reaches the same one.
+//
+// # Invariants
+//
+// 1. The coordinator reports a commit only if all parts are prepared or the anchor has applied the commit. Both have the same timestamp.
+// 2. Others abort at an anchor that has its part only after they have prevented another part for good.
+// 3. A coordinator that has not reported the commit may abort at the anchor without that. Everyone else learns the outcome from the
+//    anchor, so its log settles a race with a recovery.
+// 4. A part that no shard has accepted is never sent again. The list is then incomplete for good, and the transaction is an ordinary
+//    one that can be rolled back, or committed in two phases.
+
+import FSAPI
+import FSPrimitives
+import FSTables
+
+/// Prepares the parts of one transaction, and sends its decision.
+final class ParallelCommit {
+  enum Outcome {
+    case committed(Timestamp)
+    /// A part will never be prepared, but the transaction may still commit in two phases.
+    case declined
+    /// A part will never be prepared, and the transaction has to be rolled back.
+    case rejected(Problem)
+    /// All parts may be prepared, now or later. The caller has to send `forceAbort`.
+    case unknown(Problem)
+  }
+
+  private let lane: Lane
+  private let client: ShardClient
+  private let transaction: Transaction
+  private let parts: [WriteRequest]
+
+  private var runningCount: Int
+  /// The outcome if the running parts are prepared.
+  private var outcome = Outcome.committed(.zero)
+
+  private static let retryPause = Nanoseconds.milliseconds(20)
+  /// How long the decision is sent. Afterwards, the shards recover the transaction.
+  private static let decisionTime = Nanoseconds.seconds(5)
+
+  init(_ plan: ParallelCommitPlan, of transaction: Transaction, lane: Lane, client: ShardClient) {
+    self.lane = lane
+    self.client = client
+    self.transaction = transaction
+    parts = plan.parts
+    runningCount = plan.parts.count
+  }
+
+  /// Call once. The shards that have prepared their parts are the transaction's participants by the time that `done` is called.
+  func run(until deadline: Instant, then done: @escaping (Outcome) -> Void) {
+    transaction.anchor = parts[0].anchor
+    for (number, part) in parts.enumerated() {
+      lane.budget.spend(rows: part.rowCount)
+      let request = transaction.request(.write(part))
+      perform(step: number) { [self] in
+        prepare(request, doubt: nil, until: deadline) { self.partEnded($0, then: done) }
+      }
+    }
+  }
+
+  private func partEnded(_ result: Outcome, then done: (Outcome) -> Void) {
+    note(result)
+    runningCount -= 1
+    guard runningCount == 0 else { return }
+    done(outcome)
+    guard case .committed(let timestamp) = outcome else { return }
+    perform(step: parts.count) { [self] in decide(at: timestamp, until: lane.now + Self.decisionTime) }
+  }
+
+  /// Calls `body` at once, except in the simulator: see `TransactionSettings.parallelCommitStall`.
+  private func perform(step: Int, _ body: @escaping () -> Void) {
+    guard let stall = lane.settings.transactions.parallelCommitStall, transaction.id.begin.rawValue % 11 == UInt64(step)
+    else { return body() }
+    lane.resume(at: lane.now + stall, body)
+  }
+
+  /// `doubt` is the failure of an earlier copy of the request that may have been applied. No rejection is final after that.
+  private func prepare(
+    _ request: ShardRequest, doubt: Problem?, until deadline: Instant, then done: @escaping (Outcome) -> Void
+  ) {
+    client.send(request, until: deadline) { [self] result in
+      switch result {
+      case .success(.written(_, let shard, let timestamp)):
+        transaction.noteIntents(in: shard, key: request.key)
+        done(.committed(timestamp))
+      case .success(.spansShards): done(doubt.map { .unknown($0) } ?? .declined)
+      case .failure(let problem) where problem.retry == .unknown:
+        guard lane.now + Self.retryPause < deadline else { return done(.unknown(problem)) }
+        lane.resume(at: lane.now + Self.retryPause) {
+          self.prepare(request, doubt: problem, until: deadline, then: done)
+        }
+      default:
+        let problem = client.problem(result, for: request)
+        done(doubt == nil ? .rejected(problem) : .unknown(problem))
+      }
+    }
+  }
+
+  /// Combines one part's result with the others. One part that will never be prepared ends the doubt about the rest.
+  private func note(_ result: Outcome) {
+    switch (outcome, result) {
+    case (.committed(let earlier), .committed(let timestamp)):
+      outcome = .committed(max(earlier, timestamp))
+      #if PLANTED_BUGS
+        if PlantedBug.commitTimestampTooLow.isPlanted { outcome = result }
+      #endif
+    case (.committed, _), (.unknown, .declined), (.unknown, .rejected), (.declined, .rejected): outcome = result
+    default: break
+    }
+  }
+
+  private func decide(at timestamp: Timestamp, until deadline: Instant) {
+    let keys = parts.map { StateKey.routingPrefix($0.key) }
+    let decision = CommitDecision(anchor: parts[0].anchor, timestamp: timestamp, participants: keys, result: nil)
+    client.send(ShardRequest(transaction.id, .decide(decision)), until: deadline) { [self] result in
+      guard case .failure(let problem) = result, problem != .removed, lane.now + Self.retryPause < deadline else {
+        return
+      }
+      lane.resume(at: lane.now + Self.retryPause) { self.decide(at: timestamp, until: deadline) }
+    }
+  }
+}
