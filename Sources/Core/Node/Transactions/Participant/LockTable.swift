@@ -129,6 +129,13 @@ final class LockTable {
     return found
   }
 
+  /// Returns a holder that conflicts with `mode`, if all such holders have ended and only await their resolution. Even a request with
+  /// NOWAIT waits for them, because their clients regard the locks as released.
+  func endedBlocker(of key: [UInt8], _ mode: LockMode, for id: TransactionID) -> TransactionID? {
+    let blockers = holders(of: key, conflictingWith: mode, besides: id)
+    return blockers.allSatisfy { holder($0)?.hasEnded == true } ? blockers.first : nil
+  }
+
   /// Returns at most `countMax` transactions that a request for a lock waits for.
   ///
   /// Earlier waiters count only if no holder conflicts. Otherwise each waiter in the queue of a deadlocked row would be part of a cycle.

@@ -29,6 +29,8 @@ final class RowLocks {
     var hasProposed = false
     /// Whether the locks stay until the transaction's intents are resolved.
     var isPrepared = false
+    /// Whether the coordinator has reported the end of a prepared transaction, whose client may already have continued.
+    var hasEnded = false
     /// Whether the transaction has kept its locks throughout an attempt of `LockDrain`.
     var hasOutlastedDrain = false
     /// Nil if the transaction cannot reclaim its locks at the next leader.

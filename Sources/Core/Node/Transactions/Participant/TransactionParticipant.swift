@@ -148,6 +148,9 @@ final class TransactionParticipant {
         continue
       }
       guard lock.mayWait else {
+        if let ended = locks.endedBlocker(of: row.key, mode, for: id) {
+          return wait(replica, handle, id, row.key, .intent(ended.begin, ended))
+        }
         // These rows were to be released again once they had been read.
         locks.undo(rows.filter { $0.options.contains(.skipsExisting) }, of: id)
         grantSoon(replica)
@@ -264,7 +267,9 @@ final class TransactionParticipant {
       locks.release(of: id, generations: generations)
       return grantSoon(replica)
     }
-    if locks.holder(id)?.isPrepared == false { releaseEarly(id, in: replica) }
+    if let holder = locks.holder(id) {
+      if holder.isPrepared { holder.hasEnded = true } else { releaseEarly(id, in: replica) }
+    }
     guard !locks.waiters.isEmpty else { return }
     for handle in locks.handles(where: { $0.transaction == id }) {
       guard let key = locks.waiters[handle]?.key else { continue }
@@ -282,8 +287,8 @@ final class TransactionParticipant {
   /// Releases a transaction's locks and wakes those who waited for it, now that it has no intents in the shard.
   func finished(_ id: TransactionID, in replica: Replica) {
     guard let locks = replica.locks else { return }
-    wake(locks.handles(behind: id.begin), in: replica)
     locks.releaseAll(of: id)
+    wake(locks.handles(behind: id.begin), in: replica)
     grantSoon(replica)
   }
 
