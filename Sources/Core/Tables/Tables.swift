@@ -36,6 +36,7 @@
 // - *Change index* and *subscription*: the changes that feeds read, and the claims that retain them. (`Changes/`)
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
 // - *Lock mode* and *stored lock*: the conflicts between row locks, and the locks of large transactions. (`RowLocks/`)
+// - *Part*: one shard's prepare in a commit that takes one replication round. (`ParallelCommit/`)
 // - *Lane lease*: shows that a lane is alive, and so keeps its sessions' advisory locks valid. (`LaneLeases/`)
 // - *Replica rule*: the number of replicas of a database or a table, as the scheduler sees it. (`ReplicaCounts/`)
 // - *Pointer*: refers to a value of SQL that is stored outside its row. (`LargeValues/`)
