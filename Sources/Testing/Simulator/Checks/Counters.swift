@@ -269,7 +269,8 @@ extension SimulationCounters {
     hasElectionTimeouts: Bool = false,
     hasSpreadSessions: Bool = false
   ) -> [String] {
-    let linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
+    var linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
+    linked += [.parallelCommit, .parallelCommitRecovered, .parallelCommitPrevented]
     if let required = hasWitness ? InterestingState.ofWitness : hasStandby ? linked : scenario?.shows {
       return required.filter { states[$0.rawValue] == 0 }.map(\.name)
     }
