@@ -48,6 +48,7 @@ struct ShardingEditor {
     // Each level follows the one above it, whose change `lockTable` makes visible.
     for oid in try editor.lockDescendants(of: found.oid).map(\.oid) {
       let partition = try editor.lockTable(oid)
+      try editor.access.requireOwnership(of: editor.access.securable(.table(partition)))
       try alter(partition, lists, regroups: true) { partition }
     }
   }
