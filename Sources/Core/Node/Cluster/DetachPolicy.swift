@@ -7,7 +7,7 @@ import FSTables
 
 /// Picks the table that should leave a shared shard that this node leads (Docs/Decisions/0049, 0097 and 0190).
 ///
-/// A detach is permanent, and turns commits that span the table and another into two-phase commits. In SQL that is nearly
+/// Only a rewrite undoes a detach, which turns commits that span the table and another into two-phase commits. In SQL that is nearly
 /// every commit, because each index is a table here. An SQL database therefore stays together until its shard is too large
 /// to move, or until its lane is saturated by requests that another lane could serve. In any other group, a table leaves as
 /// soon as it is large or busy enough to be split.
