@@ -98,9 +98,12 @@ package final class PartitionPruner {
 
   /// Returns the leaves in the order of their bounds.
   func leaves() throws -> [TableDescriptor] {
-    if let leaf = context.leafBinding?.leaf(of: tree) { return [leaf] }
+    let bound = context.leafBinding?.part(of: tree)
+    if let leaf = bound?.leaf { return [leaf] }
     var found: [TableDescriptor] = []
     if !tree.excludesPartitions { try addLeaves(of: root, to: &found) }
+    // Of two equalities that contradict each other, the binding may have used the other.
+    if let bound { found.removeAll { table in !bound.leaves.contains { $0.oid == table.oid } } }
     return found
   }
 

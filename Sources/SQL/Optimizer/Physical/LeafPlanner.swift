@@ -4,29 +4,37 @@ import FSSQLPlanner
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Copies an optimized plan for one leaf of each partitioned table (Docs/Decisions/0205).
+/// Copies an optimized plan for the leaves that its parameters select (Docs/Decisions/0205).
 ///
-/// The copy names its stored tables, so it can take a local snapshot and lock its leaves before it runs. Where possible, a leaf also
+/// The copy names its stored tables, so it can take a local snapshot and lock its leaves before it runs. Where possible, a single leaf also
 /// replaces its partitioned table in the nodes, which then run like those of any table. A leaf has the column ids of its root, so no
-/// expression changes. The other nodes, and all subqueries, stay as they are, and get their leaf from the `LeafBinding`.
+/// expression changes. The other nodes, and all subqueries, stay as they are, and get their leaves from the `LeafBinding`.
 package struct LeafPlanner {
   private let statement: StatementPlan
   private let otherParts: [Plan]
-  private let leaves: [(tree: PartitionTree, leaf: TableDescriptor)]
+  private let parts: [LeafBinding.Part]
   private let context: any PlanningContext
 
-  /// `oids` is the result of `routes.findLeaves`. Throws XX001.
-  package init(_ statement: StatementPlan, _ routes: LeafRoutes, leaves oids: [OID], _ context: any PlanningContext)
-    throws
-  {
+  /// A copy locks all the leaves that it may need. That pays only for a few, and only if it spares them the catalog's shard.
+  private static var leavesMax: Int { 64 }
+
+  /// `oids` is the result of `routes.findPartitions`. Throws XX001.
+  package init(
+    _ statement: StatementPlan, _ routes: LeafRoutes, partitions oids: [OID], _ context: any PlanningContext
+  ) throws {
     self.statement = statement
     self.context = context
     otherParts = routes.otherParts
-    leaves = try zip(routes.trees, oids).map { (tree: $0, leaf: try $0.table($1)) }
+    parts = try zip(routes.trees, oids).map { try LeafBinding.Part(of: $0, below: $1) }
   }
 
-  /// Throws the errors of binding a leaf's constraints and indexes.
-  package func plan() throws -> StatementPlan {
+  /// Returns nil if the original is better. Throws the errors of binding a leaf's constraints and indexes.
+  package func plan() throws -> StatementPlan? {
+    for part in parts where part.leaf == nil {
+      guard (1...Self.leavesMax).contains(part.leaves.count), part.leaves.allSatisfy(\.hasOwnSharding) else {
+        return nil
+      }
+    }
     var lockedTables: [LockedTable] = []
     var lockedParents: [(parent: LockedTable, leaf: TableDescriptor)] = []
     for locked in statement.lockedTables {
@@ -34,15 +42,14 @@ package struct LeafPlanner {
       lockedTables += own.isEmpty ? [locked] : own.map { locked.applied(to: $0) }
       lockedParents += own.map { (parent: locked, leaf: $0) }
     }
-    let bound = statement.bound(to: LeafBinding(leaves, lockedParents: lockedParents), locking: lockedTables)
-    let replaced = try leaves.filter { try isReplaceable($0.tree, by: $0.leaf) }.map { $0.tree }
+    let bound = statement.bound(to: LeafBinding(parts, lockedParents: lockedParents), locking: lockedTables)
+    let replaced = try parts.filter(isReplaceable)
     bound.plan = try replacing(replaced, in: statement.plan)
-    let scanned = try ([bound.plan] + otherParts).map { try replacingScans(in: $0) }
-    StatementTraits.derive(forBound: bound, otherParts: otherParts, scanned: scanned)
+    StatementTraits.derive(forBound: bound, otherParts: otherParts, scanned: try scans(in: [bound.plan] + otherParts))
     return bound
   }
 
-  private func leaf(of tree: PartitionTree?) -> TableDescriptor? { leaves.first { $0.tree === tree }?.leaf }
+  private func leaves(of tree: PartitionTree?) -> [TableDescriptor] { parts.first { $0.tree === tree }?.leaves ?? [] }
 
   /// Returns the leaves whose rows are written or locked on behalf of a table.
   private func lockedLeaves(of locked: LockedTable) -> [TableDescriptor] {
@@ -56,15 +63,16 @@ package struct LeafPlanner {
         }
       }
     }
-    return trees.filter { $0?.root.table.oid == locked.table.oid }.compactMap { leaf(of: $0) }
+    return trees.filter { $0?.root.table.oid == locked.table.oid }.flatMap { leaves(of: $0) }
   }
 
   /// Only the operators for partitioned tables return `tableoid`, reorder columns, fire the root's statement triggers, and route a
   /// row again after a BEFORE trigger.
-  private func isReplaceable(_ tree: PartitionTree, by leaf: TableDescriptor) throws -> Bool {
-    guard try tree.arranged(tree.columns, for: leaf) == tree.columns, !statement.outputs.contains(tree.tableOID) else {
-      return false
-    }
+  private func isReplaceable(_ part: LeafBinding.Part) throws -> Bool {
+    let tree = part.tree
+    guard let leaf = part.leaf, try tree.arranged(tree.columns, for: leaf) == tree.columns,
+      !statement.outputs.contains(tree.tableOID)
+    else { return false }
     let hasBeforeTrigger = leaf.triggers.contains { $0.isForEachRow && $0.timing == .before }
     var isReplaceable = true
     statement.plan.forEach { node in
@@ -76,15 +84,18 @@ package struct LeafPlanner {
     return isReplaceable
   }
 
-  private func replacing(_ trees: [PartitionTree], in original: Plan) throws -> Plan {
+  private func replacing(_ replaced: [LeafBinding.Part], in original: Plan) throws -> Plan {
     try StackGuard.check()
-    func replacement(of tree: PartitionTree?) -> TableDescriptor? {
-      trees.contains { $0 === tree } ? leaf(of: tree) : nil
-    }
+    func replacement(of tree: PartitionTree?) -> TableDescriptor? { replaced.first { $0.tree === tree }?.leaf }
     var plan = original
-    plan.inputs = try original.inputs.map { try replacing(trees, in: $0) }
+    plan.inputs = try original.inputs.map { try replacing(replaced, in: $0) }
     switch original.operation {
-    case .scan(let scan) where replacement(of: scan.partitions) != nil: plan.operation = .scan(try leafScan(for: scan))
+    case .scan(let whole):
+      guard let tree = whole.partitions, let leaf = replacement(of: tree) else { break }
+      var scan = try LeafScanPlanner(tree).scan(of: leaf, for: whole, context)
+      // The filter above the scan was planned for the root's access.
+      scan.access.impliedConditions = whole.access.impliedConditions
+      plan.operation = .scan(scan)
     case .modify(let change):
       guard let tree = change.partitions, let leaf = replacement(of: tree) else { break }
       plan.operation = .modify(try tree.modification(of: leaf, for: change, context))
@@ -100,20 +111,20 @@ package struct LeafPlanner {
     return plan
   }
 
-  /// Returns a plan that only shows which stored tables are read.
-  private func replacingScans(in original: Plan) throws -> Plan {
-    try StackGuard.check()
-    var plan = original
-    plan.inputs = try original.inputs.map { try replacingScans(in: $0) }
-    if case .scan(let scan) = original.operation { plan.operation = .scan(try leafScan(for: scan)) }
-    return plan
-  }
-
-  private func leafScan(for whole: Scan) throws -> Scan {
-    guard let tree = whole.partitions, let leaf = leaf(of: tree) else { return whole }
-    var scan = try LeafScanPlanner(tree).scan(of: leaf, for: whole, context)
-    // The filter above the scan was planned for the root's access.
-    scan.access.impliedConditions = whole.access.impliedConditions
-    return scan
+  /// Returns all the scans that some plans can run, without partitioned tables.
+  private func scans(in plans: [Plan]) throws -> [Plan] {
+    var found: [Plan] = []
+    var pending = plans
+    while let plan = pending.popLast() {
+      pending += plan.inputs
+      guard case .scan(let whole) = plan.operation, let tree = whole.partitions else {
+        if plan.inputs.isEmpty { found.append(plan) }
+        continue
+      }
+      for leaf in leaves(of: tree) {
+        found.append(Plan(.scan(try LeafScanPlanner(tree).scan(of: leaf, for: whole, context))))
+      }
+    }
+    return found
   }
 }

@@ -20,7 +20,7 @@ enum StatementTraits {
   }
 
   /// Like `derive`, for a plan that is bound to leaves. `otherParts` are its subqueries and common tables, and `scanned` are all its
-  /// parts with leaves in place of partitioned tables.
+  /// scans, with leaves in place of partitioned tables.
   static func derive(forBound result: StatementPlan, otherParts: [Plan], scanned: [Plan]) {
     result.needsSnapshot = !otherParts.isEmpty || !(accessesOneRow(&result.plan) || insertsGeneratedRows(result))
     result.scannedTables = ScannedTables(scanned, written: result.lockedTables.map(\.table))

@@ -5,30 +5,38 @@ import FSSQLTypes
 ///
 /// It exists only if each partitioned table of the statement has a *fixed value* for every column of its key: the value that a scan
 /// compares with the column for equality, or that an INSERT stores in it. The values are followed through the levels of the tree.
+/// If a lower level lacks its values, the statement is still confined to one partition of the root, and so usually to one group.
 package final class LeafRoutes {
   private struct Route {
     let tree: PartitionTree
     /// The positions of the root's key among its columns.
     let keyPositions: [Int]
-    /// For each scan or inserted row, one element for each of the root's columns. All have to lead to the same leaf.
+    /// For each scan or inserted row, one element for each of the root's columns. All have to lead to the same partition.
     var rows: [[FixedValue?]] = []
   }
+
+  /// The highest and the lowest partition that a row's values select.
+  private typealias Path = (first: OID, last: OID)
 
   private var routes: [Route] = []
   /// The plans of the statement's subqueries and common tables.
   package let otherParts: [Plan]
+  /// Whether nothing that the statement calls can change a setting.
+  private let keepsSettings: Bool
 
   /// A longer list of VALUES is routed row by row.
   private static var rowsMax: Int { 128 }
+  private static var settingHeightMax: Int32 { 8 }
 
-  /// The statement's partitioned tables, in the order of `leaves`.
+  /// The statement's partitioned tables, in the order of `findPartitions`.
   package var trees: [PartitionTree] { routes.map(\.tree) }
 
   /// `parts` are the optimized plan, followed by its subqueries and common tables. Returns nil if there is no partitioned table, or if
-  /// one of them can need several leaves.
+  /// one of them can need several of the root's partitions.
   package init?(of statement: StatementPlan, parts: [Plan]) {
     guard statement.sideEffects.isEmpty, statement.rowKeys.isEmpty, statement.procedure == nil else { return nil }
     otherParts = Array(parts.dropFirst())
+    keepsSettings = !statement.runsRowByRow && !statement.routineCalls.areAny
     var updates: [Modification] = []
     var pending = parts
     while let plan = pending.popLast() {
@@ -36,14 +44,14 @@ package final class LeafRoutes {
       switch plan.operation {
       case .scan(let scan):
         guard let tree = scan.partitions else { continue }
-        guard add([Self.values(in: scan, of: tree)], to: tree) else { return nil }
+        guard add([values(in: scan, of: tree)], to: tree) else { return nil }
       case .modify(let change):
         guard let tree = change.partitions else { continue }
         guard change.merge == nil else { return nil }
         if change.source != nil {
           updates.append(change)
         } else {
-          guard add(Self.values(insertedBy: change, from: plan.inputs[0]), to: tree) else { return nil }
+          guard add(values(insertedBy: change, from: plan.inputs[0]), to: tree) else { return nil }
         }
       default: break
       }
@@ -79,24 +87,23 @@ package final class LeafRoutes {
     return true
   }
 
-  private static func values(in scan: Scan, of tree: PartitionTree) -> [FixedValue?] {
+  private func values(in scan: Scan, of tree: PartitionTree) -> [FixedValue?] {
     var values = [FixedValue?](repeating: nil, count: tree.columns.count)
     for condition in scan.pruning?.conditions ?? [] {
       for operand in condition.arguments.prefix(2) {
         let column = operand.withoutCasts
         guard let id = column.column, let position = tree.columns.firstIndex(of: id),
-          let value = PartitionFilter.fixedValue(of: column, in: condition)
+          let value = PartitionFilter.equalValue(of: column, in: condition).flatMap(fixed)
         else { continue }
-        values[position] = FixedValue(value)
+        values[position] = value
       }
     }
     return values
   }
 
-  private static func values(insertedBy change: Modification, from input: Plan) -> [[FixedValue?]] {
-    func fixed(_ value: Expression) -> FixedValue? { value.isFixedValue ? FixedValue(value) : nil }
+  private func values(insertedBy change: Modification, from input: Plan) -> [[FixedValue?]] {
     guard let values = change.values else { return [] }
-    guard case .values(let columns, let rows) = input.operation, rows.count <= rowsMax else {
+    guard case .values(let columns, let rows) = input.operation, rows.count <= Self.rowsMax else {
       return [values.map(fixed)]
     }
     return rows.map { (row: [Expression]) -> [FixedValue?] in
@@ -107,62 +114,94 @@ package final class LeafRoutes {
     }
   }
 
-  /// Appends the OID of one leaf for each of `trees`. Returns false if the values select none or several. Throws the errors of
-  /// their expressions.
-  package func findLeaves(_ inputs: FixedValue.Inputs, appendingTo leaves: inout [OID]) throws -> Bool {
+  /// Returns nil unless a value can be computed before the statement runs. Policies and defaults often take the tenant from a setting.
+  private func fixed(_ value: Expression) -> FixedValue? {
+    guard !value.isFixedValue else { return FixedValue(value) }
+    guard keepsSettings, value.height <= Self.settingHeightMax else { return nil }
+    let withoutSettings = value.replacing { (node: Expression) -> Expression? in
+      guard let function = node.function, function.name == "current_setting", function.definition == nil,
+        node.arguments.allSatisfy(\.isFixedValue)
+      else { return nil }
+      return Expression(.null, type: node.type)
+    }
+    return withoutSettings.isFixedValue ? FixedValue(value) : nil
+  }
+
+  /// Appends the OID of one partition for each of `trees`: a leaf, or else a table above all the leaves that may be needed. Returns
+  /// false if the values select none of the root's partitions, or several. Throws the errors of their expressions.
+  package func findPartitions(_ inputs: FixedValue.Inputs, appendingTo partitions: inout [OID]) throws -> Bool {
     var key: [Datum] = []
     for route in routes {
-      var only: OID?
+      var common: Path?
       for row in route.rows {
-        guard let leaf = try Self.leaf(of: row, by: route, inputs, key: &key), leaf == only ?? leaf else {
-          return false
+        guard var path = try Self.path(of: row, by: route, inputs, key: &key) else { return false }
+        if let common {
+          guard common.first == path.first else { return false }
+          if common.last != path.last { path.last = path.first }
         }
-        only = leaf
+        common = path
       }
-      guard let only else { return false }
-      leaves.append(only)
+      guard let common else { return false }
+      partitions.append(common.last)
     }
     return true
   }
 
-  private static func leaf(of row: [FixedValue?], by route: Route, _ inputs: FixedValue.Inputs, key: inout [Datum])
-    throws -> OID?
+  /// Returns nil if a key is null or has no partition.
+  private static func path(of row: [FixedValue?], by route: Route, _ inputs: FixedValue.Inputs, key: inout [Datum])
+    throws -> Path?
   {
     let tree = route.tree
     var map = tree.root.map
     var positions = route.keyPositions
+    var path: Path?
     for _ in 0...PartitionLink.depthMax {
       key.removeAll(keepingCapacity: true)
       for position in positions {
-        guard let value = try row[position]?.value(inputs), !value.isNull else { return nil }
+        guard let value = try row[position]?.value(inputs) else { return path }
+        guard !value.isNull else { return nil }
         key.append(value)
       }
       guard let found = map.position(of: key) else { return nil }
       let table = try tree.table(map.partitions[found].oid)
-      guard table.isPartitioned else { return table.oid }
+      path = (path?.first ?? table.oid, table.oid)
+      guard table.isPartitioned else { break }
       map = try tree.catalog.partitionMap(of: table.oid)
       try map.checkCollators()
-      guard map.key.columns.allSatisfy({ $0.expression == nil }) else { return nil }
+      guard map.key.columns.allSatisfy({ $0.expression == nil }) else { break }
       let inRoot = try tree.arranged(Array(row.indices), for: table)
       positions = map.key.columns.map { inRoot[table.position(ofColumn: $0.id)] }
     }
-    return nil
+    return path
   }
 }
 
 /// The leaves to which a copy of a plan is confined.
 package final class LeafBinding {
-  private let leaves: [(tree: PartitionTree, leaf: TableDescriptor)]
+  /// The part of one partitioned table.
+  package struct Part {
+    package let tree: PartitionTree
+    /// Set if the values have selected a single leaf, so that no pruning remains.
+    package let leaf: TableDescriptor?
+    package let leaves: [TableDescriptor]
+
+    /// `oid` comes from `LeafRoutes.findPartitions`. Throws XX001.
+    package init(of tree: PartitionTree, below oid: OID) throws {
+      let table = try tree.table(oid)
+      self.tree = tree
+      leaf = table.isPartitioned ? nil : table
+      leaves = tree.catalog.leaves(of: table)
+    }
+  }
+
+  private let parts: [Part]
   /// The partitioned tables that the original plan locks, each with a leaf that the copy locks in its place.
   package let lockedParents: [(parent: LockedTable, leaf: TableDescriptor)]
 
-  package init(
-    _ leaves: [(tree: PartitionTree, leaf: TableDescriptor)],
-    lockedParents: [(parent: LockedTable, leaf: TableDescriptor)]
-  ) {
-    self.leaves = leaves
+  package init(_ parts: [Part], lockedParents: [(parent: LockedTable, leaf: TableDescriptor)]) {
+    self.parts = parts
     self.lockedParents = lockedParents
   }
 
-  package func leaf(of tree: PartitionTree) -> TableDescriptor? { leaves.first { $0.tree === tree }?.leaf }
+  package func part(of tree: PartitionTree) -> Part? { parts.first { $0.tree === tree } }
 }

@@ -64,9 +64,9 @@ package struct PartitionFilter {
     }
   }
 
-  /// Returns the value that a condition requires of a column, if it can be computed before the statement runs.
-  static func fixedValue(of column: Expression, in condition: Expression) -> Expression? {
-    guard case (.compared(.equal), let value)? = match(condition, key: column), value.isFixedValue else { return nil }
+  /// Returns the expression to which a condition requires a column to be equal.
+  static func equalValue(of column: Expression, in condition: Expression) -> Expression? {
+    guard case (.compared(.equal), let value)? = match(condition, key: column) else { return nil }
     return value
   }
 

@@ -102,7 +102,8 @@ package final class PartitionTree {
       return change
     }
     (change.rules, change.triggers) = try rules(of: leaf, context)
-    change.rules.partition = nil
+    // An UPDATE keeps the key with which its row was routed.
+    if change.source != nil { change.rules.partition = nil }
     change.partitions = nil
     change.source?.table = leaf
     change.source?.partitions = nil

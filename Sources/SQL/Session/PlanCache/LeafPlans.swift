@@ -6,11 +6,12 @@ import FSSQLTypes
 ///
 /// It belongs to a `PlanInstance`, and so to one statement at a time.
 final class LeafPlans {
-  private var instances: [PlanInstance] = []
-  /// The position in `instances`, by the OIDs of the leaves. Never iterated.
+  /// Nil where the original plan is used after all.
+  private var instances: [PlanInstance?] = []
+  /// The position in `instances`, by the result of `LeafRoutes.findPartitions`. Never iterated.
   private var positions: [[OID]: Int] = [:]
   /// Reused for each lookup.
-  private var leaves: [OID] = []
+  private var partitions: [OID] = []
   /// The instance of the plan that `select` has returned last.
   private(set) var selected: PlanInstance?
   /// The approximate memory of the copies that have been compiled, in bytes.
@@ -22,31 +23,35 @@ final class LeafPlans {
   /// An estimate of a copy without its operators, in bytes.
   private static var planBytes: Int { 2_048 }
 
-  var areIdle: Bool { instances.allSatisfy(\.isIdle) }
+  var areIdle: Bool { instances.allSatisfy { $0?.isIdle != false } }
 
-  /// Returns the copy for the values of all the plan's parameters. Returns nil if they do not select one leaf of each table, and after
+  /// Returns the copy for the values of all the plan's parameters. Returns nil if they do not select one partition of each table, and after
   /// any error, which the plan itself then reports at the right time.
   func select(for plan: StatementPlan, parameters: [Datum], _ context: StatementContext) -> StatementPlan? {
     guard let routes = plan.leafRoutes else { return nil }
-    leaves.removeAll(keepingCapacity: true)
+    partitions.removeAll(keepingCapacity: true)
     let inputs = FixedValue.Inputs(parameters: parameters, literals: parameters, context)
-    guard (try? routes.findLeaves(inputs, appendingTo: &leaves)) == true else { return nil }
-    selected = positions[leaves].map { instances[$0] } ?? add(for: plan, routes, context)
+    guard (try? routes.findPartitions(inputs, appendingTo: &partitions)) == true else { return nil }
+    if let position = positions[partitions] {
+      selected = instances[position]
+    } else {
+      selected = try? add(for: plan, routes, context)
+    }
     return selected?.plan
   }
 
-  @inline(never) private func add(for plan: StatementPlan, _ routes: LeafRoutes, _ context: StatementContext)
+  @inline(never) private func add(for plan: StatementPlan, _ routes: LeafRoutes, _ context: StatementContext) throws
     -> PlanInstance?
   {
     context.charge(work: 1_024)
-    guard let copy = try? LeafPlanner(plan, routes, leaves: leaves, context).plan() else { return nil }
+    let copy = try LeafPlanner(plan, routes, partitions: partitions, context).plan()
     if byteCount > Self.bytesMax || instances.count == Self.countMax {
       instances = []
       positions = [:]
       byteCount = 0
     }
-    let instance = PlanInstance(copy)
-    positions[leaves] = instances.count
+    let instance = copy.map { PlanInstance($0) }
+    positions[partitions] = instances.count
     instances.append(instance)
     return instance
   }
