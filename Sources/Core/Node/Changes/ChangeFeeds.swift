@@ -111,7 +111,8 @@ final class ChangeFeeds {
       if let problem = reply.problem, problem.code != .subscriptionExists { return run.fail(problem) }
       run.refreshCatalog { [self] in
         guard let slot = slot(of: run.cursor) else { return run.fail(.subscriptionNotFound(name)) }
-        startShards(for: slot.createdAt, run) { self.router.finish(run.handle, Reply(outcome: .done)) }
+        let since = lane.catalog.startOfCoverage(by: slot)
+        startShards(for: since, run) { self.router.finish(run.handle, Reply(outcome: .done)) }
       }
     }
   }
@@ -196,7 +197,20 @@ final class ChangeFeeds {
   private func startShards(for created: Timestamp, _ run: FeedRun, then done: @escaping () -> Void) {
     let pending = lane.catalog.placements.filter { $0.state == .pending && run.cursor.table == nil }
     let tables = (placements(of: run.cursor).filter { $0.droppedAt == nil } + pending).map(\.table).sorted()
-    run.cover(lane.catalog.shardParts(of: tables).map(\.span), with: { .start(created) }, { _ in }, then: done)
+    let parts = lane.catalog.shardParts(of: tables)
+    let others = groups(besides: parts, of: run.cursor)
+    run.cover(parts.map(\.span), with: { .start(created) }, { _ in }) {
+      run.startCapturing(groups: others, for: created, then: done)
+    }
+  }
+
+  /// Returns the shards of the feed's colocation groups in which all tables are dropped. A new table can still join such a group.
+  private func groups(besides parts: [ShardPart], of cursor: FeedCursor) -> [ShardID] {
+    guard cursor.table == nil else { return [] }
+    let catalog = lane.catalog
+    let slot = slot(of: cursor)
+    let known = Set(parts.map(\.shard))
+    return catalog.sharedShards.filter { !known.contains($0) && (slot?.covers(TableID(of: $0), in: catalog) ?? true) }
   }
 
   private func beginSnapshot(for user: String, _ run: FeedRun) {

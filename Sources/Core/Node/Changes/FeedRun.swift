@@ -1,6 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSPrimitives
+import FSSchema
 import FSTables
 
 /// One call of a change feed while it is in progress, and its requests to shards.
@@ -82,6 +83,27 @@ final class FeedRun {
     ask(.changes(request)) { [self] reply in
       let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ChangeResponse(from: &reader) }
       if let response { done(response) } else { fail(.unexpectedResponse) }
+    }
+  }
+
+  /// Has shared shards capture their changes for a subscription that was created at this timestamp. The requests are addressed by
+  /// shard, because these groups may have no table to address. A group that is removed meanwhile is left out.
+  func startCapturing(groups: [ShardID], for created: Timestamp, then done: @escaping () -> Void) {
+    var failed: [ShardID] = []
+    client.forEach(groups) { [self] shard, next in
+      guard lane.catalog.placement(TableID(of: shard))?.isDropping == false else { return next(nil) }
+      let command = CaptureCommand(isCapturing: true, catalogVersion: created)
+      client.call(.shardAdmin(shard, .capture(command)), until: min(deadline, lane.now + Self.attemptTime)) { reply in
+        if reply.problem != nil { failed.append(shard) }
+        next(nil)
+      }
+    } then: { [self] _ in
+      guard isWanted else { return }
+      guard let first = failed.first else { return done() }
+      guard lane.now + Self.retryPause < deadline else {
+        return fail(Problem(.notReady, "Shard \(first.rawValue) has not started to record its changes. Retry."))
+      }
+      lane.tasks.at(lane.now + Self.retryPause) { self.startCapturing(groups: failed, for: created, then: done) }
     }
   }
 

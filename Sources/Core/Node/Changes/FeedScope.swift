@@ -54,6 +54,17 @@ extension Catalog {
     }
   }
 
+  /// Returns the creation of the oldest slot in the database of this one. No catalog since then lets a leader stop capturing.
+  ///
+  /// So a shard that an older slot has started needs no command for a new one. That matters with many colocation groups, because a
+  /// subscriber creates a slot for each table. A quorum recovery can bring back a slot whose shards have stopped, so those of
+  /// earlier generations do not count.
+  func startOfCoverage(by slot: Subscription) -> Timestamp {
+    let generation = Generation(of: slot.createdAt)
+    let others = subscriptions.filter { $0.sharesDatabase(with: slot) && Generation(of: $0.createdAt) == generation }
+    return others.map(\.createdAt).min() ?? slot.createdAt
+  }
+
   /// Divides tables, which are sorted by ID, into one part for each of their shards.
   func shardParts(of tables: [TableID]) -> [ShardPart] {
     var parts: [ShardPart] = []

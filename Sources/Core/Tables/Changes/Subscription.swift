@@ -41,8 +41,15 @@ package struct Subscription: Hashable, Sendable {
   func covers(_ description: TableDescription) -> Bool {
     guard isForSlot else { return table ?? description.id == description.id }
     let group = description.owningDatabase ?? KeyValueTable.defaultDatabase
-    return name.utf8.drop { $0 != UInt8(ascii: "@") }.dropFirst().elementsEqual(group.utf8)
+    return slotDatabase.elementsEqual(group.utf8)
   }
+
+  /// Whether both belong to slots of one database.
+  package func sharesDatabase(with other: Subscription) -> Bool {
+    isForSlot && other.isForSlot && slotDatabase.elementsEqual(other.slotDatabase)
+  }
+
+  private var slotDatabase: Substring.UTF8View { name.utf8.drop { $0 != UInt8(ascii: "@") }.dropFirst() }
 
   private static var slotPrefix: String { "fs_slot_" }
 

@@ -217,6 +217,45 @@ import Testing
     }
   }
 
+  @Test func aSubscriptionCoversATableThatJoinsAGroupWhoseLastTableIsBeingDropped() throws {
+    let world = try world(colocated: true)
+    let harness = world.harness
+    let shard = try #require(world.shards.first)
+    // The shard commits nothing, so the drop cannot finish.
+    harness.interceptor = { _, payload in try Harness.dropping(from: payload) { $0.shard == shard } }
+    let subscription = Operation.feed(.subscribe(name: "s", table: nil, owner: "ada"))
+    var requests: [UInt64] = []
+    for operation in [Operation.dropTable("t"), subscription, create("u", colocated: true)] {
+      requests.append(harness.request(harness.machines[0], operation, timeout: .seconds(30)))
+      harness.pass(.milliseconds(50))
+    }
+    harness.interceptor = nil
+    while requests.contains(where: { harness.reply($0) == nil }) { harness.pass(.milliseconds(50)) }
+    #expect(world.shards == [shard])
+    #expect(try world.execute(put(1, "a", in: "u")).status == 201)
+    let feed = Feed(world, FeedOptions(subscription: "s"))
+    #expect(try feed.read().last == "u 1 >a")
+    #expect(feed.problem == nil)
+  }
+
+  @Test func aFurtherSlotNeedsNoCommandInTheShardsAndOutlivesTheFirst() throws {
+    let world = try world(colocated: true)
+    let shard = try #require(world.shards.first)
+    let replica = try #require(world.harness.machines[0].node.replicaSet.replica(shard))
+    let names: [String] = [1, 2].map { Subscription.slotName(id: $0, group: KeyValueTable.defaultDatabase) }
+    var versions: [Timestamp] = []
+    for name in names {
+      #expect(try world.execute(.feed(.subscribe(name: name, table: nil, owner: "ada"))).problem == nil)
+      world.harness.pass(.milliseconds(200))
+      versions.append(replica.machine.totals.changes.catalogVersion)
+    }
+    #expect(versions[0] > .zero && versions[0] == versions[1])
+    try world.execute(.subscription(.drop(name: names[0])))
+    world.harness.pass(.seconds(3))
+    try world.execute(put(1, "a"))
+    #expect(try Feed(world, FeedOptions(subscription: names[1])).read() == ["t 1 >a"])
+  }
+
   @Test func aDropFreesAFullDiskDespiteASubscription() throws {
     let world = try ShardTests.World(retention: .seconds(10)) { $0.pagesMax = { _ in 1024 } }
     try subscribe(world)
