@@ -99,6 +99,21 @@ class Faults(Case):
         self.assertEqual(self.cluster.call("GET", "/v1/cluster", node=survivor).json["unavailable"], ["database shop"])
         self.assert_doctor_agrees("no-quorum", status, via=survivor)
 
+    @marks.full
+    def test_a_group_without_a_quorum_is_named_instead_of_its_tables(self):
+        with postgres.connect(self.cluster) as session:
+            session.execute("set filestore.shard_by = 'partition'")
+            for table in ("orders", "lines"):
+                session.execute(f"create table {table} (id int unique) partition by list (id)")
+                session.execute(f"create table {table}_7 partition of {table} for values in (7) with (replicas = 1)")
+        self.cluster.wait(lambda: len(self.database.shards("orders_7")[0]["replicas"] or ()) == 1, "the group has one replica")
+        holder = int(self.database.shards("orders_7")[0]["replicas"][0]["node"][1:])
+        self.cluster.kill(holder)
+        survivor = holder % 3 + 1
+        subject = "database filestore (list 7, replicas: 1)"
+        self.status(f"no quorum for {subject}", via=survivor)
+        self.assertEqual(self.cluster.call("GET", "/v1/cluster", node=survivor).json["unavailable"], [subject])
+
 
 class LeaderProbe(Case):
     def leaders(self, query=""):

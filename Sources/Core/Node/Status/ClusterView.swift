@@ -83,22 +83,26 @@ struct ClusterView {
         \.shard))
   }
 
-  /// Names what is stored in these shards: `database GROUP` for the shard of an SQL database, and otherwise `table NAME`. The server
-  /// replaces both with the names that users know.
+  /// Names what is stored in these shards: `database GROUP` for an SQL database's own colocation group and for each of its automatic
+  /// ones, and otherwise `table NAME`. The server replaces both with the names that users know.
   private func subjects(in shards: Set<ShardID>) -> [String] {
     guard !shards.isEmpty else { return [] }
     var seen: Set<String> = []
     var databases = shards.contains(.system) ? ["the system shard"] : []
+    var groups: [String] = []
     var tables: [String] = []
     for table in catalog.listedTables
     where catalog.servingShards(of: table.id).contains(where: { shards.contains($0.id) }) {
-      guard let group = table.description.owningDatabase, group == table.description.colocation?.group else {
+      guard let database = table.description.owningDatabase, let group = table.description.colocation?.group,
+        group == database || group.utf8.starts(with: KeyValueTable.prefixOfUnnamedGroups(in: database).utf8)
+      else {
         tables.append("table \(table.name)")
         continue
       }
-      if seen.insert(group).inserted { databases.append("database \(group)") }
+      guard seen.insert(group).inserted else { continue }
+      if group == database { databases.append("database \(group)") } else { groups.append("database \(group)") }
     }
-    return databases + tables
+    return databases + groups + tables
   }
 
   private func problems(withoutQuorum: Set<ShardID>, _ unavailable: [String]) -> [String] {
