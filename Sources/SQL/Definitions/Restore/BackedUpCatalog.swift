@@ -23,6 +23,8 @@ final class BackedUpCatalog {
   private(set) var lists: [(key: String, value: AccessList)] = []
   /// The database's own number of replicas.
   private(set) var replicas: UInt32?
+  /// The values of ALTER DATABASE … SET, such as `filestore.shard_by`.
+  private(set) var defaults: SessionDefaults?
   /// The schema that is restored, or that has the restored table.
   private(set) var selectedSchema: SchemaDescriptor?
   /// A single table comes first.
@@ -58,6 +60,7 @@ final class BackedUpCatalog {
     case "allocator": allocator = try Allocator(json: value)
     case "counter": if let id = parts.last.flatMap({ OID($0) }) { counters[id] = value }
     case "properties": replicas = try AccessPolicy.Entry(json: value).database?.replicas?.count
+    case "defaults": defaults = try AccessPolicy.Entry(json: value).defaults
     case "acl": if let list = try AccessPolicy.Entry(json: value).list { lists.append((key, list)) }
     case "implicit":
       var description = try TableDescription.parse(value)
@@ -162,6 +165,15 @@ final class BackedUpCatalog {
       }
     }
     selected = oids.compactMap { objects[$0] }
+  }
+
+  /// Moves the selected tables that are in the group of any schema to this one, because they are all restored into one schema.
+  func replaceSchemaGroups(with group: AutomaticGroup) {
+    for var table in tables where table.sharding.automaticGroup?.schemaOID != nil {
+      table.sharding.automaticGroup = group
+      objects[table.oid] = table
+    }
+    selected = selected.compactMap { objects[$0.oid] }
   }
 
   func schema(_ oid: OID) -> SchemaDescriptor { schemas.first { $0.oid == oid } ?? .standard }

@@ -24,6 +24,10 @@ struct ObjectRestore {
     var named: [NamedStorage]?
     /// Set if a database is restored. Its storage needs no claims before it is listed.
     var database: DatabaseDescriptor?
+    /// The colocation group of the target schema, for the tables that the backup has in the group of a schema.
+    var schemaGroup: AutomaticGroup?
+    /// The OID for that schema if it does not exist. It is part of the group's name, so it is chosen before the storage is created.
+    var newSchema: OID?
     var response = RestoreCall.Response()
 
     var isPublished: Bool { response.tables != nil }
@@ -127,6 +131,8 @@ struct ObjectRestore {
     var record = begun
     let backup = try BackedUpCatalog(
       storedIn: record.response.definitions ?? "", selecting: call.source, session.transaction)
+    if begun.storageIDs == nil { try chooseSchemaGroup(for: backup, call, in: &record) }
+    if let group = record.schemaGroup { backup.replaceSchemaGroups(with: group) }
     record.storageIDs = try begun.storageIDs ?? allocateStorageIDs(for: backup, isNewDatabase: begun.database != nil)
     try lockNamedStorage(of: record)
     // This trial finds the errors of `publish` before the rows are loaded. No stored object has the OIDs that it uses.
@@ -142,6 +148,19 @@ struct ObjectRestore {
     var response = record.response
     response.storage = try storage(of: backup, record)
     return response
+  }
+
+  /// A new database keeps its OIDs, and so its groups.
+  private func chooseSchemaGroup(for backup: BackedUpCatalog, _ call: RestoreCall, in record: inout Record) throws {
+    guard let name = call.target.schema,
+      let table = backup.tables.first(where: { $0.sharding.automaticGroup?.schemaOID != nil })
+    else { return }
+    let live = editor.names.catalog
+    let isStandard = name == SchemaDescriptor.standard.name && live.schema(.publicSchema) == nil
+    let existing: OID? = isStandard ? .publicSchema : live.schema(named: name)?.oid
+    let oid = try existing ?? editor.allocateOID()
+    if existing == nil { record.newSchema = oid }
+    record.schemaGroup = try GroupChooser(editor).group(ofSchema: oid, named: name, for: table.sharding)
   }
 
   /// A new database keeps its ids, and gets further ones for what was named storage.
@@ -214,6 +233,7 @@ struct ObjectRestore {
     var record = prepared
     let backup = try BackedUpCatalog(
       storedIn: record.response.definitions ?? "", selecting: call.source, session.transaction)
+    if let group = record.schemaGroup { backup.replaceSchemaGroups(with: group) }
     guard try storage(of: backup, record).allSatisfy({ session.node.directory.table(named: $0.name) != nil }) else {
       throw SQLError.abandonedRestore
     }
@@ -228,6 +248,7 @@ struct ObjectRestore {
       try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session.transaction)
       try editor.save(.database(database))
       if let count = backup.replicas { try ReplicaChoiceEditor(session, for: database).setCount(count) }
+      try roles.restoreDefaults(of: backup, in: database)
     } else {
       try lockNamedStorage(of: record)
       restored = try lockedDefinitions(of: backup, call, record, roles)
@@ -267,6 +288,7 @@ struct ObjectRestore {
   ) throws -> RestoredDefinitions {
     // None of these is iterated.
     var allocated: [OID: OID] = [:]
+    if let old = backup.selectedSchema?.oid { allocated[old] = record.newSchema }
     var shared: Set<CatalogKey> = []
     var exclusive: Set<CatalogKey> = []
     while true {

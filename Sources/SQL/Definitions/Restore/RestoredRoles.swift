@@ -65,6 +65,16 @@ final class RestoredRoles {
     }
   }
 
+  /// Gives a new database the backup's defaults for the sessions of all roles.
+  func restoreDefaults(of backup: BackedUpCatalog, in database: DatabaseDescriptor) throws {
+    guard let source = backup.defaults else { return }
+    var defaults = SessionDefaults(database: database.oid, role: nil, in: editor.policy)
+    for assignment in source.assignments { defaults.set(assignment.name, to: assignment.value) }
+    var entry = AccessPolicy.Entry()
+    entry.defaults = defaults
+    try editor.write(defaults.key, entry, isRestrictive: true)
+  }
+
   /// The list of named storage is under that name, where an earlier table may have left one. Returns the keys by OID.
   private func resetLists(ofNamedStorageIn entries: [CatalogEntry]) throws -> [OID: String] {
     var keys: [OID: String] = [:]

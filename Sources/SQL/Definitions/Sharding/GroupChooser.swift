@@ -33,7 +33,8 @@ struct GroupChooser {
     if shardBy == .partition {
       sharding.groupsPartitions = isPartitioned
     } else {
-      sharding.automaticGroup = try group(ofSchema: schema, for: sharding)
+      let name = editor.names.catalog.schema(schema)?.name ?? ""
+      sharding.automaticGroup = try group(ofSchema: schema, named: name, for: sharding)
     }
   }
 
@@ -54,9 +55,10 @@ struct GroupChooser {
   }
 
   /// A schema keeps the group of its tables when it is renamed. A table that was moved in from another schema is no precedent.
-  private func group(ofSchema oid: OID, for sharding: Sharding) throws -> AutomaticGroup {
+  /// The schema need not exist yet.
+  func group(ofSchema oid: OID, named name: String, for sharding: Sharding) throws -> AutomaticGroup {
     let catalog = editor.names.catalog
-    let own = AutomaticGroup(.schema(oid: oid, name: catalog.schema(oid)?.name ?? ""))
+    let own = AutomaticGroup(.schema(oid: oid, name: name))
     if exists(own, for: sharding) { return own }
     for case .table(let table) in catalog.relations(in: oid) {
       if let group = table.sharding.automaticGroup, group.schemaOID == oid { return group }

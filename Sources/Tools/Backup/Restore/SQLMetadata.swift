@@ -169,8 +169,11 @@ struct SQLMetadata {
     let lists = self[Self.policyName].rows(under: "acl/\(database.oid)/", "acl/default/\(database.oid)/")
     rows.merge(lists.values) { first, _ in first }
     rows[Name("database")] = self[KeyValueTable.catalogName].values[database.key]
-    // Before cluster version 3, the server may be one that rejects this row.
-    if adopts { rows[Name("properties")] = self[Self.policyName].values[Name("database/\(database.oid)")] }
+    // Before cluster version 3, the server may be one that rejects these rows.
+    if adopts {
+      rows[Name("properties")] = self[Self.policyName].values[Name("database/\(database.oid)")]
+      rows[Name("defaults")] = self[Self.policyName].values[Name("settings/\(database.oid)/")]
+    }
     guard adopts, database == .defaultDatabase else { return MetadataRows(values: rows) }
     rows.merge(self[Self.policyName].rows(under: Self.namedListPrefix).values) { first, _ in first }
     for table in implicitTables { rows[Name("implicit/" + table.name.text)] = Array(table.description.utf8) }
