@@ -105,6 +105,7 @@ final class ChangeArchiver {
     try writeFile()
     precondition(manifest.files.allSatisfy { $0.last <= through }, "backup \(finished) ends at a checkpoint")
     manifest.clusterVersion = try cluster.supportedClusterVersion().rawValue
+    manifest.settings = try SavedSettings.read(from: cluster)
     try archive.commit(manifest)
     try committed(manifest)
     let path = URLText.subscriptionPath(manifest.cluster.subscription)

@@ -80,6 +80,7 @@ final class FullBackup {
       throw error
     }
     copy.manifest.clusterVersion = try cluster.supportedClusterVersion().rawValue
+    copy.manifest.settings = try SavedSettings.read(from: cluster)
     try archive.commit(copy.manifest)
     Self.release(snapshot, cluster)
     return copy.manifest

@@ -46,6 +46,8 @@ struct RestorePlan: Equatable {
   var files: [Manifest.DataFile]
   /// The highest cluster version of the backups that are needed.
   var clusterVersion: UInt16 = 1
+  /// The cluster settings at the end of the last of those backups.
+  var settings: [String: String] = [:]
 
   /// Returns the plan for some of the tables.
   func restricted(to isIncluded: (Name) -> Bool) -> RestorePlan {
@@ -173,7 +175,8 @@ package struct RestorePlanner {
     let needed = [chain.full] + chain.increments.filter { max($0.after ?? 0, snapshot) < timestamp }
     return RestorePlan(
       full: chain.full.id, snapshot: snapshot, timestamp: timestamp, tables: tables.values.sorted { $0.name < $1.name },
-      files: rows + changes, clusterVersion: needed.compactMap(\.clusterVersion).max() ?? 1)
+      files: rows + changes, clusterVersion: needed.compactMap(\.clusterVersion).max() ?? 1,
+      settings: needed.last?.settings ?? [:])
   }
 
   private func notCovered(_ target: RestoreTarget) -> BackupError {

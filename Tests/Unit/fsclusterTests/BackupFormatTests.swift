@@ -50,6 +50,10 @@ import Testing
     #expect(String(decoding: BackupArchive.json(manifest), as: UTF8.self) == golden)
     #expect(try JSONDecoder().decode(Manifest.self, from: Data(golden.utf8)) == manifest)
     #expect(manifest.id.manifestName == "00000012-0000abcd.manifest")
+    var withSettings = manifest
+    withSettings.settings = ["replicas": "5"]
+    let member = #"}],"settings":{"replicas":"5"},"through":"#
+    #expect(String(decoding: BackupArchive.json(withSettings), as: UTF8.self).contains(member))
   }
 
   @Test func backupRecordsHaveTheirGoldenBytes() throws {

@@ -507,3 +507,24 @@ class Sharding(RestoreCase):
             self.assertEqual(self.connect(name).execute(query).fetchall(), [(7,)])
         self.restore("", into=self.target)
         self.assertEqual(self.in_target(query, "placed"), [[7]])
+
+
+@marks.full
+class ClusterSettings(BackupCase):
+    def test_a_whole_restore_sets_those_that_the_cluster_has_not_set(self):
+        def settings(cluster, *arguments):
+            return self.fscluster("settings", *arguments, "--directory", cluster).stdout.strip()
+
+        self.database.create("orders")
+        settings(self.source, "set", "dead-after", "7m")
+        self.create()
+        settings(self.source, "set", "transaction-size", "300MiB")
+        self.create()
+        settings(self.target, "set", "dead-after", "9m")
+        before = settings(self.target, "get", "transaction-size")
+        self.fscluster(*self.restoring("--table", "orders"))
+        self.assertEqual(settings(self.target, "get", "transaction-size"), before)
+        self.clear(self.target)
+        warnings = json.loads(self.fscluster(*self.restoring("--json")).stdout)["warnings"]
+        self.assertIn("the cluster keeps its setting dead-after = 9m, and the backup has 7m", warnings)
+        self.assertEqual([settings(self.target, "get", name) for name in ("dead-after", "transaction-size")], ["9m", "300MiB"])

@@ -85,6 +85,8 @@ package struct Manifest: Equatable, Codable {
   var files: [DataFile] = []
   /// The cluster version when the backup ended. Nil means 1.
   var clusterVersion: UInt16?
+  /// The cluster settings at that time, by name. Nil if none was set.
+  var settings: [String: String]?
 
   package var isFull: Bool { after == nil }
   package var records: Int { files.reduce(0) { $0 + $1.records } }

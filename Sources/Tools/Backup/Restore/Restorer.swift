@@ -75,7 +75,12 @@ package final class Restorer {
         try marker.create()
       }
       try marker.save(state)
-      outcome = try finishing { try clusterRestore(plan, state).run(loader, from: state, user: user) }
+      outcome = try finishing {
+        // The settings come first, because they decide where the rows are placed.
+        let warnings = try SavedSettings.restore(request.object == nil ? plan.settings : [:], to: cluster)
+        let loaded = try clusterRestore(plan, state).run(loader, from: state, user: user)
+        return (loaded.tables, warnings + loaded.warnings)
+      }
     }
     return Summary(
       timestamp: String(plan.timestamp), tables: outcome.tables, rows: loader.written,
