@@ -27,12 +27,25 @@ struct SchemaLoader {
     }
     try target.query("BEGIN; \(record.createStatements)")
     try SchemaDigests(all).store(in: target)
-    let wanted = (roles.definitions(except: existing) + dump).filter { !options.skipped.contains($0.label) }
+    let wanted = try (roles.definitions(except: existing) + placement() + dump).filter {
+      !options.skipped.contains($0.label)
+    }
     for (number, definition) in wanted.enumerated() {
       if number > 0, number.isMultiple(of: 200) { Console.note("\(number) of \(wanted.count) definitions loaded") }
       try create(definition)
     }
     return record
+  }
+
+  /// The settings that are copied to the target database apply only to its later sessions, but these two must place the tables that
+  /// this session creates. PostgreSQL stores any parameter with a dot.
+  private func placement() throws -> [ObjectDefinition] {
+    let rows = try source.query(
+      """
+      SELECT format('SETTING %s of the database', name), format('SET LOCAL %s = %L', name, current_setting(name, true))
+      FROM unnest(ARRAY['filestore.shard_by', 'filestore.max_groups']) name WHERE current_setting(name, true) <> ''
+      """)
+    return rows.map { ObjectDefinition(label: $0[0], statements: [$0[1]]) }
   }
 
   private func create(_ definition: ObjectDefinition) throws {

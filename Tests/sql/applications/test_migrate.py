@@ -293,6 +293,21 @@ class Migrate(unittest.TestCase):
         self.step("abort", "--keep", "filestore")
         self.assertEqual(self.target("select * from pg_replication_slots where database = 'busy'"), [])
 
+    def test_the_source_chooses_the_groups_of_the_copied_tables(self):
+        self.create("grouped")
+        self.source("""
+            alter database grouped set filestore.shard_by = 'partition';
+            create table parts (k int primary key) partition by list (k);
+            create table one partition of parts for values in (1); create table two partition of parts for values in (2);
+            insert into parts values (1), (2)""")
+        self.step("start")
+        groups = self.target("select colocation_group from fs_table_sharding where table_name in ('items', 'one', 'two') order by table_name")
+        self.assertEqual(groups, [("grouped",), ("grouped (list 1)",), ("grouped (list 2)",)])
+        self.source("delete from parts where k = 2; update parts set k = 2")
+        self.step("verify")
+        self.step("cutover")
+        self.migration.check_equal()
+
     def test_the_output_of_a_newer_pg_dump_is_adapted(self):
         self.create("newer")
         program = self.server.directory / "pg_dump"
