@@ -153,6 +153,7 @@ package final class Settings {
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("filestore.disabled_rules", "") { $0 },
+    Definition("filestore.dump_sharding", "off", boolean),
     Definition(ShardBy.limitName, String(ShardBy.defaultLimit), groupCount),
     Definition(ShardBy.parameterName, ShardBy.database.rawValue) { ShardBy(rawValue: $0.asciiLowercased)?.rawValue },
     Definition("idle_in_transaction_session_timeout", "0", duration),
@@ -440,6 +441,9 @@ package final class Settings {
   }
 
   package var shardBy: ShardBy { values[ShardBy.parameterName].flatMap { ShardBy(rawValue: $0) } ?? .database }
+
+  /// Whether `pg_class.reloptions` has the options for sharding.
+  package var dumpsSharding: Bool { values["filestore.dump_sharding"] == "on" }
 
   /// The value of `filestore.max_groups`.
   package var groupsMax: Int { values[ShardBy.limitName].flatMap { Int($0) } ?? ShardBy.defaultLimit }

@@ -4,7 +4,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Shows the options for sharding. `pg_class.reloptions` leaves them out, because PostgreSQL would reject them in a dump.
+/// Shows the options for sharding. `pg_class.reloptions` has them only on request, because PostgreSQL would reject them in a dump.
 enum ShardingListing {
   static let tables: [SystemTable] = [
     SystemTable(
@@ -21,6 +21,21 @@ enum ShardingListing {
       }
     }
   ]
+
+  /// Returns the options that the user has set, as storage parameters that give a new table the same ones.
+  static func parameters(of sharding: Sharding) -> [String] {
+    Sharding.Option.allCases.compactMap { (option: Sharding.Option) -> String? in
+      let value: String? =
+        switch option {
+        case .partition: sharding.isHashed ? "hash" : nil
+        case .shards: sharding.shards == 1 ? nil : String(sharding.shards)
+        case .replicas: sharding.replicas.map { String($0) }
+        case .autoSplit: sharding.autoSplits ? nil : "false"
+        case .colocation: sharding.colocation
+        }
+      return value.map { "\(option.rawValue)=\($0)" }
+    }
+  }
 
   /// Returns the group whose shard has the table's rows, by the name that lists of shards show.
   private static func group(of table: TableDescriptor, in database: DatabaseDescriptor, _ directory: TableDirectory)

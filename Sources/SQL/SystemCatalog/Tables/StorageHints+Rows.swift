@@ -5,8 +5,11 @@ import FSSQLTypes
 // How the system tables show storage hints.
 
 extension StorageHints {
-  fileprivate var options: Datum {
-    parameters.isEmpty ? .null : .list(parameters.map { .text("\($0.name)=\($0.value)") }, of: .text)
+  fileprivate var texts: [String] { parameters.map { "\($0.name)=\($0.value)" } }
+  fileprivate var options: Datum { Self.options(texts) }
+
+  fileprivate static func options(_ texts: [String]) -> Datum {
+    texts.isEmpty ? .null : .list(texts.map { Datum.text($0) }, of: .text)
   }
 
   /// The clause of CREATE INDEX.
@@ -20,12 +23,14 @@ extension StorageHints {
 
 extension Relation {
   /// Completes a row of `pg_class`.
-  func addHints(to row: inout SystemTable.Row) {
+  func addHints(to row: inout SystemTable.Row, withSharding: Bool) {
     var isUnlogged = false
     switch self {
     case .table(let table):
       isUnlogged = table.hints?[.persistence] != nil
-      row["reloptions"] = table.hints?.options
+      let sharding: [String] = withSharding ? ShardingListing.parameters(of: table.sharding) : []
+      let texts: [String] = (table.hints?.texts ?? []) + sharding
+      if !texts.isEmpty { row["reloptions"] = StorageHints.options(texts) }
       if let letter = table.hints?[.replicaIdentity] { row["relreplident"] = .text(letter) }
     case .index(let index, let table):
       isUnlogged = table.hints?[.persistence] != nil

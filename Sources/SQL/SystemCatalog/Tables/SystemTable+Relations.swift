@@ -127,7 +127,7 @@ extension SystemTable {
       row["relkind"] = .text(table.isView ? "v" : "r")
       row["relfilenode"] = .int(0)
     }
-    relation.addHints(to: &row)
+    relation.addHints(to: &row, withSharding: view.session.settings.current.dumpsSharding)
     PartitionListing.describe(relation, in: &row, view.catalog)
     return row
   }
