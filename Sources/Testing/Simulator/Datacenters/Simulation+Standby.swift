@@ -9,6 +9,7 @@ extension Simulation {
     var partnerOptions = options
     partnerOptions.seed = options.seed &* 7 &+ 3
     partnerOptions.focus = traits.focus
+    partnerOptions.groups = traits.groupsTables
     let second = Simulation(partnerOptions)
     (partner, second.partner, second.clusterID) = (second, self, "01")
     let here = Site(self)

@@ -49,6 +49,7 @@ final class TableGroups {
     switch clients.focus {
     case .mixed, .tables, .schema: ["accounts", "ledger", "items", "notes"]
     case .partitions: PartitionWorkload.tables
+    case .slots: SlotWorkload.tables
     case .storage: ["tallies", "tally_indexed", "tally_rewritten"]
     default: []
     }
