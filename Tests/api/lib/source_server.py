@@ -15,7 +15,7 @@ PASSWORD = "correct-horse-battery"
 class SourceServer:
     """It listens on loopback, and requires SCRAM. Unless `tls` is false, it also requires TLS, with a self-signed `certificate`."""
 
-    def __init__(self, add_cleanup, port, tls=True):
+    def __init__(self, add_cleanup, port, tls=True, settings=None):
         self.programs = os.environ.get("FS_POSTGRES") or os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="filestore-source-"))
         add_cleanup(shutil.rmtree, self.directory)
@@ -31,7 +31,7 @@ class SourceServer:
                   "-keyout", "data/server.key", "-out", self.certificate)
         (self.directory / "data/pg_hba.conf").write_text(f"{'hostssl' if tls else 'host'} all all 127.0.0.1/32 scram-sha-256\n")
         settings = {"listen_addresses": "127.0.0.1", "port": self.port, "unix_socket_directories": "", "wal_level": "logical",
-                    "ssl": tls, "fsync": False, "jit": False, "timezone": "UTC"}
+                    "ssl": tls, "fsync": False, "jit": False, "timezone": "UTC", **(settings or {})}
         (self.directory / "data/postgresql.auto.conf").write_text("".join(f"{name} = '{value}'\n" for name, value in settings.items()))
         self.start()
         add_cleanup(self.stop, "immediate")

@@ -81,6 +81,8 @@ class BackupCase(unittest.TestCase):
     """Each test has an empty source cluster of three nodes, and an empty target cluster of one."""
 
     maxDiff = 2000
+    # The time for one run of fscluster.
+    command_seconds = 300
     # Environment variables for the source's nodes.
     settings = {}
 
@@ -105,7 +107,7 @@ class BackupCase(unittest.TestCase):
 
     def run_fscluster(self, *arguments, **options):
         return subprocess.run(
-            [FSCLUSTER, *map(str, arguments)], env=self.environment, capture_output=True, text=True, timeout=300, **options)
+            [FSCLUSTER, *map(str, arguments)], env=self.environment, capture_output=True, text=True, timeout=self.command_seconds, **options)
 
     def fscluster(self, *arguments):
         done = self.run_fscluster(*arguments)

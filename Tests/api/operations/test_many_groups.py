@@ -22,7 +22,11 @@ from test_backup import BackupCase
 NAME = "tenants"
 # The default of filestore.max_groups. Further tenants share groups.
 GROUPS_MAX = 128
-SECONDS = 900 if os.environ.get("FS_LONG") else 120
+SECONDS = 1800 if os.environ.get("FS_LONG") else 120
+# One transaction locks all tables, and a subscriber copies each of them with a worker of its own.
+POSTGRESQL_SETTINGS = {
+    "max_locks_per_transaction": 256, "max_sync_workers_per_subscription": 4, "max_logical_replication_workers": 6,
+    "wal_retrieve_retry_interval": "10ms"}
 
 
 class Scenarios:
@@ -30,6 +34,8 @@ class Scenarios:
 
     A layout has `tenants`, `shard_by`, `definitions`, and the names of a tenant's tables.
     """
+
+    command_seconds = SECONDS
 
     @classmethod
     def setUpClass(cls):
@@ -162,7 +168,7 @@ class Scenarios:
         dc(self.database, "unlink", "--yes")
 
     def load_into_postgresql(self, *options):
-        server = SourceServer(self.addCleanup, free_ports(1)[0], tls=False)
+        server = SourceServer(self.addCleanup, free_ports(1)[0], tls=False, settings=POSTGRESQL_SETTINGS)
         dump = postgres.run(self.cluster, "pg_dump", *options, NAME)
         postgres.run(self.cluster, "psql", "-q", "-v", "ON_ERROR_STOP=1", server.connection_string() + " sslmode=disable", data=dump)
         return self.enterContext(contextlib.closing(server.connect()))
@@ -180,8 +186,6 @@ class Scenarios:
         # The subscriber runs as another user, who can read neither the CA of the cluster nor the home directory.
         source = psycopg.conninfo.make_conninfo(
             **postgres.settings(self.cluster, dbname=NAME, sslmode="require", sslrootcert="absent", sslcert="absent"))
-        subscriber.execute("alter system set wal_retrieve_retry_interval = '10ms'")
-        subscriber.execute("select pg_reload_conf()")
         subscriber.execute(psycopg.sql.SQL("create subscription copy connection {} publication everything").format(source))
         self.addCleanup(subscriber.execute, "drop subscription copy")
         with self.writer():
