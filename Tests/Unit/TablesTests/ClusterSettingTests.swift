@@ -37,6 +37,7 @@ import Testing
     #expect(valid(.electionTimeout) == ["100ms", "1500ms", "1s", "2s"])
     #expect(valid(.replicas) == ["1", "9"])
     #expect(valid(.idleSessionTimeout) == ["off", "1s", "2s", "90s", "5m", "168h"])
+    #expect(!ClusterSetting.transactionSize.accepts(0) && ClusterSetting.transactionSize.accepts(64 << 10))
     #expect(valid(.databaseShardSize) == ["auto", "64MiB", "1024TiB"])
     #expect(valid(.catchUpRate) == ["1MiB/s", "16GiB/s"])
   }

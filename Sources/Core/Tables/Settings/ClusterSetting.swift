@@ -76,7 +76,7 @@ package enum ClusterSetting: UInt8, CaseIterable, Sendable {
     case .deadAfter: "a duration from 5s to 168h, such as 90s, 5m or 2h"
     case .longTime: "a duration from 1s to 168h, such as 30s, 5m or 2h"
     case .longTimeOrOff: "`off` or a duration from 1s to 168h, such as 30s, 5m or 2h"
-    case .size: "a number of bytes, optionally followed by KiB, MiB, GiB or TiB, such as 256MiB"
+    case .size: "a size of at least 64KiB, such as 256MiB"
     case .shardSize: "auto, or a size of at least 64MiB, such as 100GiB"
     case .rate: "a rate from 1MiB/s to 16GiB/s, such as 200MiB/s"
     }
@@ -97,7 +97,7 @@ package enum ClusterSetting: UInt8, CaseIterable, Sendable {
     case .deadAfter: isTime(from: .seconds(5))
     case .longTime: isTime(from: .seconds(1))
     case .longTimeOrOff: isTime(from: .zero)
-    case .size: value <= sizeMax
+    case .size: value >= 64 << 10 && value <= sizeMax
     case .shardSize: value == 0 || value >= 64 << 20 && value <= sizeMax
     case .rate: value >= 1 << 20 && value <= 16 << 30
     }
