@@ -488,7 +488,10 @@ final class StatementDispatcher {
     if target == "ALL" || target == "TEMP", session.temporary.schema != nil {
       try withCatalog { try definitions.discardTemporaryObjects(session) }
     }
-    if target == "ALL" || target == "SEQUENCES" { session.sequences = Sequences() }
+    if target == "ALL" || target == "SEQUENCES" {
+      session.sequences.endStatement(session.node)
+      session.sequences = Sequences()
+    }
     return StatementResult(tag: "DISCARD " + target)
   }
 }
