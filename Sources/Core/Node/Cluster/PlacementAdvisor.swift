@@ -316,7 +316,8 @@ final class PlacementAdvisor {
     throw Problem(
       .conflict,
       "\(stuck.count) shards cannot be moved off \(leaving) now, including \(stuck.prefix(10).map(\.id.rawValue)): "
-        + "they have no leader or are being split. Retry shortly, or see `fscluster status` and `fscluster jobs`.")
+        + "they have no leader or are being split. Retry shortly, or see `fscluster status` and `fscluster jobs`. "
+        + "If a shard has lost the majority of its replicas for good, use `fscluster recover`.")
   }
 
   /// Throws if the replicas of a responsive node in `leaving` have nowhere to go.

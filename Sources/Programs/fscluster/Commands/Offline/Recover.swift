@@ -115,10 +115,11 @@ struct RecoveryReport: Codable {
     let rows = shards.map {
       ["\($0.id)", $0.table ?? ($0.id == 1 ? "(catalog)" : "(new)"), $0.preservedThrough, "\($0.uncertainEntries)"]
     }
+    let empty = shards.filter { $0.preservedThrough == "0" }.map(\.id)
     return ["survivors: \(survivors.joined(separator: ", ")); lost: \(lost.joined(separator: ", "))", ""]
       + Pretty.table([["shard", "table", "preserved through", "uncertain entries"]] + rows, right: [0, 2, 3])
       + [
         "", "Writes with an etag up to `preserved through` survive. Later writes may be lost, even if acknowledged.",
-      ]
+      ] + (empty.isEmpty ? [] : ["No write survives in the shards \(empty). All their rows are lost."])
   }
 }
