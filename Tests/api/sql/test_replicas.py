@@ -183,6 +183,11 @@ class Choices(Case):
         with postgres.connect(self.cluster, user="ada", password=self.cluster.make_token("ada")) as ada:
             for clause in ("replicas 1", "set filestore.replicas = 1"):
                 self.assertRaises(psycopg.errors.InsufficientPrivilege, ada.execute, f"alter database filestore {clause}")
+            self.sql.execute("alter role ada createdb; grant create on schema public to ada")
+            for statement in ("create database scratch replicas 2", "create table scratch (k int) with (replicas = 1)"):
+                self.assertRaisesRegex(psycopg.errors.InsufficientPrivilege, "number of replicas", ada.execute, statement)
+            ada.execute("create table kept (k int) with (replicas = 3)")
+            self.assertRaises(psycopg.errors.InsufficientPrivilege, ada.execute, "alter table kept set (replicas = 2)")
         for name, body, code in (("missing", {"replicas": 1}, "not-found"), ("filestore", {"replicas": 10}, "invalid-argument")):
             with self.assertRaises(Problem) as caught:
                 self.client.call("PATCH", f"/v1/databases/{name}", body)

@@ -61,7 +61,7 @@ struct PropertyEditor {
     let editor = ReplicaChoiceEditor(session, for: database)
     switch change {
     case .set(let name, let values) where name.asciiLowercased == ReplicaChoices.parameterName:
-      try editor.setCount(ReplicaChoices.count(parsing: values.joined(separator: ", ")))
+      try editor.chooseCount(ReplicaChoices.count(parsing: values.joined(separator: ", ")))
       return true
     case .reset(let name?) where name.asciiLowercased == ReplicaChoices.parameterName:
       try editor.setCount(nil)
@@ -91,7 +91,7 @@ struct PropertyEditor {
 
   func apply(_ options: Syntax.DatabaseOptions, to database: DatabaseDescriptor) throws {
     if let text = options.replicas {
-      try ReplicaChoiceEditor(session, for: database).setCount(text.map(ReplicaChoices.count(parsing:)))
+      try ReplicaChoiceEditor(session, for: database).chooseCount(text.map(ReplicaChoices.count(parsing:)))
     }
     guard options.isTemplate != nil || options.allowsConnections != nil || options.connectionLimit != nil else {
       return

@@ -142,6 +142,10 @@ struct ShardingEditor {
     guard !schema.isTemporary || sharding.isDefault else {
       throw SQLError(.featureNotSupported, "a temporary table has no shards or replicas")
     }
+    if sharding.replicas != original.replicas {
+      try ReplicaChoiceEditor(editor.session, for: editor.transaction.database).checkMayChoose(
+        sharding.replicas, forTable: true)
+    }
     return sharding
   }
 

@@ -3,7 +3,7 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Changes the `ReplicaChoices` of a database within the session's transaction. The caller has checked the privileges.
+/// Changes the `ReplicaChoices` of a database within the session's transaction. The caller has checked the ownership.
 package struct ReplicaChoiceEditor {
   private let session: SessionState
   private let database: DatabaseDescriptor
@@ -11,6 +11,24 @@ package struct ReplicaChoiceEditor {
   package init(_ session: SessionState, for database: DatabaseDescriptor) {
     self.session = session
     self.database = database
+  }
+
+  /// Throws 42501 unless the role may choose this number for the database, or for one of its tables. A shard that loses its quorum
+  /// blocks backups and the removal of nodes, so only a superuser may make that more likely.
+  package func checkMayChoose(_ count: UInt32?, forTable: Bool = false) throws {
+    guard let count, count < TableDescription.defaultReplicas else { return }
+    let counts = session.node.directory.replicaCounts
+    guard count < (forTable ? counts.count(ofDatabase: database.colocationGroup) : counts.ofCluster) else { return }
+    try session.access.require(
+      "permission denied to set the number of replicas to \(count)",
+      hint: "Only a superuser can lower it below \(TableDescription.defaultReplicas)."
+    ) { $0.isSuperuser }
+  }
+
+  /// Like `setCount`, for a number that the session's role has chosen. Also throws 42501.
+  package func chooseCount(_ count: UInt32?) throws {
+    try checkMayChoose(count)
+    try setCount(count)
   }
 
   /// With nil, the database follows the cluster. Throws 55000.
