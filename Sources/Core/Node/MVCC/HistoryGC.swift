@@ -95,8 +95,8 @@ final class HistoryGC {
   /// and collects a bounded number of old versions. Nothing is proposed while there are no old versions.
   func proposeAdvance(_ replica: Replica) {
     guard lane.now >= replica.history.advanceAt, replica.isLeader else { return }
-    replica.history.advanceAt =
-      lane.now + (replica === system ? lane.settings.systemAdvanceInterval : lane.settings.advanceInterval)
+    let interval = replica === system ? lane.settings.systemAdvanceInterval : lane.settings.advanceInterval
+    replica.history.advanceAt = lane.now + interval
     guard !replica.raft.isTransferring, !replica.history.advanceInFlight,
       spaceBudget.hasSpaceForInternalCommands(of: replica)
     else { return }
@@ -109,6 +109,7 @@ final class HistoryGC {
       return
     }
     guard hasAgingVersions(replica) || hasOldestSnapshot || lane.now >= replica.history.recordsAt else {
+      replica.history.advanceAt = nextMultiple(of: interval)
       return replica.history.isClockLagging = true
     }
     // Garbage collection relies on the local list of pins, which may be stale after a restart or during a partition.
@@ -148,9 +149,15 @@ final class HistoryGC {
   private func proposeRecordExpiry(_ replica: Replica) {
     let retention = lane.settings.transactions.statusRetention
     guard replica.machine.totals.transactions.records > 0, replica.isLeader else { return }
-    replica.history.recordsAt = lane.now + Nanoseconds(retention.rawValue / 20)
+    replica.history.recordsAt = nextMultiple(of: Nanoseconds(retention.rawValue / 20))
     lane.commands.expireRecords(retention: retention.wholeMilliseconds, oldestActive: lane.hooks.oldestTransaction)
     proposer.proposeInternal(replica)
+  }
+
+  /// A shard keeps its transaction records for minutes after its last commit. With the same deadlines, all such shards of a node share
+  /// one turn and one round of messages, and the node is idle in between.
+  private func nextMultiple(of interval: Nanoseconds) -> Instant {
+    lane.now + Nanoseconds(interval.rawValue - lane.now.nanoseconds % max(1, interval.rawValue))
   }
 
   /// Continues with the next expired transaction records if the last command left some.
