@@ -10,7 +10,8 @@ import FSRaft
 /// counts on every replica, because otherwise the leadership change of one move would cause the next.
 ///
 /// Every commit needs a timestamp from the oracle, which is in lane 0 of its node. So a node's *main database*, the busiest or else
-/// the largest, belongs in lane 0. Balancing leaves it there, and it moves there while it is small (Docs/Decisions/0186).
+/// the largest, belongs in lane 0. Balancing leaves it there, and it moves there while it is small (Docs/Decisions/0186). The further
+/// groups of a database are not candidates, because they exist to use other lanes.
 package struct LaneScheduler {
   private struct Share {
     var load = 0
@@ -64,7 +65,7 @@ package struct LaneScheduler {
       var shard = shard
       (shard.sinceJob, shard.splitKey, shard.plannedKey, shard.mayMerge) = (settings.coolDown, [], [], false)
       shard.hasLongTransaction = false
-      shard.busyFor = settings.coolDown
+      shard.busyFor = max(shard.busyFor, settings.coolDown)
       return shard
     }
     // A swap takes two decisions.
@@ -164,7 +165,7 @@ package struct LaneScheduler {
 
   private func mainDatabase(on node: NodeView) -> Int? {
     func rank(_ i: Int) -> (UInt64, UInt64) { (isBusy(shards[i]) ? shards[i].load : 0, shards[i].bytes) }
-    return shards.indices.filter { shards[$0].isDatabase && shards[$0].voters.contains(where: node.has) }
+    return shards.indices.filter { shards[$0].holdsCatalog && shards[$0].voters.contains(where: node.has) }
       .max { rank($0) < rank($1) }
   }
 
@@ -181,7 +182,7 @@ package struct LaneScheduler {
 
   /// Whether the next burst of load would bring a shard back to this lane.
   private func wouldReturn(_ i: Int, to lane: Member) -> Bool {
-    lane.node.isHost && shards[i].isDatabase && shards[i].bytes <= settings.splitBytes
+    lane.node.isHost && shards[i].holdsCatalog && shards[i].bytes <= settings.splitBytes
       && shards[i].sinceBusy < Self.quietTime
   }
 

@@ -8,7 +8,7 @@
 // It makes at most one decision per shard, in this order of priority: repair (replica count, removed or dead nodes,
 // datacenter and zone diversity), moving leaders off drained nodes, splits, merges, moving leaders to preferred nodes,
 // moving leaders to their clients, moving replicas off nearly full disks, and then balancing replicas, bytes, load and
-// leaders.
+// leaders. The colocation groups that divide a database are counted apart from other shards (`GroupBalancer`).
 //
 // # Why it converges
 //
@@ -69,6 +69,9 @@ package struct PlacementSettings: Sendable {
   package var bytesSlack: UInt64 = 4 << 20
 
   package init() {}
+
+  /// How long a group must have been busy before its load overrides the equal numbers of leaders. A burst must not move it there and back.
+  var groupBusyFor: Nanoseconds { Nanoseconds(10 * coolDown.rawValue) }
 
   /// Lowers the thresholds for load to their minimum, so that a few requests reach the code that runs only under load. For tests.
   package mutating func minimizeLoadThresholds() {
@@ -242,8 +245,10 @@ package struct ShardView: Equatable, Sendable {
   package var splitKey: [UInt8] = []
   /// Whether colocated tables share the shard. `splitKey` then identifies a table to detach.
   package var isShared = false
-  /// Whether those tables are an SQL database.
+  /// Whether those tables belong to an SQL database.
   package var isDatabase = false
+  /// Set if that database's catalog is in another group. The groups that divide a database in the same way have the same value.
+  package var family: String?
   /// The node of that database's clients, if most of them are on one.
   package var clientHome: ClientHome?
   /// The split key that the table's definition requires regardless of size; empty if none.
@@ -256,6 +261,8 @@ package struct ShardView: Equatable, Sendable {
   }
 
   var storedBytes: UInt64 { bytes + retainedBytes }
+  /// Whether the shard has the catalog of an SQL database.
+  var holdsCatalog: Bool { isDatabase && family == nil }
 
   /// Records that a job is moving the shard to the voters in `goal`.
   package mutating func move(to goal: [Member]) {

@@ -5,14 +5,25 @@ extension Scheduler {
   mutating func balance() {
     let before = budget
     for member in shares.map(\.member) { shed(member) }
-    equalize(\.replicas, slack: 1, percent: 4) { $0.moveReplica(from: $1, to: $2) }
+    equalize(\.ungrouped.replicas, slack: 1, percent: 4) { $0.moveReplica(from: $1, to: $2) }
+    let families = GroupBalancer.all(of: shards)
+    for family in families { family.spreadReplicas(in: &self) }
     // Swaps and leader balancing depend on the final replica placement, so they wait for moves to finish.
     let isSettled = budget == before && shares.allSatisfy { $0.arriving == 0 }
     if isSettled {
       equalize(\.bytes, slack: Int(settings.bytesSlack), percent: 6) { $0.swapReplicas(from: $1, to: $2) }
     }
     equalize(\.load, slack: 2 * Int(settings.busyLoad), percent: 25) { $0.moveLoad(from: $1, to: $2) }
-    if isSettled { equalize(\.leaders, slack: settings.leadersSlack, percent: 4) { $0.moveLeader(from: $1, to: $2) } }
+    if isSettled {
+      equalize(\.ungrouped.leaders, slack: settings.leadersSlack, percent: 4) { $0.moveLeader(from: $1, to: $2) }
+    }
+    // Groups do not wait, so that a new node takes load as soon as it has one of them.
+    for family in families { family.spreadLeaders(in: &self) }
+  }
+
+  var loadBand: LoadBand {
+    let loads = shares.filter { $0.node.state == .up }.map(\.load)
+    return LoadBand(mean: loads.reduce(0, +) / max(1, loads.count), busyLoad: Int(settings.busyLoad))
   }
 
   /// Moves the largest replicas off a nearly full disk, to the emptiest disks that have space for them.
@@ -20,7 +31,7 @@ extension Scheduler {
     while budget > 0, let from = share(member), from.diskPercent >= settings.diskShedsFrom {
       let targets = shares.filter { $0.node.state <= .suspect }.sorted { $0.diskPercent < $1.diskPercent }
       let moves = targets.compactMap { to in
-        movable(from: from, to: to, near: .max, isUrgent: true).map { (shard: $0, to: to) }
+        movable(from: from, to: to, near: .max, isUrgent: true, inFamily: { _ in true }).map { (shard: $0, to: to) }
       }
       guard let (i, to) = moves.first(where: { shards[$0.shard].storedBytes > 0 }) else { return }
       decide(
@@ -60,39 +71,51 @@ extension Scheduler {
     return "\(tenths / 10).\(tenths % 10)"
   }
 
-  private func voters(_ i: Int, _ from: Share, _ to: Share) -> [Member] {
+  func voters(_ i: Int, _ from: Share, _ to: Share) -> [Member] {
     shards[i].voters.map { $0 == from.member ? to.member : $0 }.sorted()
   }
 
+  /// Only an urgent move may abort a long transaction, or take a replica from its clients.
+  func mayMove(_ i: Int, from: Share, to: Share, isUrgent: Bool = false) -> Bool {
+    shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isCooledDown(i)
+      && (isUrgent || !shards[i].hasLongTransaction || shards[i].leader != from.member.node)
+      && (isUrgent || shards[i].clientHome?.node != from.member.node) && hasSpace(to, for: shards[i].storedBytes)
+      && (from.node.labels.isInSameZone(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
+  }
+
   /// Returns the shard closest in size to `bytes` whose replica may move between these nodes, preferring one that
-  /// `from` does not lead. Only an urgent move may abort a long transaction, or take a replica from its clients.
-  private func movable(from: Share, to: Share, near bytes: Int, isUrgent: Bool = false) -> Int? {
+  /// `from` does not lead.
+  private func movable(
+    from: Share, to: Share, near bytes: Int, isUrgent: Bool = false, inFamily isWanted: (String?) -> Bool
+  ) -> Int? {
     guard acceptsMoves(to.member) else { return nil }
     func rank(_ i: Int) -> (Int, Int) {
       (abs(Int(shards[i].bytes) - bytes), shards[i].leader == from.member.node ? 1 : 0)
     }
-    return shards.indices.filter { i in
-      shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isCooledDown(i)
-        && (isUrgent || !shards[i].hasLongTransaction || shards[i].leader != from.member.node)
-        && (isUrgent || shards[i].clientHome?.node != from.member.node) && hasSpace(to, for: shards[i].storedBytes)
-        && (from.node.labels.isInSameZone(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
-    }.min { rank($0) < rank($1) }
+    return shards.indices.filter { isWanted(shards[$0].family) && mayMove($0, from: from, to: to, isUrgent: isUrgent) }
+      .min { rank($0) < rank($1) }
   }
 
   private mutating func moveReplica(from: Share, to: Share) -> Bool {
-    guard let i = movable(from: from, to: to, near: (from.bytes - to.bytes) / (from.replicas - to.replicas)) else {
-      return false
-    }
-    decide(
-      i, .move(voters: voters(i, from, to)),
-      "\(from.member) has \(from.replicas) replicas, \(to.member) has \(to.replicas)")
+    let (more, fewer) = (from.ungrouped.replicas, to.ungrouped.replicas)
+    guard let i = movable(from: from, to: to, near: (from.bytes - to.bytes) / (more - fewer), inFamily: { $0 == nil })
+    else { return false }
+    decide(i, .move(voters: voters(i, from, to)), "\(from.member) has \(more) replicas, \(to.member) has \(fewer)")
     return true
   }
 
+  /// Both replicas have the same family or none, so that no count changes.
   private mutating func swapReplicas(from: Share, to: Share) -> Bool {
+    if swapReplicas(from: from, to: to, of: nil) { return true }
+    let group = movable(from: from, to: to, near: (from.bytes - to.bytes) / 2, inFamily: { $0 != nil })
+    guard let group else { return false }
+    return swapReplicas(from: from, to: to, of: shards[group].family)
+  }
+
+  private mutating func swapReplicas(from: Share, to: Share, of family: String?) -> Bool {
     let gap = from.bytes - to.bytes
-    guard budget > 1, let small = movable(from: to, to: from, near: 0),
-      let large = movable(from: from, to: to, near: Int(shards[small].bytes) + gap / 2),
+    guard budget > 1, let small = movable(from: to, to: from, near: 0, inFamily: { $0 == family }),
+      let large = movable(from: from, to: to, near: Int(shards[small].bytes) + gap / 2, inFamily: { $0 == family }),
       case let gain = Int(shards[large].bytes) - Int(shards[small].bytes), gain > shards[large].bytes / 4,
       gain < gap / 4 * 3
     else { return false }
@@ -102,16 +125,21 @@ extension Scheduler {
     return true
   }
 
-  private func mayLead(_ i: Int, from: Share, to: Share) -> Bool {
+  func mayLead(_ i: Int, from: Share, to: Share) -> Bool {
     shards[i].leader == from.member.node && shards[i].voters.contains(to.member) && isCooledDown(i)
       && !shards[i].hasLongTransaction && from.node.labels.mayTransferLeadership(to: to.node.labels)
       && shards[i].clientHome?.node != from.member.node
   }
 
+  /// Returns false for a shard that has only just become busy. A long transaction that causes its load may not be reported yet.
+  func hasLastingLoad(_ i: Int) -> Bool { shards[i].load < settings.busyLoad || shards[i].busyFor >= settings.coolDown }
+
   private mutating func moveLoad(from: Share, to: Share) -> Bool {
+    let shedsGroups = from.load > loadBand.shedsAbove
     let loads = settings.busyLoad...UInt64(from.load - to.load) * 2 / 3
     let busy = shards.indices.filter { i in
-      loads.contains(shards[i].load) && shards[i].busyFor >= settings.coolDown && mayLead(i, from: from, to: to)
+      loads.contains(shards[i].load) && hasLastingLoad(i) && mayLead(i, from: from, to: to)
+        && (shards[i].family == nil || shedsGroups && shards[i].busyFor >= settings.groupBusyFor)
     }
     guard let i = busy.max(by: { shards[$0].load < shards[$1].load }) else { return false }
     decide(i, .lead(to.member), "\(from.member) gets \(from.load) requests per second, \(to.member) gets \(to.load)")
@@ -127,13 +155,14 @@ extension Scheduler {
     var first: (place: Int, rank: UInt64)?
     for i in shards.indices {
       let rank = Self.rank(shards[i].id)
-      guard rank <= first?.rank ?? .max, shards[i].load < settings.busyLoad, mayLead(i, from: from, to: to) else {
-        continue
-      }
+      guard rank <= first?.rank ?? .max, shards[i].load < settings.busyLoad, shards[i].family == nil,
+        mayLead(i, from: from, to: to)
+      else { continue }
       first = (i, rank)
     }
     guard let i = first?.place else { return false }
-    decide(i, .lead(to.member), "\(from.member) leads \(from.leaders) shards, \(to.member) leads \(to.leaders)")
+    let (more, fewer) = (from.ungrouped.leaders, to.ungrouped.leaders)
+    decide(i, .lead(to.member), "\(from.member) leads \(more) shards, \(to.member) leads \(fewer)")
     return true
   }
 }

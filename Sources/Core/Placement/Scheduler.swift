@@ -3,12 +3,24 @@ import FSRaft
 
 /// One scheduling pass over the cluster.
 package struct Scheduler {
+  struct Count {
+    var replicas = 0
+    var leaders = 0
+
+    mutating func add(_ sign: Int, isLeader: Bool) {
+      replicas += sign
+      if isLeader { leaders += sign }
+    }
+  }
+
   /// A node's totals, including the effect of running jobs.
   struct Share {
     let node: NodeView
-    var replicas = 0
+    var all = Count()
+    /// The shards of each family, and those without one. Never iterated.
+    var families: [String: Count] = [:]
+    var ungrouped = Count()
     var bytes = 0
-    var leaders = 0
     var load = 0
     /// The total weight of the moves to this node.
     var arriving = 0
@@ -17,6 +29,11 @@ package struct Scheduler {
     var bytesLeaving = 0
 
     var member: Member { node.member }
+    var replicas: Int { all.replicas }
+    var leaders: Int { all.leaders }
+
+    /// Returns zeros for nil.
+    func count(of family: String?) -> Count { family.flatMap { families[$0] } ?? Count() }
 
     /// The disk usage after outgoing moves finish. Incoming moves are already partly included.
     var diskPercent: Int { diskPercent(after: -bytesLeaving) }
@@ -71,7 +88,19 @@ package struct Scheduler {
   package static func initialVoters(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
     let rotated = nodes.indices.map { nodes[($0 + turn) % nodes.count] }
     return Scheduler(nodes: rotated, shards: [], settings: PlacementSettings()).filled(
-      [], to: count, bytes: 0, isEager: true)
+      [], to: count, bytes: 0, family: nil, isEager: true)
+  }
+
+  /// Returns the voters for a new group of a family. The first one should lead.
+  func newVoters(_ count: Int, of family: String) -> [Member] {
+    func rank(_ share: Share) -> (NodeView.State, Int, Int, Int, Int, Int) {
+      let own = share.count(of: family)
+      return (
+        share.node.state, hasSpace(share, for: 0) ? 0 : 1, own.leaders, own.replicas, share.leaders, share.replicas
+      )
+    }
+    guard let leader = shares.min(by: { rank($0) < rank($1) })?.member else { return [] }
+    return [leader] + filled([leader], to: count, bytes: 0, family: family, isEager: true).filter { $0 != leader }
   }
 
   /// Returns whether the `voters` that are not in `nodes` can be removed now, either because other nodes have space to
@@ -107,15 +136,19 @@ package struct Scheduler {
     for n in shares.indices {
       if shard.leaving.contains(shares[n].member) { shares[n].bytesLeaving += sign * Int(shard.storedBytes) }
       guard shard.voters.contains(shares[n].member) else { continue }
-      shares[n].replicas += sign
+      let isLeader = shard.leader == shares[n].member.node
+      shares[n].all.add(sign, isLeader: isLeader)
+      if let family = shard.family {
+        shares[n].families[family, default: Count()].add(sign, isLeader: isLeader)
+      } else {
+        shares[n].ungrouped.add(sign, isLeader: isLeader)
+      }
       shares[n].bytes += sign * Int(shard.bytes)
       if shard.arriving.contains(shares[n].member) {
         shares[n].arriving += sign * (1 + Int(shard.bytes >> 22))
         shares[n].bytesArriving += sign * Int(shard.storedBytes)
       }
-      guard shard.leader == shares[n].member.node else { continue }
-      shares[n].leaders += sign
-      shares[n].load += sign * Int(shard.load)
+      if isLeader { shares[n].load += sign * Int(shard.load) }
     }
   }
 
@@ -145,7 +178,9 @@ package struct Scheduler {
     let shard = shards[i]
     let (lost, wanted) = (shard.voters.filter { state($0) == .dead }, min(shard.replicasWanted, shares.count))
     guard !lost.isEmpty || shard.voters.count != wanted || shard.isUnsettled else { return diversify(i) }
-    var goal = filled(shard.voters.filter { !lost.contains($0) }, to: wanted, bytes: shard.storedBytes, isEager: false)
+    var goal = filled(
+      shard.voters.filter { !lost.contains($0) }, to: wanted, bytes: shard.storedBytes, family: shard.family,
+      isEager: false)
     // Keep a dead member that cannot be replaced, because it may still return.
     goal += lost.filter { share($0) != nil }.prefix(max(0, wanted - goal.count))
     while goal.count > wanted, let spare = mostDispensable(of: goal, sparing: shard.leader) {
@@ -169,13 +204,14 @@ package struct Scheduler {
 
   /// Returns `voters` filled up to `count` with the best responsive nodes for a shard of `bytes`. If `isEager`,
   /// unresponsive nodes are used too.
-  private func filled(_ voters: [Member], to count: Int, bytes: UInt64, isEager: Bool) -> [Member] {
+  private func filled(_ voters: [Member], to count: Int, bytes: UInt64, family: String?, isEager: Bool) -> [Member] {
     var goal = voters
-    func rank(_ share: Share) -> (NodeView.State, Int, Int, Int, Int) {
+    func rank(_ share: Share) -> (NodeView.State, Int, Int, Int, Int, Int) {
       let isSuspect = share.node.state == .suspect
       return (
         isSuspect ? .up : share.node.state, wouldShed(share, with: bytes) ? 1 : 0,
-        -spread(goal + [share.member]).score, hasSpace(share, for: bytes) && !isSuspect ? 0 : 1, share.replicas
+        -spread(goal + [share.member]).score, hasSpace(share, for: bytes) && !isSuspect ? 0 : 1,
+        share.count(of: family).replicas, share.replicas
       )
     }
     while goal.count < count {
@@ -203,7 +239,9 @@ package struct Scheduler {
       spread(voters) < widest.limited(to: voters.count),
       let spare = mostDispensable(of: voters)
     else { return }
-    let goal = filled(voters.filter { $0 != spare }, to: voters.count, bytes: shards[i].storedBytes, isEager: false)
+    let goal = filled(
+      voters.filter { $0 != spare }, to: voters.count, bytes: shards[i].storedBytes, family: shards[i].family,
+      isEager: false)
     let new = goal.filter { !voters.contains($0) }.compactMap(share)
     guard spread(goal) > spread(voters), goal.allSatisfy(acceptsMoves),
       new.allSatisfy({ $0.node.state != .suspect && !wouldShed($0, with: shards[i].storedBytes) })
@@ -216,7 +254,11 @@ package struct Scheduler {
       return
     }
     let others = shards[i].voters.compactMap(share).filter { $0.node.state <= .suspect }
-    guard let to = others.min(by: { ($0.node.state, $0.leaders) < ($1.node.state, $1.leaders) }) else { return }
+    let family = shards[i].family
+    func rank(_ share: Share) -> (NodeView.State, Int, Int) {
+      (share.node.state, share.count(of: family).leaders, share.leaders)
+    }
+    guard let to = others.min(by: { rank($0) < rank($1) }) else { return }
     decide(i, .lead(to.member), "\(from.member) is drained")
   }
 

@@ -19,6 +19,7 @@ final class PlacementAdvisor {
   private let leadership: LeadershipTransfer
   private let splitCopier: SplitCopier
   private let clients: ClientTracker
+  private let groups: GroupPlacer
 
   private(set) var leadingSince = Instant.zero
   private var silences = FlapDetector()
@@ -40,6 +41,7 @@ final class PlacementAdvisor {
     self.leadership = leadership
     self.splitCopier = splitCopier
     self.clients = clients
+    groups = GroupPlacer(lane: lane, replicaSet: replicaSet, router: router)
   }
 
   /// Resets all state, because this node has become the leader of the system shard.
@@ -267,6 +269,7 @@ final class PlacementAdvisor {
     if table.description.isParent {
       view.isShared = true
       view.isDatabase = table.description.isInSQLDatabase
+      view.family = table.description.groupFamily
       // The report may be older than the last detach or drop.
       if !lane.catalog.mayDetach(view.splitKey, from: record.id) { view.splitKey = [] }
     }
@@ -378,6 +381,7 @@ final class PlacementAdvisor {
     }
     tablesPlaced += 1
     hasPendingPlacement = true
+    if let voters = groups.initialVoters(count, for: table, among: staying) { return voters }
     return LaneScheduler.initialVoters(
       count, among: staying, turn: tablesPlaced, isFirstDatabase: isFirstDatabase(table))
   }

@@ -118,11 +118,22 @@ final class ShardLifecycle {
     replicaSet.noteReplicasAdded()
     if system.isLeader { raftDriver.stepRaft(system, .commitUrgent) }
     for replica in made {
-      if firstLeader(of: replica) == lane.settings.me.node, replica.raft.term == .zero {
+      let chosen = chosenLeader(of: replica)
+      // Its siblings may still be on their way, so it is too early to balance it.
+      if chosen != nil { replica.place.jobAt = lane.now }
+      if chosen ?? firstLeader(of: replica) == lane.settings.me.node, replica.raft.term == .zero {
         raftDriver.stepRaft(replica, .leaderWanted)
       }
       router.routeWaiting(replica)
     }
+  }
+
+  /// Returns the first leader of a group that `GroupPlacer` has placed, and nil for any other shard.
+  private func chosenLeader(of new: Replica) -> NodeID? {
+    guard let record = lane.catalog.shard(new.shard), let table = lane.catalog.table(record.table)?.description,
+      table.isParent, table.groupFamily != nil
+    else { return nil }
+    return record.initialVoters.first?.node
   }
 
   /// Returns the node that should campaign first: the leader of the parent shard, which gets the rows first, or else

@@ -79,6 +79,9 @@ extension Catalog {
     new.colocation.flatMap { parents(of: $0.group).first { $0.description.ownReplicas == new.ownReplicas } }
   }
 
+  /// Whether a new table would be the first of its colocation group.
+  package func startsGroup(_ new: TableDescription) -> Bool { new.colocation != nil && parent(for: new) == nil }
+
   /// Throws `invalid-argument` if a new table asks for a different number of replicas than its group has.
   package func checkColocation(of new: TableDescription) throws(Rejection) {
     guard let group = new.colocation?.group, parent(for: new) == nil,
@@ -99,6 +102,16 @@ extension TableDescription {
 
   /// Whether the table is colocated, and belongs to an SQL database.
   package var isInSQLDatabase: Bool { colocation != nil && owningDatabase != nil }
+
+  /// Identifies the groups that divide an SQL database in the same way: its name, and the first word in the parentheses of an automatic
+  /// group, as in `hash` or `schema`. Nil outside SQL, and in the group that has the database's catalog.
+  package var groupFamily: String? {
+    guard let group = colocation?.group, let database = owningDatabase, group != database else { return nil }
+    let start = database + " ("
+    guard group.utf8.starts(with: start.utf8) else { return database }
+    let kind = group.utf8.dropFirst(start.utf8.count).prefix { $0 != UInt8(ascii: " ") }
+    return start + String(decoding: kind, as: UTF8.self)
+  }
 
   /// Whether the table stores a table, an index or the catalog of an SQL database in a shared shard.
   var isSQLStorage: Bool { isInSQLDatabase && !isParent }
