@@ -58,8 +58,13 @@ struct ShardLine: Encodable {
     return Pretty.table([head] + shards.map(\.cells), right: [0, 5, 6])
   }
 
+  /// Lists the nodes, and puts those that do not vote in parentheses.
+  static func text(_ replicas: [ShardList.Shard.Replica]?) -> String {
+    replicas?.map { $0.role == "voter" ? $0.node : "(\($0.node))" }.joined(separator: ",") ?? "unknown"
+  }
+
   private var cells: [String] {
-    let nodes = replicas?.map { $0.role == "voter" ? $0.node : "(\($0.node))" }.joined(separator: ",") ?? "unknown"
+    let nodes = Self.text(replicas)
     let size = bytes.map(Pretty.bytes) ?? "-"
     let load = requestsPerSecond.map { Pretty.count(Int(clamping: $0)) } ?? "-"
     let notes = [colocation.map { "shared by group \(Pretty.printable($0))" }, note].compactMap { $0 }

@@ -6,8 +6,8 @@ const isInternal = (table) => catalog.test(table) || services.has(table);
 const displayName = (table) => (catalog.test(table) ? "SQL catalog" : services.get(table) ?? table);
 
 /**
- * Returns one `{ id, label, tables, names, leader, bytes, load, rows, note, replicas }` for each shard. `list` is the
- * result of `GET /v1/shards`. Only a shard's leader knows `bytes` and `load`, so they are undefined without one.
+ * Returns one `{ id, label, group, tables, names, leader, bytes, load, rows, note, replicas }` for each shard. `list` is
+ * the result of `GET /v1/shards`. Only a shard's leader knows `bytes` and `load`, so they are undefined without one.
  */
 export function describeShards(list, nodes) {
   const reported = Map.groupBy(
@@ -23,6 +23,7 @@ export function describeShards(list, nodes) {
     const names = tables.map(displayName);
     return {
       id,
+      group: entries[0].colocation,
       tables,
       names,
       label: names.length > 1 ? `${names[0]} +${names.length - 1}` : names[0],

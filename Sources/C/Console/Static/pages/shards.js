@@ -22,6 +22,7 @@ export function shardTable() {
     empty: "There are no shards.",
     columns: [
       { title: "Shard", value: (shard) => shard.id, cell: (shard) => link(shard.id, "shards", shard.id) },
+      { title: "Group", value: (shard) => shard.group },
       { title: "Tables", value: (shard) => shard.names.join(" "), cell: (shard) => shard.label },
       { title: "State", value: (shard) => shardState(shard).label, cell: (shard) => badge(shardState(shard)) },
       { title: "Leader", value: (shard) => shard.leader },
@@ -59,7 +60,8 @@ function tile(shard, weight, color) {
     `${format.bytes(shard.bytes)} · ${format.rate(shard.load)}`,
     `Shard ${shard.id} · ${shard.leader ?? "no leader"}`,
   ];
-  const description = [shard.label, ...lines, state.label].join("\n");
+  const group = shard.group ? [`Group ${shard.group}`] : [];
+  const description = [shard.label, ...group, ...lines, state.label].join("\n");
   return {
     key: shard.id,
     weight,
@@ -153,7 +155,7 @@ function shardDetails(id) {
       ]),
       card({ title: "Replicas", flush: true }, replicas.view(shard.replicas)),
       card(
-        { title: "Tables and indexes" },
+        { title: shard.group ? `Tables and indexes of the group ${shard.group}` : "Tables and indexes" },
         shard.names.map((name, index) => h("span.chip", { title: shard.tables[index] }, name)),
       ),
     ];

@@ -35,7 +35,8 @@ export const originColumns = [
 
 const statistics = `select database, user_name, fingerprint, min(query) as query, sum(calls) as calls,
     sum(errors) as errors, sum(retries) as retries, sum(rows) as rows, sum(total_ms) as total_ms,
-    max(p99_ms) as p99_ms, max(max_ms) as max_ms, sum(cache_hits) as cache_hits, max(last_call) as last_call
+    max(p99_ms) as p99_ms, max(max_ms) as max_ms, sum(cache_hits) as cache_hits, max(last_call) as last_call,
+    sum(cross_group_calls) as cross_group_calls
   from fs_statement_statistics group by database, user_name, fingerprint order by sum(total_ms) desc limit 500`;
 
 export function statementsPage({ load }) {
@@ -63,6 +64,7 @@ export function statementsPage({ load }) {
       statementColumn(details),
       ...originColumns,
       { title: "Calls", value: (row) => row.calls, format: format.integer },
+      { title: "Across groups", value: (row) => row.cross_group_calls, format: format.integer },
       { title: "Errors", value: (row) => row.errors, format: format.integer },
       { title: "Rows", value: (row) => row.rows, format: format.integer },
       { title: "Mean", value: (row) => row.mean_ms, format: format.milliseconds },

@@ -12,13 +12,28 @@ struct Shards: ParsableCommand {
       + "A shard that colocated tables share is listed for each of them, with its total size and load.")
 
   @Argument(help: "List only the shards of this table or index: [[database.]schema.]name.") var table: String?
+  @Flag(help: "List each colocation group once with its tables, and the statements that cross groups.")
+  var groups = false
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
-    let shards = try ShardLine.all(Cluster(connection.clientConfiguration()), of: table)
+    guard !groups || table == nil else {
+      throw .usage("--groups lists all groups, and takes no table", next: "`fscluster shards TABLE` names its group.")
+    }
+    let cluster = try Cluster(connection.clientConfiguration())
+    let shards = try ShardLine.all(cluster, of: table)
+    if groups { return show(shards, groupedIn: cluster) }
     if json { return Console.out(Console.json(["shards": shards])) }
     for line in ShardLine.table(shards) { Console.out(line) }
+  }
+
+  private func show(_ shards: [ShardLine], groupedIn cluster: Cluster) {
+    // The groups are also listed while SQL is unavailable.
+    let statements = try? cluster.query(GroupReport.Statement.self, GroupReport.Statement.query)
+    let report = GroupReport(shards, crossing: statements)
+    if json { return Console.out(Console.json(report)) }
+    for line in report.lines { Console.out(line) }
   }
 }
 
