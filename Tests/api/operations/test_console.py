@@ -197,6 +197,17 @@ class Pages(SignedIn):
         browser.wait_until_loaded("Node n2")
         browser.wait_for(".facts", f"127.0.0.1:{cluster.ports[1]}")
 
+    def test_groups_are_shown_with_the_statements_that_cross_them(self):
+        sql("create table apart (id bigint primary key) with (colocation = 'elsewhere')")
+        self.addCleanup(sql, "drop table apart")
+        sql("select count(*) from apart, people")
+        browser.open("shards", "Shards")
+        browser.wait_for("td:nth-child(2)", "elsewhere")
+        browser.open("statements", "Statements")
+        browser.wait_for("th:nth-child(5)", "Across groups")
+        browser.wait_for("td", "apart, people")
+        self.assertEqual([count for text, count in zip(browser.texts("td:first-child"), browser.texts("td:nth-child(5)")) if "apart, people" in text], ["1"])
+
     def test_a_table_is_sorted_and_filtered_by_keyboard(self):
         browser.open("nodes", "Nodes")
         browser.tab_to("th button", "Node")
