@@ -129,6 +129,14 @@ extension SessionCall {
     }
   }
 
+  /// Whether the call returns rows, or what a program computes from them, as of the snapshot.
+  package var readsRows: Bool {
+    switch self {
+    case .get, .scan, .scanRanges, .evaluate: true
+    default: false
+    }
+  }
+
   /// Whether the call reads or locks rows of these tables, and sees the transaction's own writes there.
   package func seesWrites(in tables: [TableID]) -> Bool {
     guard !tables.isEmpty else { return false }
@@ -223,7 +231,7 @@ package struct SessionRequest: Sendable {
   }
 
   package var slot: Slot
-  /// Executed in order until one fails.
+  /// Executed in order until one fails. Consecutive calls that have `readsRows` are executed at the same time.
   package var calls: [SessionCall]
   /// The longest time for a read or a lock wait, if the client has set one. Exceeding it fails with `deadline-exceeded`.
   package var readTimeout: Nanoseconds?
@@ -236,6 +244,9 @@ package struct SessionRequest: Sendable {
   package var command: CommandNumber = 0
   /// The span of the statement, if it is traced.
   package var trace: SpanContext?
+
+  /// The calls that are executed at the same time.
+  package static let concurrentReadsMax = 32
 
   package init(_ slot: Slot, _ calls: [SessionCall]) { (self.slot, self.calls) = (slot, calls) }
 }

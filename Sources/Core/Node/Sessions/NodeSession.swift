@@ -178,7 +178,8 @@ final class NodeSession: LocalSession {
       statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
     ) { [self] in current === run }
     if case .advisory(let call) = call { return execute(call, of: run, limits) }
-    if run.results.count + 1 < run.request.calls.count, call.groupedAccess != nil || call.newTable != nil,
+    if run.results.count + 1 < run.request.calls.count,
+      call.groupedAccess != nil || call.newTable != nil || call.readsRows,
       proceedTogether(run, slot, limits)
     {
       return

@@ -425,12 +425,15 @@ final class SessionCalls {
     }
   }
 
-  /// Executes the first calls with one request if they form a `LockGroup`, or concurrently if they create tables.
+  /// Executes the first calls with one request if they form a `LockGroup`, or concurrently if they create tables or read rows.
   /// Otherwise returns false, and does not call `done`.
   func executeTogether(
     _ calls: ArraySlice<SessionCall>, in slot: TransactionSlot, _ limits: Limits,
     then done: @escaping ([SessionResult], SessionFailure?) -> Void
   ) -> Bool {
+    if calls.first?.readsRows == true {
+      return ConcurrentReads.start(calls, with: { execute($0, in: slot, limits, then: $1) }, then: done)
+    }
     if calls.first?.newTable != nil {
       let tables = calls.prefix { $0.newTable != nil }.compactMap(\.newTable)
       client.forEach(tables, tableChanger.create) { problem in
