@@ -146,6 +146,12 @@ import Testing
     try expect(
       .evaluate(descending, matching, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "02", "0103000400",
       "0104010125", "01100001", "00", "05", Golden.seven)
+    for (opcode, golden) in [(ScanProgram.Opcode.keepLeast, "110002"), (.keepGreatest, "120002")] {
+      let narrowed = try #require(matching.keeping(10, opcode, of: 0))
+      try expect(
+        .evaluate(descending, narrowed, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "02", "0103000400",
+        "0204010125", "0101080a00000000000000", "02100001", golden, "00", "05", Golden.seven)
+    }
     try expect(
       snapshotRead(.program(descending, program, limit: 5)), "59", "0164000000", "00", "03", Golden.a, Golden.b, "01",
       "01", "0103000200", "0101010105", "01020001", "01", "0100", "010302", "05")

@@ -110,6 +110,21 @@ package final class TableDirectory: Sendable {
     return table.id
   }
 
+  /// Returns nil if there is no such table. See `Table.groupID`.
+  package func groupID(of id: TableID) -> TableID? { index[id]?.groupID }
+
+  /// Returns false if the stored tables with these names are all in one shard. It ignores names that no table has.
+  package func spansShards(_ names: some Sequence<String>) -> Bool {
+    var group: TableID?
+    for name in names {
+      guard let table = table(named: name) else { continue }
+      let own = detached.contains(table.id) ? table.id : table.groupID
+      guard own == group ?? own else { return true }
+      group = own
+    }
+    return false
+  }
+
   /// Returns a table if its writers may lock its schema key in place of its descriptor.
   package func schemaKeyTable(named name: String) -> TableID? {
     groupedTable(named: name) ?? detachedTable(named: name)
@@ -129,4 +144,9 @@ package final class TableDirectory: Sendable {
     clusterVersion >= .third && !storage.hasPrefix(Catalog.restoreMarker)
       && table(named: Catalog.restoreMarker) == nil
   }
+}
+
+extension Table {
+  /// Stands for the colocation group. A table that has none is a group of its own.
+  package var groupID: TableID { description.colocation?.parent ?? id }
 }

@@ -51,7 +51,7 @@ final class ProgramRegisters {
     firstConstant = program.columns.count
     firstInstruction = program.columns.count + program.constants.count
     // Only aggregates use the instructions after the last condition.
-    let lastCondition = program.instructions.lastIndex { $0.opcode == .require } ?? -1
+    let lastCondition = program.instructions.lastIndex { $0.opcode.selectsRows } ?? -1
     instructions = program.grouping == nil ? program.instructions[..<(lastCondition + 1)] : program.instructions[...]
     patterns = instructions.map { program.pattern(of: $0)?.withBytes { LikeKernel(pattern: $0) } }
     registers = (0..<program.registerCount).map { Register(source: $0) }
@@ -67,7 +67,8 @@ final class ProgramRegisters {
       registers[left].lastUse = number
       registers[registers[instruction.right].source].lastUse = number
       switch instruction.opcode {
-      case .checkInt16, .checkInt32, .require: registers[firstInstruction + number].source = left
+      case .checkInt16, .checkInt32, .require, .keepLeast, .keepGreatest:
+        registers[firstInstruction + number].source = left
       default: break
       }
     }
@@ -171,6 +172,10 @@ final class ProgramRegisters {
       guard left.type.isExact else { return false }
       keepRows(where: left, after: number)
       return true
+    case .keepLeast, .keepGreatest:
+      guard let count = values(of: instruction.right), count.type.isExact, left.type.isExact else { return false }
+      keepFirst(Int(count.word(at: 0)), by: left, isDescending: instruction.opcode == .keepGreatest, after: number)
+      return true
     case .checkInt16: return left.type.isExact && NumberKernels.fit(left, in: Int64(Int16.min)...Int64(Int16.max))
     case .checkInt32: return left.type.isExact && NumberKernels.fit(left, in: Int64(Int32.min)...Int64(Int32.max))
     case .not:
@@ -208,7 +213,8 @@ final class ProgramRegisters {
     case .remainder: return ArithmeticKernel.remainder.apply(a, b, into: result)
     case .and: LogicKernels.and(a, b, into: result)
     case .or: LogicKernels.or(a, b, into: result)
-    case .isNull, .not, .checkInt16, .checkInt32, .require, .like: preconditionFailure("the operation has two operands")
+    case .isNull, .not, .checkInt16, .checkInt32, .require, .like, .keepLeast, .keepGreatest:
+      preconditionFailure("the operation has two operands")
     }
     return true
   }
@@ -216,6 +222,28 @@ final class ProgramRegisters {
   private static func areShort(_ strings: ColumnView) -> Bool {
     for row in 0..<strings.count where ByteSpan.length(strings.word(at: row)) > likeBytesMax { return false }
     return true
+  }
+
+  /// Keeps the nulls, the first `count` other values in an order, and their ties. The words of a column have one scale.
+  private func keepFirst(_ count: Int, by values: ColumnView, isDescending: Bool, after number: Int) {
+    func rank(_ row: Int) -> Int64 { isDescending ? ~values.word(at: row) : values.word(at: row) }
+    guard count > 0, count < values.count else { return }
+    // The best ranks so far, in ascending order.
+    var best: [Int64] = []
+    for row in 0..<values.count where !values.isNull(at: row) {
+      let own = rank(row)
+      if best.count == count {
+        guard own < best[count - 1] else { continue }
+        best.removeLast()
+      }
+      best.insert(own, at: best.firstIndex { $0 >= own } ?? best.count)
+    }
+    guard best.count == count else { return }
+    let truths = result(firstInstruction + number)
+    truths.begin(.boolean)
+    let words = truths.extend(by: values.count)
+    for row in 0..<values.count { words[row] = values.isNull(at: row) || rank(row) <= best[count - 1] ? 1 : 0 }
+    keepRows(where: truths.view, after: number)
   }
 
   /// Narrows `rows`, and the registers that instructions after this one read.

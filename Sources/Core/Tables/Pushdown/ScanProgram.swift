@@ -61,6 +61,12 @@ package struct ScanProgram: Equatable, Sendable {
     case require
     /// The right operand is a constant: a pattern of SQL's LIKE.
     case like
+    /// The right operand is a constant count. Skips the row if that many rows of its block have a smaller, or a greater, value of the left
+    /// operand. A null is never skipped. These need cluster version 3.
+    case keepLeast, keepGreatest
+
+    /// Whether the instruction skips rows.
+    var selectsRows: Bool { self == .require || self == .keepLeast || self == .keepGreatest }
   }
 
   package struct Instruction: Equatable, Sendable {
@@ -108,6 +114,19 @@ package struct ScanProgram: Equatable, Sendable {
   }
 
   package var registerCount: Int { columns.count + constants.count + instructions.count }
+
+  /// Returns the program with a last instruction that is `keepLeast` or `keepGreatest` on a column. Nil if it is too long for that.
+  package func keeping(_ count: Int, _ opcode: Opcode, of column: Int) -> ScanProgram? {
+    precondition(grouping == nil && column < columns.count, "the rows of a result are selected by one of their columns")
+    guard max(constants.count, instructions.count) < Self.listMax else { return nil }
+    let constant = columns.count + constants.count
+    func shifted(_ register: Int) -> Int { register < constant ? register : register + 1 }
+    var program = self
+    program.constants.append(Value(.integer, cell: withUnsafeBytes(of: Int64(count).littleEndian) { Array($0) }))
+    program.instructions = instructions.map { Instruction($0.opcode, shifted($0.left), shifted($0.right)) }
+    program.instructions.append(Instruction(opcode, column, constant))
+    return program
+  }
 
   /// Returns the pattern of a `like`. Returns nil for any other instruction, and if the pattern is null or not a constant.
   func pattern(of instruction: Instruction) -> [UInt8]? {
