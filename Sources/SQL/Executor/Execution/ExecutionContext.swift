@@ -2,6 +2,7 @@ import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSSchema
 import FSTables
 import FSVectors
 
@@ -30,6 +31,8 @@ package final class ExecutionContext: WriteContext, SortContext {
   var leafBinding: LeafBinding?
   /// The keys of the rows that the statement has changed, if it could reach them again.
   var changedKeys: Set<[UInt8]> = []
+  /// The colocation group that the execution has last read or written.
+  private var group: TableID?
   private var writeSet: WriteSet?
   private var isWriting = false
   private var largeValueWriter: LargeValueWriter?
@@ -94,6 +97,7 @@ package final class ExecutionContext: WriteContext, SortContext {
     parameters.reset()
     if isWriting { writeSet?.end() }
     isWriting = false
+    group = nil
     largeValueWriter = nil
     if triggerQueue != nil { triggerQueue = nil }
     boundEnvironment = nil
@@ -115,6 +119,13 @@ package final class ExecutionContext: WriteContext, SortContext {
     subqueryResultBytes = 0
     scratch = nil
     if kernelRunner != nil { kernelRunner = nil }
+  }
+
+  /// Notes the colocation group of a table whose rows the execution uses.
+  @inline(__always) func note(group other: TableID?) {
+    guard let other else { return }
+    if let group, group != other { environment.noteCrossedGroups() }
+    group = other
   }
 
   // MARK: - Kernels
@@ -170,6 +181,12 @@ package final class ExecutionContext: WriteContext, SortContext {
   func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws {
     try environment.lock(
       partition: partition, mode, isRestartable: isRestartable && !holdsWrites && !callsVolatileRoutine)
+  }
+
+  /// Like `lock(partition:)`, for several partitions with one request.
+  func lock(partitions: [TableDescriptor], _ mode: LockMode, isRestartable: Bool) throws {
+    try environment.lock(
+      partitions: partitions, mode, isRestartable: isRestartable && !holdsWrites && !callsVolatileRoutine)
   }
 
   func openTriggerQueue() -> TriggerQueue {

@@ -20,6 +20,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   // MARK: Tables
 
   var catalog: CatalogSnapshot { get }
+  /// Returns false if the rows of these tables are all in one shard.
+  func spansShards(_ tables: [TableDescriptor]) -> Bool
   /// Has the optimizer plan the scan of one partition, when the scan `whole` of its table first reaches it.
   func planScan(ofLeaf leaf: TableDescriptor, in tree: PartitionTree, for whole: Scan) throws -> Scan
 
@@ -63,6 +65,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   var planning: any PlanningContext { get }
   /// Locks a partition's descriptor. If that has changed, it throws `StaleCatalog` for a statement that can start again, or else 40001.
   func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws
+  /// Like `lock(partition:)`, for several partitions with one request.
+  func lock(partitions: [TableDescriptor], _ mode: LockMode, isRestartable: Bool) throws
   /// Runs the deletion of a row that moves to another partition of `table`. `new` has the columns of the partition that it leaves.
   func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows
   /// Records that the rows with these keys, which are locked, move to other partitions.
@@ -90,6 +94,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
 
   /// Finding the counters of a table or an index takes a lock, so the caller keeps them.
   func usage(of relation: OID) -> UsageCounters
+  /// Counts the client's statement as one that has used several colocation groups.
+  func noteCrossedGroups()
   var now: Instant { get }
   /// The shards that have been read. They are noted only while this is not nil.
   var shardsRead: Set<ShardID>? { get set }

@@ -1,3 +1,4 @@
+import FSSQLCatalog
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax
@@ -23,6 +24,11 @@ final class PlanCompiler {
   private(set) var demand = ColumnDemand(nil)
   /// Whether all rows of the inputs of that node are read, or for a scan all of its own.
   private var readsToEnd = false
+  /// Whether the node is part of a branch of UNION ALL, and that union's fan-out if its tables are in several shards.
+  private var isInUnion = false
+  private var fanOut: FanOut?
+  /// The scans below the enclosing sorts that can use a limit, by their key columns. Never iterated.
+  private var topScans: [ColumnID: ShardTopN] = [:]
   /// The key columns of the scans so far that look up one primary key. Never iterated.
   private(set) var pointScans: Set<ColumnID> = []
 
@@ -36,11 +42,18 @@ final class PlanCompiler {
 
   /// Returns an operator whose output has exactly these columns of the plan, in this order, optionally under other ids.
   func compile(_ plan: Plan, returning columns: [ColumnID], as renamed: [ColumnID]? = nil) throws -> Operator {
+    let outer = (readsToEnd, isInUnion, fanOut, topScans)
+    defer { (readsToEnd, isInUnion, fanOut, topScans) = outer }
+    (readsToEnd, isInUnion, fanOut, topScans) = (false, false, nil, [:])
+    return try compile(branch: plan, returning: columns, as: renamed ?? columns)
+  }
+
+  /// Like `compile(_:returning:as:)`, for an input of a set operation.
+  private func compile(branch plan: Plan, returning columns: [ColumnID], as renamed: [ColumnID]) throws -> Operator {
     let outer = exchange(&demand, with: ColumnDemand(columns))
-    let outerReadsToEnd = exchange(&readsToEnd, with: false)
-    defer { (demand, readsToEnd) = (outer, outerReadsToEnd) }
+    defer { demand = outer }
     let root = try compile(plan)
-    root.rename(to: root.output.renaming(columns, to: renamed ?? columns))
+    root.rename(to: root.output.renaming(columns, to: renamed))
     return root
   }
 
@@ -99,9 +112,14 @@ final class PlanCompiler {
     switch plan.operation {
     case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
     case .scan(let scan):
-      if let tree = scan.partitions { return try PartitionScanOperator(scan, tree, self) }
+      let topN = topScans.removeValue(forKey: scan.keyColumn)
+      if let tree = scan.partitions {
+        return try PartitionScanOperator(scan, tree, .rows(topN, isReadToEnd: readsToEnd), within: fanOut, self)
+      }
       if scan.access.isOnePrimaryKey { pointScans.insert(scan.keyColumn) }
-      return try TableScanOperator(scan, isReadToEnd: readsToEnd, expressions(for: VectorSet([])))
+      let result = try TableScanOperator(scan, isReadToEnd: readsToEnd, expressions(for: VectorSet([])))
+      result.join(fanOut, topN: topN, as: scan)
+      return result
     case .catalogScan(let scan): return try CatalogScanOperator(scan, expressions(for: VectorSet([])))
     case .functions(let calls, let ordinality):
       return try FunctionScanOperator(calls, ordinality: ordinality, expressions(for: VectorSet([])))
@@ -201,21 +219,42 @@ final class PlanCompiler {
     if context.runsRowByRow, plan.usesSessionState { return try aggregation(of: RowByRowOperator(input), calls) }
     let plain = try aggregation(of: input, calls)
     guard let scan = plan.inputs[0].tableScan?.scan, let partial = scan.pushdown?.aggregation else { return plain }
-    let rows = try PartialRowsOperator(partial, of: scan, self)
+    let rows: any PartialRowSource
+    if let tree = scan.partitions {
+      guard hasLeavesInSeveralShards(scan.table) else { return plain }
+      rows = try PartitionScanOperator(scan, tree, .partialRows(partial), within: fanOut, self)
+    } else {
+      rows = try PartialRowsOperator(partial, of: scan, fanOut: fanOut, self)
+    }
     let combining = try aggregation(
       of: measured(rows, as: plan.inputs[0], weights: rows.rowCounts), partial.combiningCalls)
     let isShort =
       !scan.access.isWhole && plan.inputs[0].estimatedRows ?? .infinity <= ShardAggregateOperator.shortRowsMax
-    return ShardAggregateOperator(rows, combining: combining, plain: plain, isShort: isShort)
+    let result = ShardAggregateOperator(rows, combining: combining, plain: plain, isShort: isShort)
+    result.mayStartEarly = fanOut != nil && scan.mayStartEarly
+    return result
+  }
+
+  private func hasLeavesInSeveralShards(_ table: TableDescriptor) -> Bool {
+    let environment = context.environment
+    return table.sharding.groupsPartitions || environment.spansShards(environment.catalog.stored.leaves(of: table))
   }
 
   private func sort(_ plan: Plan, by keys: [SortColumn]) throws -> Operator {
+    let limit = ShardTopN.Limit()
+    let outer = topScans
+    defer { topScans = outer }
+    // EXPLAIN ANALYZE counts all rows that pass a scan's filter.
+    if plan.presortedKeys == 0, profile == nil, let key = keys.first {
+      topScans = ShardTopN.find(in: plan.inputs[0], by: key, limit)
+    }
     let input = try compile(plan.inputs[0])
     guard plan.presortedKeys == 0 else {
       let segments = SegmentReader(input, keys: keys[..<plan.presortedKeys].map { $0.column }, needed: demand.ofInputs)
       return SegmentedOperator(SortOperator(segments, by: keys, demand), over: segments)
     }
     let sort = SortOperator(input, by: keys, demand)
+    sort.shardLimit = limit
     if let projection = ((input as? MeasuredOperator)?.input ?? input) as? ProjectOperator {
       projection.cutoff = CollationCutoff(
         keys[0], computedBy: plan.inputs[0], from: projection.input.output, sort.sorter)
@@ -237,15 +276,47 @@ final class PlanCompiler {
   }
 
   private func combine(_ inputs: [Plan], _ kind: SetOperator, isAll: Bool, _ columns: SetColumns) throws -> Operator {
-    let left = try compile(inputs[0], returning: columns.left, as: columns.output)
-    let right = try compile(inputs[1], returning: columns.right, as: columns.output)
-    guard columns.order.isEmpty else { return MergeAppendOperator(left: left, right: right, columns) }
     guard kind != .union else {
-      let both = AppendOperator(left: left, right: right, columns: columns.output)
+      let both = try append(inputs, columns)
       return isAll ? both : distinct(both, by: columns.output)
     }
+    let left = try compile(inputs[0], returning: columns.left, as: columns.output)
+    let right = try compile(inputs[1], returning: columns.right, as: columns.output)
     return HashSetOperator(
       left: isAll ? left : distinct(left, by: columns.output), right: right, returnsMatches: kind == .intersect)
+  }
+
+  private func append(_ inputs: [Plan], _ columns: SetColumns) throws -> Operator {
+    let outer = (isInUnion, fanOut)
+    defer { (isInUnion, fanOut) = outer }
+    let own = !isInUnion && readsSeveralShards(inputs) ? FanOut(within: nil) : nil
+    isInUnion = true
+    fanOut = own ?? fanOut
+    let left = try compile(branch: inputs[0], returning: columns.left, as: columns.output)
+    let right = try compile(branch: inputs[1], returning: columns.right, as: columns.output)
+    guard columns.order.isEmpty else {
+      let merged = MergeAppendOperator(left: left, right: right, columns)
+      merged.fanOut = own
+      own?.root = merged
+      return merged
+    }
+    let both = AppendOperator(left: left, right: right, columns: columns.output)
+    both.fanOut = own
+    own?.root = both
+    return both
+  }
+
+  private func readsSeveralShards(_ plans: [Plan]) -> Bool {
+    var tables: [TableDescriptor] = []
+    var groupsPartitions = false
+    var pending = plans
+    while let plan = pending.popLast() {
+      pending += plan.inputs
+      guard case .scan(let scan) = plan.operation else { continue }
+      tables.append(scan.table)
+      groupsPartitions = groupsPartitions || scan.table.sharding.groupsPartitions
+    }
+    return groupsPartitions || context.environment.spansShards(tables)
   }
 
   private func modify(_ modification: Modification, _ source: Operator, copying fields: (any FieldSource)? = nil) throws
@@ -304,6 +375,7 @@ extension Plan {
     switch operation {
     case .aggregate, .sort: isReadToEnd || presortedKeys == 0
     case .scan, .barrier, .filter, .project, .projectSet, .window, .distinct: isReadToEnd
+    case .setOperation(.union, _, _): isReadToEnd
     case .join(let join): isReadToEnd && !join.isLateral
     default: false
     }

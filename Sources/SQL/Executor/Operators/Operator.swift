@@ -99,6 +99,15 @@ class Operator {
     }
   }
 
+  /// Lets the scans below add their next reads to another scan's request (`FanOut`). It changes no output. `wanted` is what the
+  /// consumer expects to pass to `next`.
+  final func offerReads(to reads: ExtraReads, wanted: Int) throws {
+    if case .closed = state { return }
+    guard !reads.isFull else { return }
+    try StackGuard.check()
+    try addReads(to: reads, wanted: wanted)
+  }
+
   /// Ends the run.
   final func close() {
     if case .closed = state { return }
@@ -139,6 +148,12 @@ class Operator {
   /// Puts any number of rows into `output`, and returns that number, or nil at the end. After 0 it is called again.
   func produce(wanted: Int) throws -> Int? { preconditionFailure("a subclass produces the rows") }
 
+  /// Implements `offerReads`. The operator may be in the middle of `produce`, waiting for an input.
+  func addReads(to reads: ExtraReads, wanted: Int) throws {}
+
+  /// For the root of a `FanOut`: false if the inputs that come next are all in one shard.
+  var readsSeveralShards: Bool { true }
+
   /// Closes the inputs, and returns to the state after `init`. `start` or `produce` may have thrown at any point.
   func release() {}
 }
@@ -158,5 +173,6 @@ class UnaryOperator: Operator {
   }
 
   override func start() throws { try input.open() }
+  override func addReads(to reads: ExtraReads, wanted: Int) throws { try input.offerReads(to: reads, wanted: wanted) }
   override func release() { input.close() }
 }

@@ -74,7 +74,19 @@ final class PartitionInsertOperator: ModifyOperator {
     return try only.flatMap(rowWriter.rulesForLoad)
   }
 
+  /// Returns the leaves of a batch, up to the first row that has none.
+  private func leaves(ofRows count: Int) throws -> [OID] {
+    var leaves: [OID] = []
+    do {
+      for row in 0..<count { leaves.append(try router.leaf(for: values.vectors.row(row)).oid) }
+    } catch let error as SQLError where error.concernsRow && !error.requiresRollback {
+      // The row fails again in its turn.
+    }
+    return leaves
+  }
+
   private func insertRows(count: Int) throws -> Int {
+    if count > 1, rowWriter.opensLeavesTogether { try rowWriter.lock(leaves: leaves(ofRows: count)) }
     var inserted = 0
     do {
       try rowWriter.writeBatch(count: count) { row in

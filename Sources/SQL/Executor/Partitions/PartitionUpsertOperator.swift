@@ -58,6 +58,10 @@ final class PartitionUpsertOperator: ModifyOperator {
     output.vectors.removeValues()
     try values.evaluate(count: count)
     var rest = try (0..<count).map { try router.leaf(for: values.vectors.row($0)) }[...]
+    if count > 1, modification.table.sharding.groupsPartitions {
+      var seen: Set<OID> = []
+      try context.lock(partitions: rest.filter { seen.insert($0.oid).inserted }, .share, isRestartable: !hasWritten)
+    }
     var affected = 0
     while let table = rest.first {
       run.rows = rest.prefix { $0.oid == table.oid }.indices

@@ -5,12 +5,21 @@ import FSSQLTypes
 import FSTables
 import FSVectors
 
+/// An operator whose rows are partial aggregates.
+protocol PartialRowSource: Operator {
+  /// For each row of the output, the number of the table's rows that it stands for.
+  var rowCounts: Vector { get }
+
+  /// Starts the scan of an open operator. Returns false if the shards cannot or need not aggregate in this run.
+  func startScan() throws -> Bool
+}
+
 /// Returns the partial aggregates that the shards compute for a scan, as rows that an `AggregateOperator` combines.
 ///
 /// A partial row has the keys, the number of the table's rows that it stands for, and a count and a value for each aggregate. A
 /// shard returns groups, and also the rows for which it could not compute an exact result. Each of those becomes a partial row of
 /// its own.
-final class PartialRowsOperator: Operator {
+final class PartialRowsOperator: Operator, PartialRowSource {
   private let partial: PartialAggregation
   /// The kind of each aggregate, and the type of its argument.
   private let kinds: [(kind: ScanProgram.Aggregate.Kind, type: SQLType)]
@@ -26,9 +35,16 @@ final class PartialRowsOperator: Operator {
   /// The two parts of the output.
   private let keys: [Vector]
   private let states: [Vector]
+  /// Whether the scan's program has the grouping. That of a partition may lack it.
+  private let hasGrouping: Bool
+  /// Whether this run makes a partial row of each of the table's rows.
+  private var readsRows = false
 
-  init(_ partial: PartialAggregation, of plan: Scan, _ plans: PlanCompiler) throws {
-    let stateColumns = ([partial.rows] + partial.partials.flatMap { [$0.count, $0.value] }).compactMap { $0.column }
+  init(_ partial: PartialAggregation, of plan: Scan, isPartition: Bool = false, fanOut: FanOut?, _ plans: PlanCompiler)
+    throws
+  {
+    let stateColumns = partial.stateColumns
+    hasGrouping = plan.pushdown?.aggregation != nil
     let keyValues = partial.keys.map { $0.value }
     let output = VectorSet(partial.keys.map { $0.column } + stateColumns)
     self.partial = partial
@@ -36,7 +52,9 @@ final class PartialRowsOperator: Operator {
     keys = Array(output.vectors.prefix(keyValues.count))
     states = Array(output.vectors.dropFirst(keyValues.count))
 
-    scan = try TableScanOperator(plan, isReadToEnd: true, plans.expressions(for: VectorSet([])))
+    scan = try TableScanOperator(
+      plan, isPartition: isPartition, isReadToEnd: true, plans.expressions(for: VectorSet([])))
+    scan.join(fanOut, topN: nil, as: plan, isPartition: isPartition)
     let rows = plans.expressions(for: scan.output)
     rowConditions = try Conjunction(partial.conditions, rows)
     rowArguments = try ExpressionList(partial.partials.map { $0.argument }, rows)
@@ -50,16 +68,25 @@ final class PartialRowsOperator: Operator {
     super.init(filling: output, plans.context)
   }
 
-  /// For each row of the output, the number of the table's rows that it stands for.
   var rowCounts: Vector { states[0] }
 
-  /// Starts the scan of an open operator. Returns false if the shards cannot aggregate in this run.
   func startScan() throws -> Bool {
     try scan.open()
     return try scan.startAggregating(partial.grouping)
   }
 
+  /// Like `startScan`, for a partition. If its shards cannot aggregate, the other partitions' still can.
+  func startPartition() throws {
+    readsRows = try !(hasGrouping && startScan())
+    if readsRows { try scan.open() }
+  }
+
+  override func addReads(to reads: ExtraReads, wanted: Int) throws {
+    try scan.offerReads(to: reads, wanted: Batch.sizeMax)
+  }
+
   override func produce(wanted: Int) throws -> Int? {
+    if readsRows { return try scan.next().map { try addRows(count: $0) } }
     if let count = try scan.nextHeldRows() { return try addRows(count: count) }
     guard let result = try scan.nextAggregates() else { return nil }
     return try addGroups(in: result) + addRows(count: scan.decodeRows(of: result))

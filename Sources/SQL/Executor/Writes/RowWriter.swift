@@ -9,7 +9,7 @@ import FSTables
 ///     a row ─► its leaf ─► BEFORE triggers ─► generated columns ─► policies, constraints ─► pending in the leaf
 ///
 /// These steps keep the order of the rows. The pending changes of each leaf are then written together at the end of the batch, so
-/// that their locks need one request. A statement whose functions could notice that has batches of one row.
+/// that their locks need one request. So are those of all leaves, if they are in several shards. A statement whose functions could notice that has batches of one row.
 ///
 /// All rows that are passed or returned have the columns of the table that the statement names.
 final class RowWriter {
@@ -100,6 +100,18 @@ final class RowWriter {
 
   /// Locks a leaf against schema changes. This must precede the locks on its rows.
   func open(_ leaf: OID) throws { _ = try target(leaf) }
+
+  /// Whether a batch should lock all its leaves at once, because they have colocation groups of their own.
+  var opensLeavesTogether: Bool { router != nil && modification.table.sharding.groupsPartitions }
+
+  /// Locks the leaves of a batch with one request. The list may repeat them.
+  func lock(leaves: [OID]) throws {
+    guard let tree = modification.partitions else { return }
+    let unlocked = Set(leaves).subtracting(opened.map { $0.rules.table.oid }).sorted()
+    guard unlocked.count > 1 else { return }
+    let tables: [TableDescriptor] = try unlocked.map { try tree.table($0) }
+    try context.lock(partitions: tables, .share, isRestartable: isRestartable && !hasWritten)
+  }
 
   private func target(_ oid: OID) throws -> Target {
     let target = try targets.value(for: oid) { () -> Target in
@@ -237,10 +249,19 @@ final class RowWriter {
   private func writePending() throws {
     let row = currentRow
     defer { unwritten.recycle() }
+    let writesTogether = unwritten.count > 1 && context.environment.spansShards(unwritten.map { $0.rules.table })
+    if writesTogether {
+      hasWritten = true
+      try TableWriter.apply(unwritten.map { (writer: $0.writer, changes: $0.pending) }) { number, position in
+        currentRow = unwritten[number].origins[position]
+      }
+    }
     for target in unwritten {
       hasWritten = true
-      try target.writer.apply(
-        target.pending, progress: { if let position = $0 { currentRow = target.origins[position] } })
+      if !writesTogether {
+        try target.writer.apply(
+          target.pending, progress: { if let position = $0 { currentRow = target.origins[position] } })
+      }
       target.pending.recycle()
       target.origins.recycle()
     }

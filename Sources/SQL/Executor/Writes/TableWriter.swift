@@ -96,6 +96,7 @@ package final class TableWriter {
     let environment = context.environment
     let generation = environment.directoryGeneration
     try resolved.resolve(environment, generation: generation)
+    context.note(group: resolved.layout.group)
     for index in secondary { try index.open(generation: generation) }
   }
 
@@ -109,10 +110,42 @@ package final class TableWriter {
     _ changes: [Change], progress: (Int?) -> Void = { _ in }, noteKey: ([UInt8]) throws -> Void = { _ in }
   ) throws -> [UInt8]? {
     defer { clear() }
-    let environment = context.environment
-    let writes = context.writes
+    let lastKey = try stage(changes, progress: progress, noteKey: noteKey)
+    try writeStaged(changes, progress: progress)
+    return lastKey
+  }
+
+  /// Applies a list of changes with each of some writers, whose tables differ. The keys of all are locked together, so their shards are asked
+  /// at the same time. `progress` gets the position of the writer, and that of the change.
+  static func apply(_ lists: [(writer: TableWriter, changes: [Change])], progress: (Int, Int) -> Void) throws {
+    guard let context = lists.first?.writer.context else { return }
+    defer { for list in lists { list.writer.clear() } }
+    var losingKeys: [[UInt8]] = []
+    var earlyKeys: [[UInt8]] = []
+    var keys: [[UInt8]] = []
+    for (number, list) in lists.enumerated() {
+      let writer = list.writer
+      _ = try writer.stage(list.changes, progress: { if let position = $0 { progress(number, position) } }) { _ in }
+      losingKeys += writer.rowsLosingKeys
+      if writer.hasIndexKeysFirst { earlyKeys += writer.rowKeys }
+      keys += writer.keys
+    }
+    try context.writes.lock(losingKeys, .update, areNew: true)
+    try context.writes.lock(earlyKeys, areNew: true)
+    try context.writes.lock(keys, areNew: true) {
+      Prefetch(merging: lists.map { context.environment.prefetch(for: $0.changes, of: $0.writer.primary.table) })
+    }
+    for (number, list) in lists.enumerated() {
+      try list.writer.writeStaged(list.changes) { if let position = $0 { progress(number, position) } }
+    }
+  }
+
+  /// Step 1. Returns the key of the last change's new row.
+  @inline(__always) private func stage(_ changes: [Change], progress: (Int?) -> Void, noteKey: ([UInt8]) throws -> Void)
+    throws -> [UInt8]?
+  {
     let primary = primary
-    environment.charge(work: changes.count * (1 + secondary.count) * Self.workPerKey)
+    context.environment.charge(work: changes.count * (1 + secondary.count) * Self.workPerKey)
     var lastKey: [UInt8]?
     for position in changes.indices {
       progress(position)
@@ -120,6 +153,14 @@ package final class TableWriter {
       if let lastKey { try noteKey(lastKey) }
     }
     progress(nil)
+    return lastKey
+  }
+
+  /// Steps 2 and 3.
+  @inline(__always) private func writeStaged(_ changes: [Change], progress: (Int?) -> Void) throws {
+    let environment = context.environment
+    let writes = context.writes
+    let primary = primary
     if try !(environment.locksLater && lockLater(for: changes, writes)) { try lock(for: changes, primary, writes) }
     var done = (removals: 0, additions: 0)
     for position in ends.indices {
@@ -131,15 +172,20 @@ package final class TableWriter {
     progress(nil)
     if !keyChanges.isEmpty { try environment.keyChangeLog(for: primary.stored.id)?.add(keyChanges) }
     try environment.note(changes, of: primary.table)
-    return lastKey
   }
+
+  /// One call locks in key order, which usually has a table before its indexes.
+  @inline(__always) private var hasIndexKeysFirst: Bool {
+    guard keys.count > 1 else { return false }
+    let table = primary.stored.id
+    return keys.contains { StateKey.table(of: $0) < table }
+  }
+
+  private var rowKeys: [[UInt8]] { keys.filter { StateKey.table(of: $0) == primary.stored.id } }
 
   @inline(__always) private func lock(for changes: [Change], _ primary: TableLayout, _ writes: WriteSet) throws {
     if !rowsLosingKeys.isEmpty { try writes.lock(rowsLosingKeys, .update, areNew: true) }
-    // One call locks in key order, which usually has a table before its indexes.
-    if keys.count > 1, case let table = primary.stored.id, keys.contains(where: { StateKey.table(of: $0) < table }) {
-      try writes.lock(keys.filter { StateKey.table(of: $0) == table }, areNew: true)
-    }
+    if hasIndexKeysFirst { try writes.lock(rowKeys, areNew: true) }
     try writes.lock(keys, areNew: true) { context.environment.prefetch(for: changes, of: primary.table) }
   }
 

@@ -20,6 +20,7 @@ package struct LeafScanPlanner {
     scan.statistics = tree.catalog.statistics(of: leaf.oid)
     scan.partitions = nil
     scan.pruning = nil
+    scan.pushdown = nil
     let access = whole.access
     let isOrdered = whole.pruning?.order.isEmpty == false
     let isBinding = isOrdered || access.isPoint || access.prefix.contains { $0.isList }
@@ -30,7 +31,10 @@ package struct LeafScanPlanner {
       let covered = scan.access.index?.coveredPositions(in: leaf) ?? []
       scan.isIndexOnly = whole.isIndexOnly && !covered.isEmpty && scan.positions.allSatisfy { covered.contains($0) }
     }
-    if scan.allowsPushdown { scan.pushdown = scan.pushdown(filteringBy: conditions) }
+    if scan.allowsPushdown {
+      let aggregating = whole.pushdown?.aggregation.flatMap { scan.pushdown(aggregatingLike: $0) }
+      scan.pushdown = aggregating ?? scan.pushdown(filteringBy: conditions)
+    }
     return scan
   }
 

@@ -36,39 +36,34 @@ struct PushdownPlanner {
     return plan
   }
 
-  /// The shards group by every column that the keys and the remaining conditions use, so these can be any expressions.
+  /// For a partitioned table, the result is only the model for those of its leaves, which `LeafScanPlanner` derives from it.
   private func aggregating(_ keys: [ColumnID], _ calls: [AggregateCall], over input: Plan) -> Pushdown? {
-    guard let (scan, conditions, projections) = input.tableScan, scan.allowsPushdown,
-      calls.count <= ScanProgram.listMax,
+    guard let (whole, conditions, projections) = input.tableScan else { return nil }
+    var scan = whole
+    scan.partitions = nil
+    guard scan.allowsPushdown, calls.count <= ScanProgram.listMax,
       !input.isVolatile, !(conditions + projections.joined().map(\.value)).contains(where: \.hasSubquery)
     else { return nil }
     let kinds = calls.compactMap(Self.kind)
     var values = keys.map(reference) + calls.map { $0.arguments.first ?? Expression(.bool(true), type: .bool) }
     for list in projections.reversed() { values = values.compactMap { $0.inlining(list) } }
     guard kinds.count == calls.count, values.count == keys.count + calls.count else { return nil }
-
-    var compiler = ProgramCompiler(scan)
-    let needed = scan.access.removingImplied(from: conditions)
-    let pushed = needed.filter { compiler.require($0) }
+    if let tree = whole.partitions, (values + conditions).contains(where: { $0.freeColumns.contains(tree.tableOID) }) {
+      return nil
+    }
     let keyValues = Array(values[..<keys.count])
     let arguments = Array(values[keys.count...])
-    let registers = arguments.compactMap { compiler.value(of: $0) }
-    let kept = needed.filter { !pushed.contains($0) }
-    let used = Set((keyValues + kept).flatMap(\.freeColumns))
+    guard
+      let program = GroupingProgram(scan, keys: keyValues, arguments: arguments, kinds: kinds, conditions: conditions)
+    else { return nil }
     let columns = scan.outputColumns
-    let carried = columns.indices.filter { used.contains(columns[$0]) }
-    let groups = carried.reduce(1.0) { $0 * (estimator.distinctValues(of: reference(columns[$1])) ?? 1) }
-    guard registers.count == calls.count, groups < Double(ScanResult.countMax) else { return nil }
-
-    let grouping = ScanProgram.Grouping(
-      keys: carried, aggregates: zip(kinds, registers).map { ScanProgram.Aggregate($0, of: compiler.number(of: $1)) })
+    let groups = program.grouping.keys.reduce(1.0) { $0 * (estimator.distinctValues(of: reference(columns[$1])) ?? 1) }
+    guard groups < Double(ScanResult.countMax) else { return nil }
     let partials = zip(calls, arguments).map {
       PartialAggregation.Partial(call: $0, argument: $1, count: newColumn(.int8), value: newColumn($1.type))
     }
-    let aggregation = PartialAggregation(
-      grouping: grouping, keys: zip(keys, keyValues).map { Projection(column: $0, value: $1) }, conditions: needed,
-      groupConditions: kept, partials: partials, rows: newColumn(.int8))
-    return compiler.pushdown(conditions: pushed, aggregation: aggregation)
+    let projected = zip(keys, keyValues).map { Projection(column: $0, value: $1) }
+    return program.pushdown(keys: projected, partials: partials, rows: newColumn(.int8))
   }
 
   /// Returns nil unless the result is exact and does not depend on the order of the rows.
@@ -87,7 +82,54 @@ struct PushdownPlanner {
   }
 }
 
+/// The program that computes the partial aggregates of one scan.
+///
+/// The shards group by every column that the keys and the remaining conditions use, so these can be any expressions.
+private struct GroupingProgram {
+  let grouping: ScanProgram.Grouping
+  private let compiler: ProgramCompiler
+  /// The conditions that the scan's range does not imply, and those of them that the shards apply.
+  private let needed: [Expression]
+  private let pushed: [Expression]
+
+  /// Returns nil if the shards cannot compute one of the arguments.
+  init?(
+    _ scan: Scan, keys: [Expression], arguments: [Expression], kinds: [ScanProgram.Aggregate.Kind],
+    conditions: [Expression]
+  ) {
+    var compiler = ProgramCompiler(scan)
+    let needed = scan.access.removingImplied(from: conditions)
+    let pushed = needed.filter { compiler.require($0) }
+    let registers = arguments.compactMap { compiler.value(of: $0) }
+    guard registers.count == arguments.count else { return nil }
+    let kept = needed.filter { !pushed.contains($0) }
+    let used = Set((keys + kept).flatMap(\.freeColumns))
+    let columns = scan.outputColumns
+    grouping = ScanProgram.Grouping(
+      keys: columns.indices.filter { used.contains(columns[$0]) },
+      aggregates: zip(kinds, registers).map { ScanProgram.Aggregate($0, of: compiler.number(of: $1)) })
+    self.compiler = compiler
+    self.needed = needed
+    self.pushed = pushed
+  }
+
+  func pushdown(keys: [Projection], partials: [PartialAggregation.Partial], rows: Expression) -> Pushdown {
+    let aggregation = PartialAggregation(
+      grouping: grouping, keys: keys, conditions: needed, groupConditions: needed.filter { !pushed.contains($0) },
+      partials: partials, rows: rows)
+    return compiler.pushdown(conditions: pushed, aggregation: aggregation)
+  }
+}
+
 extension Scan {
+  /// Lets the shards of a partition compute the partial aggregates of its table. Returns nil if they cannot.
+  func pushdown(aggregatingLike whole: PartialAggregation) -> Pushdown? {
+    let program = GroupingProgram(
+      self, keys: whole.keys.map { $0.value }, arguments: whole.partials.map { $0.argument },
+      kinds: whole.grouping.aggregates.map { $0.kind }, conditions: whole.conditions)
+    return program?.pushdown(keys: whole.keys, partials: whole.partials, rows: whole.rows)
+  }
+
   /// Whether the scan reads one range, and needs only the values of some columns.
   var allowsPushdown: Bool {
     partitions == nil && !returnsStoredRow && !table.oid.isTemporary && access.isOneRange

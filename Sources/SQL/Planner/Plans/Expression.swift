@@ -119,7 +119,7 @@ package struct Expression: Equatable {
   @inline(never) package var column: ColumnID? { if case .column(let id) = operation { id } else { nil } }
   @inline(never) package var function: Function? { if case .call(let function) = operation { function } else { nil } }
   /// The function of a call, or the operator of ANY or ALL.
-  @inline(never) var appliedFunction: Function? {
+  @inline(never) package var appliedFunction: Function? {
     switch operation {
     case .call(let function), .arrayComparison(let function, _): function
     default: nil

@@ -1,4 +1,5 @@
 import FSSQLFunctions
+import FSSQLTypes
 import FSTables
 
 /// The aggregates that shards compute for a scan, and the columns in which their partial results arrive.
@@ -39,6 +40,12 @@ package struct PartialAggregation {
     self.groupConditions = groupConditions
     self.partials = partials
     self.rows = rows
+  }
+
+  /// The columns of a partial row that follow its keys.
+  package var stateColumns: [ColumnID] {
+    let values: [Expression] = [rows] + partials.flatMap { [$0.count, $0.value] }
+    return values.compactMap { $0.column }
   }
 
   /// The aggregates that compute the final results from the partial rows.

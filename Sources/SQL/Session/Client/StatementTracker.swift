@@ -55,7 +55,9 @@ final class StatementTracker {
       state.changedAt = startedAt
     }
     var sqlState: String?
+    node.hasCrossedGroups = false
     defer {
+      if node.hasCrossedGroups { statements.current.counters.crossGroupCalls = 1 }
       let duration = node.host.now - start
       let sample = StatementSample(
         startedAt: startedAt, duration: duration, counters: statements.current.counters, hasFailed: sqlState != nil,

@@ -184,13 +184,23 @@ struct OperationDescriber {
     let patterns = scan.access.search == nil ? ["~~", "~", "^@", "starts_with"] : ["~~"]
     let indexed = scan.partitions == nil ? scan.access.conditions + scan.access.impliedConditions : []
     filters.removeAll { indexed.contains($0) && !patterns.contains($0.function?.name ?? "") }
+    // The partitions show their own pushdown.
+    guard scan.partitions == nil else { return try condition("Filter", filters) }
     let pushed = scan.pushdown?.conditions ?? []
     var details = try condition("Shard Filter", filters.filter(pushed.contains))
     details += try condition("Filter", filters.filter { !pushed.contains($0) })
-    if let partials = scan.pushdown?.aggregation?.partials {
-      details.append(.list("Shard Aggregate", partials.isEmpty ? ["keys"] : try partials.map { try text(of: $0.call) }))
-    }
-    return details
+    return try details + aggregates(of: scan)
+  }
+
+  /// Describes the work that the shards of a partition do.
+  func describe(pushdown scan: Scan) throws -> [ExplainProperty] {
+    let pushed = (scan.pushdown?.conditions ?? []).filter { !scan.access.conditions.contains($0) }
+    return try condition("Shard Filter", pushed) + aggregates(of: scan)
+  }
+
+  private func aggregates(of scan: Scan) throws -> [ExplainProperty] {
+    guard let partials = scan.pushdown?.aggregation?.partials else { return [] }
+    return [.list("Shard Aggregate", partials.isEmpty ? ["keys"] : try partials.map { try text(of: $0.call) })]
   }
 
   /// Returns no property for an empty list.

@@ -20,6 +20,7 @@ struct PlanExplainer {
   private var deparser: Deparser
   /// The subqueries and common tables that have been shown. Never iterated.
   private var explained: Set<ObjectIdentifier> = []
+  private var groups: ExplainedGroups
 
   private var describer: OperationDescriber {
     var own = deparser
@@ -37,6 +38,7 @@ struct PlanExplainer {
     self.options = options
     self.profile = profile
     self.context = context
+    groups = ExplainedGroups(context.session.node, in: context.database)
     hidesNumbers = try statement.hidesRows && !context.isSuperuser()
     deparser = Deparser(columns: statement.columns, context: context)
     deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
@@ -46,7 +48,7 @@ struct PlanExplainer {
   mutating func rows(planningTime: Nanoseconds, _ settings: Settings) throws -> [String] {
     var top = try node(for: statement.plan, outputs: statement.outputs)
     for table in statement.sideEffects { try add(table, to: &top) }
-    var totals: [ExplainProperty] = []
+    var totals = groups.totals(hasCrossed: profile == nil ? nil : context.session.node.hasCrossedGroups)
     if options.showsSettings, case let changed = settings.changedForPlanning,
       !changed.isEmpty || options.format != .text
     {
@@ -102,7 +104,20 @@ struct PlanExplainer {
     if case .scan(let scan) = steps[0].operation, let tree = scan.partitions {
       try addLeaves(of: scan, tree, to: &result)
     }
+    result.details += describeGroup(of: steps[0])
     return result
+  }
+
+  private mutating func describeGroup(of plan: Plan) -> [ExplainProperty] {
+    switch plan.operation {
+    case .scan(let scan) where scan.partitions == nil: return groups.add(scan.table)
+    case .modify(let change) where change.viewEvent == nil:
+      guard change.table.isPartitioned else { return groups.add(change.table) }
+      // The scan of any other statement shows its partitions.
+      guard change.source == nil || change.merge != nil else { return [] }
+      return groups.add(routingTo: context.catalog.stored.leaves(of: change.table))
+    default: return []
+    }
   }
 
   private mutating func defineColumns(of plan: Plan) throws {
@@ -138,12 +153,17 @@ struct PlanExplainer {
   }
 
   /// Lists the partitions that the constants and the parameters leave. Each run may prune further ones.
-  private func addLeaves(of scan: Scan, _ tree: PartitionTree, to parent: inout ExplainNode) throws {
-    for leaf in try PartitionPruner.leaves(of: scan, tree, parameters: deparser.parameters, context) {
+  private mutating func addLeaves(of scan: Scan, _ tree: PartitionTree, to parent: inout ExplainNode) throws {
+    let leaves = try PartitionPruner.leaves(of: scan, tree, parameters: deparser.parameters, context)
+    let showsPushdown = groups.differ(leaves)
+    for leaf in leaves {
       try context.checkInterrupt()
       var own = try LeafScanPlanner(tree).scan(of: leaf, for: scan, context)
       own.alias = leaf.name
-      parent.add(try describer.describe(own), as: "Member")
+      var child = try describer.describe(own)
+      if showsPushdown { child.details += try describer.describe(pushdown: own) }
+      child.details += groups.add(leaf)
+      parent.add(child, as: "Member")
     }
   }
 

@@ -9,6 +9,7 @@ package struct StatementCounters {
   package var rows = 0
   package var retries = 0
   package var cacheHits = 0
+  package var crossGroupCalls = 0
 
   package init() {}
 }
@@ -91,6 +92,9 @@ package final class StatementTotals: Sendable {
       state.counters.rows += sample.counters.rows
       state.counters.retries += sample.counters.retries
       state.counters.cacheHits += sample.counters.cacheHits
+      let crossings = state.counters.crossGroupCalls + sample.counters.crossGroupCalls
+      // Several Execute messages for one portal are one call.
+      state.counters.crossGroupCalls = min(crossings, Int(clamping: state.calls))
       state.totalTime = Nanoseconds(state.totalTime.rawValue &+ sample.duration.rawValue)
       state.maxTime = max(state.maxTime, sample.duration)
       state.lastCall = max(state.lastCall, sample.startedAt)
@@ -164,6 +168,7 @@ package struct StatementStatistics {
       json.add("calls", entry.calls)
       json.add("errors", entry.errors)
       json.add(entry.counters)
+      json.add("cross_group_calls", integer: entry.counters.crossGroupCalls)
       json.add("total_ms", milliseconds: entry.totalTime)
       json.add("mean_ms", milliseconds: Nanoseconds(entry.totalTime.rawValue / entry.calls))
       json.add("p99_ms", milliseconds: min(entry.durations.percentile99, entry.maxTime))

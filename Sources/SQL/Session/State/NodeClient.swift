@@ -18,6 +18,8 @@ package final class NodeClient: StorageSession {
   package let timer: StatementTimer
   package private(set) var oldestSnapshot: Timestamp?
   var traffic = DataTraffic()
+  /// Whether a plan or a commit has used several colocation groups since the client's statement began.
+  var hasCrossedGroups = false
   /// Changes whenever the session takes an explicit lock, or may have waited for any lock. See `SequenceBatches`.
   var synchronizations: UInt64 = 0
   private var shared = SQLEngine.View()

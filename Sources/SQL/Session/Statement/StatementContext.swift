@@ -183,6 +183,12 @@ extension StatementContext: ExecutionEnvironment {
 
   package var loadSettings: LoadSettings { node.engine.loads }
 
+  package func spansShards(_ tables: [TableDescriptor]) -> Bool {
+    node.directory.spansShards(tables.lazy.map { $0.storage })
+  }
+
+  package func noteCrossedGroups() { node.hasCrossedGroups = true }
+
   package func planScan(ofLeaf leaf: TableDescriptor, in tree: PartitionTree, for whole: Scan) throws -> Scan {
     try LeafScanPlanner(tree).scan(of: leaf, for: whole, self)
   }
@@ -299,6 +305,15 @@ extension StatementContext: ExecutionEnvironment {
     // The partitioned table is locked first. If that is still pending, the statement has had no effect.
     try transaction.checkPreconditions()
     do { try transaction.lock(partition: partition, mode) } catch is StaleCatalog where !isRestartable || cause != nil {
+      throw SQLError.concurrentSchemaChange
+    }
+  }
+
+  package func lock(partitions: [TableDescriptor], _ mode: LockMode, isRestartable: Bool) throws {
+    let transaction = session.transaction
+    try transaction.checkPreconditions()
+    do { try transaction.lock(partitions: partitions, mode) } catch is StaleCatalog where !isRestartable || cause != nil
+    {
       throw SQLError.concurrentSchemaChange
     }
   }

@@ -63,6 +63,21 @@ extension SQLTransaction {
     }
   }
 
+  /// Like `lock(partition:)`, with one request if the session knows the partitions from earlier transactions.
+  func lock(partitions: [TableDescriptor], _ mode: LockMode) throws {
+    guard let location = try catalogLocation() else { return }
+    locks.settlePending()
+    do {
+      for partition in partitions { try locks.lock(partition, mode, at: location, as: stored) }
+      try checkPreconditions()
+    } catch is StaleCatalog where locks.descriptors.expectsEpoch {
+      locks.settlePending()
+      storage.discardPreconditions()
+    }
+    // After a success, this sends nothing.
+    for partition in partitions { try lock(partition: partition, mode) }
+  }
+
   /// Locks rows of a catalog. The lock on a table's descriptor is the lock on the table.
   package func lockCatalogRows(_ keys: [[UInt8]], _ lock: SessionLock) throws {
     try locks.catalogRows.lock(keys, lock, as: stored, storage, node)

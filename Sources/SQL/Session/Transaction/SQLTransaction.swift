@@ -535,6 +535,9 @@ package final class SQLTransaction {
     // The timeout must not leave the outcome unknown.
     try session.timer.checkTransaction()
     session.timer.stopTransaction()
+    if locks.includeDetachedTable, storage.hasWrittenToSeveralGroups(of: node.directory) {
+      node.hasCrossedGroups = true
+    }
     try end(storage)
     assert(storage.beginTimestamp == nil, "the commit has ended the node's transaction")
     if definitions.isChanged {

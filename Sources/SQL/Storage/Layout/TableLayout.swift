@@ -19,6 +19,8 @@ package final class TableLayout: Sendable {
   /// Nil for a table without a primary key.
   package let index: IndexDescriptor?
   package let stored: Table
+  /// Stands for the colocation group of the rows. Nil for a temporary table, and for a partitioned one, which has no rows.
+  package let group: TableID?
   /// The start of every state key.
   private let prefix: [UInt8]
   /// The position in the table of each key column that is not an expression.
@@ -50,6 +52,7 @@ package final class TableLayout: Sendable {
     self.table = table
     self.index = index
     self.stored = stored
+    group = stored.id.isTemporary || table.isPartitioned ? nil : stored.groupID
     prefix = StateKey.rowPrefix(stored.id)
     let columns = index?.columns ?? []
     keyPositions = columns.compactMap { $0.id == 0 ? nil : table.position(ofColumn: $0.id) }

@@ -20,6 +20,8 @@ package final class ShardScan {
     var rest: KeyRange?
   }
 
+  private typealias ActivePart = (index: Int, range: KeyRange)
+
   private let program: ScanProgram
   private let layout: TableLayout
   private let environment: any StorageEnvironment
@@ -27,6 +29,8 @@ package final class ShardScan {
   /// The number of parts that the next request reads.
   private var width: Int
   private let memory: MemoryReservation
+  /// Pays for the results that other scans' requests have brought, until `memory` does.
+  private var held: [HeldResult] = []
   private let isReadToEnd: Bool
 
   private static let widthMax = 8
@@ -56,27 +60,59 @@ package final class ShardScan {
   package func next(limit: Int, resultsRead: Int) throws -> ScanResult {
     if parts.first?.results.isEmpty == true { try fetch(limit: limit, resultsRead: resultsRead) }
     let result = parts.isEmpty ? nil : parts[parts.startIndex].results.popFirst()
-    while let first = parts.first, first.results.isEmpty, first.rest == nil { parts.removeFirst() }
+    removeFinishedParts()
     guard result?.hasInvalidRow != true else { throw layout.corruption }
     return result ?? ScanResult()
+  }
+
+  /// Adds the next read to the request of another scan. Results accumulate only for a consumer that wants whole batches.
+  package func offer(limit: Int, resultsRead: Int, to reads: ExtraReads) {
+    let waiting = parts.reduce(0) { $0 + $1.results.count }
+    guard waiting == 0 || limit >= ScanResult.countMax else { return }
+    if waiting == 0 { held = [] }
+    let active = activeParts(countMax: min(width, reads.responsesLeft))
+    guard !active.isEmpty else { return }
+    let results = resultsPerPart(of: active.count, limit: limit, resultsRead: resultsRead + waiting)
+    let call = SessionCall.evaluate(active.map { $0.range }, program, limit: results * limit)
+    reads.add(call, responses: active.count) { [self] result, memory in
+      guard case .evaluated(let ranges) = result else { preconditionFailure("the call returns its ranges") }
+      held.append(memory)
+      add(ranges, to: active)
+      removeFinishedParts()
+    }
+  }
+
+  private func removeFinishedParts() {
+    while let first = parts.first, first.results.isEmpty, first.rest == nil { parts.removeFirst() }
   }
 
   /// Continues the first part, and later ones as long as their waiting results need little memory.
   private func fetch(limit: Int, resultsRead: Int) throws {
     try environment.checkInterrupt()
     let waiting = parts.reduce(0) { $1.results.reduce($0) { $0 + 64 + $1.byteCount } }
+    held = []
     memory.releaseAll()
     try memory.add(waiting)
     let free = environment.freeMemoryBytes
     let partsMax = (min(free / 8, Self.waitingBytesMax) - waiting) / TransactionLimits.responseBytes
-    let active = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
-      .prefix(max(1, min(width, partsMax)))
+    let active = activeParts(countMax: min(width, partsMax))
     width = min(2 * width, Self.widthMax)
-    var results = 1
-    if limit >= ScanResult.countMax, partsMax > 0 {
-      results = min(isReadToEnd ? .max : max(1, resultsRead / active.count), TransactionLimits.resultsMax)
-    }
-    let ranges = try environment.storage.evaluate(active.map { $0.range }, program, limit: results * limit)
+    let results = partsMax > 0 ? resultsPerPart(of: active.count, limit: limit, resultsRead: resultsRead) : 1
+    add(try environment.storage.evaluate(active.map { $0.range }, program, limit: results * limit), to: active)
+  }
+
+  /// Returns the first parts that have not been read completely. There is at least one, unless all have.
+  private func activeParts(countMax: Int) -> [ActivePart] {
+    let all: [ActivePart] = parts.indices.compactMap { index in parts[index].rest.map { (index: index, range: $0) } }
+    return Array(all.prefix(max(1, countMax)))
+  }
+
+  private func resultsPerPart(of count: Int, limit: Int, resultsRead: Int) -> Int {
+    guard limit >= ScanResult.countMax else { return 1 }
+    return min(isReadToEnd ? .max : max(1, resultsRead / count), TransactionLimits.resultsMax)
+  }
+
+  private func add(_ ranges: [EvaluatedRange], to active: [ActivePart]) {
     for (part, range) in zip(active, ranges).reversed() {
       if !range.result.isEmpty { parts[part.index].results.append(range.result) }
       for result in range.laterResults where !result.isEmpty { parts[part.index].results.append(result) }

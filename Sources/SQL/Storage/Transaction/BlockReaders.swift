@@ -80,6 +80,8 @@ package final class RangeReader {
   private var rangesPerRequest: Int?
   /// The rows that requests have returned in this run.
   private var requestedRows = 0
+  /// The next rows if they have been read ahead, and the number of ranges that were asked for.
+  private var waiting: (scanned: ScannedRanges, count: Int, memory: HeldResult)?
 
   private static let firstRangesMin = 4
   private static let pageRowsMax = 8_000
@@ -100,7 +102,10 @@ package final class RangeReader {
     ranges.recycle()
     next = 0
     isInLongRange = false
+    if hasWaitingRows { waiting = nil }
   }
+
+  package var hasWaitingRows: Bool { if case .some = waiting { true } else { false } }
 
   private var table: TableID { StateKey.table(of: ranges[0].lower) }
   package var isFinished: Bool { next == ranges.count }
@@ -130,6 +135,7 @@ package final class RangeReader {
     -> Bool
   {
     isInLongRange = false
+    guard !hasWaitingRows else { return false }
     let checksWrites = !allowsDirectReads
     if checksWrites, validation == .always || table.isTemporary || storage.hasPendingCalls { return false }
     guard let timestamp = try storage.snapshotForBlocks(of: table) else { return false }
@@ -158,11 +164,32 @@ package final class RangeReader {
   /// At first, each range is expected to have one row. A consumer that wants whole batches gets as many rows as it has already read, so
   /// pages double, and at most half of them are read in vain.
   package func request(rowsMax: Int, into block: RowBlock, _ storage: StorageTransaction) throws {
-    let limit = rowsMax < SQLLimits.batchRowsMax ? rowsMax : max(rowsMax, min(requestedRows, Self.pageRowsMax))
-    let wanted = min(rangesPerRequest ?? max(rowsMax, Self.firstRangesMin), TransactionLimits.keysMax)
-    let count = min(wanted, ranges.count - next)
+    if let page = waiting.take() { return accept(page.scanned, of: page.count, into: block, storage) }
+    let (count, limit) = nextRequest(rowsMax: rowsMax)
     if access.isShort { storage.prepareShortRequest() }
     let scanned = try storage.scan(ranges[next..<next + count], limit: limit, validation)
+    accept(scanned, of: count, into: block, storage)
+  }
+
+  /// Adds the next request to that of another scan.
+  package func offer(rowsMax: Int, to reads: ExtraReads) {
+    guard !isFinished, !hasWaitingRows, !table.isTemporary else { return }
+    let (count, limit) = nextRequest(rowsMax: rowsMax)
+    reads.add(.scanRanges(Array(ranges[next..<next + count]), limit: limit, validation)) { [self] result, memory in
+      guard case .pages(let scanned) = result else { preconditionFailure("the call returns pages") }
+      waiting = (scanned, count, memory)
+      isInLongRange = false
+    }
+  }
+
+  /// Returns the number of ranges, and the limit on the rows.
+  private func nextRequest(rowsMax: Int) -> (count: Int, limit: Int) {
+    let limit = rowsMax < SQLLimits.batchRowsMax ? rowsMax : max(rowsMax, min(requestedRows, Self.pageRowsMax))
+    let wanted = min(rangesPerRequest ?? max(rowsMax, Self.firstRangesMin), TransactionLimits.keysMax)
+    return (min(wanted, ranges.count - next), limit)
+  }
+
+  private func accept(_ scanned: ScannedRanges, of count: Int, into block: RowBlock, _ storage: StorageTransaction) {
     block.begin()
     storage.session.charge(work: 2 * scanned.rows.count + scanned.completed)
     for row in scanned.rows { append(key: row.key, row: row.row, to: block, storage) }
@@ -184,10 +211,13 @@ package final class KeyReader {
   private let keys = RowBlock(keepsKeys: true)
   private var next = 0
   private var access = DirectAccess()
+  /// The rows of the next keys, if they have been read ahead.
+  private var waiting: (rows: [[UInt8]?], memory: HeldResult)?
 
   package init() {}
 
   package var remaining: Int { keys.count - next }
+  package var hasWaitingRows: Bool { if case .some = waiting { true } else { false } }
 
   package func add(_ key: UnsafeRawBufferPointer) {
     if next > 0, remaining == 0 {
@@ -200,10 +230,19 @@ package final class KeyReader {
   package func reset() {
     keys.reset()
     next = 0
+    if hasWaitingRows { waiting = nil }
+  }
+
+  /// Adds a read of the next keys, at the snapshot, to the request of another scan.
+  package func offer(to reads: ExtraReads) {
+    guard remaining > 0, !hasWaitingRows, !StateKey.table(of: keys.key(at: next)).isTemporary else { return }
+    let page = (next..<min(keys.count, next + SQLLimits.batchRowsMax)).map { [UInt8](copying: keys.key(at: $0)) }
+    reads.add(.get(page)) { [self] result, memory in waiting = (result.rows, memory) }
   }
 
   /// Removes the next key. Its bytes are valid until another one is added.
   package func takeKey() -> UnsafeRawBufferPointer {
+    assert(!hasWaitingRows, "rows that were read ahead are taken as a block")
     next += 1
     return keys.key(at: next - 1)
   }
@@ -215,6 +254,14 @@ package final class KeyReader {
     -> Int
   {
     let first = next
+    if let page = waiting.take() {
+      block.begin()
+      for row in page.rows {
+        if let row { append(key: [UInt8](copying: keys.key(at: next)), row: row, to: block, storage) }
+        next += 1
+      }
+      return page.rows.count
+    }
     if allowsDirectReads, let timestamp = try storage.snapshotForBlocks(of: StateKey.table(of: keys.key(at: first))) {
       access.isShort = remaining <= StorageTransaction.shortCallRowsMax
       _ = access.perform(for: storage, rowsMax: SQLLimits.batchRowsMax, into: block) { node in

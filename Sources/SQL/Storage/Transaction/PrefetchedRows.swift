@@ -6,7 +6,20 @@ package struct Prefetch {
   package var descriptors: [[UInt8]] = []
   package var parents: [[UInt8]] = []
 
+  /// Leaves space for the statement's own keys in one `LockGroup`.
+  private static let mergedKeysMax = 256
+
   package init() {}
+
+  /// Combines as many of the first parts as one request can take.
+  package init(merging parts: [Prefetch]) {
+    var seen: Set<[UInt8]> = []
+    for part in parts {
+      guard seen.count + part.descriptors.count + part.parents.count <= Self.mergedKeysMax else { break }
+      for key in part.descriptors where seen.insert(key).inserted { descriptors.append(key) }
+      for key in part.parents where seen.insert(key).inserted { parents.append(key) }
+    }
+  }
 
   var isEmpty: Bool { descriptors.isEmpty && parents.isEmpty }
 }

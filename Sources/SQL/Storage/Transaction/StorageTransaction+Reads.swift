@@ -266,10 +266,11 @@ extension StorageTransaction {
   func scan(_ ranges: ArraySlice<KeyRange>, limit: Int, _ validation: ReadValidation) throws -> ScannedRanges {
     guard ranges.count > 1 else {
       // This call can travel with the request for a local snapshot.
-      let page = try execute([.scan(ranges[ranges.startIndex], limit: limit, validation)])[0].page
+      let page = try executeReadingAhead(.scan(ranges[ranges.startIndex], limit: limit, validation)).page
       return ScannedRanges(page.rows, rest: page.rest)
     }
-    guard case .pages(let scanned) = try execute([.scanRanges(Array(ranges), limit: limit, validation)])[0] else {
+    guard case .pages(let scanned) = try executeReadingAhead(.scanRanges(Array(ranges), limit: limit, validation))
+    else {
       preconditionFailure("the call returns pages")
     }
     return scanned
@@ -289,7 +290,7 @@ extension StorageTransaction {
 
   /// Runs a program on the start of each range, as `SessionCall.evaluate` does.
   package func evaluate(_ ranges: [KeyRange], _ program: ScanProgram, limit: Int) throws -> [EvaluatedRange] {
-    guard case .evaluated(let evaluated) = try execute([.evaluate(ranges, program, limit: limit)])[0] else {
+    guard case .evaluated(let evaluated) = try executeReadingAhead(.evaluate(ranges, program, limit: limit)) else {
       preconditionFailure("the call returns its ranges")
     }
     return evaluated

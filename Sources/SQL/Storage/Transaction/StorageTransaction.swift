@@ -126,6 +126,9 @@ package final class StorageTransaction {
   /// Notes the statement's reads.
   package var footprint: ReadFootprint?
 
+  /// Set only during a step of a scan whose requests other scans may join.
+  package var readAhead: (any ReadAheadSource)?
+
   // These outlast a transaction.
 
   /// Increases with each call that can make the node store the transaction's buffer.
@@ -212,6 +215,17 @@ package final class StorageTransaction {
   package var hasWritten: Bool { outer != nil || !writtenTables.isEmpty }
   package func hasWritten(to table: TableID) -> Bool {
     outer != nil || writtenTables.contains(table) || table.isTemporary
+  }
+
+  /// Whether the transaction has written to tables of several colocation groups.
+  package func hasWrittenToSeveralGroups(of directory: TableDirectory) -> Bool {
+    var first: TableID?
+    for table in writtenTables {
+      guard let group = directory.groupID(of: table) else { continue }
+      guard group == first ?? group else { return true }
+      first = group
+    }
+    return false
   }
 
   /// At read committed, makes the next read take a new snapshot. Drops the preconditions of the previous statement.
@@ -431,7 +445,7 @@ package final class StorageTransaction {
   {
     guard !keys.isEmpty else { return [] }
     if keys.count <= Self.shortCallRowsMax { prepareShortRequest() }
-    do { return rows(try execute([call(keys)])[0]) } catch let error as SQLError
+    do { return rows(try executeReadingAhead(call(keys))) } catch let error as SQLError
       where error.state == .programLimitExceeded && keys.count > 8
     {
       return try divided(Array(keys[..<(keys.count / 2)]), call, rows)

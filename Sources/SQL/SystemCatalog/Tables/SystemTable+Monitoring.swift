@@ -13,6 +13,7 @@ extension SystemTable {
       """
       node:text database:name user_name:name query:text fingerprint:int8 calls:int8 errors:int8 retries:int8 rows:int8
       total_ms:float8 mean_ms:float8 p99_ms:float8 max_ms:float8 cache_hits:int8 last_call:timestamptz
+      cross_group_calls:int8
       """),
     gathered(
       12_101, "fs_slow_statements", .slowStatements,

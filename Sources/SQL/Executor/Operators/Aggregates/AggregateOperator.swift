@@ -63,6 +63,10 @@ final class AggregateOperator: Operator {
     return count
   }
 
+  override func addReads(to reads: ExtraReads, wanted: Int) throws {
+    try input.offerReads(to: reads, wanted: Batch.sizeMax)
+  }
+
   private func consumeAsOneGroup(_ memory: MemoryReservation) throws {
     for aggregate in aggregates { aggregate.extend(toGroups: 1) }
     while let count = try input.next() {

@@ -1,4 +1,5 @@
 import FSSQLPlanner
+import FSSQLStorage
 import FSSQLTypes
 
 /// Reads the right input once into a hash table, and probes the table with each batch of the left input.
@@ -46,6 +47,11 @@ final class HashJoinOperator: Operator {
   var hasSpilled: Bool { grace != nil }
 
   override func start() throws { try inputs.left.open() }
+
+  override func addReads(to reads: ExtraReads, wanted: Int) throws {
+    try original.right.offerReads(to: reads, wanted: Batch.sizeMax)
+    try original.left.offerReads(to: reads, wanted: wanted)
+  }
 
   override func produce(wanted: Int) throws -> Int? {
     if probe.isPairing { return try probe.step(wanted: wanted) }

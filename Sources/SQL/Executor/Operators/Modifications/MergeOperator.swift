@@ -99,6 +99,7 @@ final class MergeOperator: ModifyOperator {
   /// Returns the outcomes of the rows that have not stayed at their keys. The result is never iterated.
   private func lockRows(for chosen: [Action?]) throws -> [Int: RowFollower.Outcome] {
     let matches = chosen.indices.filter { chosen[$0]?.isMatched == true }
+    if matches.count > 1, rowWriter.opensLeavesTogether { try rowWriter.lock(leaves: matches.map { leaf(of: $0) }) }
     for row in matches { try rowWriter.open(leaf(of: row)) }
     // All rows are first locked in one request, whose order avoids deadlocks between similar statements.
     let mode: LockMode = matches.allSatisfy { chosen[$0]?.event == .delete } ? .update : .noKeyUpdate

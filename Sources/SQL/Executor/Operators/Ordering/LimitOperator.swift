@@ -18,6 +18,7 @@ final class LimitOperator: Operator {
 
   private let input: Operator
   private let announcesLimit: Bool
+  private let mayStartEarly: Bool
   private let count: ScalarExpression?
   private let offset: ScalarExpression?
   /// The columns in which a further row must equal the last one. Nil without WITH TIES.
@@ -36,6 +37,7 @@ final class LimitOperator: Operator {
     let compiler = plans.expressions(for: VectorSet([]))
     self.input = input
     self.announcesLimit = announcesLimit
+    mayStartEarly = count?.isHarmless != false && offset?.isHarmless != false
     self.count = try count.map { try ScalarExpression($0, compiler) }
     self.offset = try offset.map { try ScalarExpression($0, compiler) }
     self.ties = ties.isEmpty ? nil : ExpressionList(columns: ties, plans.expressions(for: input.output))
@@ -58,6 +60,18 @@ final class LimitOperator: Operator {
       state = .returning(left - count)
       lastTies = try tiesOfLastRow(count: count)
       return count
+    }
+  }
+
+  override func addReads(to reads: ExtraReads, wanted: Int) throws {
+    if case .starting = state {
+      guard mayStartEarly, try FanOut.startsEarly({ try openInput() }) else { return input.close() }
+    }
+    switch state {
+    case .starting, .returning(0): break
+    case .skipping(let skipped, let returned):
+      try input.offerReads(to: reads, wanted: min(skipped + returned, Batch.sizeMax))
+    case .returning(let left): try input.offerReads(to: reads, wanted: min(left, wanted))
     }
   }
 

@@ -11,6 +11,8 @@ final class SortOperator: UnaryOperator {
   /// The sorter's vectors that correspond to the output. A key that no consumer needs is not among them.
   private let sorted: VectorSet
   private var hasReadInput = false
+  /// Set if scans below can use the limit.
+  var shardLimit: ShardTopN.Limit?
 
   init(_ input: Operator, by columns: [SortColumn], _ demand: ColumnDemand) {
     let needed = input.output.restricted(to: demand.ofInputs)
@@ -21,7 +23,14 @@ final class SortOperator: UnaryOperator {
     super.init(input, filling: sorted.withNewVectors())
   }
 
-  override func expect(_ limit: RowSorter.Limit) { sorter.limit = limit }
+  override func expect(_ limit: RowSorter.Limit) {
+    sorter.limit = limit
+    shardLimit?.count = limit.count
+  }
+
+  override func addReads(to reads: ExtraReads, wanted: Int) throws {
+    try input.offerReads(to: reads, wanted: Batch.sizeMax)
+  }
 
   override func produce(wanted: Int) throws -> Int? {
     if !hasReadInput {
@@ -37,6 +46,7 @@ final class SortOperator: UnaryOperator {
   override func release() {
     super.release()
     sorter.reset()
+    shardLimit?.count = nil
     hasReadInput = false
   }
 }

@@ -31,6 +31,8 @@ final class RangeScan {
   private var state = State.reading
   /// What the shards may run instead of returning whole rows.
   private var program: ScanProgram?
+  /// If set, the shards run this in its place. It drops further rows, which is not worth it for a direct read.
+  var shardProgram: ScanProgram?
   /// Whether the program drops or groups rows, so that it is also run on the blocks that the session reads.
   private(set) var runsProgram = false
   private var blockBytesMax = Int.max
@@ -66,6 +68,7 @@ final class RangeScan {
     state = .reading
     reader.reset()
     program = nil
+    if case .some = shardProgram { shardProgram = nil }
     runsProgram = false
     blockBytesMax = .max
     resultsRead = 0
@@ -91,10 +94,7 @@ final class RangeScan {
     decoder.beginBlock()
     if try !reader.readDirectly(rowsMax: rowsMax, bytesMax: blockBytesMax, into: decoder.block, storage) {
       if let program {
-        let shards = ShardScan(
-          program, on: reader.current, isReadToEnd: isReadToEnd, decoder.columns.layout, environment)
-        state = .shards(shards)
-        return try next(from: shards, rowsMax: rowsMax, into: vectors, environment)
+        return try next(from: askShards(program, environment), rowsMax: rowsMax, into: vectors, environment)
       }
       try reader.request(rowsMax: rowsMax, into: decoder.block, storage)
     }
@@ -140,6 +140,26 @@ final class RangeScan {
   }
 
   // MARK: Shards
+
+  /// Adds the next read to the request of another scan.
+  func offer(rowsMax: Int, to reads: ExtraReads, _ environment: any ExecutionEnvironment) {
+    switch state {
+    case .parallel: break
+    case .shards(let shards): shards.offer(limit: rowsMax, resultsRead: resultsRead, to: reads)
+    case .reading:
+      // A range that is being read directly needs no request.
+      guard !reader.isFinished, !reader.isInLongRange else { return }
+      guard let program else { return reader.offer(rowsMax: rowsMax, to: reads) }
+      askShards(program, environment).offer(limit: rowsMax, resultsRead: resultsRead, to: reads)
+    }
+  }
+
+  private func askShards(_ program: ScanProgram, _ environment: any ExecutionEnvironment) -> ShardScan {
+    let shards = ShardScan(
+      shardProgram ?? program, on: reader.current, isReadToEnd: isReadToEnd, decoder.columns.layout, environment)
+    state = .shards(shards)
+    return shards
+  }
 
   private func next(
     from shards: ShardScan, rowsMax: Int, into vectors: [Vector], _ environment: any ExecutionEnvironment

@@ -53,6 +53,11 @@ final class TableScanOperator: Operator {
   private var table: ResolvedLayout
   /// Nil if the scan reads the table itself.
   private var index: ResolvedLayout?
+  /// Set below an Append. The scan's requests then take the reads of the other inputs along.
+  private var fanOut: FanOut?
+  private var earlyStart = FanOut.EarlyStart.never
+  /// Set below a sort whose first key is at this position of the program's columns.
+  private var topN: (rule: ShardTopN, position: Int)?
 
   private var state = State.starting
   /// Blocks start small, in case the consumer stops early, and then grow.
@@ -107,6 +112,13 @@ final class TableScanOperator: Operator {
     if !scan.access.isPoint { context.compiledBytes += Self.blockPartsBytes }
   }
 
+  /// Connects the scan to the operators above it. `scan` is its plan.
+  func join(_ fanOut: FanOut?, topN rule: ShardTopN?, as scan: Scan, isPartition: Bool = false) {
+    self.fanOut = fanOut
+    if fanOut != nil, source == nil { earlyStart = scan.mayStartEarly ? .harmless : isPartition ? .repeated : .never }
+    if let rule, let position = rule.position(in: scan) { topN = (rule, position) }
+  }
+
   override func start() throws {
     let environment = context.environment
     let generation = environment.directoryGeneration
@@ -114,6 +126,7 @@ final class TableScanOperator: Operator {
     usage?.scans.wrappingAdd(1, ordering: .relaxed)
     try table.resolve(environment, generation: generation)
     try index?.resolve(environment, generation: generation)
+    context.note(group: table.layout.group)
   }
 
   override func release() {
@@ -209,6 +222,9 @@ final class TableScanOperator: Operator {
       let scan = rangeScan ?? RangeScan(decoder, isReadToEnd: isReadToEnd)
       rangeScan = scan
       scan.begin(&keys.ranges, program: program, .ifSerializable, environment)
+      if let topN, let program {
+        scan.shardProgram = topN.rule.narrow(program, at: topN.position, environment.clusterVersion)
+      }
       state = .ranges(scan)
     }
   }
@@ -241,15 +257,19 @@ final class TableScanOperator: Operator {
 
   // MARK: - Reading
 
+  @inline(__always) private func readBatch(wanted: Int) throws -> Int {
+    guard let fanOut else { return try continueReading(wanted: wanted) }
+    return try fanOut.reading(self) { try continueReading(wanted: wanted) }
+  }
+
   /// Continues the work that is nearest to the output.
-  private func readBatch(wanted: Int) throws -> Int {
+  private func continueReading(wanted: Int) throws -> Int {
     let environment = context.environment
     if batches.isHolding { return try batches.nextHeld(wanted: wanted, environment) }
     if let decoder, decoder.hasRows { return try decodeBlock(decoder, environment) }
     if let rowKeys, rowKeys.remaining > 0 { return try lookUpRows(rowKeys, environment) }
     if let pointKeys, pointKeys.remaining > 0 { return try readPoints(pointKeys, environment) }
-    let rowsMin = followsEntries && context.hasOuterValues ? Self.firstRepeatedEntries : Self.firstBlockRows
-    blockRows = min(max(4 * blockRows, wanted, mayRepeat ? Batch.sizeMax : rowsMin), Batch.sizeMax)
+    blockRows = nextBlockRows(wanted: wanted)
     switch state {
     case .points(let next): return try readPoints(from: next, environment)
     case .ranges(let scan) where scan.isFinished:
@@ -267,6 +287,11 @@ final class TableScanOperator: Operator {
       return try follow(block, environment)
     case .starting, .finished: preconditionFailure("the scan has keys to read")
     }
+  }
+
+  @inline(__always) private func nextBlockRows(wanted: Int) -> Int {
+    let rowsMin = followsEntries && context.hasOuterValues ? Self.firstRepeatedEntries : Self.firstBlockRows
+    return min(max(4 * blockRows, wanted, mayRepeat ? Batch.sizeMax : rowsMin), Batch.sizeMax)
   }
 
   private func decodeBlock(_ decoder: BlockDecoder, _ environment: any ExecutionEnvironment) throws -> Int {
@@ -302,11 +327,15 @@ final class TableScanOperator: Operator {
       _ = try point.withUnsafeBytes { key in try environment.get(key) { visited = try visitPoint(key: key, row: $0) } }
       return try finish(visited, environment)
     }
+    return try readPoints(pointReader(for: next..<end, environment), environment)
+  }
+
+  private func pointReader(for positions: Range<Int>, _ environment: any ExecutionEnvironment) -> KeyReader {
     let reader = pointKeys ?? KeyReader()
     pointKeys = reader
     reader.allowsDirectReads = !environment.readsLatest && !environment.storage.hasWritten(to: scanned.stored.id)
-    for position in next..<end { keys.points[position].withUnsafeBytes { reader.add($0) } }
-    return try readPoints(reader, environment)
+    for position in positions { keys.points[position].withUnsafeBytes { reader.add($0) } }
+    return reader
   }
 
   private func readPoints(_ reader: KeyReader, _ environment: any ExecutionEnvironment) throws -> Int {
@@ -335,9 +364,13 @@ final class TableScanOperator: Operator {
   /// Starts to read the rows to which a block of entries points.
   private func follow(_ block: RowBlock, _ environment: any ExecutionEnvironment) throws -> Int {
     guard block.count > 0 else { return 0 }
+    try addRowKeys(of: block, environment)
+    return try finish(.entry, environment)
+  }
+
+  private func addRowKeys(of block: RowBlock, _ environment: any ExecutionEnvironment) throws {
     environment.charge(work: 4 * block.count)
     for position in 0..<block.count { try addRowKey(of: block.row(at: position)) }
-    return try finish(.entry, environment)
   }
 
   private func addRowKey(of entry: UnsafeRawBufferPointer) throws {
@@ -347,7 +380,7 @@ final class TableScanOperator: Operator {
 
   private func lookUpRows(_ reader: KeyReader, _ environment: any ExecutionEnvironment) throws -> Int {
     let storage = environment.storage
-    guard reader.remaining > 1 else {
+    guard reader.remaining > 1 || reader.hasWaitingRows else {
       let key = reader.takeKey()
       var visited = VisitedRow.none
       let exists = try storage.get(key) { visited = try visitRow(key: key, row: $0, copiesStored: true) }
@@ -363,6 +396,51 @@ final class TableScanOperator: Operator {
   /// Throws XX001 unless the statement itself can have deleted an entry's row since the entry was read.
   private func checkMissingRow(_ storage: StorageTransaction) throws {
     guard storage.hasWritten(to: table.layout.stored.id) else { throw table.layout.corruption }
+  }
+
+  // MARK: - Reading ahead
+
+  override func addReads(to reads: ExtraReads, wanted: Int) throws {
+    guard fanOut != nil, !mayRepeat, reads.admits(self) else { return }
+    if case .starting = state {
+      func begin() throws {
+        try computeKeys()
+        try startReading(program: try makeProgram())
+      }
+      switch earlyStart {
+      case .never: return
+      case .repeated: try begin()
+      case .harmless: guard try FanOut.startsEarly(begin) else { return release() }
+      }
+    }
+    let environment = context.environment
+    if followsEntries, rowKeys?.remaining == 0 { try followWaitingEntries(environment) }
+    if let rowKeys, rowKeys.remaining > 0 { return rowKeys.offer(to: reads) }
+    if let pointKeys, pointKeys.remaining > 0 { return pointKeys.offer(to: reads) }
+    let rowsMax = nextBlockRows(wanted: wanted)
+    switch state {
+    case .points(let next):
+      let end = min(next + rowsMax, keys.points.count)
+      state = end < keys.points.count ? .points(next: end) : .finished
+      pointReader(for: next..<end, environment).offer(to: reads)
+    case .ranges(let scan): scan.offer(rowsMax: rowsMax, to: reads, environment)
+    case .entries(let reader): reader.offer(rowsMax: rowsMax, to: reads)
+    case .starting, .finished: break
+    }
+  }
+
+  /// Turns the index entries that have been read ahead into the keys of their rows, so that those can be read ahead too.
+  private func followWaitingEntries(_ environment: any ExecutionEnvironment) throws {
+    let block = entryBlock()
+    if let pointKeys, pointKeys.hasWaitingRows {
+      _ = try pointKeys.read(into: block, environment.storage) { try environment.get($0) }
+    } else if case .entries(let reader) = state, reader.hasWaitingRows {
+      try reader.read(rowsMax: Batch.sizeMax, into: block, environment.storage)
+      if reader.isFinished { state = .finished }
+    } else {
+      return
+    }
+    try addRowKeys(of: block, environment)
   }
 
   // MARK: - Single rows
@@ -433,7 +511,10 @@ final class TableScanOperator: Operator {
   /// Returns the next result, which may be empty, or nil at the end.
   func nextAggregates() throws -> ScanResult? {
     guard case .ranges(let scan) = state, !scan.isFinished else { return nil }
-    let step = try scan.next(rowsMax: Batch.sizeMax, into: batches.vectors, context.environment)
+    func read() throws -> RangeScan.Step {
+      try scan.next(rowsMax: Batch.sizeMax, into: batches.vectors, context.environment)
+    }
+    let step = try fanOut?.reading(self, read) ?? read()
     if case .aggregates(let result) = step { return result }
     return ScanResult()
   }

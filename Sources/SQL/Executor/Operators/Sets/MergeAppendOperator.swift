@@ -29,6 +29,8 @@ final class MergeAppendOperator: Operator {
   private let left: Side
   private let right: Side
   private let comparator: RowComparator
+  /// Set for the outermost of nested unions, if their tables are in several shards.
+  var fanOut: FanOut?
 
   /// Both inputs return the union's output columns.
   init(left: Operator, right: Operator, _ columns: SetColumns) {
@@ -51,6 +53,7 @@ final class MergeAppendOperator: Operator {
 
   /// A batch ends with that of either input, whose large values are paid for only until it reads on.
   override func produce(wanted: Int) throws -> Int? {
+    fanOut?.wanted = wanted
     try left.refill(wanted: wanted)
     try right.refill(wanted: wanted)
     var count = 0
@@ -64,6 +67,11 @@ final class MergeAppendOperator: Operator {
       output.vectors.append(Rows(start..<side.rest.lowerBound), of: side.vectors)
     } while count < wanted && !left.rest.isEmpty && !right.rest.isEmpty
     return count
+  }
+
+  override func addReads(to reads: ExtraReads, wanted: Int) throws {
+    try left.input.offerReads(to: reads, wanted: wanted)
+    try right.input.offerReads(to: reads, wanted: wanted)
   }
 
   /// The side that has the first of the remaining rows.
