@@ -7,6 +7,7 @@ import FSSQLTypes
 ///
 /// - At any snapshot, each row is in the partition in which a pruned query looks for it.
 /// - The partitioned table has every acknowledged row, once.
+/// - An aggregate and a top-N have the same results whether or not the partitions' shards compute a part of them.
 /// - An update finds the only row of `ferry`, although other updates keep moving it between two partitions.
 final class PartitionWorkload {
   private unowned let clients: SQLClients
@@ -80,7 +81,21 @@ final class PartitionWorkload {
     return true
   }
 
+  /// OFFSET keeps the work above it from being pushed down.
+  private func checkPushdown(_ connection: SQLConnection) throws(SQLError) {
+    func sums(over source: String) -> String {
+      """
+      (select coalesce(sum(id), 0) from \(source) where id % 3 <> 0),
+      (select coalesce(sum(id), 0) from (select id from \(source) where id % 3 <> 0 order by id desc limit 2) best)
+      """
+    }
+    let row = try connection.query(
+      "select \(sums(over: "readings")), \(sums(over: "(table readings offset 0) plain"))")[0]
+    if row[0] != row[2] || row[1] != row[3] { clients.world.fail("pushdown does not change a result", "\(row)") }
+  }
+
   func check(_ connection: SQLConnection) throws(SQLError) {
+    if clients.world.traits.groupsTables { try checkPushdown(connection) }
     let expected = acknowledged
     let rows = try connection.query(
       """
