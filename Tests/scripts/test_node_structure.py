@@ -11,7 +11,7 @@ LAYERS = [
     ["Core", "DiskPool", "Tracing", "Wire"],
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
-    ["Transactions", "LockReclaim", "TableFences"],
+    ["Transactions", "LockReclaim", "TableFences", "CachedTables"],
     ["Sessions", "TableLocks", "Changes", "ReplicaReads"],
     ["Datacenters", "Failover", "Upgrades"],
     ["Settings"],

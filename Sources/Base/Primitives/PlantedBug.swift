@@ -245,6 +245,12 @@
     case reclaimAfterGrant = "reclaim-after-grant"
     /// A leader takes a silent transaction's locks away without logging that, so they can be reclaimed at the next leader.
     case reclaimAfterExpiry = "reclaim-after-expiry"
+    /// A cached table is written while lanes still have leases on it.
+    case cachedTableNotRevoked = "cached-table-not-revoked"
+    /// A commit that has checked a foreign key against a cached table has no deadline.
+    case commitAfterRevocation = "commit-after-revocation"
+    /// A commit in one phase under a session's advisory lock has no deadline.
+    case advisoryCommitNotFenced = "advisory-commit-not-fenced"
     /// A run is proposed although another transaction has locked one of its keys.
     case runIgnoresLocks = "run-ignores-locks"
     /// A lock does not wait for the runs that are on their way through the log.

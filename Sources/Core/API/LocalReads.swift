@@ -10,7 +10,7 @@ import FSTables
 /// transaction has intents.
 package protocol LocalReads: BlockReads {
   /// Returns a snapshot that has every acknowledged change to these tables, and is valid for no others. Declines with nil
-  /// unless they are all in one shard.
+  /// unless all that are not cached are in one shard.
   ///
   /// The slot holds back garbage collection for this snapshot until it takes another one or is rolled back. Meanwhile it can
   /// execute requests that only read, even if it has no transaction.

@@ -14,6 +14,13 @@ package protocol LocalWrites: AnyObject {
   /// Like `lock`, if the key has this row. Returns false to decline.
   func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
 
+  /// Whether the lane has a copy of a table, and a valid lease on it (Docs/Decisions/0207).
+  func isCached(_ table: TableID) -> Bool
+
+  /// Takes the place of KEY SHARE locks on some rows of one table, at least one, and on its descriptor, which must be the latest.
+  /// Returns false to decline, because the table is not cached or lacks one of the rows.
+  func reference(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), in slot: SessionRequest.Slot) -> Bool
+
   /// Buffers a write of a row that is locked for update. A nil row is a deletion. Returns false to decline, because the buffer
   /// is full or the transaction has ended.
   func write(_ key: [UInt8], _ row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool

@@ -55,6 +55,14 @@ package struct NodeStatistics: Sendable {
   /// The locks that transactions have reclaimed from this node after a change of leader, and the reclaims that it has refused.
   package var locksReclaimed: UInt64 = 0
   package var reclaimsRefused: UInt64 = 0
+  /// The reads and the checks of foreign keys that copies of cached tables have served, and the copies that were loaded.
+  package var tableCacheReads: UInt64 = 0
+  package var tableCacheReferences: UInt64 = 0
+  package var tableCacheLoads: UInt64 = 0
+  /// How often a writer has ended the caching of a table in a shard that this node leads.
+  package var tableCacheRevocations: UInt64 = 0
+  /// The commits whose `CommitDeadline` had passed.
+  package var lateCommits: UInt64 = 0
   package var lockWaits: UInt64 = 0
   package var deadlocks: UInt64 = 0
   package var deadlinesMissed: UInt64 = 0

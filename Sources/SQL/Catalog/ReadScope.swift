@@ -13,6 +13,12 @@ package final class ReadScope: Sendable {
     self.directoryGeneration = directoryGeneration
   }
 
+  /// Returns the scope with a further table.
+  package func adding(_ table: TableID) -> ReadScope {
+    guard !tables.contains(table) else { return self }
+    return ReadScope(tables: tables + [table], indexedTables: indexedTables, directoryGeneration: directoryGeneration)
+  }
+
   /// Returns the table of an index, if the plan follows that index's entries to their rows.
   package func table(indexedBy index: TableID) -> TableID? { indexedTables.first { $0.index == index }?.table }
 }

@@ -95,6 +95,9 @@ import Testing
     try expect(.raiseSchemaEpoch(a, to: seven), "5c", Golden.a, Golden.seven)
     try expect(.changeFence(a, .raise(to: .all)), "6e", Golden.a, "02", "0000000000000000")
     try expect(.changeFence(a, .lower(to: .writes, unlessRaisedSince: seven)), "6e", Golden.a, "01", Golden.seven)
+    try expect(.changeFence(a, .beginCaching), "6e", Golden.a, "03", "0000000000000000")
+    try expect(.changeFence(a, .endCaching(seven)), "6e", Golden.a, "04", Golden.seven)
+    try expect(.leaseTable(a), "96", Golden.a)
     var yielding = lock
     yielding.queueing = .briefly(milliseconds: 10)
     try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "04", "0a00")
@@ -194,6 +197,10 @@ import Testing
     try expect(.snapshot(taken), "59", Golden.seven, "01", Golden.a, "01aa", "07")
     try expect(.schemaEpochRaised(spanEnd: [0x6D]), "5c", "016d")
     try expect(.fenceChanged(spanEnd: [0x6D]), "6e", "016d")
+    let period = TableLease.Period(shard: ShardID(2), spanEpoch: 1, cachedAt: Timestamp(7))
+    try expect(
+      .tableLeased(TableLease(period, floor: Timestamp(9))), "96", "0200000000000000", "0100000000000000", Golden.seven,
+      "0900000000000000")
     try expect(.sequence(SequenceValues(after: nil, count: 5)), "5f", "00", "05")
     let counter = SequenceCounter(value: 7, isUsed: true)
     try expect(.sequence(SequenceValues(after: counter, count: 0)), "5f", "01", Golden.seven, "01", "00")

@@ -81,6 +81,10 @@ protocol NodeHooks: AnyObject {
   func watchIntents(_ replica: Replica)
   /// Reclaims the locks of this lane's transactions after a change of leader.
   var lockReclaimer: LockReclaimer { get }
+  /// Requests and releases this lane's leases on cached tables.
+  var tableLeaseHolder: TableLeaseHolder { get }
+  /// Protects the rows that this lane's transactions have found in cached tables.
+  var cachedReferences: CachedReferences { get }
 
   // MARK: From Applier
 

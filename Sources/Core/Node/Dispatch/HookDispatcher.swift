@@ -153,6 +153,8 @@ final class HookDispatcher: NodeHooks {
   func watchIntents(_ replica: Replica) { transactions.resolver.watch(replica) }
 
   var lockReclaimer: LockReclaimer { transactions.reclaimer }
+  var tableLeaseHolder: TableLeaseHolder { transactions.tableLeaseHolder }
+  var cachedReferences: CachedReferences { transactions.cachedReferences }
 
   func readIndexDecided(_ replica: Replica, _ handle: RequestHandle, at index: LogIndex?) {
     if let index { readPath.readReady(replica, handle, at: index) } else { readPath.readRejected(replica, handle) }

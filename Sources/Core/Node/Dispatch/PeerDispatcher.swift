@@ -199,6 +199,11 @@ final class PeerDispatcher {
     case .transactions(.revokeLease(let revocation)): transactions.leaseHolder.revoke(revocation, by: node)
     case .transactions(.leaseRevoked(let revocation)):
       replicaSet.replica(revocation.shard).map { transactions.leaseGrantor.revoked(revocation, in: $0) }
+    case .transactions(.revokeTableLease(let revocation)):
+      guard transactions.tableLeaseHolder.revoke(revocation.table) else { return }
+      peerSet.send(.transactions(.tableLeaseRevoked(revocation)), to: node)
+    case .transactions(.tableLeaseRevoked(let revocation)):
+      replicaSet.replica(revocation.shard).map { transactions.tableLeaseGrantor.revoked(revocation, in: $0) }
     case .transactions(.expireFreshness(let round)): transactions.freshnessExpiry.requested(round, by: node)
     case .transactions(.freshnessExpired(let round)): transactions.freshnessExpiry.confirmed(round, by: node)
     case .trace(let message): lane.tracer.received(message, from: node, at: lane.now)
@@ -263,7 +268,10 @@ final class PeerDispatcher {
     else {
       return peerSet.send(.forwardReply(id: id, .notLeader(replicaSet.replica(shard)?.leader)), to: node)
     }
-    if case .takeTimestamps(let count) = operation { timestamps.countDemand(UInt64(count) - 1, at: node) }
+    // The timestamps that pass a `CommitDeadline` stand for no commands.
+    if case .takeTimestamps(let count) = operation, UInt64(count) != CommitDeadline.span {
+      timestamps.countDemand(UInt64(count) - 1, at: node)
+    }
     // A follower read on the sender is waiting for the commit index.
     if case .latestVersion = operation, replica !== lane.system { raftDriver.stepRaft(replica, .commitUrgent) }
     let remaining = min(remaining, lane.settings.limits.deadlineMax)

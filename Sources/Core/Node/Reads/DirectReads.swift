@@ -51,6 +51,8 @@ final class DirectReads {
   private let store: Store
   private let replicaSet: ReplicaSet
   private let activity: ShardActivity
+  /// They serve what no replica of this lane can.
+  let copies: TableCopies
 
   /// The replica of the last read, which is tried first.
   private var recent: Replica
@@ -63,6 +65,7 @@ final class DirectReads {
     system = lane.system
     self.replicaSet = replicaSet
     self.activity = activity
+    copies = TableCopies(lane: lane)
     recent = lane.system
   }
 
@@ -162,10 +165,13 @@ final class DirectReads {
     default: return nil
     }
     if lane.catalog.wasLinked, lane.catalog.arrivalRejection(of: .shard(request)) != nil { return nil }
-    guard !lane.budget.defers(request),
-      let replica = request.key.withBytes({ leader(of: $0, at: request.readTimestamp) }),
-      let response = try? lane.hooks.read(replica, request)
-    else { return nil }
+    guard !lane.budget.defers(request) else { return nil }
+    guard let replica = request.key.withBytes({ leader(of: $0, at: request.readTimestamp) }) else {
+      guard !copies.isEmpty, let response = copies.response(to: request) else { return nil }
+      lane.budget.spend(rows: response.rowCount(for: request))
+      return response
+    }
+    guard let response = try? lane.hooks.read(replica, request) else { return nil }
     lane.budget.spend(rows: response.rowCount(for: request))
     switch response {
     case .blocked, .wrongShard: return nil
@@ -191,6 +197,13 @@ final class DirectReads {
     // `HistoryGC` must see the snapshot, and a shard with a single voter can serve reads without any timer.
     if lane.now >= replica.history.advanceAt { replicaSet.touch(replica) }
     return latest
+  }
+
+  /// Like `localSnapshot`, if only those tables that are not cached are in one shard.
+  @inline(never) func localSnapshot(usingCopiesOf tables: [TableID]) -> Timestamp? {
+    guard let (_, others, floor) = copies.divide(tables) else { return nil }
+    guard !others.isEmpty else { return floor }
+    return localSnapshot(of: others).flatMap { $0 >= floor ? $0 : nil }
   }
 
   private func owns(_ replica: Replica, all tables: [TableID]) -> Bool {
@@ -226,7 +239,9 @@ final class DirectReads {
 
   /// See `DirectReader.row`.
   func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> DirectRow {
-    guard let replica = replica(of: key, at: timestamp) else { return .declined }
+    guard let replica = replica(of: key, at: timestamp) else {
+      return copies.isEmpty ? .declined : copies.row(key, at: timestamp)
+    }
     if timestamp == nil, !replica.isLeader { activity.countLeasedRead(replica) }
     let row = reader(replica).row(key, at: timestamp)
     switch row {
@@ -272,7 +287,9 @@ final class DirectReads {
   /// See `DirectReader.rows`.
   func rows(_ keys: RowBlock, from start: Int, at timestamp: Timestamp, into block: RowBlock) -> Int {
     let first = keys.key(at: start)
-    guard let replica = replica(of: first, at: timestamp) else { return start }
+    guard let replica = replica(of: first, at: timestamp) else {
+      return copies.isEmpty ? start : copies.rows(keys, from: start, at: timestamp, into: block)
+    }
     let bytesBefore = block.byteCount
     let end = reader(replica).rows(keys, from: start, at: timestamp, with: cursor, into: block)
     if end > start { count(replica, first, isScan: false, bytes: block.byteCount - bytesBefore) }
@@ -281,7 +298,9 @@ final class DirectReads {
 
   /// See `DirectReader.scan`.
   func scan(_ range: BorrowedRange, at timestamp: Timestamp, into block: RowBlock) -> DirectScan {
-    guard let replica = replica(of: range.lower, at: timestamp) else { return .declined }
+    guard let replica = replica(of: range.lower, at: timestamp) else {
+      return copies.isEmpty ? .declined : copies.scan(range, at: timestamp, into: block)
+    }
     let bytesBefore = block.byteCount
     let outcome = reader(replica).scan(range, at: timestamp, with: cursor, into: block)
     if case .declined = outcome { return outcome }

@@ -78,7 +78,11 @@ final class Proposer {
   func append(_ replica: Replica, _ handle: RequestHandle) {
     // Applying makes the final decision. This check only keeps commands that are certain to fail out of the log.
     if !replica.machine.span.isPristine, leavesShard(replica, handle) { return }
-    if replica.locks != nil || replica.reclaims.window != nil, lane.hooks.waitsForLock(replica, handle) { return }
+    if replica.locks != nil || replica.reclaims.window != nil || replica.machine.hasCachedTables,
+      lane.hooks.waitsForLock(replica, handle)
+    {
+      return
+    }
     activity.countLoad(replica, bytes: lane.commands.bytes.count)
     let copiesRows = lane.commands.hasPatches || replica.machine.totals.changes.isCapturing
     let patchedPages = copiesRows ? spaceBudget.patchedPages(replica) : 0

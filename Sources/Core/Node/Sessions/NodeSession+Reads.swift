@@ -7,7 +7,11 @@ import FSTables
 
 extension NodeSession: LocalReads {
   func takeLocalSnapshot(of tables: [TableID], in name: SessionRequest.Slot) -> Timestamp? {
-    guard let timestamp = components.directReads.localSnapshot(of: tables) else { return nil }
+    let reads = components.directReads
+    guard
+      let timestamp = reads.localSnapshot(of: tables)
+        ?? (reads.copies.isEmpty ? nil : reads.localSnapshot(usingCopiesOf: tables))
+    else { return nil }
     components.heldSnapshots.hold(timestamp, with: slot(name).hold)
     return timestamp
   }

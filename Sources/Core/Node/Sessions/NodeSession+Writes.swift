@@ -20,6 +20,13 @@ extension NodeSession: LocalWrites {
     return components.directWrites.lock(key, mode, expecting: row, in: transaction)
   }
 
+  func isCached(_ table: TableID) -> Bool { components.directReads.copies.current(table) != nil }
+
+  func reference(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), in name: SessionRequest.Slot) -> Bool {
+    guard let transaction = slot(name).owned else { return false }
+    return components.lane.hooks.cachedReferences.add(keys, descriptor: descriptor, to: transaction)
+  }
+
   func write(_ key: [UInt8], _ row: [UInt8]?, in name: SessionRequest.Slot) -> Bool {
     guard let transaction = slot(name).transaction else { return false }
     return components.directWrites.write(key, row, in: transaction)

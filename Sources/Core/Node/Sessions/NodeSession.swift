@@ -170,6 +170,7 @@ final class NodeSession: LocalSession {
     }
     if run.request.freesSpace { slot.owned?.freesSpace = true }
     if case .commit = call {
+      components.advisoryLocks.fenceCommit(of: slot.transaction, in: id)
       return components.calls.commit(in: slot) { [self] end in
         complete(run, SessionCalls.result(of: end), commits: true)
       }

@@ -378,6 +378,9 @@ final class SessionCalls {
       timestamp = slot.snapshot
     case .latest, .validatedLatest: timestamp = nil
     }
+    if let key = keys.first, transaction.lockedShards.contains(where: { $0.shard != client.shard(of: key) }) {
+      lane.hooks.tableLeaseHolder.noteDemand(for: StateKey.table(of: key))
+    }
     statements.get(
       keys, at: timestamp, isTracked: isTracked && mode != .latest, in: transaction,
       until: min(deadline, limits.statement)

@@ -15,7 +15,8 @@ final class SessionService {
     participant: TransactionParticipant,
     spaceBudget: SpaceBudget, advisoryLocks: AdvisoryLockService, replicaGets: ReplicaGets
   ) {
-    let leaderSnapshots = LeaderSnapshots(lane: lane, client: client, heldSnapshots: heldSnapshots)
+    let leaderSnapshots = LeaderSnapshots(
+      lane: lane, client: client, heldSnapshots: heldSnapshots, copies: directReads.copies)
     let calls = SessionCalls(
       lane: lane, client: client, coordinator: coordinator, statements: statements, runs: runs, writePath: writePath,
       leases: leases, freshness: freshness, leaderSnapshots: leaderSnapshots, replicaGets: replicaGets)

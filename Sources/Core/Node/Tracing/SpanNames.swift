@@ -60,7 +60,7 @@ extension ShardRequest.Action {
     case .abort, .forceAbort, .preventPrepare: "abort"
     case .sequence: "sequence"
     case .takeSnapshot: "snapshot read"
-    case .leaseVersion: "lease"
+    case .leaseVersion, .leaseTable: "lease"
     case .revokeLeases: "revoke leases"
     case .resolve, .forget, .releaseTable: "resolve"
     }

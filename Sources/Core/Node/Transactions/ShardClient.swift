@@ -218,6 +218,11 @@ final class ShardClient {
     return lane.catalog.shard(of: table, .at(Array(key.dropFirst(StateKey.rowPrefixBytes))))
   }
 
+  /// Returns the timestamp of the last command of a key's shard that this lane has applied, or zero.
+  func latestTimestamp(inShardOf key: [UInt8]) -> Timestamp {
+    replicaSet.replica(shard(of: key))?.latestVersion ?? .zero
+  }
+
   /// See `LocalSession.route`.
   func route(to table: TableID, at key: [UInt8]?) -> ShardRoute {
     guard key != nil || !lane.catalog.isSplit(table) else { return .dependsOnKey }

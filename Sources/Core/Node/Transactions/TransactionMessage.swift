@@ -15,6 +15,9 @@ package enum TransactionMessage: Equatable, Sendable {
   /// Revokes a lease on a catalog's version, and confirms that.
   case revokeLease(LeaseRevocation)
   case leaseRevoked(LeaseRevocation)
+  /// The same for a lease on a cached table.
+  case revokeTableLease(LeaseRevocation)
+  case tableLeaseRevoked(LeaseRevocation)
   /// Asks the system shard's leader to propose a renewal.
   case laneLease(LaneLeaseCommand)
   /// The request and the reply in a round of `FreshnessExpiry`.
@@ -22,7 +25,7 @@ package enum TransactionMessage: Equatable, Sendable {
   case freshnessExpired(Timestamp)
 }
 
-/// Identifies one lease on a catalog's version.
+/// Identifies one lease on a catalog's version or on a cached table.
 package struct LeaseRevocation: Equatable, Sendable {
   var shard: ShardID
   var table: TableID
@@ -103,6 +106,12 @@ extension TransactionMessage {
     case .freshnessExpired(let round):
       writer.write(UInt8(111))
       writer.write(round.rawValue)
+    case .revokeTableLease(let revocation):
+      writer.write(UInt8(150))
+      revocation.encode(into: &writer)
+    case .tableLeaseRevoked(let revocation):
+      writer.write(UInt8(151))
+      revocation.encode(into: &writer)
     case .revokeLease(let revocation):
       writer.write(UInt8(90))
       revocation.encode(into: &writer)
@@ -134,6 +143,8 @@ extension TransactionMessage {
     case 111: self = .freshnessExpired(Timestamp(try reader.read()))
     case 120: self = .reclaimLocks(ShardID(try reader.read()), Term(try reader.read()))
     case 121: self = .locksReclaimed(ShardID(try reader.read()), Term(try reader.read()))
+    case 150: self = .revokeTableLease(try LeaseRevocation(from: &reader))
+    case 151: self = .tableLeaseRevoked(try LeaseRevocation(from: &reader))
     default: throw .invalid("unknown transaction message")
     }
   }

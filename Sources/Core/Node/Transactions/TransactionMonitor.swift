@@ -168,9 +168,11 @@ final class TransactionMonitor {
   }
 
   var gauges: TransactionGauges {
-    TransactionGauges(
+    let cache = lane.hooks.tableLeaseHolder.usage
+    return TransactionGauges(
       active: coordinator.count, oldestAge: coordinator.transactions.first.map { lane.now - $0.beganAt } ?? .zero,
-      locks: participant.lockCount, lockWaits: participant.waits.count)
+      locks: participant.lockCount, lockWaits: participant.waits.count, cachedTables: cache.tables,
+      cachedBytes: cache.bytes)
   }
 
   /// The body of `GET /v1/transactions`.

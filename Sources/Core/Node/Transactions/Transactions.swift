@@ -32,6 +32,9 @@ final class Transactions {
   let client: ShardClient
   let leaseGrantor: CatalogLeaseGrantor
   let leaseHolder: CatalogLeaseHolder
+  let tableLeaseGrantor: TableLeaseGrantor
+  let tableLeaseHolder: TableLeaseHolder
+  let cachedReferences: CachedReferences
   let freshnessExpiry: FreshnessExpiry
   let reclaimGrantor: ReclaimGrantor
   let reclaimer: LockReclaimer
@@ -58,9 +61,11 @@ final class Transactions {
     leaseHolder = CatalogLeaseHolder(lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client)
     freshnessExpiry = FreshnessExpiry(lane: lane, replicaSet: replicaSet, peerSet: peerSet)
     reclaimGrantor = ReclaimGrantor(lane: lane, peerSet: peerSet, router: router, client: client)
+    tableLeaseGrantor = TableLeaseGrantor(
+      lane: lane, peerSet: peerSet, router: router, proposer: proposer, client: client)
     participant = TransactionParticipant(
       lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client,
-      leases: leaseGrantor, reclaims: reclaimGrantor)
+      leases: leaseGrantor, tableLeases: tableLeaseGrantor, reclaims: reclaimGrantor)
     resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)
     let committer = TransactionCommitter(lane: lane, client: client)
     coordinator = TransactionCoordinator(
@@ -71,10 +76,15 @@ final class Transactions {
       grantor: reclaimGrantor)
     let spiller = LockSpiller(lane: lane, client: client, coordinator: coordinator, committer: committer)
     statements = StatementRunner(lane: lane, client: client, coordinator: coordinator, spiller: spiller)
+    cachedReferences = CachedReferences(
+      lane: lane, client: client, coordinator: coordinator, statements: statements, copies: directReads.copies)
+    tableLeaseHolder = TableLeaseHolder(
+      lane: lane, client: client, copies: directReads.copies, references: cachedReferences)
     runs = RunSender(lane: lane, client: client, coordinator: coordinator, committer: committer)
     heldSnapshots = HeldSnapshots(lane: lane)
     advisoryLocks = AdvisoryLockService(
-      lane: lane, spaceBudget: spaceBudget, peerSet: peerSet, proposer: proposer, client: client,
+      lane: lane, spaceBudget: spaceBudget, peerSet: peerSet, proposer: proposer, timestamps: timestamps,
+      client: client,
       coordinator: coordinator, statements: statements)
     monitor = TransactionMonitor(
       lane: lane, peerSet: peerSet, participant: participant, resolver: resolver, coordinator: coordinator,
@@ -133,6 +143,8 @@ package struct TransactionSettings: Sendable {
   package var parallelCommitStall: Nanoseconds?
   /// How long a renewal of its lease lets a lane rely on its sessions' advisory locks. It must be the same on all nodes.
   package var laneLeaseTime = Nanoseconds.seconds(10)
+  /// How long a table must be unchanged before lanes cache it. The time doubles with each revocation that follows soon.
+  package var cacheQuietTime = Nanoseconds.seconds(1)...Nanoseconds.seconds(300)
 
   /// How long a stopping node waits for transactions.
   package static let stopTime = Nanoseconds.seconds(28)
@@ -140,6 +152,12 @@ package struct TransactionSettings: Sendable {
   package init() {}
 
   func reclaimsLocks(at version: ClusterVersion) -> Bool { allowsReclaims && version >= .third }
+
+  /// Caching relies on the `ReclaimWindow`, which holds writes back until a new leader knows which tables are cached.
+  func cachesTables(at version: ClusterVersion) -> Bool { reclaimsLocks(at: version) }
+
+  /// The memory for a lane's copies of cached tables.
+  var cacheBytes: Int { min(memoryBytes, 64 << 20) }
 
   var lockSpillCount: Int { min(bufferedLocksMax, locksMax / 4) }
 
@@ -155,4 +173,7 @@ package struct TransactionGauges: Sendable {
   /// The row locks, and the requests that wait for one, in the shards that this node leads.
   package var locks = 0
   package var lockWaits = 0
+  /// The copies of cached tables, and their memory.
+  package var cachedTables = 0
+  package var cachedBytes = 0
 }

@@ -105,6 +105,12 @@ extension ShardMachine {
 
   package func fence(of table: TableID) -> FenceLevel { state.fences[table].level }
 
+  /// A cheap test of whether `cachedAt(of:)` is set for any table.
+  package var hasCachedTables: Bool { state.fences.cachedCount > 0 }
+
+  /// See `TableFence.cachedAt`.
+  package func cachedAt(of table: TableID) -> Timestamp? { state.fences[table].cachedAt }
+
   /// Whether a fence covers a read or a lock that the node makes for a call of the row API.
   @inline(never) package func fenceCovers(_ action: ShardRequest.Action) -> Bool {
     switch action {

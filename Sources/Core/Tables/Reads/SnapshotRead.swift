@@ -47,7 +47,7 @@ package struct SnapshotRead: Equatable, Sendable {
   }
 
   /// The state key that determines the shard.
-  var key: [UInt8] {
+  package var key: [UInt8] {
     if case .rows(let keys) = target { return keys[0] }
     return range?.lower ?? StateKey.rowPrefix(tables[0])
   }

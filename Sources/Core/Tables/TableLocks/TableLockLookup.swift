@@ -57,7 +57,9 @@ struct TableLockLookup {
       case .write(let write): [write.key] + write.rows.map(\.key)
       case .commit(let writes, let checks): writes.map(\.key) + checks.map(\.key)
       case .scan, .scanRanges, .evaluate, .checkRange, .checkTable, .lockTable, .readRecords, .stage: [request.key]
-      case .takeSnapshot, .leaseVersion, .revokeLeases, .changeFence, .reclaim, .forceAbort, .preventPrepare: []
+      case .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .changeFence, .reclaim, .forceAbort,
+        .preventPrepare:
+        []
       case .checkActive, .decide, .abort, .resolve, .forget, .releaseTable, .raiseSchemaEpoch, .sequence: []
       }
     for table in Set(keys.map(StateKey.table)).sorted() where try isSealed(table) { return .tableDropped }

@@ -55,7 +55,7 @@ struct OnePhaseCommit {
       if let conflict = try stage(write, of: id, version) { return .conflict(conflict) }
     }
     for check in commit.checks {
-      if let obstacle = try staging({ () throws(PageMissing) in try obstacle(to: check) }) { return obstacle }
+      if let obstacle = try staging({ () throws(PageMissing) in try obstacle(to: check, version) }) { return obstacle }
     }
     return nil
   }
@@ -88,8 +88,9 @@ struct OnePhaseCommit {
     return nil
   }
 
-  private func obstacle(to check: RowCheckView) throws(PageMissing) -> ShardResponse? {
+  private func obstacle(to check: RowCheckView, _ version: Timestamp) throws(PageMissing) -> ShardResponse? {
     if SchemaEpoch.isSchemaKey(check.key) {
+      if CommitDeadline.isDeadline(check.key) { return version <= check.version ?? .zero ? nil : .spansShards }
       // The coordinator then validates the lock itself, and reports its loss.
       return try SchemaEpoch.admits(check.version, of: StateKey.table(of: check.key), in: area.applied)
         ? nil : .spansShards

@@ -96,6 +96,7 @@ extension ShardRequest {
       read.encode(into: &writer)
     case .leaseVersion(let key): writer.write(90, key: key)
     case .revokeLeases(let key): writer.write(91, key: key)
+    case .leaseTable(let key): writer.write(150, key: key)
     }
   }
 
@@ -193,6 +194,7 @@ extension ShardRequest.Action {
     case 89: self = .takeSnapshot(try SnapshotRead(from: &reader))
     case 90: self = .leaseVersion(try reader.readKey())
     case 91: self = .revokeLeases(try reader.readKey())
+    case 150: self = .leaseTable(try reader.readKey())
     case 95: self = .sequence(try reader.readKey(), try SequenceOperation(from: &reader))
     default: throw .invalid("an unknown shard request")
     }
@@ -376,6 +378,9 @@ extension ShardResponse {
     case .shardLost: writer.write(11 as UInt8)
     case .wrongShard: writer.write(12 as UInt8)
     case .fenced: writer.write(14 as UInt8)
+    case .tableLeased(let lease):
+      writer.write(150 as UInt8)
+      lease.encode(into: &writer)
     case .fenceChanged(let spanEnd): writer.write(110, key: spanEnd)
     case .schemaEpochRaised(let spanEnd): writer.write(92, key: spanEnd)
     case .tableLocked(let shard, let spanEnd):
@@ -445,6 +450,7 @@ extension ShardResponse {
     case 13:
       let key = try reader.readKey()
       self = .blocked(by: try TransactionID(from: &reader), key: key)
+    case 150: self = .tableLeased(try TableLease(from: &reader))
     case 110: self = .fenceChanged(spanEnd: Array(try reader.readSized(limit: ShardSpan.keyBytesMax)))
     case 92: self = .schemaEpochRaised(spanEnd: Array(try reader.readSized(limit: ShardSpan.keyBytesMax)))
     case 77:

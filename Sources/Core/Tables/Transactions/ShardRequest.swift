@@ -39,6 +39,8 @@ package struct ShardRequest: Equatable, Sendable {
     case leaseVersion([UInt8])
     /// Revokes the leases on a catalog's version, which the transaction has locked. It is declined until they are all gone.
     case revokeLeases([UInt8])
+    /// Returns a `TableLease` on the key's table for the transaction's coordinator, or is declined. It needs cluster version 3.
+    case leaseTable([UInt8])
 
     /// Stores writes as intents.
     case write(WriteRequest)
@@ -105,7 +107,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .forceAbort(let key), .preventPrepare(let key, _): key
     case .readRecords(let position): position.shardKey
     case .takeSnapshot(let read): read.key
-    case .leaseVersion(let key), .revokeLeases(let key), .changeFence(let key, _): key
+    case .leaseVersion(let key), .revokeLeases(let key), .leaseTable(let key), .changeFence(let key, _): key
     }
   }
 
@@ -128,7 +130,7 @@ package struct ShardRequest: Equatable, Sendable {
   package var isWrite: Bool {
     switch action {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
-    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .reclaim: false
+    case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .reclaim: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
     case .changeFence, .forceAbort, .preventPrepare: true
     }

@@ -33,6 +33,8 @@ package enum ShardResponse: Hashable, Sendable {
   case schemaEpochRaised(spanEnd: [UInt8])
   /// For `changeFence`. `spanEnd` is the key at which the next shard starts, or empty.
   case fenceChanged(spanEnd: [UInt8])
+  /// For `leaseTable`.
+  indirect case tableLeased(TableLease)
   /// For `readRecords`.
   indirect case records(RecordPage)
   /// For `sequence`.
@@ -41,13 +43,13 @@ package enum ShardResponse: Hashable, Sendable {
   indirect case snapshot(SnapshotResponse)
   /// For `resolve`, `forget`, `checkActive`, `releaseTable` and `revokeLeases`.
   case done
-  /// For `takeSnapshot`, `leaseVersion`, `revokeLeases` and `changeFence`: the leader cannot do that now.
+  /// For `takeSnapshot`, `leaseVersion`, `revokeLeases`, `leaseTable` and `changeFence`: the leader cannot do that now.
   case declined
 
   /// The transaction cannot continue.
   case conflict(Conflict)
-  /// For `commit` and a `CommitPart`: some rows are in another shard, one command lacks the space for all, or the schema epoch has
-  /// been raised. Nothing was changed.
+  /// For `commit` and a `CommitPart`: some rows are in another shard, one command lacks the space for all, the schema epoch has
+  /// been raised, or the `CommitDeadline` has passed. Nothing was changed.
   case spansShards
   case tableDropped
   /// The cluster accepts no writes of this kind: a client's on a standby, or a replicated one on a primary.

@@ -431,6 +431,11 @@ package final class ForeignKeyChecks {
     let transaction = session.transaction
     let known = cachedReference(for: event)
     if known?.hasPartitions != false, try checkInOneLeaf(event, known) { return }
+    if let known, known.mayUseCopy, event.kind == .referenced, event.spilled.isEmpty,
+      try known.checkCachedParents(of: event.values)
+    {
+      return
+    }
     guard let tables = known?.tables ?? find(event).map({ [event.child, $0.key.parent] }) else { return }
     if transaction.storage.locksByRequest { try prefetch(for: event) }
     let mayBeGrouped = known?.hasOwnSharding != false

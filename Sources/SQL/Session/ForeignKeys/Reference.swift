@@ -44,6 +44,8 @@ package final class Reference {
   private var leaves: [OID: Reference] = [:]
   /// For the reference to a leaf: the partitioned table that the foreign key names.
   private var namedParent: TableDescriptor?
+  /// Whether the key refers to the primary key of a table in another shard, which the lane may have cached.
+  let mayUseCopy: Bool
   /// A deep cascade runs the same statement for each level. Never iterated.
   private var templates: [Purpose: Template] = [:]
   private unowned(unsafe) let session: SessionState
@@ -51,6 +53,7 @@ package final class Reference {
   private static var keyShare: SessionLock { SessionLock(.keyShare, ignoresSnapshot: true) }
   private static let statementsMax = 256
   private static let pendingParentsMax = 32
+  private static let cachedParentsMax = 256
 
   package init(_ key: ForeignKeyDescriptor, of child: TableDescriptor, _ session: SessionState) throws {
     guard let parent = session.transaction.catalog.table(key.parent),
@@ -65,8 +68,21 @@ package final class Reference {
     partitions = parent.isPartitioned ? ReferencedPartitions(key, to: parent) : nil
     layout = try session.transaction.layout(of: parent, index: index)
     indexedRows = index.oid == parent.primaryKey?.oid ? nil : try session.transaction.layout(of: parent)
+    mayUseCopy =
+      !parent.isPartitioned && !parent.hasNamedStorage && index.oid == parent.primaryKey?.oid
+      && Self.areApart(child, parent, in: session.node.directory)
     let positions = index.columns.compactMap { key.parentColumns.firstIndex(of: $0.id) }
     order = positions.elementsEqual(positions.indices) ? nil : positions
+  }
+
+  private static func areApart(_ child: TableDescriptor, _ parent: TableDescriptor, in directory: TableDirectory)
+    -> Bool
+  {
+    guard child.oid != parent.oid, let first = directory.table(named: child.storage),
+      let second = directory.table(named: parent.storage)
+    else { return false }
+    return first.description.colocation?.parent != second.description.colocation?.parent
+      || directory.detachedTable(named: child.storage) != nil || directory.detachedTable(named: parent.storage) != nil
   }
 
   private func parentKey(_ values: [Datum]) -> [UInt8]? {
@@ -147,6 +163,25 @@ package final class Reference {
       hint: "Run the transaction again.")
   }
 
+  /// Like `checkParents`, if the lane's copy of the referenced table has all the values (Docs/Decisions/0207). It needs no lock, not even on
+  /// that table's descriptor. Returns false to decline. Requires `mayUseCopy`.
+  @inline(never) func checkCachedParents(of list: [[Datum]]) throws -> Bool {
+    let transaction = session.transaction
+    let storage = transaction.storage
+    guard list.count <= Self.cachedParentsMax, !transaction.hasPrivateCatalog,
+      let catalog = try transaction.existingCatalogTable(), storage.beginTimestamp != nil
+    else { return false }
+    session.charge(work: 32 * list.count)
+    let keys = list.compactMap(parentKey)
+    let descriptor = (key: catalog.key(.object(parent.oid)), row: transaction.stored.row(of: parent.oid))
+    // The session does not wait between the check of the catalog and that of the lease.
+    guard !keys.isEmpty, keys.count == list.count, try transaction.isCatalogKnownToBeLatest(),
+      session.node.local?.reference(keys, descriptor: descriptor, in: storage.slot) == true
+    else { return false }
+    if storage.isolation != .readCommitted { try checkParentsAtSnapshot(of: list) }
+    return true
+  }
+
   /// Continues as if the parents existed. Returns false, without an effect, if they have to be locked now.
   ///
   /// The statement has only inserted rows and has called no routine, so each of the values is still in a row.
@@ -181,6 +216,7 @@ package final class Reference {
       if PlantedBug.referenceNotLocked.isPlanted { return false }
     #endif
     guard indexedRows == nil, partitions == nil else { return false }
+    if mayUseCopy, namedParent == nil, session.node.local?.isCached(layout.stored.id) == true { return false }
     let storage = session.transaction.storage
     let keys = list.compactMap(parentKey).filter { !storage.hasPrefetchedRow($0) }
     prefetch.parents += keys
@@ -383,7 +419,9 @@ package final class Reference {
     guard !transaction.definitions.isChanged, transaction.storage.mayTakeLocalSnapshot,
       let scope = plan.scannedTables?.scope(in: session.node.directory)
     else { return }
-    transaction.storage.takeLocalSnapshot(for: scope)
+    // A commit that has found the key in a copy of the referenced table may still be on its way in another shard.
+    transaction.storage.takeLocalSnapshot(
+      for: indexedRows == nil && partitions == nil ? scope.adding(layout.stored.id) : scope)
   }
 
   private func statement(_ text: String, _ types: [SQLType]) throws -> PreparedStatement {

@@ -18,6 +18,8 @@ import FSTables
 /// 4. Otherwise it locks the schema key of the current descriptor. If it excludes writers, it also raises the epoch. That fences the
 ///    writers that have lost their lock, and makes all sessions read the descriptor again.
 /// 5. If it excludes writers and the table has typed storage, it raises the table's fence, because the node's own writes take no lock.
+/// 6. If it excludes the checks of foreign keys, it locks the schema key of a referenced table in any case. That revokes the table's cached
+///    copies, whose users have not locked the descriptor (Docs/Decisions/0207).
 ///
 /// Invariant: a transaction that has written a descriptor excludes the table's writers when it commits.
 final class CatalogLocks {
@@ -67,6 +69,14 @@ final class CatalogLocks {
     }
     if raisesFences, lock.mode.conflicts(with: .share) {
       for table in tables { try TransactionFences(storage: storage, node: node).raise(table, to: .writes) }
+    }
+    if lock.mode.conflicts(with: .keyShare), node.directory.clusterVersion >= .third {
+      for table in tables where !table.referencedBy.isEmpty && !table.hasNamedStorage && !table.isPartitioned {
+        guard node.directory.schemaKeyTable(named: table.storage) == nil,
+          let stored = node.directory.table(named: table.storage)
+        else { continue }
+        try storage.lockSchemaKey(of: stored.id, lock)
+      }
     }
     for (index, _) in objects { completed[keys[index]] = lock.mode }
   }

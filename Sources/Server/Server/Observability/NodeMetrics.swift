@@ -107,6 +107,19 @@ struct NodeMetrics {
     page.counter(
       "lock_reclaims_refused_total", "Times that a transaction could not reclaim its locks in a shard.",
       statistics.reclaimsRefused)
+    page.gauge("table_cache_tables", "Copies of cached tables and indexes.", UInt64(gauges.cachedTables))
+    page.gauge("table_cache_bytes", "Memory of the copies of cached tables.", UInt64(gauges.cachedBytes))
+    page.counter("table_cache_reads_total", "Reads that a copy of a cached table served.", statistics.tableCacheReads)
+    page.counter(
+      "table_cache_references_total", "Foreign keys that were checked against a copy of a cached table.",
+      statistics.tableCacheReferences)
+    page.counter("table_cache_loads_total", "Copies of cached tables that were loaded.", statistics.tableCacheLoads)
+    page.counter(
+      "table_cache_revocations_total", "Times that a writer ended the caching of a table.",
+      statistics.tableCacheRevocations)
+    page.counter(
+      "late_commits_total", "Commits under a lease that their shard declined, and that took the general protocol.",
+      statistics.lateCommits)
     page.gauge("row_locks", "Row locks in the shards that this node leads.", UInt64(gauges.locks))
     page.gauge("lock_waiters", "Requests that are waiting for a transaction.", UInt64(gauges.lockWaits))
     page.counter("lock_waits_total", "Times that a request had to wait for a transaction.", statistics.lockWaits)

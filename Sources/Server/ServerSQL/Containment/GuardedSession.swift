@@ -106,6 +106,14 @@ final class GuardedSession: LocalSession {
     CriticalSection.run { node.lock(key, mode, expecting: row, in: slot) }
   }
 
+  func isCached(_ table: TableID) -> Bool {
+    CriticalSection.run { node.isCached(table) }
+  }
+
+  func reference(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), in slot: SessionRequest.Slot) -> Bool {
+    CriticalSection.run { node.reference(keys, descriptor: descriptor, in: slot) }
+  }
+
   func write(_ key: [UInt8], _ row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool {
     CriticalSection.run { node.write(key, row, in: slot) }
   }

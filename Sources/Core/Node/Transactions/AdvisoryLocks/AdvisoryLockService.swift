@@ -10,7 +10,8 @@ import FSTables
 ///
 ///     renewal requested ──── lease time ────► the lane ends the holders ── a quarter more ──► the cluster expires the lease
 ///
-/// A lane that was paused cannot end its sessions in time, so each commit also asks for `verify`.
+/// A lane that was paused cannot end its sessions in time, so each commit also asks for `verify`. It may be delayed after that, which
+/// `fenceCommit` covers.
 ///
 /// Invariants:
 /// - All granted tickets of a session have the same lease.
@@ -46,10 +47,11 @@ final class AdvisoryLockService {
   private static let closeTime = Nanoseconds.seconds(2)
 
   init(
-    lane: Lane, spaceBudget: SpaceBudget, peerSet: PeerSet, proposer: Proposer, client: ShardClient,
+    lane: Lane, spaceBudget: SpaceBudget, peerSet: PeerSet, proposer: Proposer, timestamps: TimestampClient,
+    client: ShardClient,
     coordinator: TransactionCoordinator, statements: StatementRunner
   ) {
-    grantor = LaneLeaseGrantor(lane: lane, spaceBudget: spaceBudget, proposer: proposer)
+    grantor = LaneLeaseGrantor(lane: lane, spaceBudget: spaceBudget, proposer: proposer, timestamps: timestamps)
     let leases = LaneLeaseHolder(lane: lane, peerSet: peerSet, grantor: grantor)
     let tickets = AdvisoryTickets(lane: lane, leases: leases)
     let writer = AdvisoryQueueWriter(
@@ -136,6 +138,23 @@ final class AdvisoryLockService {
   }
 
   // MARK: - The lease
+
+  /// Makes a commit of the session take effect only if it precedes whatever the next holder of its locks does.
+  @inline(__always) func fenceCommit(of transaction: Transaction?, in session: SessionID) {
+    if !components.tickets.isEmpty, let transaction { addLease(of: session, to: transaction) }
+  }
+
+  @inline(never) private func addLease(of session: SessionID, to transaction: Transaction) {
+    guard lane.catalog.clusterVersion >= .third, transaction.buffer.writeBytes > 0 || transaction.anchor != nil,
+      let ticket = components.tickets.tickets(of: session).first(where: \.isGranted)
+    else { return }
+    let leased = transaction.leased ?? LeasedState()
+    transaction.leased = leased
+    // A session that ends during its commit releases its tickets.
+    leased.advisory = LeasedState.AdvisoryLease(catalog: StateKey.table(of: ticket.key)) { [weak self] in
+      self.map { $0.components.tickets.ticket(ticket.id.begin) != nil && !$0.hasLostLocks(session) } ?? false
+    }
+  }
 
   private func hasLostLocks(_ session: SessionID) -> Bool {
     #if PLANTED_BUGS

@@ -10,6 +10,7 @@ final class LaneLeaseGrantor {
   private let lane: Lane
   private let spaceBudget: SpaceBudget
   private let proposer: Proposer
+  private let timestamps: TimestampClient
 
   /// The last renewal of each lease, and when it was first seen. Never iterated.
   private var sightings: [Timestamp: (renewedAt: Instant, seenAt: Instant)] = [:]
@@ -17,10 +18,11 @@ final class LaneLeaseGrantor {
 
   private static let checkInterval = Nanoseconds.milliseconds(250)
 
-  init(lane: Lane, spaceBudget: SpaceBudget, proposer: Proposer) {
+  init(lane: Lane, spaceBudget: SpaceBudget, proposer: Proposer, timestamps: TimestampClient) {
     self.lane = lane
     self.spaceBudget = spaceBudget
     self.proposer = proposer
+    self.timestamps = timestamps
   }
 
   /// Drops the command if it cannot be proposed now. Its sender repeats it.
@@ -47,10 +49,18 @@ final class LaneLeaseGrantor {
   private func expireSilentLeases() {
     let earlier = exchange(&sightings, with: [:])
     let leases = lane.catalog.laneLeases
+    var hasPassedDeadlines = false
     for lease in leases {
       let seenAt = earlier[lease.id].flatMap { $0.renewedAt == lease.renewedAt ? $0.seenAt : nil } ?? lane.now
       sightings[lease.id] = (lease.renewedAt, seenAt)
       guard lane.now - seenAt >= silenceMax else { continue }
+      // The holder no longer relies on the lease, but one of its commits may still be on its way.
+      if !hasPassedDeadlines {
+        guard lane.system.isLeader, timestamps.takeTimestamps(Int(CommitDeadline.span), for: lane.system) != nil else {
+          continue
+        }
+        hasPassedDeadlines = true
+      }
       propose(LaneLeaseCommand(.expire, lease.holder, renewedAt: lease.renewedAt))
     }
   }

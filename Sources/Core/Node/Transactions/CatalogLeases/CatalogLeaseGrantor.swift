@@ -47,6 +47,8 @@ struct ReplicaLeases {
   var spanEpoch: UInt64 = 0
   /// By the catalog's table. Never iterated.
   fileprivate var catalogs: [TableID: CatalogGrants] = [:]
+  /// `TableLeaseGrantor` owns it. Iterated only where the order does not matter.
+  var tables: [TableID: TableGrants] = [:]
 
   init() {}
 

@@ -66,6 +66,8 @@ final class Transaction {
   var runs: RunQueue?
   /// Nil until a session's request has locked a row that is worth keeping.
   var lockedRows: LockedRows?
+  /// Nil until the transaction relies on a lease.
+  var leased: LeasedState?
   var reads = ReadSet()
   /// The size of all keys and rows written so far, including those that were overwritten or rolled back.
   var writtenBytes = 0

@@ -42,6 +42,9 @@ final class TransactionCommitter {
     {
       return done(.aborted(.expired("began before a change of the link to another datacenter")))
     }
+    if let leased = transaction.leased {
+      return commit(transaction, under: leased, until: deadline, result: result, then: done)
+    }
     guard let request = onePhaseCommit(of: transaction) else {
       return commitAcrossShards(transaction, until: deadline, result: result, then: done)
     }
@@ -51,6 +54,38 @@ final class TransactionCommitter {
         return conclude(transaction, at: anchor, response, until: deadline, then: done)
       }
       commitAcrossShards(transaction, until: deadline, result: result, then: done)
+    }
+  }
+
+  /// Commits in one phase with a `CommitDeadline` if possible. Otherwise locks take the place of the leases on cached tables, and the
+  /// lease of advisory locks is checked between the two phases.
+  @inline(never) private func commit(
+    _ transaction: Transaction, under leased: LeasedState, until deadline: Instant,
+    result: ((Timestamp) -> RecordedResult)?, then done: @escaping Ending
+  ) {
+    let cached = lane.hooks.cachedReferences
+    func commitWithLocks() {
+      let areLeased = leased.references.allSatisfy(cached.isLeased)
+      cached.lockAll(of: transaction, bySchemaKeys: !areLeased, until: deadline) { [self] problem in
+        if let problem { return done(.aborted(problem)) }
+        // Only this protocol confirms the lock on a schema key that has no epoch.
+        guard areLeased, leased.advisory == nil else {
+          return commitInSteps(transaction, until: deadline, result: result, then: done)
+        }
+        transaction.leased = nil
+        commit(transaction, until: deadline, result: result, then: done)
+      }
+    }
+    guard let plain = onePhaseCommit(of: transaction),
+      let request = leased.fence(
+        plain, after: max(transaction.id.begin, client.latestTimestamp(inShardOf: plain.key)), client, cached)
+    else { return commitWithLocks() }
+    client.send(request, until: deadline) { [self] response in
+      guard case .success(.spansShards) = response else {
+        return conclude(transaction, at: request.key, response, decision: request, until: deadline, then: done)
+      }
+      lane.statistics.lateCommits += 1
+      commitWithLocks()
     }
   }
 
@@ -176,6 +211,8 @@ final class TransactionCommitter {
       if let problem { return done(.aborted(problem)) }
       validate(plan, through: timestamp, until: deadline) { [self] problem in
         if let problem { return done(.aborted(problem)) }
+        // Whoever gets the session's advisory locks from now on finds the prepared intents, and waits for their outcome.
+        if transaction.leased?.advisory?.isValid() == false { return done(.aborted(AdvisoryAcquisition.leaseLost)) }
         lane.statistics.twoPhaseCommits += 1
         let request = transaction.request(
           .decide(
@@ -308,7 +345,8 @@ final class TransactionCommitter {
 
   // MARK: - The outcome
 
-  /// Interprets the response to a commit in one phase, or to `decision`. An unanswered one is repeated at most until `deadline`.
+  /// Interprets the response to a commit in one phase, or to `decision`, which may be a commit with a deadline. An
+  /// unanswered one is repeated at most until `deadline`.
   private func conclude(
     _ transaction: Transaction, at anchor: [UInt8], _ result: Result<ShardResponse, Problem>,
     decision: ShardRequest? = nil, until deadline: Instant, then done: @escaping Ending

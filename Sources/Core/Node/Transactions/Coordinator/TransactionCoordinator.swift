@@ -165,6 +165,7 @@ final class TransactionCoordinator {
       return Self.noSavepoint(name)
     }
     transaction.runs?.abandon(from: generations.lowerBound)
+    for rows in transaction.leased?.references ?? [] { rows.rollBack(from: generations.lowerBound) }
     // A read on behalf of a command adds one more range.
     guard transaction.buffer.discarded.count < TransactionLimits.discardedMax else {
       let problem = Problem.transactionTooLarge("roll back large writes \(TransactionLimits.discardedMax) times")

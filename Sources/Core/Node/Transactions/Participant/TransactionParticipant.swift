@@ -21,6 +21,7 @@ final class TransactionParticipant {
   private let proposer: Proposer
   let client: ShardClient
   private let leases: CatalogLeaseGrantor
+  private let tableLeases: TableLeaseGrantor
   private let reclaims: ReclaimGrantor
 
   private var locking: [Replica] = []
@@ -39,7 +40,7 @@ final class TransactionParticipant {
 
   init(
     lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer,
-    client: ShardClient, leases: CatalogLeaseGrantor, reclaims: ReclaimGrantor
+    client: ShardClient, leases: CatalogLeaseGrantor, tableLeases: TableLeaseGrantor, reclaims: ReclaimGrantor
   ) {
     self.lane = lane
     self.spaceBudget = spaceBudget
@@ -48,6 +49,7 @@ final class TransactionParticipant {
     self.proposer = proposer
     self.client = client
     self.leases = leases
+    self.tableLeases = tableLeases
     self.reclaims = reclaims
   }
 
@@ -131,6 +133,7 @@ final class TransactionParticipant {
   private func acquire(_ replica: Replica, _ handle: RequestHandle, _ lock: LockRequest, for id: TransactionID) {
     if reclaims.holdsBack(handle, at: replica) { return }
     if case .outsideQueue = lock.queueing { return awaitHolders(replica, handle, lock, for: id) }
+    if replica.machine.hasCachedTables, tableLeases.holdsBack(handle, lock, at: replica) { return }
     let (locks, rows) = (locks(of: replica), lock.rows.prefix { replica.machine.owns($0.key) })
     if let lost = rows.first(where: { $0.isHeld && !locks.isHeld($0.key, by: id) }) {
       return router.finish(handle, Reply(.conflict(Conflict(.lockLost, key: lost.key))))
@@ -192,6 +195,7 @@ final class TransactionParticipant {
     _ row: LockRequest.Row, _ mode: LockMode, for id: TransactionID, generation: UInt32, in replica: Replica
   ) -> Bool {
     let locks = locks(of: replica)
+    if replica.machine.hasCachedTables, tableLeases.prevents(row.key, mode, in: replica) { return false }
     guard !row.isHeld || locks.isHeld(row.key, by: id) else { return false }
     return locks.acquire(row, mode, for: id, generation: generation)
   }
@@ -214,6 +218,7 @@ final class TransactionParticipant {
   /// Makes the write in `Lane.commands`, which is not part of a transaction, wait if one of its rows is locked. Returns
   /// true if it waits.
   func waitsForLock(_ replica: Replica, _ handle: RequestHandle) -> Bool {
+    if replica.machine.hasCachedTables, tableLeases.holdsBackWrite(handle, at: replica) { return true }
     guard let key = firstLockedKey(in: replica) else { return reclaims.holdsBackWrite(handle, at: replica) }
     wait(replica, handle, nil, key, .lock(.update, generation: 0))
     return true
@@ -423,6 +428,7 @@ final class TransactionParticipant {
       return try replica.machine.read(
         read, for: id, at: latest, latestVersion: replica.latestVersion, store: lane.store)
     case .leaseVersion(let key): return try leases.grant(on: key, in: replica, to: id)
+    case .leaseTable: return try tableLeases.grant(on: request.table, in: replica, to: id.coordinator)
     case .revokeLeases(let key):
       if let conflict = held(by: id, in: replica).firstLost(among: [(key: key, mode: LockMode.share)]) {
         return conflict
@@ -465,6 +471,7 @@ final class TransactionParticipant {
     guard !replica.raft.isTransferring else { return router.setStage(.waitingForLeader, of: handle) }
     if let response = misrouting(of: request, at: replica) { return client.respond(to: handle, with: response) }
     let id = request.transaction
+    if replica.machine.hasCachedTables, tableLeases.intercepts(handle, request, at: replica) { return }
     var request = request
     var obstacle: ShardResponse?
     switch request.action {
@@ -502,7 +509,7 @@ final class TransactionParticipant {
     if let obstacle { return client.respond(to: handle, with: obstacle) }
     replica.locks?.holder(id)?.hasProposed = true
     lane.commands.transaction(request)
-    lane.commands.usesReserve = request.freesSpace && addsOnlyMetadata(request, in: replica)
+    lane.commands.usesReserve = request.freesSpace && request.addsOnlyMetadata(in: replica.machine.catalog)
     proposer.appendTransaction(replica, handle, holdsLocks: true)
   }
 
@@ -543,20 +550,6 @@ final class TransactionParticipant {
     replica.reclaims.window?.noteRun(in: run.entries.range)
     lane.commands.transaction(request)
     proposer.appendTransaction(replica, handle, holdsLocks: holdsLocks)
-  }
-
-  /// Whether all rows that the request stores belong to SQL's catalogs, its access policy or its audit log.
-  private func addsOnlyMetadata(_ request: ShardRequest, in replica: Replica) -> Bool {
-    let writes: [RowWrite] =
-      switch request.action {
-      case .write(let write): write.rows
-      case .commit(let writes, _): writes
-      default: []
-      }
-    return writes.allSatisfy { write in
-      let table = replica.machine.catalog.table(StateKey.table(of: write.key))
-      return write.row == nil || table.map { KeyValueTable.isMetadata($0.name) } == true
-    }
   }
 
   /// Replies to the request whose command was applied, unless it has to wait.

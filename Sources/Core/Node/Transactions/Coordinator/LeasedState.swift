@@ -1,0 +1,45 @@
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// What a transaction relies on without holding row locks (Docs/Decisions/0207). Few transactions have one.
+final class LeasedState {
+  /// The lease under which a session holds its advisory locks.
+  struct AdvisoryLease {
+    /// The catalog that has the locks' queues.
+    let catalog: TableID
+    let isValid: () -> Bool
+  }
+
+  /// Set when the commit begins.
+  var advisory: AdvisoryLease?
+  /// One for each cached table.
+  var references: [ReferencedRows] = []
+
+  /// Returns a commit in one phase with its `CommitDeadline`, or nil if it cannot rely on the leases.
+  ///
+  /// - Parameter issued: A recent timestamp of the oracle.
+  func fence(_ commit: ShardRequest, after issued: Timestamp, _ client: ShardClient, _ cached: CachedReferences)
+    -> ShardRequest?
+  {
+    guard case .commit(let writes, var checks) = commit.action, references.allSatisfy(cached.isLeased) else {
+      return nil
+    }
+    if let advisory {
+      // The next holder sees this commit only if it precedes the removal of the session's tickets in the same log.
+      let key = SchemaEpoch.schemaKey(of: advisory.catalog)
+      guard advisory.isValid(), client.shard(of: key) == client.shard(of: commit.key) else { return nil }
+      // No epoch is higher, so this only makes the shard confirm that it has the catalog.
+      checks.append(RowCheck(key: key, version: Timestamp(.max), mode: nil))
+    }
+    checks.append(CommitDeadline.check(after: issued))
+    guard checks.count <= TransactionLimits.writtenRowsMax else { return nil }
+    #if PLANTED_BUGS
+      if PlantedBug.commitAfterRevocation.isPlanted, advisory == nil { return commit }
+      if PlantedBug.advisoryCommitNotFenced.isPlanted, advisory != nil { return commit }
+    #endif
+    var fenced = commit
+    fenced.action = .commit(writes, checks)
+    return fenced
+  }
+}
