@@ -49,6 +49,7 @@ enum InterestingState: Int, CaseIterable {
   case failedOver, promotedThroughWitness, standbyLost, witnessLost
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case lockReclaimed, reclaimRefused
+  case cachedRead, cachedReference, cacheRevoked, lateCommit
   case parallelCommit, parallelCommitRecovered, parallelCommitPrevented, commitTimestampChecked
   case statusFound, statusForgotten, readSkew, writeSkew
 
@@ -129,6 +130,10 @@ enum InterestingState: Int, CaseIterable {
     case .witnessLost: "all writes accepted without the witness"
     case .dropInFeed: "dropped table in a change feed"
     case .transactionAbandoned: "intents of a silent coordinator discarded"
+    case .cachedRead: "read of a cached table"
+    case .cachedReference: "foreign key checked in a cached table"
+    case .cacheRevoked: "cached table revoked"
+    case .lateCommit: "commit declined after its deadline"
     case .lockReclaimed: "lock reclaimed at a new leader"
     case .reclaimRefused: "reclaim of locks refused"
     case .statusFound: "transaction status queried"
@@ -281,8 +286,11 @@ extension SimulationCounters {
     if !hasSQL, !hasTransactions { excluded.append(.replicaTransactionRead) }
     if !hasSpreadSessions { excluded.append(.sessionChangedLane) }
     if !hasElectionTimeouts { excluded += [.electionTimeoutChanged, .longLeaseChecked] }
+    let ofOneFocus: [InterestingState] = [
+      .cutOffFollowerChecked, .cachedRead, .cachedReference, .cacheRevoked, .lateCommit,
+    ]
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
-    let excused = (InterestingState.ofScenarios + ofLinks + excluded + [.cutOffFollowerChecked]).map {
+    let excused = (InterestingState.ofScenarios + ofLinks + excluded + ofOneFocus).map {
       "state: \($0.name)"
     }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)

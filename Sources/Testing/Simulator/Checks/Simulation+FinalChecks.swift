@@ -222,6 +222,10 @@ extension Simulation {
     counters.states[InterestingState.leasedRead.rawValue] += statistics.leasedReads
     counters.states[InterestingState.replicaTransactionRead.rawValue] += statistics.replicaTransactionReads
     counters.states[InterestingState.replicaReadDeclined.rawValue] += statistics.replicaReadsDeclined
+    counters.states[InterestingState.cachedRead.rawValue] += statistics.tableCacheReads
+    counters.states[InterestingState.cachedReference.rawValue] += statistics.tableCacheReferences
+    counters.states[InterestingState.cacheRevoked.rawValue] += statistics.tableCacheRevocations
+    counters.states[InterestingState.lateCommit.rawValue] += statistics.lateCommits
     counters.states[InterestingState.lockReclaimed.rawValue] += statistics.locksReclaimed
     counters.states[InterestingState.reclaimRefused.rawValue] += statistics.reclaimsRefused
     counters.states[InterestingState.payloadRelayed.rawValue] += statistics.payloadsRelayed

@@ -246,7 +246,8 @@ extension Simulation {
     settings.drainsLocks =
       options.drainsLocks ?? (traits.focus == .planned || traits.focus != .epochs && variant % 4 != 1)
     settings.allowsReclaims =
-      options.drainsLocks ?? (traits.focus == .reclaims || traits.focus != .epochs && variant % 8 != 5)
+      options.drainsLocks
+      ?? ([.reclaims, .cached].contains(traits.focus) || traits.focus != .epochs && variant % 8 != 5)
     if variant % 3 == 0 { settings.bufferBytes = variant % 2 == 0 ? 0 : 500 }
     if traits.focus == .locks, options.seed % 2 == 1 { settings.bufferBytes = 0 }
     if variant % 4 == 1 { (settings.commandRows, settings.readSetMax) = (1, 2) }
@@ -254,11 +255,16 @@ extension Simulation {
       settings.bufferedLocksMax = 1 + Int(variant % 3)
     }
     settings.allowsParallelCommits = options.seed % 13 != 12
+    settings.cacheQuietTime = .milliseconds(50)...Nanoseconds.milliseconds(200)
     // The following timeouts abort transactions in a healthy cluster.
     guard traits.focus != .planned else { return settings }
     if traits.focus == .advisory { settings.laneLeaseTime = AdvisoryLockWorkload.leaseTime }
     if variant % 5 < 2 { settings.silentChecksMax = variant % 5 == 0 ? 1 : 4 }
     if options.seed % 13 % 3 == 1, traits.focus != .reclaims { settings.parallelCommitStall = .milliseconds(150) }
+    if traits.focus == .cached {
+      settings.laneLeaseTime = AdvisoryLockWorkload.leaseTime
+      settings.silentChecksMax = CachedTableWorkload.silentChecksMax
+    }
     if variant % 7 < 3 { settings.statusRetention = .seconds(variant % 7 == 0 ? 1 : 15) }
     return settings
   }

@@ -40,14 +40,18 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case paths
   /// Transaction-level advisory locks whose leaders change, and whose holders are isolated.
   case reclaims
+  /// A small table that lanes cache, and commits that arrive after their lease has ended.
+  case cached
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
   /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    let choices = Self.allCases.filter { $0 != .mixed && $0 != .paths && $0 != .reclaims && $0 != .planned }
-    let fourth: Self = position < 72 ? .mixed : position < 84 ? .reclaims : .paths
+    let choices = Self.allCases.filter {
+      $0 != .mixed && $0 != .paths && $0 != .reclaims && $0 != .cached && $0 != .planned
+    }
+    let fourth: Self = position < 64 ? .mixed : position < 72 ? .cached : position < 84 ? .reclaims : .paths
     self = position % 4 == 0 ? fourth : choices[(position - position / 4) % choices.count]
   }
 
@@ -65,6 +69,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .slots: SlotWorkload.tables
     case .storage: StorageWorkload.tables
     case .paths: [PathWorkload.table] + PathWorkload.indexes
+    case .cached: CachedTableWorkload.tables
     case .fences: FencedTable.names
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access, .reclaims: []
@@ -77,7 +82,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
 extension Traits {
   /// Leaves out what costs time without exercising SQL, and turns on what the focus depends on.
   mutating func concentrate(_ options: SimulationOptions) {
-    duration = Nanoseconds(options.duration.rawValue / (options.standby || focus == .fences ? 2 : 3))
+    duration = Nanoseconds(
+      options.duration.rawValue / (options.standby || focus == .fences || focus == .cached ? 2 : 3))
     clients = min(clients, 2)
     operationsMin = 0
     initialVoters = 3
@@ -89,6 +95,7 @@ extension Traits {
     checkpointLogBytes = 192 << 10
     hasLeases = true
     if focus == .fences || focus == .reclaims, finalizedAt == .never { finalizedAt = .zero }
+    if focus == .cached { finalizedAt = .zero }
     // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
     if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.

@@ -45,6 +45,7 @@ final class SQLWorkload {
   private lazy var partitions = PartitionWorkload(clients)
   private lazy var tenants = TenantWorkload(clients, log: log.snapshots)
   private lazy var slots = SlotWorkload(clients)
+  private lazy var cached = CachedTableWorkload(clients)
   private lazy var paths = PathWorkload(clients)
   private lazy var storage = StorageWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
@@ -90,6 +91,7 @@ final class SQLWorkload {
     if clients.focus == .partitions { try connection.query(PartitionWorkload.schema) }
     if clients.focus == .partitions { try tenants.createSchema(connection) }
     if clients.focus == .slots { try slots.createSchema(connection) }
+    if clients.focus == .cached { try cached.createSchema(connection) }
     if clients.focus == .paths { try paths.createSchema(connection) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
@@ -115,6 +117,7 @@ final class SQLWorkload {
     case .exclusion: try exclusion.act(connection)
     case .partitions: try below(2) == 0 ? tenants.act(connection) : partitions.act(connection)
     case .slots: try slots.act(connection)
+    case .cached: try cached.act(connection)
     case .paths: try paths.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
@@ -391,6 +394,8 @@ final class SQLWorkload {
     if clients.focus == .partitions { try tenants.check(connection) }
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
     if clients.focus == .slots { try slots.checkAtTheEnd(connection) }
+    if clients.focus == .cached { try cached.check(connection) }
+    let cachedTables = clients.focus == .cached ? CachedTableWorkload.tables.count : 0
     let slotTables = clients.focus == .slots ? SlotWorkload.tables.count : 0
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
     let partitionTables =
@@ -403,7 +408,7 @@ final class SQLWorkload {
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
       + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
-      + log.finalConversions.count + slotTables + storageTables + pathTables
+      + log.finalConversions.count + slotTables + storageTables + pathTables + cachedTables
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
