@@ -38,11 +38,24 @@ class QuickstartArguments(unittest.TestCase):
         for port in ("x", "0", "65534", "-1", "1e3"):
             self.assert_usage_error(self.run_script("--port", port), port)
 
+    def test_the_number_of_nodes_is_from_three_to_nine(self):
+        for nodes in ("x", "2", "10", "-3", "03"):
+            self.assert_usage_error(self.run_script("--nodes", nodes), nodes, "from 3 to 9")
+        self.assert_usage_error(self.run_script("--nodes", "6", "--port", "65531"), "from 1 to 65530")
+
+    def test_an_existing_cluster_keeps_its_number_of_nodes(self):
+        os.mkdir(self.directory)
+        pathlib.Path(self.directory, ".quickstart").write_text("made by Cluster/quickstart\n", encoding="utf-8")
+        nodes = "".join(f'  n{number}: "127.0.0.1:710{number}"\n' for number in (1, 2, 4, 5))
+        pathlib.Path(self.directory, "cluster.yaml").write_text(f"nodes:\n{nodes}", encoding="utf-8")
+        self.assert_usage_error(self.run_script("--directory", self.directory, "--nodes", "6"), "has 4 nodes", "fscluster join")
+
     def test_a_standby_needs_ports_of_its_own(self):
         self.assert_usage_error(self.run_script("--standby", "--port", "65524"), "65524")
 
     def test_down_takes_no_other_option(self):
         self.assert_usage_error(self.run_script("--down", "--empty"), "--down")
+        self.assert_usage_error(self.run_script("--down", "--nodes", "6"), "--down")
 
     def test_help_succeeds(self):
         result = self.run_script("--help")
