@@ -169,7 +169,7 @@ final class TableLeaseGrantor {
       let grants = locks.grants { StateKey.table(of: $0) == table }
       if grants.contains(where: { Self.excludesCopies($0.key, $0.mode) }) { return true }
     }
-    return try replica.machine.participants(lane.store).contains { $0.uses(table) }
+    return try replica.machine.participants(lane.store).contains { $0.mayChange(table) }
   }
 
   // MARK: - Holding writers back

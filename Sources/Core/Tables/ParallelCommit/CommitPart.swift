@@ -88,6 +88,9 @@ extension WriteRequest {
 extension Participant {
   package var isPartOfParallelCommit: Bool { part != nil }
 
+  /// Like `uses`, but false for a part that has only locks. Its transaction is committing, and so writes nothing more.
+  package func mayChange(_ table: TableID) -> Bool { (part == nil || intents > storedLocks) && uses(table) }
+
   /// Nil unless this is the anchor's part of a parallel commit, and its outcome is not known yet.
   var undecidedCommit: UndecidedCommit? {
     guard let part, part.number == 0, !isDecided, let preparedAt else { return nil }
