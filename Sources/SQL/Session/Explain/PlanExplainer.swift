@@ -115,9 +115,20 @@ struct PlanExplainer {
       guard change.table.isPartitioned else { return groups.add(change.table) }
       // The scan of any other statement shows its partitions.
       guard change.source == nil || change.merge != nil else { return [] }
-      return groups.add(routingTo: context.catalog.stored.leaves(of: change.table))
+      return groups.add(routingTo: context.catalog.stored.leaves(of: fixedPartition(of: change) ?? change.table))
     default: return []
     }
+  }
+
+  /// Returns the partition that gets all rows of an INSERT, if the parameters determine it.
+  private func fixedPartition(of change: Modification) -> TableDescriptor? {
+    guard let routes = statement.leafRoutes, let tree = change.partitions,
+      let position = routes.trees.firstIndex(where: { $0 === tree })
+    else { return nil }
+    var partitions: [OID] = []
+    let inputs = FixedValue.Inputs(parameters: deparser.parameters, literals: deparser.parameters, context)
+    guard (try? routes.findPartitions(inputs, appendingTo: &partitions)) == true else { return nil }
+    return try? tree.table(partitions[position])
   }
 
   private mutating func defineColumns(of plan: Plan) throws {
