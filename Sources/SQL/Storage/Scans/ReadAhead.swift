@@ -82,7 +82,7 @@ package final class ExtraReads {
   }
 
   /// Passes each result to its scan, unless the statement lacks the memory for it.
-  fileprivate func deliver(_ results: ArraySlice<SessionResult>) {
+  func deliver(_ results: ArraySlice<SessionResult>) {
     for (result, receive) in zip(results, receivers) {
       guard let reservation = try? MemoryReservation(memory, bytes: Self.byteCount(of: result)) else { continue }
       receive(result, HeldResult(reservation, in: budget))
@@ -102,30 +102,5 @@ package final class ExtraReads {
     default: preconditionFailure("no other result is read ahead")
     }
     return bytes
-  }
-}
-
-extension StorageTransaction {
-  /// Executes one call. A read of rows takes those of `readAhead` along.
-  @inline(__always) func executeReadingAhead(_ call: SessionCall) throws -> SessionResult {
-    guard let source = readAhead, call.readsRows else { return try execute([call])[0] }
-    return try execute(call, withReadsOf: source)
-  }
-
-  @inline(never) private func execute(_ call: SessionCall, withReadsOf source: any ReadAheadSource) throws
-    -> SessionResult
-  {
-    readAhead = nil
-    defer { readAhead = source }
-    guard let extra = try source.collectReads(), !extra.calls.isEmpty else { return try execute([call])[0] }
-    let results: [SessionResult]
-    do { results = try execute([call] + extra.calls) } catch let error as SQLError
-      where error.state == .programLimitExceeded
-    {
-      // The rows of some list of keys are too large for one reply. Its own scan will divide it.
-      return try execute([call])[0]
-    }
-    extra.deliver(results.dropFirst())
-    return results[0]
   }
 }

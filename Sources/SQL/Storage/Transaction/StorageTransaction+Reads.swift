@@ -314,6 +314,31 @@ extension StorageTransaction {
     return true
   }
 
+  // MARK: - Reading ahead
+
+  /// Executes one call. A read of rows takes those of `readAhead` along.
+  @inline(__always) func executeReadingAhead(_ call: SessionCall) throws -> SessionResult {
+    guard let source = readAhead, call.readsRows else { return try execute([call])[0] }
+    return try execute(call, withReadsOf: source)
+  }
+
+  @inline(never) private func execute(_ call: SessionCall, withReadsOf source: any ReadAheadSource) throws
+    -> SessionResult
+  {
+    readAhead = nil
+    defer { readAhead = source }
+    guard let extra = try source.collectReads(), !extra.calls.isEmpty else { return try execute([call])[0] }
+    let results: [SessionResult]
+    do { results = try execute([call] + extra.calls) } catch let error as SQLError
+      where error.state == .programLimitExceeded
+    {
+      // The rows of some list of keys are too large for one reply. Its own scan will divide it.
+      return try execute([call])[0]
+    }
+    extra.deliver(results.dropFirst())
+    return results[0]
+  }
+
   // MARK: - Accounting
 
   /// Adds to `validatedTables`. A serializable transaction reads only by requests, so this sees all its reads.
