@@ -5,8 +5,8 @@ import FSTables
 // A scan that has to send a request lets other scans of its statement add the reads that they are going to need. The node executes all
 // of them at the same time, and each of the other scans keeps its result until it is pulled (Docs/Decisions/0206).
 //
-// A scan's position advances only when it receives a result. A read that is not admitted, fails or is dropped therefore costs only
-// time: the scan makes it again in its turn.
+// A scan's position advances only when it receives a result. A read that is not admitted or is dropped therefore costs only time: the
+// scan makes it again in its turn. But the request waits for all its reads, and a shard that is unavailable fails the statement.
 
 /// The scans whose reads can travel with those of the scan that is being pulled.
 package protocol ReadAheadSource: AnyObject {
