@@ -23,8 +23,9 @@ RECEIVED = "filestore_snapshot_received_bytes_total"
 class LargeShard(unittest.TestCase):
     SHARD_BYTES = 640 * MIB
     LOG_BYTES = 32 * MIB
-    # A whole copy takes long enough for the clients to write a quarter of the shard, at a fifth of this rate or faster.
+    # During a whole copy, the clients write more than a quarter of the shard. The later rounds still outpace them.
     CATCH_UP_RATE = "8MiB/s"
+    WRITE_RATE = 2.5 * MIB
 
     def setUp(self):
         self.cluster = cluster = Cluster("catching-up")
@@ -75,10 +76,11 @@ class LargeShard(unittest.TestCase):
         self.received_before_restart = 0
 
         def load():
+            start = time.monotonic()
             while not is_over.is_set():
                 self.write(random.sample(range(self.rows), BATCH_ROWS))
-                # At most 4 MiB/s, so that the transfer can outpace the clients on a small machine.
-                is_over.wait(BATCH_ROWS * ROW_BYTES / (4 * MIB))
+                # The time that the writes take counts towards the pause, so a slower machine writes as much.
+                is_over.wait(max(0, start + self.written / self.WRITE_RATE - time.monotonic()))
 
         def received():
             return self.received_before_restart + cluster.metric(4, RECEIVED)
