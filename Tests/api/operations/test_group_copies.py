@@ -36,6 +36,8 @@ class Scenarios:
     """
 
     command_seconds = SECONDS
+    # A new subscription retains dropped tables, and so their groups, for this long even after it has been dropped.
+    settings = {"FILESTORED_CHANGE_RETENTION": "10s"}
 
     @classmethod
     def setUpClass(cls):
