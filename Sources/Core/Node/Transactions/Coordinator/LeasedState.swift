@@ -29,8 +29,8 @@ final class LeasedState {
       // The next holder sees this commit only if it precedes the removal of the session's tickets in the same log.
       let key = SchemaEpoch.schemaKey(of: advisory.catalog)
       guard advisory.isValid(), client.shard(of: key) == client.shard(of: commit.key) else { return nil }
-      // No epoch is higher, so this only makes the shard confirm that it has the catalog.
-      checks.append(RowCheck(key: key, version: Timestamp(.max), mode: nil))
+      // No higher timestamp can be encoded, so this only makes the shard confirm that it has the catalog.
+      checks.append(RowCheck(key: key, version: Timestamp(UInt64(Int64.max)), mode: nil))
     }
     checks.append(CommitDeadline.check(after: issued))
     guard checks.count <= TransactionLimits.writtenRowsMax else { return nil }
