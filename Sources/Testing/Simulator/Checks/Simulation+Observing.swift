@@ -188,6 +188,7 @@ extension Simulation {
         "\(machine.id) leads in \(raft.term) and committed up to \(raft.commitIndex), which is from another term"
       )
     }
+    if raft.isLeader, raft.commitIndex > seen.commit { checkFollowerLeases(sample) }
     while seen.commit < raft.commitIndex {
       seen.commit = seen.commit.next
       note(.committed(machine.tracked, seen.commit, fact(sample, seen.commit, seen), in: raft.term), sample)
@@ -203,6 +204,21 @@ extension Simulation {
     if raft.throttledFollowerCount > 0 { counters.count(.followerHeldBack) }
     if view.appliedOrdinal > 0 { counters.count(.entryInParts) }
     compareState(sample)
+  }
+
+  /// Checks a leader's commit against the leases of all voters. A stale read would need a client to arrive at just that time.
+  private func checkFollowerLeases(_ sample: ReplicaSample) {
+    let raft = sample.raft
+    guard !sample.machine.wasSuspended else { return }
+    for voter in raft.configuration.voters where voter != raft.me {
+      let holder = machine(named: voter.node)
+      guard !holder.wasSuspended, let follower = holder.node?.view(of: sample.shard)?.raft,
+        follower.hasFollowerLease(at: holder.clock(now)), follower.lastIndex < raft.commitIndex
+      else { continue }
+      fail(
+        "a follower with a lease has every committed entry",
+        "\(sample.machine.id) has committed \(raft.commitIndex) in \(sample.shard), which \(holder.id) lacks")
+    }
   }
 
   private func compareState(_ sample: ReplicaSample) {
