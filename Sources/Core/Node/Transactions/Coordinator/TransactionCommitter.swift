@@ -361,8 +361,13 @@ final class TransactionCommitter {
       guard lane.settings.transactions.reclaimsLocks(at: lane.catalog.clusterVersion),
         let request = decision ?? onePhaseCommit(of: transaction)
       else { return settleDoubt(by: abort, problem, until: limit, then: done) }
-      sendAgain(request, until: min(deadline, lane.now + failoverTime), then: done) { [self] conflict in
-        settleDoubt(by: abort, conflict ?? problem, until: limit, then: done)
+      let end = min(deadline, lane.now + failoverTime)
+      let settle: (Problem?) -> Void = { self.settleDoubt(by: abort, $0 ?? problem, until: limit, then: done) }
+      sendAgain(request, until: end, then: done) { [self] conflict in
+        guard conflict == nil, case .commit = request.action, let leased = transaction.leased else {
+          return settle(conflict)
+        }
+        sendWithNewDeadline(transaction, under: leased, until: end, then: done, orElse: settle)
       }
     default: done(.aborted(client.problem(result, for: abort)))
     }
@@ -387,6 +392,20 @@ final class TransactionCommitter {
         default: settle(nil)
         }
       }
+    }
+  }
+
+  /// Like `sendAgain`, for a commit under leases. A new leader of the system shard issues timestamps beyond any earlier `CommitDeadline`.
+  private func sendWithNewDeadline(
+    _ transaction: Transaction, under leased: LeasedState, until deadline: Instant, then done: @escaping Ending,
+    orElse settle: @escaping (_ conflict: Problem?) -> Void
+  ) {
+    guard lane.now < deadline else { return settle(nil) }
+    client.takeTimestamp(until: deadline) { [self] result in
+      guard case .success(let issued) = result, let plain = onePhaseCommit(of: transaction),
+        let request = leased.fence(plain, after: issued, client, lane.hooks.cachedReferences)
+      else { return settle(nil) }
+      sendAgain(request, until: deadline, then: done, orElse: settle)
     }
   }
 
