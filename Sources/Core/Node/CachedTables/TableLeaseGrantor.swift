@@ -113,8 +113,10 @@ final class TableLeaseGrantor {
     return state
   }
 
-  private func request(_ change: TableFence.Change, of table: TableID) -> ShardRequest {
-    ShardRequest(.placeholder(on: lane.settings.me.node), .changeFence(StateKey.rowPrefix(table), change))
+  /// Returns a request to the replica's own shard. After a split, each shard of the table has its own mark.
+  private func request(_ change: TableFence.Change, of table: TableID, in replica: Replica) -> ShardRequest {
+    let key = StateKey.rowPrefix(table) + replica.machine.span.start
+    return ShardRequest(.placeholder(on: lane.settings.me.node), .changeFence(key, change))
   }
 
   // MARK: - Granting
@@ -152,7 +154,7 @@ final class TableLeaseGrantor {
       guard let isUnchanged = reader.isUnchanged(table, during: timestamp...timestamp) else { return }
       if isUnchanged {
         guard lane.now - since >= state.quietTime else { return }
-        let marking = request(.beginCaching, of: table)
+        let marking = request(.beginCaching, of: table, in: replica)
         lane.tasks.soon { [self] in client.send(marking, until: lane.now + Self.requestTime) { _ in } }
       }
     }
@@ -267,7 +269,7 @@ final class TableLeaseGrantor {
         resume(after: reply.snapshot == nil ? Self.retryPause : .zero)
       }
     }
-    var unmarking = request(.endCaching(mark), of: table)
+    var unmarking = request(.endCaching(mark), of: table, in: replica)
     // Deletes must be possible on a full disk.
     unmarking.freesSpace = true
     client.send(unmarking, until: lane.now + Self.requestTime) { _ in
