@@ -154,6 +154,13 @@ class CachedTables(Case):
         self.admin.execute("update products set price = 2 where id = 1")
         self.assertEqual(self.sql.execute(JOIN).fetchall(), [(2,)])
 
+    def test_each_half_of_a_split_table_can_be_written(self):
+        self.cache()
+        self.database.detach("products")
+        self.database.split("products", 0, 50)
+        self.admin.execute("set statement_timeout = '60s'; update products set price = 2 where id in (1, 99)")
+        self.assertEqual(self.sql.execute("select id from products where price = 2 order by id").fetchall(), [(1,), (99,)])
+
     def test_a_session_with_an_advisory_lock_takes_one_phase_only_beside_the_catalog(self):
         self.sql.execute("select pg_advisory_lock(1)")
 
