@@ -67,6 +67,13 @@ class Compatibility(unittest.TestCase):
         self.assertEqual(len(problems), 0)
 
     @marks.full
+    def test_random_statements_on_colocation_groups(self):
+        """A serializable transaction reads only by requests, so every scan of several partitions reads ahead."""
+        Connection(self.server).require("alter database filestore set filestore.shard_by = 'partition';"
+                                        "alter database filestore set default_transaction_isolation = 'serializable'")
+        self.assertEqual(len(differential.compare(self.server, self.reference, seed=0, count=1000)), 0)
+
+    @marks.full
     def test_random_statements_with_and_without_kernels(self):
         problems = []
         for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
