@@ -418,6 +418,9 @@ final class TransactionCommitter {
       switch result {
       case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
       case .success(.status(.aborted, _)): done(.aborted(cause))
+      // The anchor still has its part of a parallel commit that another shard has declined.
+      case .success(.undecided(let commit)):
+        settleDoubt(by: ShardRequest(abort.transaction, .forceAbort(commit.anchor)), cause, until: deadline, then: done)
       // A removed node cannot reach the anchor again.
       case .failure(let problem) where lane.now < deadline && problem != .removed:
         lane.resume(at: lane.now + .milliseconds(50)) {

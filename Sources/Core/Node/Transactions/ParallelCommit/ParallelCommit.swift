@@ -44,6 +44,8 @@ final class ParallelCommit {
   private var runningCount: Int
   /// The outcome if the running parts are prepared.
   private var outcome = Outcome.committed(.zero)
+  /// The keys of the parts that may be prepared although no response has said so.
+  private var keysInDoubt: [[UInt8]] = []
 
   private static let retryPause = Nanoseconds.milliseconds(20)
   /// How long the decision is sent. Afterwards, the shards recover the transaction.
@@ -64,7 +66,10 @@ final class ParallelCommit {
       lane.budget.spend(rows: part.rowCount)
       let request = transaction.request(.write(part))
       perform(step: number) { [self] in
-        prepare(request, doubt: nil, until: deadline) { self.partEnded($0, then: done) }
+        prepare(request, doubt: nil, until: deadline) { [self] result in
+          if case .unknown = result { keysInDoubt.append(request.key) }
+          partEnded(result, then: done)
+        }
       }
     }
   }
@@ -73,6 +78,11 @@ final class ParallelCommit {
     note(result)
     runningCount -= 1
     guard runningCount == 0 else { return }
+    switch outcome {
+    // A rollback should reach these parts too. A commit must not rely on the local catalog's idea of their shards.
+    case .rejected, .unknown: for key in keysInDoubt { transaction.noteIntents(in: client.shard(of: key), key: key) }
+    case .committed, .declined: break
+    }
     done(outcome)
     guard case .committed(let timestamp) = outcome else { return }
     perform(step: parts.count) { [self] in decide(at: timestamp, until: lane.now + Self.decisionTime) }
