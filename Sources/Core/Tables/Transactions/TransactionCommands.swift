@@ -208,7 +208,8 @@ struct TransactionCommands {
       return .written(0, area.shard, at: timestamp)
     }
     #if PLANTED_BUGS
-      if PlantedBug.recoveryDoesNotPrevent.isPlanted { return status(.aborted) }
+      // After `status`, the leader would release the transaction's locks, which stops most late parts too.
+      if PlantedBug.recoveryDoesNotPrevent.isPlanted { return .tableDropped }
     #endif
     return status(try abort(request, version))
   }
