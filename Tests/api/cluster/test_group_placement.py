@@ -104,6 +104,7 @@ class Growth(Case):
         self.call("POST", "/v1/members", {"remove": names})
         self.wait_until_even(3)
         self.cluster.wait_settled()
+        self.cluster.kill(*new)
 
         stop.set()
         total = sum(writer.result() for writer in writers)
