@@ -70,6 +70,10 @@ extension RaftGroup {
     if isRecovering { return survivorsGeneration == Generation(of: term) && survivors.contains(me) }
     return removedAt == nil && configurations.contains { $0.configuration.isVoter(me) }
   }
+  /// Whether the election timer runs, but a tick would only restart it. That is so on a non-member that knows no leader.
+  package var isTimerIdle: Bool {
+    role == .follower && leader == nil && !isQuiescent && hardState.promised == nil && !mayCampaign
+  }
   private var isSticky: Bool { isLeader || clock < stickyUntil || isQuiescent }
 }
 

@@ -63,3 +63,22 @@ extension Replica {
     !members.isKnown || raft.isRecovering || members.outcome(granted: survivors, rejected: []) == .won
   }
 }
+
+extension Replica {
+  private static let dormantInterval = Nanoseconds.seconds(4)
+  /// Dormant replicas are divided among this many turns, so that none of these is long.
+  private static let dormantPhases: UInt64 = 7
+
+  /// When the group needs its next tick, if this lane is not a member.
+  ///
+  /// Nobody quiesces such a replica, and with several lanes most replicas are of this kind. One that has nothing left to do is *dormant*:
+  /// its ticks are rare, and share their turns with those of other shards. Any message or report that concerns it sets a new timer.
+  @inline(never) var raftDeadlineElsewhere: Instant {
+    let due = raft.nextDeadline
+    let isEmpty = raft.lastIndex <= appliedIndex && (isPlaceholder || raft.lastIndex == .zero)
+    guard raft.isTimerIdle, isEmpty, !needsEmptySnapshot, !receiving.hasIncoming else { return due }
+    let interval = Self.dormantInterval.rawValue
+    let phase = shard.rawValue % Self.dormantPhases * (interval / Self.dormantPhases)
+    return due + Nanoseconds(interval - (due.nanoseconds &+ phase) % interval)
+  }
+}

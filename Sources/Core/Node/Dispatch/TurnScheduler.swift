@@ -137,8 +137,9 @@ final class TurnScheduler {
   }
 
   private func nextDeadline(_ replica: Replica) -> Instant {
+    let raftDeadline = replica.place.isElsewhere ? replica.raftDeadlineElsewhere : replica.raft.nextDeadline
     var earliest = min(
-      replica.raft.nextDeadline, snapshotSender.snapshotSendingDeadline(replica),
+      raftDeadline, snapshotSender.snapshotSendingDeadline(replica),
       snapshotReceiver.snapshotReceivingDeadline(replica),
       replica.membership.membersAt, replica.membership.placeholderCheckAt)
     if replica.lacksState { earliest = min(earliest, replica.corruption?.nextRequestAt ?? .never) }

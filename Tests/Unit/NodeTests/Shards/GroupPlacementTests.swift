@@ -21,6 +21,18 @@ import Testing
     #expect(Set(["sql.a (hash 1 of 4)", "sql.a (schema s #1)", "sql.a/x"].compactMap(family)).count == 3)
   }
 
+  @Test func aNodeWithoutAReplicaRarelyWakesForTheShard() throws {
+    let world = try ShardTests.World(nodes: 4)
+    world.harness.pass(.seconds(2))
+    let replica = try #require(world.harness.machines.map(\.node.rows).first { $0.place.isElsewhere })
+    var deadlines: Set<UInt64> = []
+    for _ in 0..<80 {
+      world.harness.pass(.milliseconds(100))
+      deadlines.insert(replica.scheduling.scheduledAt.nanoseconds)
+    }
+    #expect(deadlines.count <= 4, "an election timer would have expired at least 13 times")
+  }
+
   @Test func newGroupsHaveEvenLeadersAndReplicasWithoutBalancing() throws {
     let world = try ShardTests.World(nodes: 4) { $0.placement.balances = false }
     world.harness.finalize()
