@@ -51,11 +51,11 @@ class OneGroup(unittest.TestCase):
     def connect(self, node):
         return self.enterContext(postgres.connect(self.cluster, node))
 
-    def total(self, *names):
-        return sum(self.cluster.metric(node, f"filestore_{name}_total") for node in NODES for name in names)
+    def total(self, name):
+        return sum(self.cluster.metric(node, f"filestore_{name}_total") for node in NODES)
 
     def commits_across_shards(self):
-        return self.total("two_phase_commits", "parallel_commits")
+        return self.total("two_phase_commits")
 
     def place(self, connection, tenant, level="read committed"):
         connection.execute(f"begin isolation level {level}")
@@ -106,6 +106,21 @@ class OneGroup(unittest.TestCase):
                 return self.total("oracle_requests") - before < 10
 
             self.database.wait(finds_quiet_reads, f"the queries of n{node} take local snapshots")
+
+    def test_a_session_remembers_the_epochs_of_many_partitions(self):
+        keys = range(40)
+        self.admin.execute("create table wide (k int) partition by list (k);" + "".join(
+            f"create table wide_{key} partition of wide for values in ({key}) with (colocation = 'wide');" for key in keys))
+        retrying(self.database.client.call, "POST", f"/v1/shards/{self.database.shards('wide_0')[0]['id']}/leader", {"to": "n2"})
+        connection = self.connect(3)
+
+        def takes_one_request_to_lock_and_one_to_commit():
+            before = self.cluster.metric(3, "filestore_forwarded_total")
+            for key in keys:
+                connection.execute(f"insert into wide values ({key})")
+            return self.cluster.metric(3, "filestore_forwarded_total") - before < 2.5 * len(keys)
+
+        self.database.wait(takes_one_request_to_lock_and_one_to_commit, "no schema key is locked by a request of its own")
 
     def test_a_policy_takes_the_tenant_from_a_setting(self):
         self.admin.execute("""

@@ -110,7 +110,11 @@ struct WrittenRows {
 
   func count(in table: OID) -> Int { tables.last { $0.oid == table }?.rows ?? 0 }
 
+  /// A session that writes to many partitions starts again with no entries, because they are searched one by one.
+  private static var keptTablesMax: Int { 32 }
+
   mutating func reset() {
+    if tables.count > Self.keptTablesMax { self = WrittenRows() }
     for position in tables.indices { tables[position].rows = 0 }
     isEmpty = true
   }

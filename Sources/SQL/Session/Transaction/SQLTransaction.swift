@@ -68,7 +68,6 @@ package final class SQLTransaction {
   package static let plansMax = 100
   /// The settings that AND CHAIN keeps.
   package static let characteristics = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"]
-  private static let reusedTablesMax = 32
 
   /// `outer` is a transaction of the row API, of which this one becomes a part.
   package init(
@@ -96,8 +95,7 @@ package final class SQLTransaction {
 
   /// Whether `restart` can make this ended transaction as new. One that has only read and written rows qualifies.
   var isReusable: Bool {
-    definitions.changes == nil && savepoints.isEmpty && changedRows.tables.count <= Self.reusedTablesMax
-      && storage.isResettable
+    definitions.changes == nil && savepoints.isEmpty && storage.isResettable
   }
 
   /// Begins the session's next transaction in this object, which saves allocating it and its buffers.
