@@ -66,10 +66,11 @@ class Outcome:
 class Terminals:
     """Running clients, which are divided among `servers`. They end after `seconds`, or at `stop`.
 
-    `rate` limits the transactions per second of all together. A client retries after 40001 and 40P01, and ends at any other error.
+    The clients get their home warehouses in turn. Without `has_home`, each transaction chooses one at random, so that a few clients
+    use all. `rate` limits the transactions per second of all together. A client retries after 40001 and 40P01, and ends at any other error.
     """
 
-    def __init__(self, servers, scale, clients, seconds=FOREVER_SECONDS, rate=None):
+    def __init__(self, servers, scale, clients, seconds=FOREVER_SECONDS, rate=None, has_home=True):
         assert clients >= len(servers), "every server needs a client"
         self._temporary = tempfile.TemporaryDirectory(prefix="tpcc-")
         self._directory = pathlib.Path(self._temporary.name)
@@ -78,12 +79,13 @@ class Terminals:
         command = ["pgbench", "--no-vacuum", "--protocol=prepared", f"--time={seconds}", "--max-tries=0", "--verbose-errors", "--log",
                    *(f"--file={name}@{weight}" for name, weight in MIX.items()),
                    *(f"--define={name}={value}" for name, value in variables(scale).items()),
+                   f"--define=has_home={has_home}", f"--define=servers={len(servers)}",
                    *([f"--rate={rate / len(servers)}"] if rate else [])]
         self._processes = []
         for position, server in enumerate(servers):
             with open(self._directory / f"errors-{position}", "w", encoding="utf-8") as errors:
                 self._processes.append(subprocess.Popen(
-                    [*command, f"--client={len(range(position, clients, len(servers)))}", server.url],
+                    [*command, f"--define=server={position}", f"--client={len(range(position, clients, len(servers)))}", server.url],
                     env=server.environment, cwd=self._directory, stdout=subprocess.DEVNULL, stderr=errors))
 
     def _log(self, process):

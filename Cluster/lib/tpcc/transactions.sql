@@ -9,7 +9,7 @@
 -- district and one customer. A delivery goes through the districts of one warehouse in order.
 
 -- section: terminal
-\set w random(1, :warehouses)
+\set w case when :has_home then 1 + (:server + :servers * :client_id) % :warehouses else random(1, :warehouses) end
 \set d random(1, 10)
 
 -- section: random customer
@@ -73,6 +73,7 @@ REPEAT(15, enter line)
 
 -- section: enter line
 \if {n} <= :lines
+  \set line {n}
   \set key LEAST(15, case when :key_{n} > :key then :key_{n} else 1 << 62 end)
   \set i :key / 16 / :warehouses
   \set supplier 1 + :key / 16 % :warehouses
@@ -89,7 +90,7 @@ REPEAT(15, enter line)
       returning s_quantity, s_data, case :d::integer when 1 then s_dist_01 when 2 then s_dist_02 when 3 then s_dist_03
         when 4 then s_dist_04 when 5 then s_dist_05 when 6 then s_dist_06 when 7 then s_dist_07 when 8 then s_dist_08
         when 9 then s_dist_09 else s_dist_10 end as dist_info \gset
-    insert into order_line values (:w, :d, :o, {n}, :i, :supplier, null, :quantity, :quantity::integer * :i_price::numeric, :dist_info);
+    insert into order_line values (:w, :d, :o, :line, :i, :supplier, null, :quantity, :quantity::integer * :i_price::numeric, :dist_info);
   \endif
 \endif
 
@@ -137,15 +138,16 @@ REPEAT(10, deliver in district)
 commit;
 
 -- section: deliver in district
+\set d {n}
 \set o 0
-select no_o_id as o from new_order where no_w_id = :w and no_d_id = {n} order by no_o_id limit 1 for update \aset
+select no_o_id as o from new_order where no_w_id = :w and no_d_id = :d order by no_o_id limit 1 for update \aset
 \if :o > 0
-  delete from new_order where no_w_id = :w and no_d_id = {n} and no_o_id = :o;
-  update orders set o_carrier_id = :carrier where o_w_id = :w and o_d_id = {n} and o_id = :o returning o_c_id as c \gset
+  delete from new_order where no_w_id = :w and no_d_id = :d and no_o_id = :o;
+  update orders set o_carrier_id = :carrier where o_w_id = :w and o_d_id = :d and o_id = :o returning o_c_id as c \gset
   with delivered as (
-    update order_line set ol_delivery_d = localtimestamp where ol_w_id = :w and ol_d_id = {n} and ol_o_id = :o returning ol_amount)
+    update order_line set ol_delivery_d = localtimestamp where ol_w_id = :w and ol_d_id = :d and ol_o_id = :o returning ol_amount)
   select sum(ol_amount) as amount from delivered \gset
-  update customer set c_balance = c_balance + :amount, c_delivery_cnt = c_delivery_cnt + 1 where c_w_id = :w and c_d_id = {n} and c_id = :c;
+  update customer set c_balance = c_balance + :amount, c_delivery_cnt = c_delivery_cnt + 1 where c_w_id = :w and c_d_id = :d and c_id = :c;
 \endif
 
 -- section: stock-level

@@ -99,16 +99,18 @@ class ChangingCluster(Case):
 
     def start_clients(self, *nodes):
         for node in nodes:
-            self.terminals[node] = tpcc.Terminals([self.server(node)], SCALE, CLIENTS_PER_NODE, rate=RATE_PER_NODE)
+            self.terminals[node] = tpcc.Terminals([self.server(node)], SCALE, CLIENTS_PER_NODE, rate=RATE_PER_NODE, has_home=False)
             self.addCleanup(self.terminals[node].close)
 
     def stop_clients(self, *nodes, after_faults=False):
-        """Unless a node was killed in their time, the clients must have seen no error, not even one that they could retry."""
+        """The clients must have seen no error. After faults, they may have retried, but only those of a killed node may be lost."""
         for node in nodes:
             outcome = self.terminals.pop(node).stop()
             self.outcome += outcome
             if not after_faults:
                 self.assertEqual(outcome.errors, "", f"the clients of n{node}")
+            elif node in self.cluster.processes:
+                self.assertEqual(outcome.lost_clients, 0, f"the clients of n{node}: {outcome.errors}")
 
     def wait_for_orders(self):
         """Waits until every warehouse has committed another new-order."""
