@@ -51,8 +51,12 @@ final class SlotWorkload {
     }
   }
 
+  /// Faults excuse a failure to create a slot only while they last, so a run that concentrates on slots creates the missing ones here.
   func checkAtTheEnd(_ connection: SQLConnection) throws(SQLError) {
-    for consumer in consumers where consumer.replica != nil { try use(consumer, connection, isFinal: true) }
+    let needsSlots = clients.focus == .slots && clients.world.site == nil
+    for consumer in consumers where needsSlots || consumer.replica != nil {
+      try use(consumer, connection, isFinal: true)
+    }
   }
 
   private func lsn(_ query: String, _ connection: SQLConnection) throws(SQLError) -> UInt64 {
