@@ -52,15 +52,17 @@ class Outcome:
     lost_clients: int = 0
     # pgbench's messages about both.
     errors: str = ""
+    # When each new-order has ended, in seconds. As in the specification, those that were rolled back on purpose count too.
+    new_order_times: list = dataclasses.field(default_factory=list, repr=False)
 
     def __add__(self, other):
         return Outcome(self.completed + other.completed, self.retries + other.retries, self.lost_clients + other.lost_clients,
-                       self.errors + other.errors)
+                       self.errors + other.errors, self.new_order_times + other.new_order_times)
 
-    @property
-    def new_orders(self):
-        """The number that TPC-C reports, which includes those that were rolled back as specified."""
-        return self.completed["new-order"] + self.completed["rejected new-order"]
+    def rate(self, seconds):
+        """Returns the new-orders per second in the last `seconds` of the run."""
+        start = max(self.new_order_times, default=0) - seconds
+        return sum(moment > start for moment in self.new_order_times) / seconds
 
 
 class Terminals:
@@ -83,13 +85,12 @@ class Terminals:
                    *([f"--rate={rate / len(servers)}"] if rate else [])]
         self._processes = []
         for position, server in enumerate(servers):
+            count = len(range(position, clients, len(servers)))
+            # Each client gets a thread, because pgbench blocks while it prepares a statement.
             with open(self._directory / f"errors-{position}", "w", encoding="utf-8") as errors:
                 self._processes.append(subprocess.Popen(
-                    [*command, f"--define=server={position}", f"--client={len(range(position, clients, len(servers)))}", server.url],
+                    [*command, f"--define=server={position}", f"--client={count}", f"--jobs={count}", server.url],
                     env=server.environment, cwd=self._directory, stdout=subprocess.DEVNULL, stderr=errors))
-
-    def _log(self, process):
-        return self._directory / f"pgbench_log.{process.pid}"
 
     def errors(self):
         """Returns the messages about errors so far."""
@@ -99,7 +100,7 @@ class Terminals:
         """Lets every client finish its transaction, and returns the `Outcome`."""
         for process in self._processes:
             # pgbench's time limit is an alarm. It handles the signal from the time at which it creates its log.
-            while process.poll() is None and not self._log(process).exists():
+            while process.poll() is None and not (self._directory / f"pgbench_log.{process.pid}").exists():
                 time.sleep(0.01)
             process.send_signal(signal.SIGALRM)
         return self.wait(timeout=120)
@@ -129,9 +130,13 @@ class Terminals:
         outcome = Outcome(retries=errors.count(" got an error in command "), errors=errors,
                           lost_clients=sum(len(set(re.findall(r"error: client (\d+) ", path.read_text(errors="replace"))))
                                            for path in self._directory.glob("errors-*")))
-        for process in self._processes:
-            for _, _, latency, script_number, *_ in map(str.split, self._log(process).read_text().splitlines()):
-                # Otherwise the time ran out before a retry.
-                if latency.isdigit():
-                    outcome.completed[names[int(script_number)]] += 1
+        for log in self._directory.glob("pgbench_log.*"):
+            for _, _, latency, script_number, second, microsecond, *_ in map(str.split, log.read_text().splitlines()):
+                if not latency.isdigit():
+                    # The time ran out before a retry.
+                    continue
+                name = names[int(script_number)]
+                outcome.completed[name] += 1
+                if name.endswith("new-order"):
+                    outcome.new_order_times.append(int(second) + int(microsecond) / 1e6)
         return outcome
