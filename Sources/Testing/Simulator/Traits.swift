@@ -158,6 +158,8 @@ struct Traits {
     if focus != .planned, !options.killsLeaders, !options.standby, options.scenario == nil {
       changesElectionTimeout = options.electionTimeouts ?? (seed % 107 % 4 == 1)
     }
+    // That workload accepts no error. On the usual 32 MiB, the worst-case estimates of a few resolutions can claim all free space.
+    if focus == .planned { pagesMax = 16_384 }
     if hasPlacement, focus != .planned {
       changesReplicas = seed % 107 % 3 > 0
       hasGatheringClients = seed % 109 % 2 == 0
