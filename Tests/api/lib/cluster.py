@@ -131,7 +131,11 @@ class Cluster:
         self.kill(*list(self.processes))
 
     def pause(self, node):
-        self.processes[node].send_signal(signal.SIGSTOP)
+        """Returns once all threads have stopped. The others continue until the one that takes the signal has been scheduled."""
+        process = self.processes[node]
+        process.send_signal(signal.SIGSTOP)
+        with contextlib.suppress(ChildProcessError):
+            os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self, node):
         self.processes[node].send_signal(signal.SIGCONT)
