@@ -72,6 +72,7 @@ class GuestSessions(unittest.TestCase):
         self.assertLess(self.metric("lane_forwarded_total") - forwards, 90)
 
     def test_reading_back_a_postponed_write_needs_no_visit(self):
+        self.admin.execute("grant delete on items to ada")
         (session,) = self.guests(1)
         session.execute("begin")
         moves = self.metric("sql_lane_moves_total")
