@@ -3,7 +3,6 @@ import FSEncoding
 import FSNode
 import FSRing
 import Logging
-import Synchronization
 
 /// The value of `fs_events.kind`.
 enum EventKind: String, Sendable {
@@ -16,7 +15,7 @@ enum EventKind: String, Sendable {
 /// level of the log is.
 final class EventLog: Sendable {
   /// JSON objects, oldest first.
-  private let events = Mutex(Deque<[UInt8]>())
+  private let events = SharedValue(Deque<[UInt8]>())
 
   static let eventsMax = 1_000
   private static let messageBytesMax = 1_024

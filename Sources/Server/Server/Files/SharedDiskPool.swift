@@ -1,6 +1,5 @@
 import FSNode
 import FSPrimitives
-import Synchronization
 
 /// The ledger of the space for pages, behind the lock through which the lanes within `cores` share it (Docs/Decisions/0188).
 ///
@@ -19,12 +18,12 @@ final class SharedDiskPool: Sendable {
   }
 
   private let laneCount: Int
-  private let ledger: Mutex<DiskLedger>
+  private let ledger: SharedValue<DiskLedger>
 
   init(laneCount: Int, pagesPerLane: UInt32) {
     let pages = laneCount * Int(pagesPerLane)
     self.laneCount = laneCount
-    ledger = Mutex(DiskLedger(laneCount: laneCount, pages: pages))
+    ledger = SharedValue(DiskLedger(laneCount: laneCount, pages: pages))
   }
 
   /// Returns nil for a node's only lane, and for a lane beyond `cores`, whose files do not count toward the limit.

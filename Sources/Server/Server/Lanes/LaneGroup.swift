@@ -58,7 +58,7 @@ package final class LaneGroup: Sendable {
   let eventLog: EventLog
   let auditQueue: AuditQueue
   /// What each lane could lend of its page cache. Nil until the lane runs.
-  let cacheOffers: Mutex<[CacheOffer?]>
+  let cacheOffers: SharedValue<[CacheOffer?]>
   let logins = SharedLogins()
   let sql: any SQLProvider
 
@@ -67,7 +67,7 @@ package final class LaneGroup: Sendable {
   {
     self.count = count
     self.activeCount = activeCount
-    cacheOffers = Mutex(Array(repeating: nil, count: count))
+    cacheOffers = SharedValue(Array(repeating: nil, count: count))
     self.eventLog = eventLog
     self.auditQueue = auditQueue
     self.sql = sql
