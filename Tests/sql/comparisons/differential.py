@@ -20,7 +20,7 @@ from connection import Connection, Result  # noqa: E402
 from generator import TABLES, BatchGenerator, Generator  # noqa: E402
 from grammar import TYPES  # noqa: E402
 
-MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete", "partition_join_write", *script_forms.SCRIPTS)
+MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete", "partition_join_write", "exclusion", *script_forms.SCRIPTS)
 # The forms for which the layout of the tables does not matter.
 ONE_VARIANT = ("expression", "nested", "special_type", *script_forms.ON_OWN_TABLES)
 

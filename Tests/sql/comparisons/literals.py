@@ -65,9 +65,6 @@ def compare(server, reference, seed, count):
     problems = []
     for number in range(count):
         kind, original = generator.statement()
-        # Both sessions must find the same rows, so an update that another form would commit is rolled back.
-        if kind not in differential.script_forms.SCRIPTS and original.startswith("update "):
-            kind = "update"
         for text in LITERAL.findall(original):
             strings[form(text)].append(text)
         differential.outcome(first, kind, original, False)
