@@ -23,7 +23,7 @@ KILLS = 6 if LONG else 1
 CLIENTS_PER_NODE = 3 if LONG else 2
 # Transactions per second of one node's clients. Without a limit, load and not the number of groups would decide where the leaders go.
 RATE_PER_NODE = 20 if LONG else 8
-PATIENCE_SECONDS = 300
+TIMEOUT_SECONDS = 300
 
 
 class Case(unittest.TestCase):
@@ -133,7 +133,7 @@ class ChangingCluster(Case):
         return max(self.cluster.processes)
 
     def wait(self, condition, what, explain):
-        end = time.monotonic() + PATIENCE_SECONDS
+        end = time.monotonic() + TIMEOUT_SECONDS
         while not condition():
             if time.monotonic() > end:
                 self.fail(f"timed out waiting until {what}: {explain()}")
@@ -148,7 +148,7 @@ class ChangingCluster(Case):
         node = self.cluster.prepare()
         self.cluster.start(node)
         self.cluster.wait(lambda: self.cluster.call("POST", "/v1/members", {"add": f"n{node}"}).status < 300, f"n{node} is accepted")
-        self.cluster.wait(lambda: self.cluster.member(node) == "voter", f"n{node} is a voter", PATIENCE_SECONDS, pause=0.3)
+        self.cluster.wait(lambda: self.cluster.member(node) == "voter", f"n{node} is a voter", TIMEOUT_SECONDS, pause=0.3)
         self.cluster.wait_ready(node)
         self.start_clients(node)
 
@@ -156,7 +156,7 @@ class ChangingCluster(Case):
         """An operator takes a node out of the load balancer first. The other clients continue."""
         self.wait_for_orders()
         self.stop_clients(node)
-        self.fscluster("remove", f"n{node}", "--timeout", f"{PATIENCE_SECONDS}s")
+        self.fscluster("remove", f"n{node}", "--timeout", f"{TIMEOUT_SECONDS}s")
         self.cluster.kill(node)
 
     def kill_and_restart(self, node):

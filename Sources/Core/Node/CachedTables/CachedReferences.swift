@@ -34,7 +34,7 @@ final class ReferencedRows {
   func rollBack(from generation: UInt32) { keys = keys.filter { $0.value < generation } }
 }
 
-/// Checks foreign keys against the copies of tables. The lease stands in for the KEY SHARE locks that such a check would take:
+/// Checks foreign keys against the copies of tables. The lease replaces the KEY SHARE locks that such a check would take:
 ///
 /// | Event | What happens to the referenced rows |
 /// |---|---|

@@ -9,7 +9,7 @@ import FSSchema
 ///
 /// - The coordinator knows a timestamp *t* that was issued before its check. The command takes effect only if its own timestamp is at
 ///   most *t* + `span`.
-/// - Whoever ends a lease takes `span` timestamps from the oracle before relying on that. Every later timestamp is beyond the deadlines of
+/// - A leader that ends a lease takes `span` timestamps from the oracle before relying on that. Every later timestamp is beyond the deadlines of
 ///   the commits that were checked under the lease.
 ///
 /// A late command gets `ShardResponse.spansShards`, and the coordinator continues without the lease.

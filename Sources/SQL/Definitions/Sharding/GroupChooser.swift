@@ -70,7 +70,7 @@ struct GroupChooser {
   private func group(of source: AutomaticGroup.Source, for sharding: Sharding) throws -> AutomaticGroup {
     let own = AutomaticGroup(source)
     if exists(own, for: sharding) { return own }
-    // The group may have been created through another node a moment ago.
+    // The group may just have been created through another node.
     try editor.node.perform(.refreshDirectory)
     if exists(own, for: sharding) { return own }
     let shared = AutomaticGroup(source, isShared: true)

@@ -42,7 +42,7 @@ enum ShardingListing {
     -> String?
   {
     guard !table.isPartitioned, directory.detachedTable(named: table.storage) == nil else { return nil }
-    // The directory may lack a table that was created through another node a moment ago.
+    // The directory may lack a table that has just been created through another node.
     let stored: String? =
       if let known = directory.table(named: table.storage) {
         known.description.colocation?.group

@@ -108,7 +108,7 @@ final class CachedTableWorkload {
     let rows = try connection.query(query)
     try connection.query("commit")
     if rows.count != 1 || rows[0][0] != rows[0][1] {
-      return world.fail("a cached table and a local snapshot are of one moment", "\(query): \(rows)")
+      return world.fail("a cached table agrees with the local snapshot", "\(query): \(rows)")
     }
     // A standby lags, and a promotion may lose commits.
     if !world.options.standby, Int(rows[0][0]) ?? 0 < acknowledged {

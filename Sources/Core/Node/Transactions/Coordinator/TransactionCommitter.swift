@@ -211,7 +211,7 @@ final class TransactionCommitter {
       if let problem { return done(.aborted(problem)) }
       validate(plan, through: timestamp, until: deadline) { [self] problem in
         if let problem { return done(.aborted(problem)) }
-        // Whoever gets the session's advisory locks from now on finds the prepared intents, and waits for their outcome.
+        // The next holder of the session's advisory locks finds the prepared intents, and waits for their outcome.
         if transaction.leased?.advisory?.isValid() == false { return done(.aborted(AdvisoryAcquisition.leaseLost)) }
         lane.statistics.twoPhaseCommits += 1
         let request = transaction.request(
