@@ -5,6 +5,7 @@ import PackageDescription
 /// instrumentation.
 let isFuzzing = Context.environment["FILESTORE_FUZZ"] != nil
 /// FILESTORE_THREADS reduces the package to the targets that start threads, and their tests. Pure targets start none.
+/// It also defines THREAD_SANITIZER.
 let hasThreadsOnly = Context.environment["FILESTORE_THREADS"] != nil
 
 /// FILESTORE_OPTIMIZED optimizes the targets in `busyInTests` in debug builds, and keeps their assertions. Tests under the
@@ -25,6 +26,7 @@ let strict: [SwiftSetting] =
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
     .treatAllWarnings(as: .error),
   ] + (isFuzzing ? [.unsafeFlags(["-sanitize=fuzzer,address", "-enable-testing"])] : [])
+  + (hasThreadsOnly ? [.define("THREAD_SANITIZER")] : [])
 
 /// The node, the simulator and the libraries below them. Optimizing the others too more than doubles the build time.
 let busyInTests: Set = [

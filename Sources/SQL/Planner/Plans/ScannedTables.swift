@@ -2,7 +2,6 @@ import FSSQLCatalog
 import FSSQLTypes
 import FSSchema
 import FSTables
-import Synchronization
 
 /// The stored tables that a plan can read at its snapshot. If they are in one shard, a local snapshot is enough
 /// (Docs/Decisions/0089).
@@ -17,7 +16,7 @@ package final class ScannedTables: Sendable {
   private let names: [String]
   /// The indexes whose entries the plan follows to their rows.
   private let lookups: [Lookup]
-  private let resolved = Mutex<ReadScope?>(nil)
+  private let resolved = SessionMutex<ReadScope?>(nil)
 
   /// `plans` are all parts of a statement, and `written` the tables that it changes or locks. Returns nil if the statement
   /// reads no stored table, or reads something else too.
@@ -55,7 +54,7 @@ package final class ScannedTables: Sendable {
   /// Returns nil if the directory lacks one of the tables.
   package func scope(in directory: TableDirectory) -> ReadScope? {
     let generation = directory.generation
-    let known = CriticalSection.run { resolved.withLock { $0 } }
+    let known = resolved.withLock { $0 }
     if let known, known.directoryGeneration == generation { return known }
     let ids = names.compactMap { directory.table(named: $0)?.id }
     guard ids.count == names.count else { return nil }
@@ -67,7 +66,7 @@ package final class ScannedTables: Sendable {
       indexedTables.append((index.id, table.id))
     }
     let scope = ReadScope(tables: ids, indexedTables: indexedTables, directoryGeneration: generation)
-    CriticalSection.run { resolved.withLock { $0 = scope } }
+    resolved.withLock { $0 = scope }
     return scope
   }
 }

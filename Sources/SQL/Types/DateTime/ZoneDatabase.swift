@@ -1,5 +1,4 @@
 import Glibc
-import Synchronization
 
 /// The regions of the IANA time zone database, read from the system's `tzdata` (Docs/Decisions/0073).
 ///
@@ -22,16 +21,16 @@ package final class ZoneDatabase: Sendable {
   private static let depthMax = 4
 
   private let directory: String
-  private let cache = Mutex(Cache())
+  private let cache = SessionMutex(Cache())
 
   package init(directory: String) { self.directory = directory }
 
   /// Ignores the case of the name. Throws 58030 if the database cannot be read.
   package func zone(named name: String) throws -> SQLTimeZone? {
     guard let path = try paths()[name.asciiLowercased] else { return nil }
-    if let known = CriticalSection.run({ cache.withLock { $0.zones[path] } }) { return known }
+    if let known = cache.withLock({ $0.zones[path] }) { return known }
     let zone = ZoneRules(tzif: try contents(of: "\(directory)/\(path)")).map { SQLTimeZone(name: path, rules: $0) }
-    CriticalSection.run { cache.withLock { $0.zones[path] = .some(zone) } }
+    cache.withLock { $0.zones[path] = .some(zone) }
     return zone
   }
 
@@ -39,11 +38,11 @@ package final class ZoneDatabase: Sendable {
   package func allZones() throws -> [SQLTimeZone] { try paths().values.sorted().compactMap(zone(named:)) }
 
   private func paths() throws -> [String: String] {
-    if let paths = CriticalSection.run({ cache.withLock { $0.paths } }) { return paths }
+    if let paths = cache.withLock({ $0.paths }) { return paths }
     // `localtime` is the machine's own zone, which could differ between the nodes.
     let files = try files(under: "", depth: 1).filter { $0 != "localtime" }
     let paths = Dictionary(files.map { ($0.asciiLowercased, $0) }, uniquingKeysWith: min)
-    if !paths.isEmpty { CriticalSection.run { cache.withLock { $0.paths = paths } } }
+    if !paths.isEmpty { cache.withLock { $0.paths = paths } }
     return paths
   }
 

@@ -8,6 +8,11 @@ import Synchronization
 /// another thread, and the kernel would report a deadlock. Here each use has its own stack frame, which no move interrupts.
 @usableFromInline package struct SessionMutex<Value>: ~Copyable, Sendable {
   @usableFromInline let mutex: Mutex<Value>
+  #if THREAD_SANITIZER
+    /// Under contention, `Mutex` changes owners in the kernel and in the standard library, which the sanitizer does not observe. Each
+    /// owner therefore also acquires and releases this variable, which gives the sanitizer the same order.
+    @usableFromInline let handover = Atomic(false)
+  #endif
 
   @inlinable package init(_ value: sending Value) { mutex = Mutex(value) }
 
@@ -18,6 +23,14 @@ import Synchronization
   ) throws(Failure) -> sending Result {
     fs_critical_enter()
     defer { fs_critical_leave() }
-    return try mutex.withLock(body)
+    #if THREAD_SANITIZER
+      return try mutex.withLock { (value: inout sending Value) throws(Failure) -> sending Result in
+        _ = handover.load(ordering: .acquiring)
+        defer { handover.store(true, ordering: .releasing) }
+        return try body(&value)
+      }
+    #else
+      return try mutex.withLock(body)
+    #endif
   }
 }
