@@ -1,5 +1,5 @@
 // Each file in Scripts has one statement per line, followed by the result that PostgreSQL 15 gave, in lines that start with `>`.
-// `Tests/sql/comparisons/scripts.py --record` records the results.
+// `Tests/sql/comparisons/scripts.py --record` records the results. A file that begins with `-- FileStore only.` has FileStore's own.
 
 import Foundation
 import Testing

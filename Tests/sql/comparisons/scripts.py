@@ -1,7 +1,8 @@
 """Checks the scripts of the unit tests against a server, or records their results.
 
 A script has one statement per line. The lines after it that start with `>` are its result: the rows and the command tag, or a
-SQLSTATE. The results in Tests/Unit/SQLTests/Scripts were recorded from PostgreSQL 15.
+SQLSTATE. The results in Tests/Unit/SQLTests/Scripts were recorded from PostgreSQL 15, except in the scripts that begin with
+`-- FileStore only.`, which test a difference that Docs/SQL.md lists.
 """
 
 import argparse
@@ -18,6 +19,10 @@ def result_lines(result):
         return [f"> ERROR {result.state}"]
     rows = ["|".join("NULL" if value is None else value.replace("\n", "\\n") for value in row) for row in result.rows]
     return [f"> {line}" for line in rows + ([] if result.tag.startswith("SELECT") else [result.tag])]
+
+
+def matches_postgresql(path):
+    return not path.read_text().startswith("-- FileStore only.")
 
 
 def run(settings, path, records):

@@ -25,16 +25,16 @@ assert SCRIPTS, "the scripts of the unit tests are missing"
 class Scripts(unittest.TestCase):
     """The scripts query the catalog, so they need servers without the tables of other tests."""
 
-    def check(self, settings):
-        self.assertTrue(SCRIPTS)
-        self.assertEqual(sum(scripts.run(settings, path, records=False) for path in SCRIPTS), 0)
+    def check(self, settings, paths):
+        self.assertTrue(paths)
+        self.assertEqual(sum(scripts.run(settings, path, records=False) for path in paths), 0)
 
     def test_scripts_on_real_nodes(self):
-        self.check(postgres.connection_string(Database(self.addCleanup).cluster))
+        self.check(postgres.connection_string(Database(self.addCleanup).cluster), SCRIPTS)
 
     @marks.full
     def test_scripts_on_postgresql(self):
-        self.check(reference.start(self.addCleanup))
+        self.check(reference.start(self.addCleanup), list(filter(scripts.matches_postgresql, SCRIPTS)))
 
 
 class Compatibility(unittest.TestCase):

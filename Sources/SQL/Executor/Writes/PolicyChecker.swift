@@ -17,7 +17,7 @@ final class PolicyChecker {
     self.checks = try checks.map { ($0, try ExpressionList([$0.condition], plans.expressions(for: batch))) }
   }
 
-  /// Throws 42501 or 55000 unless all rows pass the checks for this subject.
+  /// Throws 42501 or 0A000 unless all rows pass the checks for this subject.
   func check(_ rows: [[Datum]], _ subject: PolicyCheck.Subject) throws {
     guard !rows.isEmpty else { return }
     defer { batch.vectors.reset() }

@@ -32,7 +32,7 @@ package struct PolicyCheck {
         .insufficientPrivilege, "new row violates row-level security policy\(name)\(clause) for table \"\(table)\"")
     case .view(let view):
       return SQLError(
-        .objectNotInPrerequisiteState, "ON CONFLICT cannot update a row that view \"\(view)\" hides",
+        .featureNotSupported, "ON CONFLICT cannot update a row that view \"\(view)\" hides",
         hint: "Use another key, or ON CONFLICT DO NOTHING.")
     }
   }
