@@ -183,6 +183,9 @@ package struct Deparser {
       return array + (try subscripts(of: expression))
     case .replacePart: return "\(try operand(0))[…] := \(try text(arguments[1]))"
     case .arrayComparison(let function, let isAll):
+      if function.definition == nil {
+        arguments = expression.quantifiedOperands(function.name, showsDomains: !isStored)
+      }
       // Without a cast, the subquery would be taken for the list of values.
       let isSubquery = arguments[1].column != nil && self.form(of: arguments[1]) == .operation
       let array =
@@ -280,12 +283,36 @@ extension Deparser {
 extension Expression {
   /// The operands of an infix operator. PostgreSQL has operators for some mixed types, and shows no cast for those.
   var writtenOperands: [Expression] {
-    let plain: [Expression] = arguments.map {
-      $0.operation == .cast(isExplicit: false) && $0.collation == nil ? $0.arguments[0] : $0
-    }
+    let plain: [Expression] = arguments.map { $0.writtenOperand }
     let types: [OID] = plain.map { $0.type.oid }
     guard types != arguments.map({ $0.type.oid }), let symbol = function?.name else { return arguments }
     return PostgresBuiltins.operators(named: symbol).contains { $0.signature.inputs == types } ? plain : arguments
+  }
+
+  private var writtenOperand: Expression {
+    operation == .cast(isExplicit: false) && collation == nil ? arguments[0] : self
+  }
+
+  /// Returns the value and the array of ANY or ALL with the casts that PostgreSQL's operator needs, which may be fewer than ours does.
+  /// With `showsDomains`, these include the conversion of a domain to its base type.
+  fileprivate func quantifiedOperands(_ symbol: String, showsDomains: Bool) -> [Expression] {
+    let operators = PostgresBuiltins.operators(named: symbol)
+    for value in [arguments[0].writtenOperand, arguments[0]] {
+      for array in [arguments[1].writtenOperand, arguments[1]] {
+        guard let element = array.type.element else { continue }
+        let types: [OID] = [value.type.base.oid, element.base.oid]
+        guard operators.contains(where: { $0.signature.inputs == types }) else { continue }
+        var operands = [value, array]
+        if showsDomains, value.type.isDomain {
+          operands[0] = Expression(.cast(isExplicit: false), [value], type: value.type.base)
+        }
+        if showsDomains, array.type.isDomain || element.isDomain, let type = element.base.array {
+          operands[1] = Expression(.cast(isExplicit: false), [array], type: type)
+        }
+        return operands
+      }
+    }
+    return arguments
   }
 
   /// The operands of NULLIF. If its comparison has been folded, that takes the place of the second one.

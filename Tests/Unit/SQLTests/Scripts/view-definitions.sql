@@ -121,3 +121,15 @@ select pg_get_function_sqlbody('p'::regproc)
 > BEGIN ATOMIC\n INSERT INTO w (k, v)\n   VALUES (p.x, 'a'::text) ON CONFLICT(k) DO UPDATE SET v = excluded.v\n   WHERE (w.k > 0);\n INSERT INTO w (k)  SELECT 1;\n UPDATE w SET v = DEFAULT\n    FROM t\n   WHERE (t.a = w.k)\n   RETURNING w.k,\n     1;\n DELETE FROM w y\n    USING t\n   WHERE (y.k = p.x);\nEND
 select pg_get_function_sqlbody('m'::regproc)
 > BEGIN ATOMIC\n MERGE INTO w\n    USING t\n    ON (t.a = w.k)\n    WHEN MATCHED\n     AND (t.a > 0)\n     THEN UPDATE SET v = 'x'::text\n    WHEN MATCHED\n     THEN DELETE\n    WHEN NOT MATCHED\n     THEN INSERT (k)\n      VALUES (t.a);\nEND
+-- ANY and ALL show only the casts that PostgreSQL's operators need.
+create domain quantity as int
+> CREATE DOMAIN
+create table mixed (s int2, i int, b int8, q quantity, d date, n name, v varchar, ints int[], times timestamp[], names name[], quantities quantity[], check (i not in (2, 2147483648)), check (b = any (ints)))
+> CREATE TABLE
+create view mixed_tests as select s in (1, 2) as a, i not in (2, 2147483648) as b, b < any (ints) as c, q = any (ints) as d, b = any (quantities) as e, d > all (times) as f, v = any (names) as g, n = any (array[v]) as h, i = any (array[1.5]) as j from mixed
+> CREATE VIEW
+select pg_get_viewdef('mixed_tests', true)
+>  SELECT mixed.s = ANY (ARRAY[1, 2]) AS a,\n    mixed.i <> ALL (ARRAY[2::bigint, '2147483648'::bigint]) AS b,\n    mixed.b < ANY (mixed.ints) AS c,\n    mixed.q::integer = ANY (mixed.ints) AS d,\n    mixed.b = ANY (mixed.quantities::integer[]) AS e,\n    mixed.d > ALL (mixed.times) AS f,\n    mixed.v::text = ANY (mixed.names) AS g,\n    mixed.n = ANY (ARRAY[mixed.v]::text[]) AS h,\n    mixed.i::numeric = ANY (ARRAY[1.5]) AS j\n   FROM mixed;
+select pg_get_constraintdef(oid) from pg_constraint where conrelid = 'mixed'::regclass order by conname
+> CHECK ((b = ANY (ints)))
+> CHECK ((i <> ALL (ARRAY[(2)::bigint, '2147483648'::bigint])))
