@@ -274,6 +274,7 @@ components:
             properties: {name: *text, replicas: *count, available: {type: boolean}, failures_tolerated: *count}
         limits: {type: array, items: *text, description: "Human-readable descriptions of current problems."}
         unavailable: {type: array, items: *text, description: "What has no quorum, such as `database shop` or `table orders`."}
+        unrecoverable: {type: array, items: *text, description: "What a recovery from quorum loss has lost, in the same form."}
         node: {type: string, description: The node whose view this is.}
         leader: *text
         role: &role {type: string, enum: [primary, standby]}

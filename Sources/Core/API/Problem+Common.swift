@@ -7,7 +7,8 @@ extension Problem {
     .overloaded, "Wait for the time in retry-after, then retry with fewer requests in flight.")
   package static let noQuorum = Problem(
     .noQuorum,
-    "No leader was found before the deadline. Check that a majority of the nodes are running and connected.")
+    "No leader was found before the deadline. `fscluster status` shows what has no quorum. Start or reconnect its nodes, "
+      + "or use `fscluster recover` if they are lost for good.")
   package static func failed(_ text: String) -> Problem {
     Problem(.notReady, "This node is out of service: \(text). Try another node.")
   }
@@ -82,11 +83,15 @@ extension Problem {
 
 extension Problem {
   package static func unrecoverable(_ shard: ShardID) -> Problem {
-    Problem(
-      .notReady,
-      "Shard \(shard.rawValue) was lost with the nodes that `recover` removed. "
-        + "Scan the other ranges of the table, then drop it.")
+    Problem(.notReady, "Shard \(shard.rawValue) " + unrecoverableText)
   }
+
+  /// Whether this is `unrecoverable` for any shard. No retry can succeed then.
+  package var isUnrecoverable: Bool { code == .notReady && detail.hasSuffix(Self.unrecoverableText) }
+
+  /// Nodes of release 1.1 recognize the problem by this text, so it must not change.
+  private static let unrecoverableText =
+    "was lost with the nodes that `recover` removed. Scan the other ranges of the table, then drop it."
 }
 
 extension Problem {

@@ -2,6 +2,7 @@
 package struct Finding: Encodable, Equatable {
   package enum Kind: String, Encodable {
     case noQuorum = "no-quorum"
+    case lostData = "lost-data"
     case nodeDown = "node-down"
     case nodeFailed = "node-failed"
     case unreachable, partition

@@ -10,6 +10,8 @@ package struct ClusterInfo: Codable, Equatable {
   package var limits: [String]
   /// What has no quorum, such as `database shop`. Release 1.1 sends neither this nor `node`.
   package var unavailable: [String]?
+  /// What a quorum recovery has lost, in the same form. Release 1.1 does not send it.
+  package var unrecoverable: [String]?
   /// The node that has responded, and the leader of the system shard if it knows one.
   package var node: String?
   package var leader: String?
@@ -31,7 +33,7 @@ package struct ClusterInfo: Codable, Equatable {
   }
 
   enum CodingKeys: String, CodingKey {
-    case name, id, version, health, limits, unavailable, node, leader, databases
+    case name, id, version, health, limits, unavailable, unrecoverable, node, leader, databases
     case failuresTolerated = "failures_tolerated"
   }
 }

@@ -1,3 +1,4 @@
+import FSAPI
 import FSAdmin
 import FSEncoding
 import FSSchema
@@ -41,6 +42,7 @@ package final class BackupWriter {
 
   package func run() throws {
     let info = try cluster.decode(ClusterInfo.self, "/v1/cluster")
+    try Self.checkShards(info)
     try cluster.supportedClusterVersion()
     if archive.keys.isEmpty, try cluster.isEncrypted() { throw BackupError.clusterIsEncrypted }
     try archive.storage.holdLock()
@@ -61,6 +63,18 @@ package final class BackupWriter {
         if !Interruption.isRequested { try takeFull(of: source) }
       }
     }
+  }
+
+  /// A backup needs every shard. A quorum can return while the requests are retried, but lost rows cannot.
+  private static func checkShards(_ info: ClusterInfo) throws(CommandError) {
+    if let subjects = info.unrecoverable, !subjects.isEmpty {
+      let problem = HealthProblem.unrecoverable(subjects: subjects)
+      throw .failed(Pretty.printable("cannot back up: " + problem.summary), next: problem.remedy)
+    }
+    guard let subjects = info.unavailable, !subjects.isEmpty else { return }
+    let problem = HealthProblem.noQuorum(subjects: subjects)
+    Console.note(
+      Pretty.printable("warning: the backup has to wait, because there is \(problem.summary). \(problem.remedy)"))
   }
 
   private func isFullDue(at time: Int64) -> Bool {

@@ -19,6 +19,8 @@ package enum HealthProblem: Equatable, Sendable {
   case noLeader(asked: [String])
   /// Each subject is `database NAME` or `table NAME`.
   case noQuorum(subjects: [String])
+  /// No survivor of a quorum recovery had the shards of these subjects.
+  case unrecoverable(subjects: [String])
 
   /// A sentence without its period. Only a name or a lowercase word begins it.
   package var summary: String {
@@ -41,6 +43,8 @@ package enum HealthProblem: Equatable, Sendable {
       return "\(node) has no direct link with \(Self.list(peers)); another node relays their messages"
     case .noLeader(let asked): return "no leader that a majority recognizes is known to \(Self.list(asked))"
     case .noQuorum(let subjects): return "no quorum for \(Self.list(subjects, countMax: 3))"
+    case .unrecoverable(let subjects):
+      return "the rows of \(Self.list(subjects, countMax: 3)) were lost with the nodes that `recover` removed"
     }
   }
 
@@ -66,8 +70,12 @@ package enum HealthProblem: Equatable, Sendable {
     case .noQuorum:
       "Start or reconnect the nodes that have their replicas, which `fscluster shards` lists. If they are lost for "
         + "good, use `fscluster recover`."
+    case .unrecoverable: Self.unrecoverableRemedy
     }
   }
+
+  package static let unrecoverableRemedy =
+    "Drop the tables of the lost shards, which `fscluster shards` lists, or their databases. Then restore them from a backup."
 
   /// Joins names, and counts those after the first `countMax`.
   package static func list(_ names: [String], countMax: Int = .max) -> String {

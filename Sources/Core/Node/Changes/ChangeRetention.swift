@@ -188,7 +188,7 @@ final class ChangeRetention {
       guard !busyTables.contains(table) else { continue }
       if let droppedAt = placement.droppedAt {
         let isInTheWay = lane.now - since >= Self.fullDiskGrace && isFillingDisk(table)
-        if isInTheWay || lane.system.isLeader && !isNeeded(table, droppedAt) {
+        if isInTheWay || lane.system.isLeader && (!isNeeded(table, droppedAt) || isLost(table)) {
           run([], then: .release(table), for: table)
         }
       } else if !lane.system.isLeader {
@@ -207,6 +207,13 @@ final class ChangeRetention {
   /// A quorum recovery invalidates all cursors.
   private func isNeeded(_ table: TableID, _ droppedAt: Timestamp) -> Bool {
     Generation(of: droppedAt) == lane.appliedGeneration && lane.catalog.oldestCursor(of: table) ?? droppedAt < droppedAt
+  }
+
+  /// No feed can read such a table, and it would keep its colocation group from being replaced.
+  private func isLost(_ table: TableID) -> Bool {
+    guard lane.appliedGeneration > .zero else { return false }
+    let shards = lane.catalog.sharedShard(of: table).map { [$0] } ?? lane.catalog.shards(of: table).map(\.id)
+    return shards.contains(where: replicaSet.isReportedLost)
   }
 
   /// Returns whether this node rejects writes for lack of disk space, and stores rows of the table.

@@ -361,6 +361,9 @@ final class JobRunner {
   /// that accepts writes may still lack the space to prepare a whole chunk.
   private func step(of job: Job, after step: JobProgress.Step, rejectedWith problem: Problem) -> JobProgress.Step? {
     if job.kind == .leader { return .end(.cancelled, why: problem.detail) }
+    if job.kind == .move, problem.isUnrecoverable, replicaSet.isReportedLost(job.shard) {
+      return .end(.cancelled, why: "its shard was lost")
+    }
     // The drop waits for the detach, and a shard that a quorum recovery has lost will never answer.
     if let table = job.detachedTable, lane.catalog.dropping.contains(table),
       problem == .unrecoverable(job.shard) || problem == .unrecoverable(job.other)

@@ -247,7 +247,7 @@ final class PlacementAdvisor {
   }
 
   private func view(of record: ShardRecord, _ job: Job?, _ targets: ReplicaTargets) -> ShardView {
-    guard let replica = replicaSet.replica(record.id), let report = replica.place.report,
+    guard let replica = replicaSet.replica(record.id), let report = replica.place.report, !report.isLost,
       let table = lane.catalog.table(record.table)
     else {
       return ShardView(record.id, voters: [], leader: nil)
@@ -309,6 +309,16 @@ final class PlacementAdvisor {
       throw Problem(.conflict, "A table or shard is being created, possibly on \(leaving). Retry shortly.")
     }
     let nodes = nodeViews
+    let lost = lane.catalog.shards.map(\.id).filter { shard in
+      guard let report = replicaSet.replica(shard)?.place.report, report.isLost else { return false }
+      return nodes.hosts(of: report.configuration.voters).contains(where: leaving.contains)
+    }
+    guard lost.isEmpty else {
+      throw Problem(
+        .conflict,
+        "The shards \(lost.prefix(10).map(\.rawValue)) cannot be moved off \(leaving), because their rows were lost. "
+          + HealthProblem.unrecoverableRemedy, retry: .never)
+    }
     let stuck = lane.catalog.shards.filter { record in
       let report = replicaSet.replica(record.id)?.place.report
       let voters = report?.configuration.voters ?? record.initialVoters.map(Member.init)
@@ -384,6 +394,13 @@ final class PlacementAdvisor {
     if let voters = groups.initialVoters(count, for: table, among: staying) { return voters }
     return LaneScheduler.initialVoters(
       count, among: staying, turn: tablesPlaced, isFirstDatabase: isFirstDatabase(table))
+  }
+
+  /// Returns the shard that the table with this description would join, if that has been lost in a quorum recovery.
+  func lostShard(ofNewTable body: [UInt8]) -> ShardID? {
+    let catalog = lane.catalog
+    guard lane.appliedGeneration > .zero, let table = try? TableDescription.parse(body) else { return nil }
+    return catalog.sharedShard(ofNew: table).flatMap { replicaSet.isReportedLost($0) ? $0 : nil }
   }
 
   /// Whether a new table starts the shard of the first SQL database.

@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSTables
 
 // Recovery from the permanent loss of a quorum (Docs/Decisions/0027).
@@ -89,8 +90,23 @@ final class QuorumRecovery {
       {
         continue
       }
+      if hasLostAllMembers(replica) { lifecycle.convertUnusedToPlaceholder(replica) }
       raftDriver.stepRaft(replica, .majorityLost(lane.generation, survivors: recovery.survivors))
     }
+  }
+
+  /// Returns whether no survivor is known to be a member. The shard must then become unrecoverable instead of continuing from the empty
+  /// state of a node that has never been one, or its tables would silently be empty. A member that this node does not know of sends it a
+  /// snapshot.
+  ///
+  /// The shard with the roles is exempt, because no request can be authorized without it.
+  private func hasLostAllMembers(_ replica: Replica) -> Bool {
+    guard replica !== lane.system, let record = lane.catalog.shard(replica.shard),
+      let table = lane.catalog.table(record.table)?.description,
+      !table.holdsMetadata || table.databaseGroup != KeyValueTable.defaultDatabase
+    else { return false }
+    let members = replica.members.isKnown ? replica.members.members : record.initialVoters.map(Member.init)
+    return !members.contains(where: recovery.survivors.contains)
   }
 
   /// Returns a status message if the shard is frozen or has grown for a merge whose job was lost. Requesting the merge

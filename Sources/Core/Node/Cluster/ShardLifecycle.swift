@@ -264,6 +264,20 @@ final class ShardLifecycle {
     if hasRows { lane.effects.notices.append(.becamePlaceholder(replica.shard)) }
   }
 
+  /// Turns a replica that has never had an entry or a row into a placeholder. Does nothing for any other replica.
+  func convertUnusedToPlaceholder(_ replica: Replica) {
+    guard !replica.lacksState, replica.raft.lastIndex == .zero, !replica.receiving.hasIncoming,
+      replicaSet.bytes(of: replica) == (0, 0)
+    else { return }
+    var record = replica.record
+    (record.totals, record.isPlaceholder) = (ShardTotals(), true)
+    replica.replaceState(record, replicaSet.machine(of: replica.shard, record), keepsLog: true)
+    replicaSet.touch(replica)
+    // Until then, a restart would bring back the empty state.
+    checkpointer.requestCheckpoints(1)
+    raftDriver.reportCapacity(to: replica)
+  }
+
   // MARK: Splits
 
   /// Continues the split or detach that is the parent's next command. Returns false if the split is not fully applied yet.

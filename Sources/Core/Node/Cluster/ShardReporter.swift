@@ -93,6 +93,8 @@ final class ShardReporter {
       load: UInt64(replica.place.load), retainedBytes: size.rest,
       epoch: replica.machine.span.epoch)
     report.hasLongTransaction = lane.now < replica.place.longTransactionUntil
+    report.isLost =
+      replica.isPlaceholder && lane.catalog.clusterVersion >= .third && replicaSet.isUnrecoverable(replica)
     guard !replica.lacksState, let table = replica.machine.catalog.ownTable, table.description.autoSplits
     else { return report }
     let bytes = divisibleBytes(of: replica, atMost: report.bytes)

@@ -321,6 +321,9 @@ final class ReplicaSet {
       && replica.machine.span.epoch < record.span.epoch
   }
 
+  /// Returns whether the shard's leader, on any node, has reported that no replica has the rows.
+  func isReportedLost(_ shard: ShardID) -> Bool { replica(shard)?.place.report?.isLost == true }
+
   /// Returns whether a split's job, or the creation of the table with this number, was lost with the tail of the
   /// catalog's log. Every replica and every replay skips the command that names it: none has applied the command, because
   /// applying waits for the catalog, and another table may have reused the ID.

@@ -94,6 +94,9 @@ final class RequestDispatcher {
     case .shardAdmin(replica.shard, .place(let voters)) where replica !== lane.system:
       membership.place(replica, on: voters)
       return router.finish(handle, leadership.obstacleToMove(of: replica).map { Reply($0) } ?? Reply(outcome: .started))
+    case .createTable(let body):
+      guard let shard = placementAdvisor.lostShard(ofNewTable: body) else { break }
+      return router.finish(handle, Reply(.unrecoverable(shard)))
     case .changeMembers, .setNode, .removeNode, .job, .join: return planMembers(replica, handle, request)
     // Confirm the catalog first, because a table that this leader does not know yet would not be held.
     case .pinSnapshot where !request.isPrepared: return readPath.read(replica, handle)

@@ -66,10 +66,18 @@ struct ClusterView {
     return leader == nil ? 0 : max(0, spare.min() ?? 0)
   }
 
-  private var databases: DatabaseHealth {
-    DatabaseHealth(catalog, system: configuration, up: heard.filter { $0.state == "up" }.map(\.node), voting: voting) {
+  private func databases(lost: Set<ShardID>) -> DatabaseHealth {
+    let up = heard.filter { $0.state == "up" }.map(\.node)
+    return DatabaseHealth(catalog, system: configuration, up: up, voting: voting, lost: lost) {
       replicaSet.replica($0)?.members
     }
+  }
+
+  /// The shards whose leaders list them as unrecoverable among their problems, which they do at every cluster version.
+  private var lostShards: Set<ShardID> {
+    guard generation > .zero else { return [] }
+    let reported = Set(heard.flatMap(\.limits))
+    return Set(catalog.servingShards.map(\.id).filter { reported.contains(Problem.unrecoverable($0).detail) })
   }
 
   /// The nodes that count towards a quorum, although some of them may not be `up`.
@@ -105,12 +113,16 @@ struct ClusterView {
     return databases + groups + tables
   }
 
-  private func problems(withoutQuorum: Set<ShardID>, _ unavailable: [String]) -> [String] {
+  private func problems(withoutQuorum: Set<ShardID>, _ unavailable: [String], _ unrecoverable: [String]) -> [String] {
     var problems: [String] = []
     if leader == nil {
       problems.append(HealthProblem.noLeader(asked: [settings.me.node.host.description]).summary)
     } else if !unavailable.isEmpty {
       problems.append(HealthProblem.noQuorum(subjects: unavailable).summary)
+    }
+    if !unrecoverable.isEmpty {
+      let problem = HealthProblem.unrecoverable(subjects: unrecoverable)
+      problems.append("\(problem.summary). \(problem.remedy)")
     }
     problems += heard.flatMap(\.limits)
     for (node, address) in directory.addresses where !heard.contains(where: { $0.node == node }) {
@@ -141,7 +153,9 @@ struct ClusterView {
   func clusterJSON() -> [UInt8] {
     let withoutQuorum = shardsWithoutQuorum
     let unavailable = subjects(in: withoutQuorum)
-    let limits = problems(withoutQuorum: withoutQuorum, unavailable)
+    let lost = lostShards
+    let unrecoverable = subjects(in: lost)
+    let limits = problems(withoutQuorum: withoutQuorum, unavailable, unrecoverable)
     let health =
       if leader == nil || !unavailable.isEmpty { "down" } else if healthy < voters.count || !limits.isEmpty {
         "degraded"
@@ -155,9 +169,10 @@ struct ClusterView {
     json.add("generation", UInt64(generation.rawValue))
     json.add("health", health)
     json.add("failures_tolerated", UInt64(toleratedFailures))
-    json.add("databases", databases.json)
+    json.add("databases", databases(lost: lost).json)
     json.add("limits", limits)
     json.add("unavailable", Array(unavailable.prefix(Self.unavailableMax)))
+    json.add("unrecoverable", Array(unrecoverable.prefix(Self.unavailableMax)))
     json.add("node", settings.me.node.host.description)
     if let leader { json.add("leader", leader.description) }
     json.add("role", catalog.link?.role ?? "primary")

@@ -25,8 +25,11 @@ struct DatabaseHealth {
   private static let entriesMax = 100
 
   /// `voters` returns the configuration of a shard, `up` has the nodes that work, and `voting` also those that are draining or
-  /// relayed.
-  init(_ catalog: Catalog, system: Configuration, up: [NodeID], voting: [NodeID], voters: (ShardID) -> Configuration?) {
+  /// relayed. The `lost` shards have had no rows since a quorum recovery, and count as having no quorum.
+  init(
+    _ catalog: Catalog, system: Configuration, up: [NodeID], voting: [NodeID], lost: Set<ShardID>,
+    voters: (ShardID) -> Configuration?
+  ) {
     var shared = Self.margin(of: system, up: up)
     var hasSharedQuorums = Self.margin(of: system, up: voting) >= 0
     var unavailable: Set<String> = []
@@ -37,8 +40,9 @@ struct DatabaseHealth {
       guard let table = catalog.table(record.table)?.description else { continue }
       let known = voters(record.id).flatMap { $0.isKnown ? $0 : nil }
       let configuration = known ?? Configuration(voters: record.initialVoters.map(Member.init))
-      let margin = Self.margin(of: configuration, up: up)
-      let hasQuorum = Self.margin(of: configuration, up: voting) >= 0
+      let isLost = lost.contains(record.id)
+      let margin = isLost ? -1 : Self.margin(of: configuration, up: up)
+      let hasQuorum = !isLost && Self.margin(of: configuration, up: voting) >= 0
       let group = table.databaseGroup
       if margins[group] == nil { groups.append(group) }
       margins[group] = min(margins[group] ?? .max, margin)

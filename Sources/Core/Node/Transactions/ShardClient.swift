@@ -158,7 +158,9 @@ final class ShardClient {
   }
 
   private func isLost(_ problem: Problem, _ operation: Operation) -> Bool {
-    problem.code == .notReady && problem == .unrecoverable(replicaSet.shard(of: operation))
+    // The system shard rejects a table that would join a lost shard.
+    if case .createTable = operation { return problem.isUnrecoverable }
+    return problem.code == .notReady && problem == .unrecoverable(replicaSet.shard(of: operation))
   }
 
   func replied(to number: UInt64, _ reply: Reply) {

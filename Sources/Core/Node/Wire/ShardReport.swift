@@ -28,6 +28,8 @@ package struct ShardReport: Equatable, Sendable {
   var splitKey: [UInt8] = []
   /// Whether a transaction holds locks for long, or recently did.
   var hasLongTransaction = false
+  /// Whether no survivor of a quorum recovery has the shard's rows. It is reported only at cluster version 3.
+  var isLost = false
 
   /// Whether the configuration is committed and no membership change is in progress.
   var isSettled: Bool { isCommitted && configuration.isSettled }
@@ -76,7 +78,10 @@ extension NodeReport {
         report.retainedBytes, report.epoch,
       ] { writer.writeVarint(number) }
       writer.write(report.isCommitted)
-      writer.write(UInt8(report.hasHotKey ? 1 : 0) | UInt8(report.hasLongTransaction ? 2 : 0))
+      var shardFlags: UInt8 = report.hasHotKey ? 1 : 0
+      if report.hasLongTransaction { shardFlags |= 2 }
+      if report.isLost { shardFlags |= 4 }
+      writer.write(shardFlags)
       writer.writeSized(report.splitKey)
       writer.writeSized(report.configuration == last ? [] : report.configuration.encoded())
       last = report.configuration
@@ -105,12 +110,12 @@ extension NodeReport {
       guard max(bytes, load, retained) < 1 << 44 else { throw .invalid("shard size or load out of range") }
       let isCommitted = try reader.readFlag()
       let shardFlags = try reader.read(UInt8.self)
-      guard shardFlags < 4 else { throw .invalid("unknown flags in shard report") }
+      guard shardFlags < 8 else { throw .invalid("unknown flags in shard report") }
       var report = ShardReport(
         shard: shard, term: term, configuration: shards.last?.configuration ?? .unknown, configurationIndex: index,
         isCommitted: isCommitted, bytes: bytes, load: load, retainedBytes: retained, epoch: epoch,
         hasHotKey: shardFlags & 1 != 0, splitKey: try reader.readOwned(limit: ShardSpan.keyBytesMax),
-        hasLongTransaction: shardFlags & 2 != 0)
+        hasLongTransaction: shardFlags & 2 != 0, isLost: shardFlags & 4 != 0)
       let members = try reader.readOwned(limit: Configuration.encodedBytesMax)
       if !members.isEmpty { report.configuration = try Configuration(decoding: members) }
       guard report.configuration.isKnown else { throw .invalid("shard report has no voters") }

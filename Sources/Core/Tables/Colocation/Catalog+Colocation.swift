@@ -79,6 +79,9 @@ extension Catalog {
     new.colocation.flatMap { parents(of: $0.group).first { $0.description.ownReplicas == new.ownReplicas } }
   }
 
+  /// Returns the shard that a new table would join, or nil if it would get a new one.
+  package func sharedShard(ofNew table: TableDescription) -> ShardID? { parent(for: table)?.id.shard }
+
   /// Whether a new table would be the first of its colocation group.
   package func startsGroup(_ new: TableDescription) -> Bool { new.colocation != nil && parent(for: new) == nil }
 

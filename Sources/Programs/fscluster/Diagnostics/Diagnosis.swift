@@ -1,3 +1,4 @@
+import FSAPI
 import FSAdmin
 import FSFindings
 
@@ -22,6 +23,11 @@ struct Diagnosis {
   var report: DoctorReport {
     let applications = ApplicationRules(survey: after, thresholds: thresholds)
     var all = ConnectivityRules(before: before, after: after, unavailable: cluster?.unavailable ?? []).findings
+    if let subjects = cluster?.unrecoverable, !subjects.isEmpty,
+      let finding = Finding(HealthProblem.unrecoverable(subjects: subjects))
+    {
+      all.append(finding)
+    }
     for node in after.reports {
       all += NodeRules(before: before[node.node], report: node).findings
     }

@@ -15,6 +15,7 @@ extension Finding {
     case .partition(let node, let peers): (kind, nodes) = (.partition, [node] + peers)
     case .cutLink(let node, let peers): (kind, nodes, severity) = (.partition, [node] + peers, .warning)
     case .noLeader, .noQuorum: kind = .noQuorum
+    case .unrecoverable: kind = .lostData
     }
     // The other summaries begin with the name of a node.
     let summary = problem.summary

@@ -208,7 +208,8 @@ package final class StorageSweeper {
   private func removeStorage(ofDatabase token: String, in table: CatalogTable, now: Timestamp) throws -> Bool {
     for stored in storedTables(token: token) {
       let isCatalog = StorageName.parse(stored.name)?.id == nil
-      guard try !isCatalog || !hasUnreadChanges(droppedDatabase: token, in: table) else { continue }
+      guard try !isCatalog || !hasUnreadChanges(droppedDatabase: token, in: table) || hasChunks(stored) == nil
+      else { continue }
       stillGarbage[stored.name] = garbage[stored.name] ?? Garbage(since: now)
       if !isPinned(stored), try !hasValuesForFeeds(stored) { try drop(stored) }
     }
@@ -290,9 +291,16 @@ package final class StorageSweeper {
         $0.cursor < since && $0.name != LinkRecord.subscription
       })
     else { return false }
+    return try hasChunks(table) == true
+  }
+
+  /// Returns nil if a quorum recovery has lost the table's shard. No feed can pass such a table, so it is never kept for one.
+  private func hasChunks(_ table: Table) throws -> Bool? {
     let chunks = TableLayout.chunkRange(of: table.id)
-    let page = try session.node.autonomously { try $0.execute([.scan(chunks, limit: 1, .never)])[0].page }
-    return page.rest != nil || !page.rows.isEmpty
+    do {
+      let page = try session.node.autonomously { try $0.execute([.scan(chunks, limit: 1, .never)])[0].page }
+      return page.rest != nil || !page.rows.isEmpty
+    } catch let error as SQLError where error.isShardLost { return nil }
   }
 
   /// Drops garbage, unless a snapshot has just been pinned.

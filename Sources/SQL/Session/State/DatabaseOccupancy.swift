@@ -89,10 +89,10 @@ package struct DatabaseOccupancy {
       detail: "\(subject) using the database.", hint: "Close them. DROP DATABASE … WITH (FORCE) does so itself.")
   }
 
-  /// Seals a database's catalog as part of the session's transaction.
+  /// Seals a database's catalog as part of the session's transaction, unless a quorum recovery has lost it.
   package func seal(_ database: DatabaseDescriptor, in transaction: SQLTransaction) throws {
     try node.perform(.refreshDirectory)
-    guard let table = CatalogTable(database, in: node.engine.directory) else { return }
+    guard let table = CatalogTable(database, in: node.engine.directory), try !isLost(table) else { return }
     let storage = transaction.storage
     storage.beginStatement()
     // Descriptors are locked before the version, as in every schema change.
@@ -101,6 +101,14 @@ package struct DatabaseOccupancy {
     }
     _ = try CatalogCommit(table, in: transaction).lockVersion()
     try storage.write([(table.key(.version), Self.sealedVersion)])
+  }
+
+  /// No session can confirm the version of a lost catalog. The test has its own transaction, because the failure may abort that.
+  private func isLost(_ table: CatalogTable) throws -> Bool {
+    do {
+      _ = try node.autonomously { try $0.inspect([table.key(.version)], .snapshot) }
+      return false
+    } catch let error as SQLError where error.isShardLost { return true }
   }
 }
 

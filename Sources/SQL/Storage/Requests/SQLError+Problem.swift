@@ -4,6 +4,8 @@ import FSSQLTypes
 extension SQLError {
   /// The node's error, if this is its translation.
   package var cause: Problem? { underlyingError.flatMap { $0 as? Problem } }
+  /// Whether the statement needed a shard that a quorum recovery has lost.
+  package var isShardLost: Bool { cause?.isUnrecoverable == true }
 
   /// Translates an error of the node. Only a commit can have an unknown outcome.
   package init(_ problem: Problem) {
@@ -15,6 +17,7 @@ extension SQLError {
       case .deadlock: (.deadlockDetected, "deadlock detected")
       case .transactionExpired, .transactionNotFound, .transactionFinished:
         (.serializationFailure, "the transaction was aborted")
+      case .notReady where problem.isUnrecoverable: (.dataCorrupted, "the rows of a shard were lost")
       case .noQuorum, .notReady, .deadlineExceeded, .wrongNode: (.serializationFailure, "a shard is unavailable")
       case .snapshotTooOld: (.snapshotTooOld, "snapshot too old")
       case .standby: (.readOnlyTransaction, "cannot write to a standby cluster")
@@ -29,6 +32,7 @@ extension SQLError {
     if state == .statementCompletionUnknown {
       hint = "Check whether the changes are present before running the transaction again."
     }
+    if problem.isUnrecoverable { hint = HealthProblem.unrecoverableRemedy }
     if state == .adminShutdown { severity = .fatal }
   }
 

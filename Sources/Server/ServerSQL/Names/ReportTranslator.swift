@@ -33,7 +33,7 @@ struct ReportTranslator {
     if member.name == "databases", object.has("health"), case .array(let entries) = member.value {
       return [JSONValue.Member(name: member.name, value: .array(entries.compactMap(database)))]
     }
-    if member.name == "limits" || member.name == "unavailable", case .array(let sentences) = member.value {
+    if ["limits", "unavailable", "unrecoverable"].contains(member.name), case .array(let sentences) = member.value {
       return [JSONValue.Member(name: member.name, value: .array(sentences.map(translateSentence)))]
     }
     guard case .string(let value) = member.value else {

@@ -211,6 +211,14 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(writer.bytes == [0, 64, 1, 100, 0x2C, 1, 0, 0])
     #expect(try decode(writer.bytes) { (reader) throws(DecodeError) in try NodeReport(from: &reader) } == withClients)
     writer = ByteWriter()
+    let lost = ShardReport(
+      shard: ShardID(100), term: Term(2), configuration: Harness.initialVoters(1), configurationIndex: LogIndex(3),
+      isCommitted: true, isLost: true)
+    let withLost = NodeReport(labels: NodeLabels(), isDegraded: false, shards: [lost])
+    withLost.encode(into: &writer)
+    #expect(Array(writer.bytes.prefix(12)) == [0, 0, 100, 2, 3, 0, 0, 0, 1, 1, 4, 0])
+    #expect(try decode(writer.bytes) { (reader) throws(DecodeError) in try NodeReport(from: &reader) } == withLost)
+    writer = ByteWriter()
     Operation.join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(5), address: "a", publicKey: "k"))
       .encode(into: &writer)
     #expect(writer.bytes == [28, 1, 0x74, 1, 4, 5, 0, 0, 0, 0, 0, 0, 0, 1, 0x61, 1, 0x6B])
