@@ -119,9 +119,7 @@ class ModuleStructure(unittest.TestCase):
         self.assertEqual({name for name in imported if re.search("SQL|PGWire", name)}, {"SQLTypes", "SQLCatalog", "SQLStorage"})
 
     def test_sessions_use_a_mutex_that_is_safe_on_fibers(self):
-        # No function that locks one of the first two, or into which that is inlined, may move.
-        allowed = ["SQLPlanner/Plans/ScannedTables.swift", "SQLTypes/DateTime/ZoneDatabase.swift", "SQLTypes/Traps/SessionMutex.swift"]
-        self.assertEqual(standard_mutexes(self.files), allowed)
+        self.assertEqual(standard_mutexes(self.files), ["SQLTypes/Traps/SessionMutex.swift"])
 
     def test_no_trap_under_a_standard_mutex_is_contained(self):
         for path in set(standard_mutexes(self.files)) - {"SQLTypes/Traps/SessionMutex.swift"}:
