@@ -298,6 +298,9 @@ def intended(name, statement_name, context, reference):
     state, roles = reference.run(context, context.statements[statement_name].format(place.target))
     if place.is_index and statement_name in SAME_ROLE_AS:
         _, roles = reference.run(context, ROW_STATEMENTS[SAME_ROLE_AS[statement_name]].format(place.target))
+    if name in ("condition of a view", "security barrier", "security invoker") and statement_name == "upsert" and state is None:
+        # PostgreSQL does not test whether the view shows the conflicting row.
+        state, roles = reference.run(context, ROW_STATEMENTS["update"].format(place.target))
     if " exclude " in place.after and statement_name == "reindex concurrently":
         # PostgreSQL skips the index of an exclusion constraint, which FileStore builds like any other.
         _, roles = reference.run(context, CLIENT_STATEMENTS["create index concurrently"])
