@@ -370,6 +370,9 @@ let staticRuntime: [LinkerSetting] =
     .linkedLibrary($0)
   }
 
+/// Loads the code at a multiple of 2 MiB, so that the kernel can map it with huge pages (Docs/Decisions/0213).
+let alignedForHugePages = LinkerSetting.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "max-page-size=0x200000"])
+
 // An application that depends on FileStoreClient selects nothing, and so gets no unsafe flags.
 if selectedPrograms != nil || selectedTests != nil {
   for target in package.targets {
@@ -385,7 +388,9 @@ if let selectedPrograms {
   let needed = transitiveClosure(of: selectedPrograms, in: package.targets)
   package.targets.removeAll { !needed.contains($0.name) }
   package.products.removeAll { !needed.contains($0.name) }
-  for target in package.targets where target.type == .executable { target.linkerSettings = staticRuntime }
+  for target in package.targets where target.type == .executable {
+    target.linkerSettings = staticRuntime + (target.name == "filestored" ? [alignedForHugePages] : [])
+  }
 }
 if hasThreadsOnly {
   let others = [

@@ -2,9 +2,11 @@
 #include "clinux.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <link.h>
 #include <linux/fs.h>
 #include <malloc.h>
 #include <sched.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -190,7 +192,16 @@ int fs_signalfd(const void *mask) { return signalfd(-1, (const sigset_t *)mask, 
 int fs_processor(void) { return sched_getcpu(); }
 int fs_eventfd(void) { return eventfd(0, EFD_CLOEXEC); }
 
+// glibc's first arena grows with the program break. Each other one consists of reservations of 64 MiB that are aligned to their size.
+enum { HUGE_PAGE_BYTES = 2 << 20, ARENA_RESERVATION_BYTES = 64 << 20 };
+// Too large for the thread's cache, whose blocks may belong to other arenas, and too small for a mapping of its own.
+enum { HEAP_PROBE_BYTES = 4096 };
+static uintptr_t first_heap_start;
+
 void fs_malloc_settings(int mapped_from, int trimmed_from) {
+  // The first objects are the most used ones, and only aligned memory can be in a huge page. The gap is never touched.
+  sbrk((intptr_t)(-(uintptr_t)sbrk(0) % HUGE_PAGE_BYTES));
+  first_heap_start = (uintptr_t)sbrk(0);
   mallopt(M_MMAP_THRESHOLD, mapped_from);
   mallopt(M_TRIM_THRESHOLD, trimmed_from);
   mallopt(M_ARENA_MAX, 1);
@@ -202,4 +213,32 @@ void fs_malloc_usage(size_t *bytes, size_t *free_bytes) {
   struct mallinfo2 info = mallinfo2();
   *bytes = info.arena + info.hblkhd;
   *free_bytes = info.fordblks;
+}
+
+struct fs_addresses fs_malloc_heap(void) {
+  void *probe = malloc(HEAP_PROBE_BYTES);
+  uintptr_t address = (uintptr_t)probe, program_break = (uintptr_t)sbrk(0);
+  free(probe);
+  if (!address || !first_heap_start) return (struct fs_addresses){0, 0};
+  if (address < program_break) return (struct fs_addresses){first_heap_start, program_break};
+  uintptr_t reservation = address - address % ARENA_RESERVATION_BYTES;
+  return (struct fs_addresses){reservation, reservation + ARENA_RESERVATION_BYTES};
+}
+
+// The first object that is reported is the program.
+static int find_code(struct dl_phdr_info *object, size_t size, void *result) {
+  (void)size;
+  for (int index = 0; index < object->dlpi_phnum; index++) {
+    const ElfW(Phdr) *segment = &object->dlpi_phdr[index];
+    uintptr_t start = object->dlpi_addr + segment->p_vaddr;
+    if (segment->p_type == PT_LOAD && (segment->p_flags & PF_X))
+      *(struct fs_addresses *)result = (struct fs_addresses){start, start + segment->p_memsz};
+  }
+  return 1;
+}
+
+struct fs_addresses fs_program_code(void) {
+  struct fs_addresses code = {0, 0};
+  dl_iterate_phdr(find_code, &code);
+  return code;
 }

@@ -125,6 +125,8 @@ package final class Server {
   private var nextMeasurement = Instant.zero
   private var idleDetector = IdleDetector()
   private var utilizationMeter = UtilizationMeter()
+  private var hugePagePolicy = HugePagePolicy()
+  private let hugePages = HugePages()
   var turns: UInt64 = 0
   private(set) var notices: NoticeLog
   let health: HealthMonitor
@@ -376,6 +378,9 @@ package final class Server {
     if let percent = utilizationMeter.measure(at: now, cpuTime: threadCPUTime(), polled: ring.polled) {
       step(.utilizationMeasured(percent: percent))
       if lanes.count > 1 { clients.sql.moveSessions(utilizationPercent: percent, at: now) }
+      let heapBytes = hugePagePolicy.heapBytesToCollapse(
+        at: now, utilizationPercent: percent, headroom: memoryMonitor.headroom, lanes: lanes.count)
+      if let heapBytes { hugePages.collapseCodeAndHeap(heapBytesMax: heapBytes) }
     }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     keys.maintain()

@@ -64,6 +64,21 @@ import Testing
     #expect(edge.linkBytesMax >= LinkFrame.payloadBytesMax)
   }
 
+  @Test func onlyABusyLaneWithSpareMemoryAsksForHugePages() {
+    var policy = HugePagePolicy()
+    func mebibytes(second: UInt64, percent: Int = 50, headroom: UInt64, lanes: Int = 1) -> Int? {
+      let now = Instant.zero + .seconds(second)
+      let bytes = policy.heapBytesToCollapse(
+        at: now, utilizationPercent: percent, headroom: headroom << 20, lanes: lanes)
+      return bytes.map { $0 >> 20 }
+    }
+    #expect(mebibytes(second: 1, percent: 2, headroom: 1024) == nil)
+    #expect(mebibytes(second: 2, headroom: 128) == nil)
+    #expect(mebibytes(second: 3, headroom: 1024) == 64)
+    #expect(mebibytes(second: 4, headroom: 1024) == nil)
+    #expect(mebibytes(second: 5, headroom: 256, lanes: 8) == 8)
+  }
+
   @Test func memoryIsLowOnlyIfTrimmingDoesNotHelpAndIsReportedOnlyIfItLasts() throws {
     var monitor = MemoryMonitor(try budget(memory: 192 << 20))
     var resident: UInt64 = 170 << 20

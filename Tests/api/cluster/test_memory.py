@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import re
 import subprocess
 import sys
 import threading
@@ -99,6 +100,37 @@ class DefaultBudget(MemoryCase):
         # File-backed memory depends on the build, so only anonymous memory is compared.
         status = dict(line.split(":", 1) for line in read(f"/proc/{self.cluster.processes[1].pid}/status").splitlines())
         self.assertLess(int(status["RssAnon"].split()[0]), 24 << 10)
+
+
+@marks.full
+@marks.alone
+class HugePages(MemoryCase):
+    def mappings(self):
+        """Returns the first node's mappings as (permissions, name, start address, kilobytes in anonymous huge pages)."""
+        found = re.findall(r"^(\w+)-\w+ (\S+) \S+ \S+ \d+ *(.*)$(?s:.*?)^AnonHugePages: +(\d+)",
+                           read(f"/proc/{self.cluster.processes[1].pid}/smaps"), re.M)
+        return [(permissions, name, int(start, 16), int(huge)) for start, permissions, name, huge in found]
+
+    def test_a_busy_node_has_its_heap_in_huge_pages_and_its_code_aligned(self):
+        modes = "/sys/kernel/mm/transparent_hugepage/enabled"
+        if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 1) or not os.path.exists(modes) or "[never]" in read(modes):
+            self.skipTest("the kernel cannot collapse pages")
+        for node in NODES:
+            with open(f"{self.cluster.path}/n{node}/config.yaml", "a") as file:
+                file.write("memory: 1GiB\n")
+        self.cluster.start()
+        self.cluster.wait_ready()
+        self.assertEqual(self.cluster.call("POST", "/v1/tables", DATA).status, 201)
+        batch = {"operations": [{"op": "put", "table": "data", "key": key, "row": {"v": "v"}} for key in range(5000)]}
+
+        def has_huge_heap():
+            self.cluster.call("POST", "/v1/batch", batch, node=1)
+            return any(name == "[heap]" and huge > 0 for _, name, _, huge in self.mappings())
+
+        self.cluster.wait(has_huge_heap, "the heap has huge pages")
+        # Whether the code gets huge pages also depends on the file system.
+        code = [start for permissions, name, start, _ in self.mappings() if "x" in permissions and name == os.path.realpath(FILESTORED)]
+        self.assertEqual([start % (2 * MIB) for start in code], [0])
 
 
 @unittest.skipUnless(os.environ.get("FS_LONG"), "--long")

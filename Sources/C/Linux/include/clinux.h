@@ -75,7 +75,7 @@ int fs_processor(void);
 
 // ---- <malloc.h>, which Glibc's module leaves out ----
 
-/// Sets malloc's mmap and trim thresholds, and limits it to one arena.
+/// Sets malloc's mmap and trim thresholds, limits it to one arena, and continues its heap at a multiple of 2 MiB.
 void fs_malloc_settings(int mapped_from, int trimmed_from);
 
 /// Returns all unused whole pages to the operating system, including those in the middle of the heap.
@@ -83,3 +83,16 @@ void fs_malloc_trim(void);
 
 /// Gets the bytes that the allocator holds from the operating system, and how many of them are free.
 void fs_malloc_usage(size_t *bytes, size_t *free_bytes);
+
+/// The addresses from `start` up to, but not including, `end`.
+struct fs_addresses {
+  uintptr_t start, end;
+};
+
+/// The addresses that contain the calling thread's heap. Its end may be unused. Empty before `fs_malloc_settings`.
+struct fs_addresses fs_malloc_heap(void);
+
+// ---- <link.h> ----
+
+/// The executable segment of the program itself, without the shared libraries.
+struct fs_addresses fs_program_code(void);

@@ -31,6 +31,8 @@ struct MemoryMonitor {
   var isLow: Bool { lowSince != nil }
   /// Whether memory has been low for so long that the budget is too small for the data or the load.
   var isExhausted: Bool { lowSince.map { measuredAt - $0 >= Self.reportAfter } ?? false }
+  /// The bytes by which the process can grow before memory is low. Zero if the budget is not enforced.
+  var headroom: UInt64 { isEnforced ? lowFrom - min(lowFrom, resident) : 0 }
   private var lowFrom: UInt64 { isEnforced ? budget.total - budget.working / 3 : .max }
 
   /// `traffic` is the number of bytes that the process has received and sent so far.
