@@ -100,6 +100,24 @@ class Scenarios:
         result = self.after_waiting("select from plain where id = 1 for update", "select id, name from plain order by id for update", changes)
         self.assertEqual(result.fetchall(), [(1, "a"), (9, "b")])
 
+    def test_a_statement_by_key_fails_only_if_it_is_blocked_by_a_move_to_another_partition(self):
+        move = "update whole set id = 10000 where id = 1"
+        for table in ("whole", "part_low"):
+            for statement in (f"update {table} set n = 1 where id = 1", f"delete from {table} where id = 1", f"select from {table} where id = 1 for update"):
+                with self.subTest(statement):
+                    self.reset("whole")
+                    self.assertRaises(errors.SerializationFailure, self.after_waiting, move, statement)
+                    # The mark of that move must not affect later statements.
+                    self.reset("whole")
+                    self.assertEqual(self.after_waiting("delete from whole where id = 1", statement).rowcount, 0)
+                    self.reset("whole")
+                    self.assertEqual(self.after_waiting("update whole set n = 2 where id = 1", statement).rowcount, 1)
+                    self.reset("whole")
+                    with self.b.transaction():
+                        self.b.execute("update whole set n = 1 where id = 2")
+                        self.a.execute(move)
+                        self.assertEqual(self.b.execute(statement).rowcount, 0)
+
     @marks.full
     def test_a_row_is_not_followed_to_another_partition_or_at_repeatable_read(self):
         for change, level in (("; update {0} set id = 10000 where id = 7", "read committed"), ("", "repeatable read")):

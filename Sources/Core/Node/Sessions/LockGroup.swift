@@ -10,6 +10,8 @@ import FSTables
 struct LockGroup {
   /// `StatementRunner` determines which of them are held.
   private(set) var rows: [LockRequest.Row] = []
+  /// The timeout of one of the locks. It applies to all of them.
+  private(set) var timeoutMilliseconds: UInt16?
   private var calls: [SessionCall] = []
   /// The shard of the first row, and whether any row is in another one.
   private var shard: ShardID?
@@ -58,6 +60,7 @@ struct LockGroup {
       rows.append(LockRequest.Row(key: key, isHeld: false, options: LockRequest.Row.Options(lock), mode: lock?.mode))
     }
     if case .expect(let key, let row, _) = call { expected[key] = .some(row) }
+    timeoutMilliseconds = timeoutMilliseconds ?? lock?.timeoutMilliseconds
     shard = place
     spansShards = isSpread
     calls.append(call)
@@ -100,7 +103,7 @@ extension SessionCall {
     case .inspect(let keys, .latest): (keys, nil)
     case .expect(let key, _, .locked(let mode)): ([key], SessionLock(mode, ignoresSnapshot: true))
     case .inspect(let keys, .locked(let mode)): (keys, SessionLock(mode))
-    case .lock(let keys, let lock) where lock.waits && lock.timeoutMilliseconds == nil: (keys, lock)
+    case .lock(let keys, let lock) where lock.waits: (keys, lock)
     default: nil
     }
   }

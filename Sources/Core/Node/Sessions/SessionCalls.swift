@@ -461,7 +461,9 @@ final class SessionCalls {
         done(results, failure)
       }
     } attempt: { [statements] deadline, done in
-      statements.lock(group.rows, while: group.isExpected, in: transaction, until: deadline, then: done)
+      statements.lock(
+        group.rows, timeoutMilliseconds: group.timeoutMilliseconds, while: group.isExpected, in: transaction,
+        until: deadline, then: done)
     }
     return true
   }

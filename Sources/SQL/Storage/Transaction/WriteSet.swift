@@ -113,6 +113,24 @@ package final class WriteSet {
     return row
   }
 
+  /// Like `lock`, but returns false after waiting this long for another transaction, or for `lock_timeout` if that is shorter.
+  package func tryLock(_ key: [UInt8], _ mode: LockMode, timeoutMilliseconds: UInt16) throws -> Bool {
+    guard position(of: key) == nil else {
+      try lock(key, mode)
+      return true
+    }
+    let storage = storage
+    if entries.isEmpty { writeCountAtLock = storage.writeCount }
+    var request = SessionLock(mode)
+    request.timeoutMilliseconds = timeoutMilliseconds
+    do { try add(key, try storage.lock(key: key, request), mode) } catch let error as SQLError
+      where error.state == .lockNotAvailable
+    {
+      return false
+    }
+    return true
+  }
+
   /// Whether no key has been locked since the last flush.
   package var isEmpty: Bool { entries.isEmpty }
 

@@ -29,7 +29,7 @@ final class LockAttempt {
 
   /// Takes the first runs. Returns nil, without an effect, if the first run has to be requested alone.
   init?(_ candidates: ArraySlice<Run>, _ lock: SessionLock, in transaction: Transaction, at version: ClusterVersion) {
-    guard candidates.count > 1, version >= .third, lock.waits, lock.timeoutMilliseconds == nil else { return nil }
+    guard candidates.count > 1, version >= .third, lock.waits else { return nil }
     // A repeated upgrade keeps its first generation, so a late release would undo it.
     let later = candidates.dropFirst().prefix(Self.runsMax - 1).prefix { $0.allSatisfy { $0.upgradedMode == nil } }
     guard !later.isEmpty, let generations = transaction.buffer.reserveGenerations(later.count + 1) else { return nil }

@@ -150,7 +150,8 @@ final class StatementRunner {
   /// Locks or reads rows in the given order, each as its options say, and returns them by their keys. The transaction must not have
   /// written them. The rows after one that is not as expected may be missing.
   func lock(
-    _ rows: [LockRequest.Row], while isExpected: @escaping (RowState, _ key: [UInt8]) -> Bool,
+    _ rows: [LockRequest.Row], timeoutMilliseconds: UInt16?,
+    while isExpected: @escaping (RowState, _ key: [UInt8]) -> Bool,
     in transaction: Transaction,
     until deadline: Instant, then done: @escaping (Result<[[UInt8]: RowState], Problem>) -> Void
   ) {
@@ -160,7 +161,9 @@ final class StatementRunner {
     found.bytesMax = 2 * TableLimits.pageBytesMax
     // An earlier attempt may have locked some of them.
     let rows = rows.map { Self.completed($0, .update, in: transaction) }
-    lock(rows: rows, SessionLock(.update), in: transaction, into: found, until: deadline) { problem in
+    var wanted = SessionLock(.update)
+    wanted.timeoutMilliseconds = timeoutMilliseconds
+    lock(rows: rows, wanted, in: transaction, into: found, until: deadline) { problem in
       done(problem.map { .failure($0) } ?? .success(found.byKey))
     }
   }

@@ -459,6 +459,7 @@ final class TransactionParticipant {
     default: break
     }
     wait(replica, handle, request.transaction, key, .intent(other.begin, other))
+    if case .lock(let lock) = request.action { limitWait(replica, handle, lock, on: key) }
   }
 
   private func held(by id: TransactionID, in replica: Replica) -> HeldLocks {

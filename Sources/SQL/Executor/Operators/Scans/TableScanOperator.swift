@@ -44,6 +44,8 @@ final class TableScanOperator: Operator {
   private let isSmall: Bool
   private let rowLock: RowLock.Strength?
   private let locksForClause: Bool
+  /// Whether an update can move the table's rows to another partition.
+  private let mayLoseRows: Bool
   private let isIndexOnly: Bool
   /// Whether the consumer is known to read all rows, so that none is read ahead in vain.
   private let isReadToEnd: Bool
@@ -79,6 +81,8 @@ final class TableScanOperator: Operator {
   private static let firstRepeatedEntries = 4
   /// An estimate of the memory that the parts for blocks retain, in bytes.
   private static let blockPartsBytes = 2_048
+  /// How long a row of a partition is awaited without a snapshot. It exceeds the usual waits for a contended row.
+  private static let briefWaitMilliseconds: UInt16 = 100
 
   /// The compiler has no input. The rows of a partition are not kept for later runs, because there can be any number of small ones.
   /// `given` replaces the source of the scan's access.
@@ -101,6 +105,7 @@ final class TableScanOperator: Operator {
     isSmall = scan.statistics?.rows ?? 0 < Double(Batch.sizeMax)
     rowLock = scan.rowLock
     locksForClause = scan.locksForClause
+    mayLoseRows = scan.table.partitionOf != nil
     isIndexOnly = scan.isIndexOnly
     self.isReadToEnd = isReadToEnd
     let counted = (scan.access.index ?? (scan.access.isWhole ? nil : scan.table.primaryKey))?.oid ?? scan.table.oid
@@ -352,11 +357,24 @@ final class TableScanOperator: Operator {
   private func lockRow(_ point: [UInt8], _ mode: LockMode, _ environment: any ExecutionEnvironment) throws -> Int {
     // The lock keeps its key, which therefore gets a buffer of its own.
     let key = point.withBytes { [UInt8](copying: $0) }
+    if mayLoseRows { try lockMovableRow(key, mode, environment) }
     guard let row = try context.writes.lock(key, mode) else { return 0 }
     if row.count > SQLLimits.smallValueBytes { environment.noteValue(bytes: row.count) }
     let visited = try withBytes(key, row) { try visitPoint(key: $0, row: $1, copiesStored: false) }
     if case .decoded = visited, returnsStoredRow { appendStored(key: key, row: row) }
     return try finish(visited, environment)
+  }
+
+  /// Throws 40001 if the statement is blocked by a transaction that moves the row to another partition (Docs/Decisions/0216).
+  ///
+  /// Only a snapshot can tell such a move from an earlier one. A statement that gets its lock soon needs none: it has read nothing yet,
+  /// so it behaves as if it had begun just then.
+  @inline(never) private func lockMovableRow(_ key: [UInt8], _ mode: LockMode, _ environment: any ExecutionEnvironment)
+    throws
+  {
+    if try context.writes.tryLock(key, mode, timeoutMilliseconds: Self.briefWaitMilliseconds) { return }
+    try environment.storage.takeSnapshot()
+    if try context.writes.lock(key, mode) == nil { try environment.requireNotMoved(rowKeys: [key]) }
   }
 
   // MARK: - Index entries
