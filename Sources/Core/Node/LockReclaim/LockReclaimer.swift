@@ -123,6 +123,24 @@ final class LockReclaimer {
     reclaim(in: shard, for: transaction) { done(verdict()) }
   }
 
+  /// Handles a response that a request's table was dropped. If the transaction may have created that table, the sweeper can have dropped
+  /// it because the transaction had lost its locks. This reclaims them, so that `rejection` names the cause, and then calls `done`.
+  ///
+  /// Returns false, and does not call `done`, for any other table.
+  func findLoss(behind request: ShardRequest, then done: @escaping () -> Void) -> Bool {
+    guard let transaction = coordinator.transaction(request.transaction), !transaction.isDeciding,
+      request.table >= transaction.firstNewTable
+    else { return false }
+    let shards: [ShardID] = transaction.lockedShards.map { $0.shard }
+    client.forEach(shards, width: 1) { [self] shard, next in
+      guard rejection(for: transaction.id) == nil else { return next(nil) }
+      reclaim(in: shard, for: transaction) { next(nil) }
+    } then: { _ in
+      done()
+    }
+    return true
+  }
+
   /// Returns the first rejection of one of the transaction's reclaims.
   func rejection(for id: TransactionID) -> Conflict? {
     coordinator.transaction(id)?.reclaims?.rejections.first?.conflict

@@ -126,6 +126,8 @@ final class ShardClient {
     case (.rows(_, let shard), .lock):
       if lane.hooks.lockReclaimer.accept(grantIn: term, of: shard, to: request.transaction) { return false }
       start(call.operation, until: call.deadline, call.handler)
+    case (.tableDropped, _):
+      return lane.hooks.lockReclaimer.findLoss(behind: request) { done(.success(.tableDropped)) }
     case (.conflict(let loss), _):
       lane.hooks.lockReclaimer.recover(from: loss, of: request.transaction, call: number) { [self] conflict in
         if let conflict { return done(.success(.conflict(conflict))) }
@@ -172,7 +174,11 @@ final class ShardClient {
   /// not grant locks.
   func respond(to handle: RequestHandle, with response: ShardResponse) {
     if case .wrongShard = response { return router.finish(handle, .staleRoute) }
-    if case .conflict = response { return router.finish(handle, Reply(response)) }
+    switch response {
+    // `intercept` has to see these.
+    case .conflict, .tableDropped: return router.finish(handle, Reply(response))
+    default: break
+    }
     guard let number = router.finishCall(handle) else { return router.finish(handle, Reply(response)) }
     guard let call = calls.removeValue(forKey: number) else { return }
     switch call.handler {
@@ -370,10 +376,10 @@ final class ShardClient {
 }
 
 extension ShardResponse {
-  /// Whether the response may grant locks, or reports a missing one.
+  /// Whether the response may grant locks, reports a missing one, or may be the consequence of one.
   @inline(__always) fileprivate var concernsLocks: Bool {
     switch self {
-    case .rows: true
+    case .rows, .tableDropped: true
     case .conflict(let conflict): conflict.reason == .lockLost
     default: false
     }
