@@ -4,7 +4,7 @@ import FSSQLTypes
 
 /// Uses a small table from another colocation group, so that lanes cache it, and changes it from time to time.
 ///
-/// - A read of `goods` sees every price that was acknowledged before it began.
+/// - A read of `goods` sees every price and every load that was acknowledged before it began.
 /// - `shelves` has the same prices in another group, and a statement that joins the two sees no difference.
 /// - Each row of `sales` refers to an existing good. A removed good never returns, so an orphan would stay one.
 /// - A holder of an advisory lock adds a row to `turns` with the number of rows that it has seen. No two have the same number.
@@ -16,6 +16,8 @@ final class CachedTableWorkload {
   private var price = 0
   /// The last ID of a good, a sale or a turn.
   private var lastID = 0
+  /// A good of the last load that has been acknowledged. Loaded goods have negative IDs, and are never removed.
+  private var loadedGood: Int?
   private var nextChangeAt = Instant.zero
   private var nextOutageAt = Instant.zero + .seconds(4)
 
@@ -71,6 +73,7 @@ final class CachedTableWorkload {
   // MARK: - Goods
 
   private func change(_ connection: SQLConnection) throws(SQLError) {
+    if below(5) == 0 { return try load(connection) }
     guard below(3) == 0 else {
       let new = try connection.number(
         """
@@ -87,6 +90,21 @@ final class CachedTableWorkload {
     }
   }
 
+  /// Most engines send these rows as a run, which takes no row locks.
+  private func load(_ connection: SQLConnection) throws(SQLError) {
+    let last = -10 * takeID()
+    try connection.query("insert into goods select id, 0 from generate_series(\(last - 7), \(last)) id")
+    loadedGood = last
+    try checkLoad(connection)
+  }
+
+  private func checkLoad(_ connection: SQLConnection) throws(SQLError) {
+    guard let good = loadedGood, !world.options.standby,
+      try connection.query("select id from goods where id = \(good)").isEmpty
+    else { return }
+    world.fail("a cached table is not stale", "good \(good) is missing after its load was acknowledged")
+  }
+
   private func someGood(_ connection: SQLConnection) throws(SQLError) -> Int {
     let ids = try connection.query("select id from goods where id > 0").compactMap { Int($0[0]) }
     return ids.isEmpty ? 1 : clients.pick(ids)
@@ -97,6 +115,7 @@ final class CachedTableWorkload {
   }
 
   private func readPrices(_ connection: SQLConnection) throws(SQLError) {
+    if below(4) == 0 { try checkLoad(connection) }
     let acknowledged = price
     let query = clients.pick([
       "select price, price from goods where id = 0", "select max(price), max(price) from goods",

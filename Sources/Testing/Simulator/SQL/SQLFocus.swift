@@ -42,6 +42,8 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case reclaims
   /// A small table that lanes cache, and commits that arrive after their lease has ended.
   case cached
+  /// Strictly serializable transactions over several colocation groups and a cached table.
+  case lists
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
@@ -49,9 +51,16 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   init(seed: UInt64) {
     let position = Int(seed % 97)
     let choices = Self.allCases.filter {
-      $0 != .mixed && $0 != .paths && $0 != .reclaims && $0 != .cached && $0 != .planned
+      $0 != .mixed && $0 != .paths && $0 != .reclaims && $0 != .cached && $0 != .lists && $0 != .planned
     }
-    let fourth: Self = position < 64 ? .mixed : position < 72 ? .cached : position < 84 ? .reclaims : .paths
+    let fourth: Self =
+      switch position {
+      case ..<64: .mixed
+      case ..<72: .cached
+      case ..<84: .reclaims
+      case ..<92: .paths
+      default: .lists
+      }
     self = position % 4 == 0 ? fourth : choices[(position - position / 4) % choices.count]
   }
 
@@ -70,6 +79,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .storage: StorageWorkload.tables
     case .paths: [PathWorkload.table] + PathWorkload.indexes
     case .cached: CachedTableWorkload.tables
+    case .lists: ListWorkload.tables
     case .fences: FencedTable.names
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access, .reclaims: []
@@ -77,6 +87,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   }
 
   var readsSnapshots: Bool { self == .snapshots || self == .leases || self == .pauses }
+  var usesCachedTable: Bool { self == .cached || self == .lists }
 }
 
 extension Traits {
@@ -95,7 +106,7 @@ extension Traits {
     checkpointLogBytes = 192 << 10
     hasLeases = true
     if focus == .fences || focus == .reclaims, finalizedAt == .never { finalizedAt = .zero }
-    if focus == .cached { finalizedAt = .zero }
+    if focus.usesCachedTable { finalizedAt = .zero }
     // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
     if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.

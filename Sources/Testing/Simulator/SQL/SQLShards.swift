@@ -51,7 +51,7 @@ final class SQLShards {
     let shard = catalog.shard(of: table.id, .at(table.key([.bytes(key)])))
     // Only a whole table has local snapshots, so splits wait for the second half of the run.
     let keepsWhole =
-      (focus.readsSnapshots || focus == .cached) && world.now.nanoseconds < world.traits.duration.rawValue / 2
+      (focus.readsSnapshots || focus.usesCachedTable) && world.now.nanoseconds < world.traits.duration.rawValue / 2
     guard catalog.isShared(shard) || !keepsWhole else { return }
     let request: JobRequest =
       catalog.isShared(shard)
@@ -65,7 +65,7 @@ final class SQLShards {
     let gap: UInt64 =
       switch focus {
       case .leases, .sequences: 200 + below(2_000)
-      case .snapshots, .fences, .cached: 3_000 + below(5_000)
+      case .snapshots, .fences, .cached, .lists: 3_000 + below(5_000)
       default: 1_000 + below(3_000)
       }
     clients.after(.milliseconds(gap), disturb)

@@ -14,6 +14,7 @@ final class TransferLog {
   let snapshots = SnapshotLog()
   let runs = RunLog()
   let fences = FenceLog()
+  let lists = ListLog()
   /// Whether a promotion may have lost committed transfers.
   var mayHaveLosses = false
   let access = AccessLog()
@@ -46,6 +47,7 @@ final class SQLWorkload {
   private lazy var tenants = TenantWorkload(clients, log: log.snapshots)
   private lazy var slots = SlotWorkload(clients)
   private lazy var cached = CachedTableWorkload(clients)
+  private lazy var lists = ListWorkload(clients, log: log.lists)
   private lazy var paths = PathWorkload(clients)
   private lazy var storage = StorageWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
@@ -92,6 +94,7 @@ final class SQLWorkload {
     if clients.focus == .partitions { try tenants.createSchema(connection) }
     if clients.focus == .slots { try slots.createSchema(connection) }
     if clients.focus == .cached { try cached.createSchema(connection) }
+    if clients.focus == .lists { try lists.createSchema(connection) }
     if clients.focus == .paths { try paths.createSchema(connection) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
@@ -118,6 +121,7 @@ final class SQLWorkload {
     case .partitions: try below(2) == 0 ? tenants.act(connection) : partitions.act(connection)
     case .slots: try slots.act(connection)
     case .cached: try cached.act(connection)
+    case .lists: try lists.act(connection)
     case .paths: try paths.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
@@ -395,7 +399,8 @@ final class SQLWorkload {
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
     if clients.focus == .slots { try slots.checkAtTheEnd(connection) }
     if clients.focus == .cached { try cached.check(connection) }
-    let cachedTables = clients.focus == .cached ? CachedTableWorkload.tables.count : 0
+    if clients.focus == .lists { try lists.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses) }
+    let cachedTables = clients.focus.usesCachedTable ? clients.focus.tables.count : 0
     let slotTables = clients.focus == .slots ? SlotWorkload.tables.count : 0
     let plannedTables = clients.focus == .planned ? PlannedChangeWorkload.tables.count : 0
     let partitionTables =
