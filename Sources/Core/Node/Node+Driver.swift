@@ -403,6 +403,10 @@ package struct ReplicaView {
   package var tables: [TableID] { replica.machine.catalog.allTables.map(\.id) + replica.machine.catalog.dropping }
   package var appliedIndex: LogIndex { replica.appliedIndex }
   package var appliedOrdinal: UInt32 { replica.appliedOrdinal }
+  /// The timestamp of the last applied command.
+  package var latestVersion: Timestamp { replica.latestVersion }
+  /// The newest timestamp that has been closed for a read, or zero.
+  package var closedThrough: Timestamp { replica.reads.closedThrough }
   package var isBetweenEntries: Bool { replica.isBetweenEntries }
   /// The state hash at exactly `appliedIndex`, or nil while it is unknown.
   package var stateHash: UInt64? { replica.stateHash }

@@ -30,6 +30,8 @@ final class LastSeen {
   var lacksLog = false
   /// The number of snapshots that this process has installed.
   var installed: UInt64 = 0
+  /// Set for a leader: its term, its last applied command, and the timestamp that it has closed.
+  var closed: (term: Term, latestVersion: Timestamp, through: Timestamp)?
 
   /// Nil for an empty log.
   var end: LogPosition? { position(lastIndex) }
@@ -95,6 +97,7 @@ extension Simulation {
     (seen.hardState, seen.ordered, seen.isLeader, seen.installed) = (hardState, nil, false, 0)
     (seen.commit, seen.applied) = (applied, applied)
     (seen.configuration, seen.compared) = (raft.configuration, nil)
+    seen.closed = nil
     (seen.generation, seen.lacksLog) = (machine.generation, lacksLog)
   }
 
@@ -203,7 +206,22 @@ extension Simulation {
     }
     if raft.throttledFollowerCount > 0 { counters.count(.followerHeldBack) }
     if view.appliedOrdinal > 0 { counters.count(.entryInParts) }
+    checkClosedTimestamp(sample)
     compareState(sample)
+  }
+
+  /// Checks that no command precedes a timestamp at which its leader has already served a read. A client would notice that only by
+  /// reading the command's rows.
+  private func checkClosedTimestamp(_ sample: ReplicaSample) {
+    let view = sample.view
+    let earlier = sample.seen.closed
+    sample.seen.closed = sample.raft.isLeader ? (sample.raft.term, view.latestVersion, view.closedThrough) : nil
+    guard let earlier, sample.raft.isLeader, sample.raft.term == earlier.term,
+      view.latestVersion > earlier.latestVersion, view.latestVersion <= earlier.through
+    else { return }
+    fail(
+      "a closed timestamp gets no further command",
+      "\(sample.machine.id) has applied \(view.latestVersion) in \(sample.shard) after closing \(earlier.through)")
   }
 
   /// Checks a leader's commit against the leases of all voters. A stale read would need a client to arrive at just that time.

@@ -78,6 +78,8 @@ enum Fault: Equatable {
   case replace([Victim], by: [Int])
   case flood(Victim, requests: Int)
   case createTables(Int)
+  /// Makes a follower get a lease, then isolates it briefly and writes.
+  case cutOffLeaseHolder
 }
 
 enum PartitionKind: CaseIterable {

@@ -70,6 +70,7 @@ extension Simulation {
     case .replace(let old, let new): changeMembers(add: new.map { machines[$0] }, remove: old.map(machine))
     case .flood(let victim, let count): flood(machine(victim), count)
     case .createTables(let count): createTables(count)
+    case .cutOffLeaseHolder: cutOffLeaseHolder()
     }
   }
 
@@ -101,6 +102,18 @@ extension Simulation {
     let put = ClientOperation.put(
       RowPath(table: Workload.table, key: Array("flood".utf8)), body: Workload.row(1, padding: 0), .none)
     for _ in 0..<count { sendAsOperator(put, of: machine, after: .microseconds(random.below(200))) }
+  }
+
+  /// A follower asks for a lease from its second read on, and gets it once the leader has seen no write for 5 ms.
+  private func cutOffLeaseHolder() {
+    guard let leader = leader(of: clientShard) else { return }
+    let holder = machine(.follower)
+    let path = RowPath(table: Workload.table, key: Array("leased".utf8))
+    for time: UInt64 in [0, 2, 9, 11] {
+      sendAsOperator(.get(path, columns: nil), of: holder, after: .milliseconds(time))
+    }
+    queue.add(.fault(.isolate(.node(holder.index), .milliseconds(40))), at: now + .milliseconds(12))
+    sendAsOperator(.put(path, body: Workload.row(1, padding: 0), .none), of: leader, after: .milliseconds(12))
   }
 
   // MARK: - Processes

@@ -84,6 +84,11 @@ extension Scenario {
     ) {
       $0.every(7, .partition(.leader, .oneLink, .seconds(5)), .partition(.follower, .oneLink, .seconds(5)))
     },
+    Scenario(
+      8, "lease-holder-cut-off", shows: [.leasedRead], traits: { ($0.hasLeases, $0.finalizedAt) = (true, .zero) }
+    ) {
+      $0.every(2, .cutOffLeaseHolder)
+    },
     Scenario(9, "flapping-link", shows: [.leaderDeposed]) { $0.every(6, .flap(.leader, .seconds(5)), .swizzle) },
     Scenario(
       25, "lost-and-repeated-packets", shows: [.duplicate, .replyReplayed, .doubtResolved],
@@ -91,6 +96,14 @@ extension Scenario {
     ) {
       $0.every(4, .lossy(.seconds(3)))
       $0.every(3, .linkBreaks(0, 1), .linkBreaks(1, 2), .crash(.leader, .logWrites(2), restartAfter: .seconds(1)))
+    },
+    // A transaction's read can overtake the oracle's reply to the shard's leader, and parts of a commit can arrive late.
+    Scenario(
+      25, "late-timestamps", shows: [.parallelCommit], seeds: 3,
+      traits: { ($0.hasTransactions, $0.finalizedAt, $0.historyRetention) = (true, .zero, .seconds(10)) }
+    ) {
+      $0.every(3, .lossy(.seconds(2)))
+      $0.every(9, .transfer(to: 0), .transfer(to: 1), .transfer(to: 2))
     },
   ]
 
