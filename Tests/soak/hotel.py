@@ -1,6 +1,6 @@
 """The workload of functions, triggers, partitions, exclusion constraints, policies, notifications and slots.
 
-Each transaction calls `visit` once. That adds a night to one stay, moves the stay to the other partition, and changes a booking.
+Each transaction calls `visit` once. That adds a night to one stay, moves the stay to the partition in another group, and changes a booking.
 A trigger copies the nights to the tenant's total. The visits are numbered in commit order, so a consumer can tell that it has missed one.
 """
 
@@ -17,6 +17,7 @@ SLOT = "soak"
 
 SCHEMA = f"""do $schema$ begin
     if to_regclass('stays') is not null then return; end if;
+    perform set_config('filestore.shard_by', 'partition', true);
     create table stays (k int, floor int, tenant int, nights bigint, primary key (k, floor)) partition by list (floor);
     create table stays_0 partition of stays for values in (0);
     create table stays_1 partition of stays default;

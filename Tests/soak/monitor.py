@@ -23,6 +23,10 @@ GAUGES = {
 }
 # The cluster repairs what these count, so the final comparison of the replicas would not show it.
 DAMAGE = ("corrupt_replicas_total", "undecided_divergences_total", "scrub_damage_total", "snapshots_rejected_total")
+# The counters that show whether the load reaches a feature, and their names in the report.
+FEATURES = {
+    "table_cache_reads_total": "reads of a cached table", "table_cache_references_total": "foreign key checks in a cached table",
+    "table_cache_revocations_total": "revocations of a cached table", "parallel_commits_total": "parallel commits"}
 
 
 class SpanReceiver(http.server.ThreadingHTTPServer):
@@ -96,7 +100,7 @@ class Monitor:
     def __init__(self, primary, standby, workload):
         self._standby, self._workload, self._results = standby, workload, primary.results
         self._nodes = [(site, node) for site in (primary, standby) for node in site.nodes]
-        self._budgets = {}
+        self._budgets, self._counters = {}, collections.Counter()
 
     async def run(self):
         """Runs until it is cancelled."""
@@ -142,9 +146,14 @@ class Monitor:
     async def check_metrics(self):
         for site, node in self._nodes:
             with contextlib.suppress(Transient):
-                values = await site.read_metrics(node, "memory_budget_bytes", *DAMAGE)
+                values = await site.read_metrics(node, "memory_budget_bytes", *DAMAGE, *FEATURES)
                 self._budgets[site.label(node)] = int(values["memory_budget_bytes"])
                 self._results.check("replicas", [f"{site.label(node)}: {name} is {values[name]:g}" for name in DAMAGE if values[name]])
+                for metric, name in FEATURES.items():
+                    value, earlier = int(values[metric]), self._counters[site.label(node), metric]
+                    # A restart resets the counter.
+                    self._results.operations[name] += value - earlier if value >= earlier else value
+                    self._counters[site.label(node), metric] = value
 
     async def _watch_event_loop(self):
         """Measures how late the test's own timers are. That delay is part of every latency."""

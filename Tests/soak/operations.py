@@ -8,6 +8,7 @@ import random
 import secrets
 
 import hotel
+import shops
 import tables
 from model import ACCOUNTS, broken_invariants, differences
 from session import Session, Transient
@@ -27,22 +28,24 @@ FULL_BACKUP_EVERY, RESTORE_EVERY = 15, 10
 
 
 class Operations:
-    """`make_site` returns a new, empty cluster that is not started yet."""
+    """`make_site` returns a new, empty cluster that is not started yet. `chain` is the `Shops` of the run."""
 
-    def __init__(self, primary, standby, make_site, seed, register_count):
+    def __init__(self, primary, standby, make_site, seed, register_count, chain):
         self._primary, self._standby, self._make_site, self._results = primary, standby, make_site, primary.results
         self._random = random.Random(f"{seed}/shards")
         self._key_counts = {"registers": register_count, "accounts": ACCOUNTS}
         self._backups = (f"{primary.directory}/backups", "--encryption-key-file", f"{primary.directory}/backup.key")
         write_secret(self._backups[-1], [secrets.token_hex(32)])
-        self._stopping = asyncio.Event()
+        self._chain, self._stopping = chain, asyncio.Event()
 
     async def run(self, seconds):
         """Repeats each operation until `stop` is called, and finishes it at least once. `seconds` is the planned length."""
         scale = max(0.2, min(1, seconds / 600))
         pauses = {
             self._change_schema: 20, self._change_shards: 30, self._check_snapshots: 15, self._back_up: 60,
-            self._change_roles: 120, self._rotate_keys: 90, self.verify_standby: 180}
+            self._change_roles: 120, self._rotate_keys: 90, self.verify_standby: 180,
+            # A table that changes more often than once a minute is cached less and less.
+            self._chain.change_products: 80}
         async with asyncio.TaskGroup() as group:
             for position, (operation, pause) in enumerate(pauses.items()):
                 group.create_task(self._repeat(operation, position * 10 * scale, pause * scale))
@@ -76,6 +79,7 @@ class Operations:
             state, _ = await tables.read_state(site, ("accounts", "customers", "orders"))
             self._results.check("invariants", [f"on the {site.name}, {problem}" for problem in broken_invariants(state)])
             await hotel.check_invariants(site)
+            await shops.check_invariants(site)
 
     # -- shards
 
@@ -205,6 +209,7 @@ class Operations:
             state, _ = await tables.read_state(site)
             self._results.check("backup", differences(expected, state))
             await hotel.check_invariants(site)
+            await shops.check_invariants(site)
         finally:
             site.destroy(keep=False)
         self._count("restores")

@@ -14,6 +14,7 @@ EXPECTED = (
     ("audit", "changed"), ("descriptors", "n1: sockets on its own port"), ("locks", "row_locks"), ("snapshots", "snapshots_pinned"),
     ("triggers", "wrong total"), ("partitions", "nights after"), ("exclusion", "overlap"), ("policies", "sees"),
     ("notifications", "follows visit"), ("slot", "follows visit"), ("slot", "copy of the stays"),
+    ("groups", "have the cash"), ("groups", "wrong rows"), ("caches", "removed product"),
 )
 STORAGE = {"fs-schema": "fs_storage"}
 
@@ -34,6 +35,9 @@ async def plant(primary, standby, registers):
     unfed.acknowledge(unfed.sequence)
     await session.sql("update accounts set balance = balance + 1 where k = 0")
     await session.sql("update customers set balance = balance + 1 where k = 0")
+    await session.sql("update shops set cash = cash + 1 where k = 0")
+    await session.sql("alter table sales drop constraint if exists sales_product_fkey")
+    await session.sql("insert into sales values (0, -1, -1) on conflict do nothing")
 
     async def first_row(table, query=""):
         return (await session.expect("GET", f"/v1/tables/{table}/rows?limit=1{query}", headers=STORAGE)).json["rows"][0]

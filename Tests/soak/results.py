@@ -16,6 +16,8 @@ CHECKS = {
     "feed": "The change feed has every change, once and in order",
     "triggers": "Triggers fire once for each committed change",
     "partitions": "A row that moves between partitions exists once, and loses no update",
+    "groups": "Transactions within and across colocation groups are atomic, and are visible once acknowledged",
+    "caches": "A cached table is never stale, and foreign keys to it hold",
     "exclusion": "No two rows violate an exclusion constraint",
     "policies": "A tenant sees exactly its own rows",
     "notifications": "A listener gets every committed notification, once and in order",

@@ -1,6 +1,6 @@
 """The soak test. Docs/Internals/Soak.md describes it for users, and Tests/soak/run starts it.
 
-One event loop runs everything: the clients (workload.py, hotel.py), the consumer of the change feed (feed.py), the operators
+One event loop runs everything: the clients (workload.py, hotel.py, shops.py), the consumer of the change feed (feed.py), the operators
 (operations.py), the faults (faults.py) and the monitor (monitor.py). They compare what they read with model.py, and record in
 results.py, which report.py renders. This file sets the clusters up, and runs the checks that need the load to have stopped.
 """
@@ -22,6 +22,7 @@ import hotel
 import monitor
 import planted
 import report
+import shops
 import tables
 from cluster import free_ports
 from faults import Nemesis
@@ -36,6 +37,8 @@ from workload import Workload
 # Seconds for copies to catch up and for resources to be released. An abandoned snapshot lasts for up to 90 s.
 SETTLE, SETTLE_PLANTED = 180, 3
 REPORT_EVERY = 300
+# A load of this many seconds must have used each of `monitor.FEATURES`. Faults can take up most of a shorter one.
+COVERAGE_SECONDS = 300
 
 
 def duration(text):
@@ -95,13 +98,14 @@ class Soak:
         for name, own in (("primary", ports[:4]), ("standby", ports[4:7])):
             self.sites.append(Site(name, own, settings, self.results))
         self.primary, self.standby = self.sites
-        self.workload = Workload(self.primary, options.seed, options.connections, hotel.Guest)
+        self.shops = shops.Shops(self.primary)
+        self.workload = Workload(self.primary, options.seed, options.connections, hotel.Guest, self.shops.make_clerk)
         self.consumers = [kind(self.primary, options.seed) for kind in (hotel.Listener, hotel.SlotConsumer)]
         self.feed = Feed(self.primary, self.workload.registers)
         self.monitor = monitor.Monitor(self.primary, self.standby, self.workload)
         self.operations = Operations(
             self.primary, self.standby, lambda: Site("restored", ports[7:8], settings, self.results), options.seed,
-            len(self.workload.registers))
+            len(self.workload.registers), self.shops)
 
     async def run(self):
         self._create()
@@ -115,6 +119,7 @@ class Soak:
             await site.wait_healthy()
         await tables.create(self.primary)
         await hotel.create(self.primary)
+        await self.shops.create()
         before = await until("count the resources", monitor.resources, self.sites)
         await until("link the standby", self._link)
 
@@ -143,6 +148,8 @@ class Soak:
         self.results.check("progress", [] if self.receiver.exports else ["no span was exported"])
         required = ("memory", "writes", "policies", "notifications", "slot")
         self.results.check("progress", [f"the check {name} never ran" for name in required if not self.results.checks[name].runs])
+        if self.options.duration >= COVERAGE_SECONDS:
+            self.results.check("progress", [f"there were no {name}" for name in monitor.FEATURES.values() if not self.results.operations[name]])
 
     async def _link(self):
         _, token = await self.primary.fscluster("dc", "token")
@@ -190,6 +197,7 @@ class Soak:
             check("writes", register.observe(state["registers"].get(register.key)))
         check("invariants", broken_invariants(state))
         await hotel.check_invariants(self.primary)
+        await shops.check_invariants(self.primary)
         check("feed", await self._feed_differences(state))
 
         async def standby_differences():

@@ -22,9 +22,9 @@ from session import ATTEMPT, CONFLICTS, GRACE
 from sites import OPERATION_TIMEOUT, Stuck, until
 
 REGISTERS_PER_CLIENT = 4
-TELLERS, SQL_CLIENTS, GUESTS = 24, 12, 4
+TELLERS, SQL_CLIENTS, GUESTS, CLERKS = 24, 12, 4, 4
 # The shares of all requests. The rest are single calls of the row API.
-TRANSFER_SHARE, SQL_SHARE, GUEST_SHARE = 0.04, 0.03, 0.01
+TRANSFER_SHARE, SQL_SHARE, GUEST_SHARE, CLERK_SHARE = 0.04, 0.03, 0.01, 0.04
 SQL_ERRORS = (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError)
 
 
@@ -428,9 +428,9 @@ class SQLClient(TransactionClient, Client):
 
 
 class Workload:
-    """All clients. `connections` of them make single calls, and the tellers, SQL clients and guests (hotel.py) come in addition."""
+    """All clients. `connections` of them make single calls, and the tellers, SQL clients, guests (hotel.py) and clerks (shops.py) come in addition."""
 
-    def __init__(self, site, seed, connections, make_guest):
+    def __init__(self, site, seed, connections, make_guest, make_clerk):
         token, count = site.token_of("app"), connections * REGISTERS_PER_CLIENT
         self.registers = [Register(key) for key in range(count + TELLERS + SQL_CLIENTS + GUESTS)]
         receipts = self.registers[count:]
@@ -441,8 +441,10 @@ class Workload:
         tellers = [Teller(self._pool, f"{seed}/teller/{one.key}", token, one) for one in receipts[:TELLERS]]
         sql = [SQLClient(site, f"{seed}/sql/{one.key}", token, one) for one in receipts[TELLERS:-GUESTS]]
         guests = [make_guest(site, f"{seed}/guest/{one.key}", token, one) for one in receipts[-GUESTS:]]
-        self._sql = sql + guests
-        self._groups = ((rows, 1 - TRANSFER_SHARE - SQL_SHARE - GUEST_SHARE), (tellers, TRANSFER_SHARE), (sql, SQL_SHARE), (guests, GUEST_SHARE))
+        clerks = [make_clerk(site, f"{seed}/clerk/{number}", token) for number in range(CLERKS)]
+        self._sql = sql + guests + clerks
+        others = ((tellers, TRANSFER_SHARE), (sql, SQL_SHARE), (guests, GUEST_SHARE), (clerks, CLERK_SHARE))
+        self._groups = ((rows, 1 - sum(share for _, share in others)), *others)
         self._clients = rows + tellers + self._sql
         self._tasks = {}
 
