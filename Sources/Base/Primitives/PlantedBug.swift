@@ -118,6 +118,8 @@
     case recoveryDoesNotPrevent = "recovery-does-not-prevent"
     /// A part of a parallel commit is resolved with the timestamp of its own prepare, which can be below the commit's.
     case resolutionBelowCommit = "resolution-below-commit"
+    /// A last agent commits without keeping the list of the shards that have prepared.
+    case lastAgentKeepsNoList = "last-agent-keeps-no-list"
     /// Intents that were rolled back to a savepoint are still read and committed.
     case savepointIgnored = "savepoint-ignored"
     /// A row written by a transaction that spans shards is not linked to its previous version.

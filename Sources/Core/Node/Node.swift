@@ -387,7 +387,9 @@ package final class Node {
     case .diskMeasured(let time): statusCollector.notePendingWrite(time)
     case .problemsObserved(let problems): statusCollector.noteDriverProblems(problems)
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
-    case .utilizationMeasured(let percent): activity.noteUtilization(percent: percent)
+    case .utilizationMeasured(let percent):
+      lane.utilizationPercent = percent
+      activity.noteUtilization(percent: percent)
     case .clientLoadMeasured(let loads): clientTracker.measured(loads)
     case .wallClockRead(let time): lane.noteWallClock(time)
     case .linkReplied(let id, let result): linkRunner.remote.replied(to: id, result)

@@ -47,6 +47,8 @@ package struct NodeStatistics: Sendable {
   package var twoPhaseCommits: UInt64 = 0
   /// Those of them that were reported after one replication round.
   package var parallelCommits: UInt64 = 0
+  /// Those of them that a last agent has decided.
+  package var lastAgentCommits: UInt64 = 0
   /// The recoveries of parallel commits by this node that ended with a commit, and with an abort.
   package var commitsRecovered: UInt64 = 0
   package var commitsPrevented: UInt64 = 0

@@ -116,7 +116,7 @@ extension FuzzTarget {
     part.part = CommitPart(number: 0)
     part.part?.otherKeys = [StateKey.systemShardKey]
     let flows: [[ShardRequest.Action]] = [
-      [.write(part), .abort(key), .preventPrepare(key, part: 1), .forceAbort(key)],
+      [.write(part), .abort(key), .preventPrepare(key, part: 1), .forceAbort(key), .forgetAll(key, [id])],
       [stage, prepare, .resolve(key, committedAt: Timestamp(3)), .resolve(key, committedAt: Timestamp(3))],
       [.commit([write], [])], [prepare, decide, .resolve(key, committedAt: Timestamp(2)), .forget(key)],
       [prepare, .abort(key), .abort(StateKey.systemShardKey)],

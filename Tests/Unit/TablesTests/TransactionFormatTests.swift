@@ -36,6 +36,15 @@ import Testing
     }
   }
 
+  @Test func theCommitOfALastAgentHasItsGoldenBytes() throws {
+    var request = ShardRequest(id, .commit([RowWrite(key: a, version: seven, row: nil, generation: 4)], []))
+    request.preparedKeys = [b]
+    var writer = ByteWriter()
+    request.encode(into: &writer)
+    let golden = [Golden.id, "00c801", "8e01", Golden.b, "0801", Golden.a, Golden.seven, "00", "04000000", "00", "00"]
+    try check(request, writer.bytes, golden) { (reader) throws(DecodeError) in try ShardRequest(from: &reader) }
+  }
+
   @Test func shardRequestsHaveTheirGoldenBytes() throws {
     let write = RowWrite(key: a, version: seven, row: [0xAA], generation: 4)
     let writeBytes = [Golden.a, Golden.seven, "0101aa", "04000000", "00"].joined()
@@ -92,6 +101,7 @@ import Testing
     try expect(.write(parallel), "07", Golden.a, "01", writeBytes, Golden.a, "09", partBytes.joined())
     try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
     try expect(.forget(a), "0c", Golden.a)
+    try expect(.forgetAll(a, [id]), "8f", Golden.a, "01", Golden.id)
     try expect(.raiseSchemaEpoch(a, to: seven), "5c", Golden.a, Golden.seven)
     try expect(.changeFence(a, .raise(to: .all)), "6e", Golden.a, "02", "0000000000000000")
     try expect(.changeFence(a, .lower(to: .writes, unlessRaisedSince: seven)), "6e", Golden.a, "01", Golden.seven)

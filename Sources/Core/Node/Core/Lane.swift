@@ -50,6 +50,9 @@ final class Lane {
   let budget: TurnBudget
   let tracer: Tracer
 
+  /// The share of the last measured interval in which the lane's thread has worked.
+  var utilizationPercent = 0
+
   /// Not retained: the receiver holds the lane and outlives every call into a component.
   private unowned(unsafe) var receiver: (any NodeHooks)?
 
@@ -75,6 +78,13 @@ final class Lane {
 
   /// Whether this lane leads the system shard, and has applied the changes of all earlier leaders.
   var leadsCatalog: Bool { system.isLeader && system.appliedTerm == system.raft.term && !system.lacksState }
+
+  /// Whether commits across shards should take less CPU time at the price of a second round (Docs/Decisions/0214).
+  var economizesOnCommits: Bool {
+    let load = settings.transactions.lastAgentLoad
+    return utilizationPercent >= load.utilizationPercent && hooks.transactionCount >= load.transactions
+      && catalog.clusterVersion >= .third
+  }
 
   /// Continues a flow later, in the same trace.
   func resume(at time: Instant, _ task: @escaping () -> Void) { tasks.at(time, tracer.continuing(task)) }

@@ -73,6 +73,8 @@ protocol NodeHooks: AnyObject {
 
   /// The begin of the oldest active transaction in the cluster, as far as this node knows.
   var oldestTransaction: Timestamp? { get }
+  /// The number of transactions that this lane coordinates.
+  var transactionCount: Int { get }
   /// The oldest timestamp at which a transaction or a statement in the cluster may still read.
   var oldestSnapshot: Timestamp? { get }
   /// There is periodic work for transactions.

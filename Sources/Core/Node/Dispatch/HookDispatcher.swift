@@ -145,6 +145,7 @@ final class HookDispatcher: NodeHooks {
 
   func runAcrossShards(_ handle: RequestHandle) { lane.tracer.within(handle) { transactions.batches.run(handle) } }
 
+  var transactionCount: Int { transactions.coordinator.count }
   var oldestTransaction: Timestamp? { transactions.monitor.oldestBegin }
   var oldestSnapshot: Timestamp? { transactions.monitor.oldestSnapshot }
 

@@ -62,7 +62,7 @@ extension ShardRequest.Action {
     case .takeSnapshot: "snapshot read"
     case .leaseVersion, .leaseTable: "lease"
     case .revokeLeases: "revoke leases"
-    case .resolve, .forget, .releaseTable: "resolve"
+    case .resolve, .forget, .forgetAll, .releaseTable: "resolve"
     }
   }
 }

@@ -154,7 +154,8 @@ final class ShardClient {
     if case .changes = operation { return false }
     guard case .shard(let request) = operation else { return true }
     switch request.action {
-    case .decide, .abort, .resolve, .forget, .releaseTable, .reclaim, .forceAbort, .preventPrepare: return true
+    case .decide, .abort, .resolve, .forget, .forgetAll, .releaseTable, .reclaim, .forceAbort, .preventPrepare:
+      return true
     default: return false
     }
   }

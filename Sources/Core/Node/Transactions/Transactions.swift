@@ -9,6 +9,7 @@
 //     load       send sorted runs, which the shards check and store as intents without locks (`RunSender`)
 //     commit     one shard: one command
 //                several: prepare all (`ParallelCommit`); the decision follows the response
+//                several, from a busy lane: prepare all but one ─► one command there
 //                otherwise: prepare all ─► validate the reads at the commit timestamp ─► decide at the anchor
 //
 // After the decision the anchor's leader completes the transaction (`TransactionResolver`). Coordinators report their
@@ -138,6 +139,9 @@ package struct TransactionSettings: Sendable {
   package var allowsReclaims = true
   /// Whether a commit across shards may take one replication round, from cluster version 3 on. The simulator also turns this off.
   package var allowsParallelCommits = true
+  /// A lane that is this busy, and coordinates this many transactions, commits through a last agent instead, and forgets commits in
+  /// batches. The simulator lowers it.
+  package var lastAgentLoad = (utilizationPercent: 50, transactions: 4)
   /// For the simulator, which needs recoveries that race with live coordinators. If set, some parallel commits delay a part or their
   /// decision by this time, and the shards recover every part that they find undecided.
   package var parallelCommitStall: Nanoseconds?

@@ -370,6 +370,8 @@ import FSStore
   @exclusivity(unchecked) fileprivate(set) var replay: Replay?
   /// Non-nil from the first tally command of an epoch to the end of that epoch. Every change of a row must then be staged.
   @exclusivity(unchecked) fileprivate(set) var tally: SplitTally?
+  /// The last result of `TransactionLookup.mayHaveObstacles`. It is only a cache, and not a part of the replicated state.
+  @exclusivity(unchecked) var obstacles: (stateHash: UInt64, mayExist: Bool)?
 
   var isReplaying: Bool { replay != nil }
   @inline(__always) var isTallying: Bool { if case .some = tally { true } else { false } }

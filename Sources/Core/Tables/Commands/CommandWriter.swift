@@ -314,6 +314,7 @@ package struct CommandWriter {
     case .stage(let run): (operations, addsData) = (run.entries.count + 2, run.entries.addsData)
     case .commit(let writes, _):
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
+      if request.preparedKeys != nil { operations += 1 }
       hasDeletes = writes.contains { $0.row == nil }
       groupCommitRole = .commit
     case .decide, .resolve:
@@ -321,6 +322,9 @@ package struct CommandWriter {
       groupCommitRole = .completion
     case .forget:
       operations = 1
+      groupCommitRole = .completion
+    case .forgetAll(_, let ids):
+      operations = ids.count
       groupCommitRole = .completion
     case .releaseTable, .raiseSchemaEpoch: operations = 1
     case .lockTable, .changeFence: operations = 2

@@ -83,7 +83,10 @@ package struct DirectReader {
   package static var rowBytesMax: Int { 64 << 10 }
 
   private var transactions: TransactionLookup { TransactionLookup(applied: applied) }
-  private var hasParticipants: Bool { applied.totals.transactions.participants > 0 }
+  /// False if no participant can be in the way of a read or a lock. It may call the store.
+  @inline(__always) private var mayHaveObstacles: Bool {
+    applied.totals.transactions.participants > 0 && transactions.mayHaveObstacles()
+  }
 
   private func canRead(at timestamp: Timestamp?) -> Bool {
     !applied.totals.transactions.hasTableLocks && applied.state.canRead(at: timestamp)
@@ -98,7 +101,7 @@ package struct DirectReader {
 
   /// Whether it is certain that no prepared transaction can commit at or before `timestamp`, or with nil at all.
   private func hasNoPreparedTransaction(through timestamp: Timestamp?) -> Bool {
-    guard hasParticipants else { return true }
+    guard mayHaveObstacles else { return true }
     guard let participants = try? transactions.participants() else { return false }
     return !participants.contains { $0.blocksRead(at: timestamp) }
   }
@@ -111,7 +114,7 @@ package struct DirectReader {
       if PlantedBug.localSnapshotIgnoresPrepared.isPlanted { return canRead(at: latest) }
     #endif
     guard canRead(at: latest) else { return false }
-    guard hasParticipants else { return true }
+    guard mayHaveObstacles else { return true }
     guard let participants = try? transactions.participants() else { return false }
     // The command that recorded a commit has a later timestamp than the commit. Runs may take long to resolve after it.
     return !participants.contains { $0.blocksRead(at: nil) && !$0.hasReadableIntents }
@@ -126,7 +129,7 @@ package struct DirectReader {
   package func row(_ key: UnsafeRawBufferPointer, at timestamp: Timestamp?) -> DirectRow {
     guard canRead(at: timestamp) else { return .declined }
     do throws(PageMissing) {
-      if hasParticipants, try transactions.writer(of: key)?.blocksRead(at: timestamp) == true { return .declined }
+      if mayHaveObstacles, try transactions.writer(of: key)?.blocksRead(at: timestamp) == true { return .declined }
       var stored = try applied.get(key)
       if let timestamp, !isCurrent(StateKey.table(of: key), at: timestamp) {
         stored = try applied.snapshot(at: timestamp).value(key, newest: stored)
@@ -144,9 +147,9 @@ package struct DirectReader {
   package func rowToLock(_ key: UnsafeRawBufferPointer, _ mode: LockMode, since: Timestamp?) -> LockableRow? {
     guard canRead(at: since) else { return nil }
     #if PLANTED_BUGS
-      let checksIntents = hasParticipants && !PlantedBug.directLockIgnoresIntents.isPlanted
+      let checksIntents = mayHaveObstacles && !PlantedBug.directLockIgnoresIntents.isPlanted
     #else
-      let checksIntents = hasParticipants
+      let checksIntents = mayHaveObstacles
     #endif
     do throws(PageMissing) {
       if SchemaEpoch.isSchemaKey(key) { return try SchemaEpoch.row(of: StateKey.table(of: key), in: applied) }
@@ -236,7 +239,7 @@ package struct DirectReader {
 
   private func canScan(_ range: BorrowedRange, of table: TableID, at timestamp: Timestamp) -> Bool {
     guard canRead(at: timestamp), spanReaches(range.upper, of: table) else { return false }
-    guard hasParticipants else { return true }
+    guard mayHaveObstacles else { return true }
     do throws(PageMissing) { return try transactions.blocker(in: range.copy, at: timestamp) == nil } catch {
       return false
     }

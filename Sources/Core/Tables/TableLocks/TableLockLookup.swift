@@ -58,7 +58,7 @@ struct TableLockLookup {
       case .commit(let writes, let checks): writes.map(\.key) + checks.map(\.key)
       case .scan, .scanRanges, .evaluate, .checkRange, .checkTable, .lockTable, .readRecords, .stage: [request.key]
       case .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .changeFence, .reclaim, .forceAbort,
-        .preventPrepare:
+        .preventPrepare, .forgetAll:
         []
       case .checkActive, .decide, .abort, .resolve, .forget, .releaseTable, .raiseSchemaEpoch, .sequence: []
       }

@@ -7,6 +7,9 @@ import FSStore
 ///
 /// Each row is looked up once, both to confirm that it is the version that the transaction saw and to stage its
 /// replacement. A conflict discards what has been staged. The transaction's record makes a repeated command harmless.
+///
+/// The command of a *last agent* also decides for other shards, which have prepared their parts (Docs/Decisions/0214). It leaves the
+/// `Participant` that a decision in two phases leaves once its own intents are resolved, so the transaction is completed in the same way.
 struct OnePhaseCommit {
   let area: StagingArea
   /// Whether the oracle has marked the command's entry. See `LinkCommands`.
@@ -28,7 +31,24 @@ struct OnePhaseCommit {
       return .transaction(id, obstacle)
     }
     try transactionEntries.addRecord(id, committedAt: version)
-    return .transaction(id, .status(.committed(version, isResolving: false), spanEnd: area.span.end))
+    if let others = commit.preparedKeys { try addParticipant(id, at: commit.writes[0].key, others: others, version) }
+    return .transaction(
+      id, .status(.committed(version, isResolving: commit.preparedKeys != nil), spanEnd: area.span.end))
+  }
+
+  @inline(never) private func addParticipant(
+    _ id: TransactionID, at key: UnsafeRawBufferPointer, others: [[UInt8]], _ version: Timestamp
+  ) throws(PrepareFailure) {
+    #if PLANTED_BUGS
+      if PlantedBug.lastAgentKeepsNoList.isPlanted { return }
+    #endif
+    let anchor = Array(key)
+    var own = Participant(id, anchor: anchor, key: anchor)
+    own.preparedAt = version
+    own.isDecided = true
+    own.committedAt = version
+    own.others = others
+    try transactionEntries.add(own)
   }
 
   /// Returns the result of a command that fails, or has already been applied, whatever its rows' versions are.
@@ -44,15 +64,22 @@ struct OnePhaseCommit {
     else { return .transaction(id, .spansShards) }
     guard commit.writes.allSatisfy({ area.state.isValidWrite(of: $0.row, at: $0.key) }) else { return .malformed }
     guard !isFenced else { return .transaction(id, .fenced) }
-    return try transactions.recordedStatus(of: id).map { .transaction(id, .status($0, spanEnd: area.span.end)) }
+    if let status = try transactions.recordedStatus(of: id) {
+      return .transaction(id, .status(status, spanEnd: area.span.end))
+    }
+    // After a merge, one of the prepared parts may be here.
+    guard commit.preparedKeys != nil, try transactions.participant(begunAt: id.begin) != nil else { return nil }
+    return .transaction(id, .spansShards)
   }
 
   /// Stages the writes and confirms the checks. Returns the first obstacle, if there is one.
   private func stage(_ commit: CommitView, of id: TransactionID, _ version: Timestamp) throws(PrepareFailure)
     -> ShardResponse?
   {
+    var mayMeetWriters = area.totals.transactions.participants > 0
+    if mayMeetWriters { mayMeetWriters = try staging { () throws(PageMissing) in try transactions.hasWriters() } }
     for write in commit.writes {
-      if let conflict = try stage(write, of: id, version) { return .conflict(conflict) }
+      if let conflict = try stage(write, of: id, mayMeetWriters: mayMeetWriters, version) { return .conflict(conflict) }
     }
     for check in commit.checks {
       if let obstacle = try staging({ () throws(PageMissing) in try obstacle(to: check, version) }) { return obstacle }
@@ -60,14 +87,14 @@ struct OnePhaseCommit {
     return nil
   }
 
-  private func stage(_ write: RowWriteView, of id: TransactionID, _ version: Timestamp) throws(PrepareFailure)
-    -> Conflict?
+  private func stage(_ write: RowWriteView, of id: TransactionID, mayMeetWriters: Bool, _ version: Timestamp)
+    throws(PrepareFailure) -> Conflict?
   {
     let key = write.key
     if area.state.hasRaisedFences, !write.passesFence, area.state.fencesWrites(to: StateKey.table(of: key)) {
       return Conflict(.tableChanged, key: Array(key))
     }
-    if area.totals.transactions.participants > 0,
+    if mayMeetWriters,
       let other = try staging({ () throws(PageMissing) in try transactions.writer(of: key) }), other.id != id
     {
       return Conflict(.beingChanged, key: Array(key), other: other.id)

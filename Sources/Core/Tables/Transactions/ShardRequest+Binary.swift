@@ -49,6 +49,10 @@ extension ShardRequest {
       writer.write(RunRequest.tag)
       run.encode(into: &writer)
     case .commit(let writes, let checks):
+      if let preparedKeys {
+        writer.write(CommitView.preparedKeysTag)
+        writer.writeKeys(preparedKeys)
+      }
       writer.write(CommitView.tag)
       writer.writeList(writes) { $1.encode(into: &$0) }
       writer.writeList(checks) { $1.encode(into: &$0) }
@@ -67,6 +71,9 @@ extension ShardRequest {
       writer.write(Self.resolveTag, key: key)
       writer.writeTimestamp(timestamp)
     case .forget(let key): writer.write(12, key: key)
+    case .forgetAll(let key, let ids):
+      writer.write(143, key: key)
+      writer.writeList(ids) { $1.encode(into: &$0) }
     case .evaluate(let range, let program, let limit, let timestamp):
       writer.write(13 as UInt8)
       range.encode(into: &writer)
@@ -104,7 +111,12 @@ extension ShardRequest {
     transaction = try TransactionID(from: &reader)
     discarded = try reader.readGenerations()
     intentsMax = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
-    action = try Action(from: &reader)
+    var tag = try reader.read(UInt8.self)
+    if tag == CommitView.preparedKeysTag {
+      preparedKeys = try CommitView.readPreparedKeys(from: &reader)
+      tag = CommitView.tag
+    }
+    action = try Action(tag: tag, from: &reader)
   }
 
   static var resolveTag: UInt8 { 11 }
@@ -127,16 +139,19 @@ extension ShardRequest {
       let id = try TransactionID(from: &reader)
       _ = try reader.readGenerations()
       _ = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
-      guard try reader.read(UInt8.self) == CommitView.tag else { return nil }
-      let commit = try CommitView(from: &reader)
+      let tag = try reader.read(UInt8.self)
+      guard tag == CommitView.tag || tag == CommitView.preparedKeysTag else { return nil }
+      let preparedKeys = tag == CommitView.tag ? nil : try CommitView.readPreparedKeys(from: &reader)
+      var commit = try CommitView(from: &reader)
+      commit.preparedKeys = preparedKeys
       return reader.isAtEnd ? (id, commit) : nil
     } catch { return nil }
   }
 }
 
 extension ShardRequest.Action {
-  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
-    switch try reader.read(UInt8.self) {
+  fileprivate init(tag: UInt8, from reader: inout ByteReader) throws(DecodeError) {
+    switch tag {
     case 1: self = .get(try reader.readKeys(1...TransactionLimits.keysMax), at: try reader.readTimestamp())
     case 2:
       let (range, limit) = (try KeyRange(from: &reader), try reader.readCount(1...TableLimits.scanRowsMax))
@@ -150,7 +165,7 @@ extension ShardRequest.Action {
     case 4:
       let checks = try reader.readList(1...TransactionLimits.keysMax, RowCheck.init(from:))
       self = .check(checks, since: try reader.readTimestamp(), through: try reader.readTimestamp())
-    case let tag where tag == 5 || tag == 14:
+    case 5, 14:
       let range = try KeyRange(from: &reader)
       guard !range.isDescending else { throw .invalid("a range check in descending order") }
       let (since, through) = (try reader.readTimestamp() ?? .zero, try reader.readTimestamp() ?? .zero)
@@ -179,6 +194,9 @@ extension ShardRequest.Action {
     case 141: self = .forceAbort(try reader.readKey())
     case ShardRequest.resolveTag: self = .resolve(try reader.readKey(), committedAt: try reader.readTimestamp())
     case 12: self = .forget(try reader.readKey())
+    case 143:
+      let key = try reader.readKey()
+      self = .forgetAll(key, try reader.readList(1...TransactionLimits.forgottenMax, TransactionID.init(from:)))
     case 13:
       let (range, program) = (try KeyRange(from: &reader), try ScanProgram(from: &reader))
       let limit = try reader.readCount(1...TransactionLimits.resultsMax * ScanResult.countMax)

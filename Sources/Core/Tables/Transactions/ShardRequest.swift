@@ -46,7 +46,7 @@ package struct ShardRequest: Equatable, Sendable {
     case write(WriteRequest)
     /// Stores the first entries of a run as intents, without locks.
     indirect case stage(RunRequest)
-    /// Commits a transaction whose rows are all in one shard, with a single command.
+    /// Commits a transaction with a single command. Its rows are all in this shard, or else see `preparedKeys`.
     case commit([RowWrite], [RowCheck])
     /// Commits a prepared transaction at its anchor.
     case decide(CommitDecision)
@@ -62,6 +62,8 @@ package struct ShardRequest: Equatable, Sendable {
     case resolve([UInt8], committedAt: Timestamp?)
     /// Tells the anchor that all other participants have recorded the commit.
     case forget([UInt8])
+    /// Like `forget`, for some transactions of one anchor. The request's transaction is the first. It needs cluster version 3.
+    case forgetAll([UInt8], [TransactionID])
     /// Takes the `TableLock` of the key's table in the key's shard, waiting for other transactions' intents.
     case lockTable([UInt8], anchor: [UInt8], generation: UInt32)
     /// Tells a shard that the catalog has recorded the drop of its sealed table.
@@ -76,6 +78,9 @@ package struct ShardRequest: Equatable, Sendable {
   package var action: Action
   /// The generations of writes that were rolled back to a savepoint after they had become intents.
   package var discarded: [Range<UInt32>]
+  /// Set for the `commit` of a last agent (Docs/Decisions/0214): a key in each other shard, all of which have prepared their parts. It
+  /// needs cluster version 3.
+  package var preparedKeys: [[UInt8]]?
   /// The number of intents that the command may resolve. The leader lowers it when disk space is short.
   package var intentsMax = TransactionLimits.resolvedIntentsMax
   /// Whether the transaction drops or truncates something, so that a full disk admits its writes of SQL's metadata. It is
@@ -104,7 +109,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .decide(let decision): decision.anchor
     case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
     case .lockTable(let key, _, _), .releaseTable(let key), .raiseSchemaEpoch(let key, _), .sequence(let key, _): key
-    case .forceAbort(let key), .preventPrepare(let key, _): key
+    case .forceAbort(let key), .preventPrepare(let key, _), .forgetAll(let key, _): key
     case .readRecords(let position): position.shardKey
     case .takeSnapshot(let read): read.key
     case .leaseVersion(let key), .revokeLeases(let key), .leaseTable(let key), .changeFence(let key, _): key
@@ -132,7 +137,7 @@ package struct ShardRequest: Equatable, Sendable {
     case .get, .scan, .evaluate, .lock, .check, .checkRange, .checkTable, .checkActive, .readRecords, .sequence: false
     case .scanRanges, .takeSnapshot, .leaseVersion, .revokeLeases, .leaseTable, .reclaim: false
     case .write, .stage, .commit, .decide, .abort, .resolve, .forget, .lockTable, .releaseTable, .raiseSchemaEpoch: true
-    case .changeFence, .forceAbort, .preventPrepare: true
+    case .changeFence, .forceAbort, .preventPrepare, .forgetAll: true
     }
   }
 
@@ -359,6 +364,8 @@ package enum TransactionLimits {
   package static let participantsMax = 2_048
   /// The ranges in `ShardRequest.discarded`.
   package static let discardedMax = 1_024
+  /// The transactions in one `forgetAll`.
+  package static let forgottenMax = 32
   /// The transaction records that one command removes.
   static let expiredRecordsMax = 1_000
 }

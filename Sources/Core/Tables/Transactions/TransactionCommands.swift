@@ -8,10 +8,11 @@ import FSStore
 ///
 ///     one shard        commit (`OnePhaseCommit`)
 ///     several shards   write (prepares) in each ─► decide at the anchor ─► resolve in each ─► forget at the anchor
+///     a last agent     write (prepares) in the others ─► commit at the anchor ─► resolve in the others ─► forget at the anchor
 ///
 /// If the prepares are the parts of a parallel commit (`CommitPart`), the transaction is committed as soon as all are applied.
 ///
-/// The commit timestamp is the largest timestamp of the prepares. Intents are resolved by later commands, so a row's
+/// The commit timestamp is the largest timestamp of the prepares, or that of a `commit`. Intents are resolved by later commands, so a row's
 /// version can be older than the command that wrote it.
 struct TransactionCommands {
   let area: StagingArea
@@ -93,11 +94,11 @@ struct TransactionCommands {
     case .releaseTable:
       try lockCommands.releaseTable(request.table)
       response = .done
+    case .forgetAll(_, let ids):
+      for finished in ids { try transactionEntries.forgetOthers(of: finished) }
+      response = .done
     default:
-      if var own = try staging({ () throws(PageMissing) in try transactions.participant(id) }) {
-        own.others = []
-        try transactionEntries.save(own)
-      }
+      try transactionEntries.forgetOthers(of: id)
       response = .done
     }
     return .transaction(id, response)

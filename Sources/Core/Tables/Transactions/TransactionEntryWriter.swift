@@ -12,6 +12,25 @@ struct TransactionEntryWriter {
     try set(TransactionKey.participant(participant.id.begin), to: participant.isFinished ? nil : participant.encoded)
   }
 
+  /// Like `save`, for an unfinished participant that is known to be new.
+  func add(_ participant: Participant) throws(PrepareFailure) {
+    let key = TransactionKey.participant(participant.id.begin)
+    let value = participant.encoded
+    try area.stageMetadata(key) { $0.append(contentsOf: value) }
+    area.buffers.staging.transactions.count(key: key, valueBytes: value.count)
+  }
+
+  /// Notes that all other participants have recorded a transaction's commit. Does nothing if the shard has no part in it.
+  func forgetOthers(of id: TransactionID) throws(PrepareFailure) {
+    guard let entry = try area.entry(TransactionKey.participant(id.begin)),
+      var own = entry.value.withBytes({ Participant($0) }), own.id == id
+    else { return }
+    own.others = []
+    guard own.isFinished else { return try save(own) }
+    try area.remove(entry)
+    area.buffers.staging.transactions.count(key: entry.key, valueBytes: entry.value.count, isRemoved: true)
+  }
+
   /// Stages a change to a transaction entry; nil removes it. Returns the old value.
   @discardableResult
   func set(_ key: [UInt8], to value: [UInt8]?) throws(PrepareFailure) -> [UInt8]? {

@@ -40,6 +40,33 @@ struct TransactionLookup {
     return participant
   }
 
+  /// Returns whether `writer(of:)` finds a transaction for any row. An anchor that only waits for other shards has no intents.
+  func hasWriters() throws(PageMissing) -> Bool {
+    guard applied.totals.transactions.participants > 0 else { return false }
+    if applied.totals.transactions.hasTableLocks { return true }
+    return try hasEntry(of: TransactionKey.intentKind)
+  }
+
+  /// Returns false if no transaction has an intent, a table lock or a stored lock. The result is kept until the state changes.
+  @inline(never) func mayHaveObstacles() -> Bool {
+    let stateHash = applied.totals.stateHash
+    if let known = applied.state.obstacles, known.stateHash == stateHash { return known.mayExist }
+    do throws(PageMissing) {
+      var mayExist = try hasWriters()
+      if !mayExist { mayExist = try hasEntry(of: StoredLocks.kind) }
+      applied.state.obstacles = (stateHash, mayExist)
+      return mayExist
+    } catch {
+      return true
+    }
+  }
+
+  private func hasEntry(of kind: UInt8) throws(PageMissing) -> Bool {
+    let cursor = try applied.cursor()
+    guard try cursor.seek(atOrAfter: [kind]) else { return false }
+    return try cursor.key()[0] == kind
+  }
+
   /// Returns the transaction that has an intent on a row, or the lock on its table.
   func writer(of row: some Collection<UInt8>) throws(PageMissing) -> Participant? {
     guard applied.totals.transactions.participants > 0 else { return nil }

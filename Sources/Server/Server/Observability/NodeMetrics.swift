@@ -94,6 +94,9 @@ struct NodeMetrics {
       "parallel_commits_total", "Commits in several shards that took one replication round.", statistics.parallelCommits
     )
     page.counter(
+      "last_agent_commits_total", "Commits in several shards that took two rounds in order to save CPU time.",
+      statistics.lastAgentCommits)
+    page.counter(
       "parallel_commit_recoveries_total",
       "Times that a parallel commit's outcome was determined without its coordinator.",
       statistics.commitsRecovered + statistics.commitsPrevented)

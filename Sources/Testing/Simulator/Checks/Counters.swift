@@ -50,7 +50,7 @@ enum InterestingState: Int, CaseIterable {
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case lockReclaimed, reclaimRefused
   case cachedRead, cachedReference, cacheRevoked, lateCommit
-  case parallelCommit, parallelCommitRecovered, parallelCommitPrevented, commitTimestampChecked
+  case parallelCommit, parallelCommitRecovered, parallelCommitPrevented, lastAgentCommit, commitTimestampChecked
   case statusFound, statusForgotten, readSkew, writeSkew
 
   /// States that only seeds with transactions reach. The two skews show that the checker can find anomalies.
@@ -112,6 +112,7 @@ enum InterestingState: Int, CaseIterable {
     case .parallelCommit: "parallel commit"
     case .parallelCommitRecovered: "parallel commit completed by recovery"
     case .parallelCommitPrevented: "parallel commit aborted by recovery"
+    case .lastAgentCommit: "commit by a last agent"
     case .commitTimestampChecked: "row's version compared with its commit timestamp"
     case .crossShardBatch: "batch across tables"
     case .serializationFailure: "serialization failure"

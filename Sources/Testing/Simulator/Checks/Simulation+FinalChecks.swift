@@ -215,6 +215,7 @@ extension Simulation {
     counters.states[InterestingState.batchStaged.rawValue] += statistics.batchesStaged
     counters.states[InterestingState.twoPhaseCommit.rawValue] += statistics.twoPhaseCommits
     counters.states[InterestingState.parallelCommit.rawValue] += statistics.parallelCommits
+    counters.states[InterestingState.lastAgentCommit.rawValue] += statistics.lastAgentCommits
     counters.states[InterestingState.parallelCommitRecovered.rawValue] += statistics.commitsRecovered
     counters.states[InterestingState.parallelCommitPrevented.rawValue] += statistics.commitsPrevented
     counters.states[InterestingState.transactionAbandoned.rawValue] += statistics.transactionsAbandoned

@@ -255,6 +255,7 @@ extension Simulation {
       settings.bufferedLocksMax = 1 + Int(variant % 3)
     }
     settings.allowsParallelCommits = options.seed % 13 != 12
+    if options.seed % 11 % 3 == 2 { settings.lastAgentLoad = (utilizationPercent: 0, transactions: 0) }
     settings.cacheQuietTime = .milliseconds(50)...Nanoseconds.milliseconds(200)
     // The following timeouts abort transactions in a healthy cluster.
     guard traits.focus != .planned else { return settings }

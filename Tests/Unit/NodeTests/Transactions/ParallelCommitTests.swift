@@ -66,6 +66,19 @@ import Testing
     try expectNoParticipants()
   }
 
+  @Test(arguments: [(100, 3, true), (100, 0, false), (10, 3, false)])
+  func onlyABusyLaneUsesALastAgent(percent: Int, otherTransactions: Int, usesLastAgent: Bool) throws {
+    harness.finalize()
+    harness.deliver(harness.machines[1], .utilizationMeasured(percent: percent))
+    for _ in 0..<otherTransactions { _ = try world.beginTransaction(at: 1) }
+    let id = try beginToDeleteBoth()
+    #expect(try world.execute(.commit, in: id, at: 1).status == 200)
+    #expect(statistics.lastAgentCommits == (usesLastAgent ? 1 : 0))
+    #expect(statistics.parallelCommits == (usesLastAgent ? 0 : 1))
+    #expect(try version(1) == nil && version(20) == nil)
+    try expectNoParticipants()
+  }
+
   @Test func aReadWithoutALockNeedsTwoPhases() throws {
     harness.finalize()
     let id = try beginToDeleteBoth()

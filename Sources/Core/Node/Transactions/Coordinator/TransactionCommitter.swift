@@ -158,17 +158,39 @@ final class TransactionCommitter {
     guard result == nil, let plan = ParallelCommitPlan(transaction, lane: lane, client: client) else {
       return commitInSteps(transaction, until: deadline, result: result, then: done)
     }
-    let abort = ShardRequest(transaction.id, .forceAbort(plan.parts[0].anchor))
+    let anchor = plan.parts[0].anchor
+    let lastAgentCommit = plan.lastAgentCommit
     ParallelCommit(plan, of: transaction, lane: lane, client: client).run(until: deadline) { [self] outcome in
       switch outcome {
-      case .committed(let timestamp):
+      case .prepared(let timestamp):
+        if let request = lastAgentCommit {
+          return commit(transaction, byLastAgent: request, until: deadline, then: done)
+        }
         lane.statistics.twoPhaseCommits += 1
         lane.statistics.parallelCommits += 1
         done(.committed(timestamp))
       case .declined: commitInSteps(transaction, until: deadline, result: nil, then: done)
       case .rejected(let problem): done(.aborted(problem))
-      case .unknown(let problem): settleDoubt(by: abort, problem, until: lane.now + Self.doubtTimeout, then: done)
+      case .unknown(let problem):
+        // Prepared parts alone commit nothing if there is a last agent.
+        guard lastAgentCommit == nil else { return done(.aborted(problem)) }
+        let abort = ShardRequest(transaction.id, .forceAbort(anchor))
+        settleDoubt(by: abort, problem, until: lane.now + Self.doubtTimeout, then: done)
       }
+    }
+  }
+
+  /// Sends the command that decides for the shards that have prepared their parts. It is treated like a commit in one phase.
+  private func commit(
+    _ transaction: Transaction, byLastAgent request: ShardRequest, until deadline: Instant, then done: @escaping Ending
+  ) {
+    client.send(request, until: deadline) { [self] response in
+      if case .success(.spansShards) = response {
+        return commitInSteps(transaction, until: deadline, result: nil, then: done)
+      }
+      lane.statistics.twoPhaseCommits += 1
+      lane.statistics.lastAgentCommits += 1
+      conclude(transaction, at: request.key, response, decision: request, until: deadline, then: done)
     }
   }
 

@@ -11,6 +11,14 @@
 //
 // The decision only writes down what is already true. If the coordinator fails before it, `CommitRecovery` reaches the same one.
 //
+// A busy lane saves the anchor's intents and the decision, and waits for a second round instead (Docs/Decisions/0214). The anchor gets no
+// part. As the *last agent*, it commits in one phase once the others are prepared. Until then, anyone may abort the transaction there.
+//
+//          │── part 1 ─────────────┼──────────────────────►│
+//          │◄─ prepared at 9 ──────┼───────────────────────│
+//          │── commit, with list ─►│── resolve at 12 ─────►│
+//          │◄─ committed at 12 ────│                       │
+//
 // # Invariants
 //
 // 1. The coordinator reports a commit only if all parts are prepared or the anchor has applied the commit. Both have the same timestamp.
@@ -24,10 +32,11 @@ import FSAPI
 import FSPrimitives
 import FSTables
 
-/// Prepares the parts of one transaction, and sends its decision.
+/// Prepares the parts of one transaction, and sends its decision unless it has a last agent.
 final class ParallelCommit {
   enum Outcome {
-    case committed(Timestamp)
+    /// All parts are prepared, and this is the largest of their timestamps. Without a last agent, the transaction is committed.
+    case prepared(Timestamp)
     /// A part will never be prepared, but the transaction may still commit in two phases.
     case declined
     /// A part will never be prepared, and the transaction has to be rolled back.
@@ -40,10 +49,11 @@ final class ParallelCommit {
   private let client: ShardClient
   private let transaction: Transaction
   private let parts: [WriteRequest]
+  private let hasLastAgent: Bool
 
   private var runningCount: Int
   /// The outcome if the running parts are prepared.
-  private var outcome = Outcome.committed(.zero)
+  private var outcome = Outcome.prepared(.zero)
   /// The keys of the parts that may be prepared although no response has said so.
   private var keysInDoubt: [[UInt8]] = []
 
@@ -56,6 +66,7 @@ final class ParallelCommit {
     self.client = client
     self.transaction = transaction
     parts = plan.parts
+    hasLastAgent = plan.lastAgentCommit != nil
     runningCount = plan.parts.count
   }
 
@@ -74,17 +85,18 @@ final class ParallelCommit {
     }
   }
 
-  private func partEnded(_ result: Outcome, then done: (Outcome) -> Void) {
+  private func partEnded(_ result: Outcome, then done: @escaping (Outcome) -> Void) {
     note(result)
     runningCount -= 1
     guard runningCount == 0 else { return }
     switch outcome {
     // A rollback should reach these parts too. A commit must not rely on the local catalog's idea of their shards.
     case .rejected, .unknown: for key in keysInDoubt { transaction.noteIntents(in: client.shard(of: key), key: key) }
-    case .committed, .declined: break
+    case .prepared, .declined: break
     }
+    guard case .prepared(let timestamp) = outcome else { return done(outcome) }
+    if hasLastAgent { return perform(step: parts.count) { done(.prepared(timestamp)) } }
     done(outcome)
-    guard case .committed(let timestamp) = outcome else { return }
     perform(step: parts.count) { [self] in decide(at: timestamp, until: lane.now + Self.decisionTime) }
   }
 
@@ -103,7 +115,7 @@ final class ParallelCommit {
       switch result {
       case .success(.written(_, let shard, let timestamp)):
         transaction.noteIntents(in: shard, key: request.key)
-        done(.committed(timestamp))
+        done(.prepared(timestamp))
       case .success(.spansShards): done(doubt.map { .unknown($0) } ?? .declined)
       case .failure(let problem) where problem.retry == .unknown:
         guard lane.now + Self.retryPause < deadline else { return done(.unknown(problem)) }
@@ -120,12 +132,12 @@ final class ParallelCommit {
   /// Combines one part's result with the others. One part that will never be prepared ends the doubt about the rest.
   private func note(_ result: Outcome) {
     switch (outcome, result) {
-    case (.committed(let earlier), .committed(let timestamp)):
-      outcome = .committed(max(earlier, timestamp))
+    case (.prepared(let earlier), .prepared(let timestamp)):
+      outcome = .prepared(max(earlier, timestamp))
       #if PLANTED_BUGS
         if PlantedBug.commitTimestampTooLow.isPlanted { outcome = result }
       #endif
-    case (.committed, _), (.unknown, .declined), (.unknown, .rejected), (.declined, .rejected): outcome = result
+    case (.prepared, _), (.unknown, .declined), (.unknown, .rejected), (.declined, .rejected): outcome = result
     default: break
     }
   }

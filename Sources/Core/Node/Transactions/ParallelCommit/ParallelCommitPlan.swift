@@ -4,17 +4,37 @@ import FSTables
 
 /// Divides a transaction into the parts of a parallel commit, one command for each shard.
 struct ParallelCommitPlan {
-  /// At least two, in the order of their numbers. The first is the anchor's.
+  /// In the order of their numbers. The first is the anchor's, unless that is a last agent.
   let parts: [WriteRequest]
+  /// The anchor's command, if it commits in one phase after the parts are prepared (Docs/Decisions/0214).
+  let lastAgentCommit: ShardRequest?
 
   /// What the transaction has in one shard, in key order.
   private struct Share {
     let shard: ShardID
     let firstKey: [UInt8]
     var rows: [RowWrite] = []
-    var locks: [RowWrite] = []
-    var epochs: [CommitPart.Epoch] = []
+    /// The rows that are only locked.
+    var locks: [RowCheck] = []
+    /// The locks on schema keys, whose versions are epochs.
+    var schemaKeys: [RowCheck] = []
     var weight = 0
+
+    var rowCount: Int { rows.count + locks.count }
+
+    func part(_ number: Int, anchor: [UInt8], of transaction: Transaction) -> WriteRequest {
+      var part = CommitPart(number: number)
+      part.locks = locks.map { check in
+        guard let mode = transaction.buffer[check.key]?.mode else { preconditionFailure("a check is in the buffer") }
+        var lock = RowWrite(key: check.key, version: check.version, row: nil, generation: 0)
+        lock.mode = mode
+        return lock
+      }
+      part.epochs = schemaKeys.map { CommitPart.Epoch(table: StateKey.table(of: $0.key), seen: $0.version) }
+      var write = WriteRequest(key: rows.first?.key ?? firstKey, rows: rows, anchor: anchor, prepares: true)
+      write.part = part
+      return write
+    }
   }
 
   /// The rows of a whole transaction, in commands. It bounds the work of a turn.
@@ -26,31 +46,48 @@ struct ParallelCommitPlan {
     guard settings.allowsParallelCommits, transaction.lockedShards.count > 1, lane.catalog.clusterVersion >= .third,
       transaction.buffer.count <= Self.commandsMax * settings.commandRows, Self.isAllInBuffer(transaction),
       Self.needsNoValidation(transaction), var shares = Self.shares(of: transaction, lane.catalog, client),
-      (2...CommitPart.countMax).contains(shares.count),
-      let anchor = transaction.anchor ?? shares.first(where: { !$0.rows.isEmpty })?.rows.first?.key,
-      let position = shares.firstIndex(where: { share in share.rows.contains { $0.key == anchor } }),
-      // A search for the transaction's status may have missed a new table.
-      StateKey.table(of: anchor) < transaction.firstNewTable
+      (2...CommitPart.countMax).contains(shares.count)
     else { return nil }
     for share in shares {
       guard share.shard != lane.system.shard, share.weight <= ShardClient.requestBytes,
-        max(share.rows.count + share.locks.count, share.epochs.count) <= settings.commandRows
+        max(share.rowCount, share.schemaKeys.count) <= settings.commandRows
       else { return nil }
     }
+    let lastAgent =
+      lane.economizesOnCommits && transaction.anchor == nil ? Self.lastAgent(among: shares, settings) : nil
+    guard
+      let anchor = lastAgent.map({ shares[$0].rows[0].key }) ?? transaction.anchor
+        ?? shares.first(where: { !$0.rows.isEmpty })?.rows.first?.key,
+      let position = lastAgent ?? shares.firstIndex(where: { share in share.rows.contains { $0.key == anchor } }),
+      // A search for the transaction's status may have missed a new table.
+      StateKey.table(of: anchor) < transaction.firstNewTable
+    else { return nil }
     shares.swapAt(0, position)
     var parts: [WriteRequest] = []
-    for (number, share) in shares.enumerated() {
-      var part = CommitPart(number: number)
-      part.locks = share.locks
-      part.epochs = share.epochs
-      var write = WriteRequest(
-        key: share.rows.first?.key ?? share.firstKey, rows: share.rows, anchor: anchor, prepares: true)
-      write.part = part
-      parts.append(write)
+    for number in (lastAgent == nil ? 0 : 1)..<shares.count {
+      parts.append(shares[number].part(number, anchor: anchor, of: transaction))
     }
-    let otherKeys = parts.dropFirst().map { StateKey.routingPrefix($0.key) }
-    parts[0].part?.otherKeys = otherKeys
+    let otherKeys = parts.suffix(shares.count - 1).map { StateKey.routingPrefix($0.key) }
+    if lastAgent == nil {
+      parts[0].part?.otherKeys = otherKeys
+      lastAgentCommit = nil
+    } else {
+      var commit = transaction.request(.commit(shares[0].rows, shares[0].schemaKeys + shares[0].locks))
+      commit.preparedKeys = otherKeys
+      lastAgentCommit = commit
+    }
     self.parts = parts
+  }
+
+  /// Returns the position of the written share that would store the most intents and locks, if it fits a commit in one phase.
+  private static func lastAgent(among shares: [Share], _ settings: TransactionSettings) -> Int? {
+    var largest: Int?
+    for position in shares.indices where !shares[position].rows.isEmpty {
+      let count = shares[position].rowCount
+      guard count + shares[position].schemaKeys.count <= settings.commandRows else { continue }
+      if largest.map({ count > shares[$0].rowCount }) ?? true { largest = position }
+    }
+    return largest
   }
 
   /// Whether no shard has, or is about to get, anything of the transaction but locks in memory.
@@ -91,27 +128,28 @@ struct ParallelCommitPlan {
       shares[place].rows.append(sized.write)
       shares[place].weight += sized.weight
     }
-    var epochs: [CommitPart.Epoch] = []
+    var schemaKeys: [RowCheck] = []
     for sized in checks {
       let key = sized.check.key
-      guard let mode = transaction.buffer[key]?.mode else { preconditionFailure("a check is in the buffer") }
       if SchemaEpoch.isSchemaKey(key) {
+        guard let mode = transaction.buffer[key]?.mode else { preconditionFailure("a check is in the buffer") }
         guard LockMode.share.covers(mode) else { return nil }
-        epochs.append(CommitPart.Epoch(table: StateKey.table(of: key), seen: sized.check.version))
+        schemaKeys.append(sized.check)
         continue
       }
-      var lock = RowWrite(key: key, version: sized.check.version, row: nil, generation: 0)
-      lock.mode = mode
       let place = position(of: key)
-      shares[place].locks.append(lock)
+      shares[place].locks.append(sized.check)
       shares[place].weight += sized.weight
     }
     // A schema change raises the epoch in every shard of its table, so any one of them can check it.
-    for epoch in epochs {
-      let isInTable = { (row: RowWrite) in StateKey.table(of: row.key) == epoch.table }
-      let withRows = shares.firstIndex { $0.rows.contains(where: isInTable) || $0.locks.contains(where: isInTable) }
-      let place = withRows ?? position(of: SchemaEpoch.schemaKey(of: epoch.table))
-      shares[place].epochs.append(epoch)
+    for check in schemaKeys {
+      let table = StateKey.table(of: check.key)
+      let withRows = shares.firstIndex { share in
+        share.rows.contains { StateKey.table(of: $0.key) == table }
+          || share.locks.contains { StateKey.table(of: $0.key) == table }
+      }
+      let place = withRows ?? position(of: check.key)
+      shares[place].schemaKeys.append(check)
     }
     return shares
   }

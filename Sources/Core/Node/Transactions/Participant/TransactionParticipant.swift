@@ -483,10 +483,7 @@ final class TransactionParticipant {
         write.rows = Array(write.rows.prefix(countMax).prefix { replica.machine.owns($0.key) })
         request.action = .write(write)
       }
-      let locks = locks(of: replica)
-      if lane.now < locks.drainUntil, !write.rows.isEmpty || write.part != nil, locks.holder(id)?.hasProposed != true,
-        !isAwaited(id, in: replica)
-      {
+      if isDrained(id, from: replica), !write.rows.isEmpty || write.part != nil {
         return wait(replica, handle, id, write.key, .drain)
       }
       if write.isReplicated {
@@ -503,6 +500,9 @@ final class TransactionParticipant {
         obstacle = fits ? held(by: id, in: replica).obstacle(to: write, in: replica.machine) : .spansShards
       }
     case .commit(let writes, let checks):
+      if request.preparedKeys != nil, isDrained(id, from: replica) {
+        return wait(replica, handle, id, writes[0].key, .drain)
+      }
       let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
       obstacle = fits ? held(by: id, in: replica).obstacleToCommit(writes, checks, in: replica.machine) : .spansShards
     default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents(at: replica))
@@ -564,6 +564,12 @@ final class TransactionParticipant {
       grantSoon(replica)
     }
     client.respond(to: handle, with: response)
+  }
+
+  /// Whether a command that would make the transaction a participant has to wait for a `drain`.
+  private func isDrained(_ id: TransactionID, from replica: Replica) -> Bool {
+    let locks = locks(of: replica)
+    return lane.now < locks.drainUntil && locks.holder(id)?.hasProposed != true && !isAwaited(id, in: replica)
   }
 
   private func isAwaited(_ id: TransactionID, in replica: Replica) -> Bool {

@@ -44,6 +44,7 @@ final class TransactionResolver {
   private var silentChecks: [TransactionID: Int] = [:]
   /// Only the transactions that need more commands than a full window have one. It is filtered, but never iterated.
   private var windows: [Resolution: ResolutionWindow] = [:]
+  private var forgettable = ForgetBatches()
 
   private static let requestTimeout = Nanoseconds.seconds(2)
 
@@ -179,8 +180,26 @@ final class TransactionResolver {
       client.forEach(found.others) { key, next in
         self.send(id, .resolve(key, committedAt: found.committedAt), intentsMax: intentsMax, then: next)
       } then: { problem in
-        if let problem { done(problem) } else { self.send(id, .forget(found.lowest), then: done) }
+        guard problem == nil else { return done(problem) }
+        guard self.lane.economizesOnCommits else { return self.send(id, .forget(found.lowest), then: done) }
+        self.forgetSoon(found, in: replica.shard)
       }
+    }
+  }
+
+  /// Continues the step `notify`, which ends with the command of its batch.
+  private func forgetSoon(_ found: Participant, in shard: ShardID) {
+    switch forgettable.add(found.id, at: found.lowest, to: shard) {
+    case .opened: lane.tasks.at(lane.now + ForgetBatches.delay) { self.sendBatch(of: shard) }
+    case .joined: break
+    case .filled: sendBatch(of: shard)
+    }
+  }
+
+  private func sendBatch(of shard: ShardID) {
+    guard let batch = forgettable.take(from: shard) else { return }
+    send(batch.transactions[0], .forgetAll(batch.key, batch.transactions)) { [self] _ in
+      for id in batch.transactions { running.remove(Step(kind: .notify, shard: shard, transaction: id)) }
     }
   }
 
