@@ -112,7 +112,7 @@ final class TransactionCommitter {
     let count = transaction.buffer.count
     let countMax = lane.settings.transactions.commandRows
     guard transaction.anchor == nil, transaction.buffer.writeBytes > 0, transaction.reads.ranges.isEmpty,
-      count <= countMax
+      count <= countMax, transaction.lockedShards.count == 1 || !transaction.buffer.hasWritesInSeveralShards
     else { return nil }
     var writes: [RowWrite] = []
     var checks: [RowCheck] = []

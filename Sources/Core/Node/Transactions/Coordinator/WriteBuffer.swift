@@ -226,6 +226,19 @@ final class WriteBuffer {
     }
   }
 
+  /// Whether different shards have granted the locks on the written rows.
+  var hasWritesInSeveralShards: Bool {
+    var shard: ShardID?
+    var next = entries.first
+    while let position = next {
+      next = entries.next(after: position)
+      guard entries[position].isWritten else { continue }
+      if let shard, shard != entries[position].shard { return true }
+      shard = entries[position].shard
+    }
+    return false
+  }
+
   func containsKey(where matches: ([UInt8]) -> Bool) -> Bool {
     var next = entries.first
     while let position = next, !matches(entries.key(at: position)) { next = entries.next(after: position) }

@@ -104,43 +104,39 @@ struct ParallelCommitPlan {
   /// Returns nil for a schema change. Leases and table locks rely on the validation of its locks.
   private static func shares(of transaction: Transaction, _ catalog: Catalog, _ client: ShardClient) -> [Share]? {
     var shares: [Share] = []
+    // The table of the previous key, if it has only one shard.
+    var whole: (table: TableID, position: Int)?
     func position(of key: [UInt8]) -> Int {
-      let shard = client.shard(of: key)
-      if let found = shares.firstIndex(where: { $0.shard == shard }) { return found }
-      shares.append(Share(shard: shard, firstKey: key))
-      return shares.count - 1
+      let table = StateKey.table(of: key)
+      if let whole, whole.table == table { return whole.position }
+      let isSplit = catalog.isSplit(table)
+      let shard = isSplit ? client.shard(of: key) : catalog.firstShard(of: table)
+      let position = shares.firstIndex { $0.shard == shard } ?? shares.count
+      if position == shares.count { shares.append(Share(shard: shard, firstKey: key)) }
+      whole = isSplit ? nil : (table, position)
+      return position
     }
-    var writes: [SizedWrite] = []
-    var checks: [SizedCheck] = []
-    transaction.buffer.forEach { sized in
-      writes.append(sized)
-    } locked: { sized in
-      checks.append(sized)
-    }
+    var schemaKeys: [RowCheck] = []
+    var changesSchema = false
     var previousTable: TableID?
-    for sized in writes {
+    transaction.buffer.forEach { sized in
       let table = StateKey.table(of: sized.write.key)
-      guard table == previousTable || catalog.table(table).map({ KeyValueTable.isMetadata($0.name) }) == false else {
-        return nil
+      if table != previousTable, catalog.table(table).map({ KeyValueTable.isMetadata($0.name) }) ?? true {
+        changesSchema = true
       }
       previousTable = table
       let place = position(of: sized.write.key)
+      shares[place].weight += sized.weight
       shares[place].rows.append(sized.write)
+    } locked: { sized in
+      guard !SchemaEpoch.isSchemaKey(sized.check.key) else { return schemaKeys.append(sized.check) }
+      let place = position(of: sized.check.key)
       shares[place].weight += sized.weight
-    }
-    var schemaKeys: [RowCheck] = []
-    for sized in checks {
-      let key = sized.check.key
-      if SchemaEpoch.isSchemaKey(key) {
-        guard let mode = transaction.buffer[key]?.mode else { preconditionFailure("a check is in the buffer") }
-        guard LockMode.share.covers(mode) else { return nil }
-        schemaKeys.append(sized.check)
-        continue
-      }
-      let place = position(of: key)
       shares[place].locks.append(sized.check)
-      shares[place].weight += sized.weight
     }
+    guard !changesSchema,
+      schemaKeys.allSatisfy({ check in transaction.buffer[check.key].map { LockMode.share.covers($0.mode) } == true })
+    else { return nil }
     // A schema change raises the epoch in every shard of its table, so any one of them can check it.
     for check in schemaKeys {
       let table = StateKey.table(of: check.key)
