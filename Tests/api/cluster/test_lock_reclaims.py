@@ -126,6 +126,24 @@ class OpenTransactions(Case):
             holder.execute("commit")
         self.assertEqual(self.value("select v from t where id = 1"), 3)
 
+    @marks.full
+    def test_a_lost_lock_is_reported_even_if_the_transactions_new_table_has_been_swept(self):
+        def is_swept():
+            return not any(name.endswith(".made") for name in self.database.stored_tables())
+
+        holder = self.begin("create table made (id integer primary key); insert into made values (1)", node=2)
+        self.cluster.wait(lambda: not is_swept(), "the table has storage")
+        # A new process looks for unused storage as soon as it leads the system shard.
+        self.kill_leader(1)
+        self.lead_everything(1)
+        self.cluster.pause(2)
+        try:
+            self.database.wait(is_swept, "the sweeper drops the table")
+        finally:
+            self.cluster.resume(2)
+        with self.assertRaisesRegex(psycopg.errors.SerializationFailure, "^the transaction lost a lock because .* did not hear from this node"):
+            holder.execute("insert into made values (2)")
+
 
 @marks.full
 class BusyClients(Case):
