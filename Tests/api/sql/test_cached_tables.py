@@ -9,6 +9,7 @@ import unittest
 
 from psycopg import errors
 
+import marks
 import postgres
 from client import NODES, Database, retrying
 
@@ -18,9 +19,10 @@ JOIN = "select p.price from sales s join products p on p.id = s.product where s.
 class Case(unittest.TestCase):
     PRODUCTS = 100
     GROUP = "with (colocation = 'shop')"
+    SETTINGS = None
 
     def setUp(self):
-        self.database = database = Database(self.addCleanup)
+        self.database = database = Database(self.addCleanup, self.SETTINGS)
         self.cluster = database.cluster
         self.admin = self.connect(1)
         self.admin.execute(f"""
@@ -136,6 +138,23 @@ class CachedTables(Case):
         self.sql.execute("commit")
         rewrite.result()
 
+    @marks.full
+    def test_truncate_waits_and_empties_the_copy(self):
+        self.begin_cached_sale(7)
+        truncation = self.start_waiting("truncate products cascade")
+        self.sql.execute("commit")
+        truncation.result()
+        self.assertEqual(self.sql.execute("select from products where id = 7").fetchall(), [])
+        self.assertRaises(errors.ForeignKeyViolation, self.sell, 7)
+
+    @marks.full
+    def test_a_lease_outlasts_a_detach(self):
+        self.begin_cached_sale(7)
+        self.database.detach("products")
+        removal = self.start_waiting("delete from products where id = 7")
+        self.sql.execute("commit")
+        self.assertRaises(errors.ForeignKeyViolation, removal.result)
+
     def test_a_deadlock_through_the_copy_is_detected(self):
         self.admin.execute("begin; select from sales where id = 0 for update")
         self.begin_cached_sale(7)
@@ -180,6 +199,31 @@ class LargerTable(Case):
         self.begin_cached_sale(self.PRODUCTS)
         self.sql.execute("commit")
         self.assertEqual(len(self.sql.execute("select id from products order by id desc").fetchall()), self.PRODUCTS)
+
+
+@marks.full
+class StagedBatch(Case):
+    """A restore writes stored tables by batches, which take no locks. A batch of more than 1,000 rows is logged in parts."""
+
+    PRODUCTS = 1_500
+    # Otherwise, only a restore may write stored tables.
+    SETTINGS = dict.fromkeys(NODES, {"FILESTORED_FAULTS": "on"})
+
+    def test_it_revokes_the_leases(self):
+        client = self.database.client.using({"fs-schema": "fs_storage"})
+        table = client.stored_name("products")
+        keys, cursor = [], ""
+        while cursor is not None:
+            page = client.call("GET", f"/v1/tables/{table}/rows?columns=key{cursor}").json
+            keys += [row["key"] for row in page["rows"]]
+            cursor = f"&cursor={page['cursor']}" if "cursor" in page else None
+        # The open transaction keeps the lease renewed.
+        self.begin_cached_sale(1)
+        staged, revocations = self.metric("batches_staged", NODES), self.metric("table_cache_revocations", NODES)
+        client.call("POST", "/v1/batch", {"operations": [{"op": "delete", "table": table, "key": key} for key in keys[1:]]})
+        self.assertEqual(self.sql.execute("select from products where id = 7").fetchall(), [])
+        self.assertGreater(self.metric("batches_staged", NODES), staged)
+        self.assertGreater(self.metric("table_cache_revocations", NODES), revocations)
 
 
 class OneShard(Case):
