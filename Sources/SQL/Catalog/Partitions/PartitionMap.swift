@@ -10,6 +10,8 @@ package final class PartitionMap: Sendable {
   package struct Partition: Sendable {
     package let oid: OID
     package let bound: PartitionBound<Datum>
+    /// False if it is partitioned itself.
+    package let isLeaf: Bool
   }
 
   /// One end of an interval of values. The value is not null.
@@ -37,6 +39,9 @@ package final class PartitionMap: Sendable {
   package let moduli: [Int]
   /// Never iterated.
   private let residues: [Residue: Int]
+  /// Whether there is one modulus and a partition for each remainder, which is then its position.
+  private let isUniform: Bool
+  private let hasCollators: Bool
 
   /// Throws XX001 if a bound does not fit the key.
   init(key: PartitionKey, tables: [TableDescriptor]) throws {
@@ -47,7 +52,8 @@ package final class PartitionMap: Sendable {
       guard let link = table.partitionOf else { continue }
       let bound = try key.decode(link.bound)
       let compared = bound.map(collators.comparable)
-      entries.append((Partition(oid: table.oid, bound: bound), compared, Self.order(of: compared)))
+      entries.append(
+        (Partition(oid: table.oid, bound: bound, isLeaf: !table.isPartitioned), compared, Self.order(of: compared)))
     }
     entries.sort { Self.compare($0.order, $1.order) < 0 }
     var ranges: [(from: Cut, to: Cut)] = []
@@ -72,6 +78,8 @@ package final class PartitionMap: Sendable {
     self.listed = listed.sorted { $0.value < $1.value }
     self.moduli = moduli
     self.residues = residues
+    isUniform = moduli.count == 1 && moduli[0] == entries.count && residues.count == entries.count
+    hasCollators = collators.contains { $0 != nil }
   }
 
   /// Throws 55000 if this node could put a row into another partition than the node that created the table.
@@ -93,6 +101,7 @@ package final class PartitionMap: Sendable {
       return position < ranges.count && Self.compare(ranges[position].from, cut) <= 0 ? position : defaultPosition
     case .hash:
       let hash = self.hash(of: values)
+      if isUniform { return Int(hash % UInt64(partitions.count)) }
       for modulus in moduli {
         if let found = residues[Residue(modulus: modulus, remainder: Int(hash % UInt64(modulus)))] { return found }
       }
@@ -102,7 +111,8 @@ package final class PartitionMap: Sendable {
 
   /// Returns the number whose remainder selects the hash partition of a key.
   package func hash(of values: [Datum]) -> UInt64 {
-    PortableHash.partitioning.hash(key: values.indices.map { collators.comparable(values[$0], $0) }, of: types)
+    guard hasCollators else { return PortableHash.partitioning.hash(key: values, of: types) }
+    return PortableHash.partitioning.hash(key: values.indices.map { collators.comparable(values[$0], $0) }, of: types)
   }
 
   /// Returns, in ascending order, the positions of the partitions that can hold a key which starts with `prefix`, and whose next

@@ -19,18 +19,28 @@ package struct ReferencedPartitions {
     var table = parent
     while table.isPartitioned {
       let map = try catalog.stored.partitionMap(of: table.oid)
-      let own = try map.key.columns.map { (column: PartitionKey.Column) -> Datum in
-        guard column.id != 0, let position = names.firstIndex(of: table.column(column.id).name) else {
-          throw SQLError.invalidCatalog
-        }
-        return values[position]
-      }
+      let own = try positions(of: map, of: table).map { values[$0] }
       guard let position = map.position(of: own), let child = catalog.table(map.partitions[position].oid) else {
         return nil
       }
       table = child
     }
     return table
+  }
+
+  /// Returns the partitioned table's map, and the positions of its key among the values. Throws XX001.
+  package func firstLevel(in catalog: CatalogSnapshot) throws -> (map: PartitionMap, positions: [Int]) {
+    let map = try catalog.stored.partitionMap(of: parent.oid)
+    return (map, try positions(of: map, of: parent))
+  }
+
+  private func positions(of map: PartitionMap, of table: TableDescriptor) throws -> [Int] {
+    try map.key.columns.map { (column: PartitionKey.Column) -> Int in
+      guard column.id != 0, let position = names.firstIndex(of: table.column(column.id).name) else {
+        throw SQLError.invalidCatalog
+      }
+      return position
+    }
   }
 
   /// Returns the foreign key as if it referred to one leaf. Throws XX001.

@@ -128,9 +128,10 @@ package final class LeafRoutes {
   }
 
   /// Appends the OID of one partition for each of `trees`: a leaf, or else a table above all the leaves that may be needed. Returns
-  /// false if the values select none of the root's partitions, or several. Throws the errors of their expressions.
-  package func findPartitions(_ inputs: FixedValue.Inputs, appendingTo partitions: inout [OID]) throws -> Bool {
-    var key: [Datum] = []
+  /// false if the values select none of the root's partitions, or several. Throws the errors of their expressions. `key` is a buffer.
+  package func findPartitions(_ inputs: FixedValue.Inputs, appendingTo partitions: inout [OID], key: inout [Datum])
+    throws -> Bool
+  {
     for route in routes {
       var common: Path?
       for row in route.rows {
@@ -163,9 +164,10 @@ package final class LeafRoutes {
         key.append(value)
       }
       guard let found = map.position(of: key) else { return nil }
-      let table = try tree.table(map.partitions[found].oid)
-      path = (path?.first ?? table.oid, table.oid)
-      guard table.isPartitioned else { break }
+      let oid = map.partitions[found].oid
+      path = (path?.first ?? oid, oid)
+      guard !map.partitions[found].isLeaf else { break }
+      let table = try tree.table(oid)
       map = try tree.catalog.partitionMap(of: table.oid)
       try map.checkCollators()
       guard map.key.columns.allSatisfy({ $0.expression == nil }) else { break }

@@ -127,7 +127,8 @@ struct PlanExplainer {
     else { return nil }
     var partitions: [OID] = []
     let inputs = FixedValue.Inputs(parameters: deparser.parameters, literals: deparser.parameters, context)
-    guard (try? routes.findPartitions(inputs, appendingTo: &partitions)) == true else { return nil }
+    var key: [Datum] = []
+    guard (try? routes.findPartitions(inputs, appendingTo: &partitions, key: &key)) == true else { return nil }
     return try? tree.table(partitions[position])
   }
 

@@ -42,6 +42,9 @@ package final class Reference {
   /// Set if the referenced table is partitioned. Its leaves then have references of their own, which are never iterated.
   private let partitions: ReferencedPartitions?
   private var leaves: [OID: Reference] = [:]
+  /// Set by the first value that is routed. The key is a buffer.
+  private var firstLevel: (map: PartitionMap, positions: [Int])?
+  private var partitionKey: [Datum] = []
   /// For the reference to a leaf: the partitioned table that the foreign key names.
   private var namedParent: TableDescriptor?
   /// Whether the key refers to the primary key of a table in another shard, which the lane may have cached.
@@ -96,26 +99,34 @@ package final class Reference {
 
   /// Returns the reference to the leaf to which all the values belong, or nil if there is no such leaf. Throws XX001.
   func reference(toLeafOf list: [[Datum]]) throws -> Reference? {
-    guard let partitions, let table = try onlyLeaf(of: list) else { return nil }
-    return try reference(to: table, partitions)
+    guard let partitions, let oid = try onlyLeaf(of: list) else { return nil }
+    return try leaves[oid] ?? session.transaction.catalog.table(oid).map { try reference(to: $0, partitions) }
   }
 
   /// Returns the reference to the stored table that has all the values, if that needs no request.
   @inline(__always) func knownReference(to list: [[Datum]]) -> Reference? {
-    partitions == nil ? self : (try? onlyLeaf(of: list)).flatMap { leaves[$0.oid] }
+    partitions == nil ? self : (try? onlyLeaf(of: list)).flatMap { leaves[$0] }
   }
 
-  private func onlyLeaf(of list: [[Datum]]) throws -> TableDescriptor? {
-    let catalog = session.transaction.catalog
-    var only: TableDescriptor?
+  private func onlyLeaf(of list: [[Datum]]) throws -> OID? {
+    var only: OID?
     session.charge(work: 16 * list.count)
     for values in list {
-      guard let table = try partitions?.leaf(for: values, in: catalog), table.oid == only?.oid ?? table.oid else {
-        return nil
-      }
-      only = table
+      guard let oid = try leaf(for: values), oid == only ?? oid else { return nil }
+      only = oid
     }
     return only
+  }
+
+  /// Like `ReferencedPartitions.leaf`. With one level of partitions, it looks nothing up in the catalog.
+  private func leaf(for values: [Datum]) throws -> OID? {
+    if firstLevel == nil { firstLevel = try partitions?.firstLevel(in: session.transaction.catalog) }
+    guard let (map, positions) = firstLevel else { return nil }
+    defer { partitionKey.removeAll(keepingCapacity: true) }
+    for position in positions { partitionKey.append(values[position]) }
+    guard let found = map.position(of: partitionKey) else { return nil }
+    guard !map.partitions[found].isLeaf else { return map.partitions[found].oid }
+    return try partitions?.leaf(for: values, in: session.transaction.catalog)?.oid
   }
 
   private func reference(to table: TableDescriptor, _ partitions: ReferencedPartitions) throws -> Reference {

@@ -8,10 +8,12 @@ import FSSQLTypes
 final class LeafPlans {
   /// Nil where the original plan is used after all.
   private var instances: [PlanInstance?] = []
-  /// The position in `instances`, by the result of `LeafRoutes.findPartitions`. Never iterated.
-  private var positions: [[OID]: Int] = [:]
+  /// For each of `instances`, the result of `LeafRoutes.findPartitions`. The lists have equal lengths, and ascend. A binary search
+  /// takes a fraction of the time that hashing one does.
+  private var selectors: [OID] = []
   /// Reused for each lookup.
   private var partitions: [OID] = []
+  private var key: [Datum] = []
   /// The instance of the plan that `select` has returned last.
   private(set) var selected: PlanInstance?
   /// The approximate memory of the copies that have been compiled, in bytes.
@@ -31,13 +33,27 @@ final class LeafPlans {
     guard let routes = plan.leafRoutes else { return nil }
     partitions.removeAll(keepingCapacity: true)
     let inputs = FixedValue.Inputs(parameters: parameters, literals: parameters, context)
-    guard (try? routes.findPartitions(inputs, appendingTo: &partitions)) == true else { return nil }
-    if let position = positions[partitions] {
-      selected = instances[position]
-    } else {
-      selected = try? add(for: plan, routes, context)
-    }
+    let isConfined = try? routes.findPartitions(inputs, appendingTo: &partitions, key: &key)
+    key.removeAll(keepingCapacity: true)
+    guard isConfined == true else { return nil }
+    let place = locate()
+    selected = place.isFound ? instances[place.position] : try? add(for: plan, routes, context)
     return selected?.plan
+  }
+
+  /// Returns the position that the instance for `partitions` has, or would have.
+  private func locate() -> (position: Int, isFound: Bool) {
+    var low = 0
+    var high = instances.count
+    while low < high {
+      let middle = (low + high) / 2
+      let start = middle * partitions.count
+      guard let first = partitions.indices.first(where: { selectors[start + $0] != partitions[$0] }) else {
+        return (middle, true)
+      }
+      if selectors[start + first] < partitions[first] { low = middle + 1 } else { high = middle }
+    }
+    return (low, false)
   }
 
   @inline(never) private func add(for plan: StatementPlan, _ routes: LeafRoutes, _ context: StatementContext) throws
@@ -47,12 +63,13 @@ final class LeafPlans {
     let copy = try LeafPlanner(plan, routes, partitions: partitions, context).plan()
     if byteCount > Self.bytesMax || instances.count == Self.countMax {
       instances = []
-      positions = [:]
+      selectors = []
       byteCount = 0
     }
     let instance = copy.map { PlanInstance($0) }
-    positions[partitions] = instances.count
-    instances.append(instance)
+    let position = locate().position
+    selectors.insert(contentsOf: partitions, at: position * partitions.count)
+    instances.insert(instance, at: position)
     return instance
   }
 
