@@ -12,7 +12,7 @@ LAYERS = [
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
     ["Transactions", "LockReclaim", "TableFences", "CachedTables"],
-    ["Sessions", "TableLocks", "Changes", "ReplicaReads"],
+    ["Sessions", "TableLocks", "Changes", "ReplicaReads", "RemoteLocks"],
     ["Datacenters", "Failover", "Upgrades"],
     ["Settings"],
     ["Storage", "Repair", "Cluster", "Startup"],

@@ -136,6 +136,8 @@
     case postponedLockSkipped = "postponed-lock-skipped"
     /// A statement of a routine takes its snapshot before the pending locks of earlier statements are granted.
     case readBeforePendingLock = "read-before-pending-lock"
+    /// An insert leaves its lock to the commit although its parent existed before the transaction.
+    case deferredLockForOldParent = "deferred-lock-for-old-parent"
 
     /// An update leaves the row's old entry in a secondary index, and adds no new one.
     case indexEntryKept = "index-entry-kept"

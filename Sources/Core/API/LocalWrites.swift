@@ -14,6 +14,10 @@ package protocol LocalWrites: AnyObject {
   /// Like `lock`, if the key has this row. Returns false to decline.
   func lock(_ key: [UInt8], _ mode: LockMode, expecting row: [UInt8]?, in slot: SessionRequest.Slot) -> Bool
 
+  /// Treats new rows as locked and free without a request, and lets the commit take their locks (Docs/Decisions/0215). Returns false
+  /// to decline.
+  func deferLocks(on rows: NewRows, in slot: SessionRequest.Slot) -> Bool
+
   /// Whether the lane has a copy of a table, and a valid lease on it (Docs/Decisions/0207).
   func isCached(_ table: TableID) -> Bool
 
@@ -31,6 +35,24 @@ package protocol LocalWrites: AnyObject {
   /// Whether this lane leads one shard with a whole table and a key, in which no transaction has a lock. A write outside
   /// any transaction is then one command, and waits for nobody.
   func leadsWithoutLocks(_ table: TableID, and key: [UInt8]) -> Bool
+}
+
+/// The rows of an insert, whose keys no other transaction can create if the transaction itself has created their owners.
+package struct NewRows {
+  /// The state keys of the rows and of their index entries. They are locked in the mode `noKeyUpdate`.
+  package let keys: [[UInt8]]
+  /// The rows that they refer to. The transaction must have written all of them.
+  package let parents: [[UInt8]]
+  /// The positions of the parents whose keys are part of the new primary keys. Empty for generated row IDs.
+  package let owners: Range<Int>
+  /// A key that has yet to be locked in the mode `share`, and the row that it must have.
+  package var tableLock: (key: [UInt8], row: [UInt8]?)?
+
+  package init(keys: [[UInt8]], parents: [[UInt8]], owners: Range<Int>) {
+    self.keys = keys
+    self.parents = parents
+    self.owners = owners
+  }
 }
 
 package enum DirectLock {

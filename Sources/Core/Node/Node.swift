@@ -19,6 +19,7 @@
 //     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
 //     ReplicaReads                         linearizable reads on followers
+//     RemoteLocks                          in the same layer: fewer and cheaper lock requests to other lanes
 //     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
 //     LockReclaim                          in the same layer: row locks after a change of leader
 //     CachedTables                         in the same layer: leases on small tables, and the foreign keys that rely on them
@@ -195,7 +196,7 @@ package final class Node {
       writePath: writePath, timestamps: timestamps)
     readIndexes = ReadIndexClient(lane: lane, raftDriver: raftDriver, client: transactions.client)
     sessions = SessionService(
-      lane: lane, client: transactions.client, coordinator: transactions.coordinator,
+      lane: lane, replicaSet: replicaSet, client: transactions.client, coordinator: transactions.coordinator,
       statements: transactions.statements, runs: transactions.runs, writePath: writePath, monitor: transactions.monitor,
       sequences: transactions.sequences, directReads: directReads, heldSnapshots: transactions.heldSnapshots,
       leases: transactions.leaseHolder, freshness: transactions.freshnessExpiry,

@@ -65,6 +65,9 @@ package struct NodeStatistics: Sendable {
   package var tableCacheRevocations: UInt64 = 0
   /// The commits whose `CommitDeadline` had passed.
   package var lateCommits: UInt64 = 0
+  /// The locks of new rows that were left to the commit, and the table locks that were taken ahead of their inserts and used.
+  package var deferredLocks: UInt64 = 0
+  package var predictedLocks: UInt64 = 0
   package var lockWaits: UInt64 = 0
   package var deadlocks: UInt64 = 0
   package var deadlinesMissed: UInt64 = 0

@@ -115,6 +115,12 @@ import Testing
     try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "08")
     yielding.queueing = .never
     try expect(.lock(yielding), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "10")
+    var predicting = lock
+    predicting.ahead = TableID(100)
+    try expect(.lock(predicting), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "20", "64000000")
+    var deferred = write
+    deferred.takesLock = true
+    try expect(.commit([deferred], []), "08", "01", Golden.a, Golden.seven, "0101aa", "04000000", "40", "00")
     var group = lock
     group.rows = [
       LockRequest.Row(key: b, isHeld: true, options: [.skipsExisting, .ignoresSnapshot], mode: .keyShare),

@@ -274,6 +274,13 @@ final class PeerDispatcher {
     }
     // A follower read on the sender is waiting for the commit index.
     if case .latestVersion = operation, replica !== lane.system { raftDriver.stepRaft(replica, .commitUrgent) }
+    let span = lane.tracer.takeParent(of: origin)
+    if span == nil, case .shard(let request) = operation,
+      let reply = transactions.immediateLocks.reply(to: request, at: replica)
+    {
+      activity.countLoad(replica, operation, isRemote: true)
+      return router.deliver(origin, reply)
+    }
     let remaining = min(remaining, lane.settings.limits.deadlineMax)
     var request = PendingRequest(
       origin: origin, deadline: lane.now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)
@@ -282,7 +289,7 @@ final class PeerDispatcher {
       request.operation = read
       request.rewrites = .removedStorageScope
     }
-    router.admit(request, under: lane.tracer.takeParent(of: origin))
+    router.admit(request, under: span)
   }
 
   private func handleSnapshotMessage(_ replica: Replica, _ message: SnapshotMessage, from node: NodeID) {

@@ -27,16 +27,18 @@ struct LockGroup {
   private static let keysMax = 576
 
   /// Groups the first calls. Returns nil unless at least two of them fit, and one of these needs a lock from a shard.
-  init?(_ candidates: ArraySlice<SessionCall>, in transaction: Transaction, _ client: ShardClient) {
+  init?(_ candidates: ArraySlice<SessionCall>, in transaction: Transaction, _ client: ShardClient, _ lane: Lane) {
     // A transaction with intents checks after each read that it has not been aborted.
     guard transaction.end == nil, transaction.anchor == nil, !transaction.mustSpillLocks else { return nil }
-    for call in candidates { guard add(call, in: transaction, client) else { break } }
+    for call in candidates { guard add(call, in: transaction, client, lane) else { break } }
     guard calls.count > 1, requestsLock else { return nil }
   }
 
   private var requestsLock: Bool { rows.contains { !$0.options.contains(.onlyReads) } }
 
-  private mutating func add(_ call: SessionCall, in transaction: Transaction, _ client: ShardClient) -> Bool {
+  private mutating func add(_ call: SessionCall, in transaction: Transaction, _ client: ShardClient, _ lane: Lane)
+    -> Bool
+  {
     guard let (all, lock) = call.groupedAccess, !all.isEmpty, keys.count + known.count + all.count <= Self.keysMax
     else {
       return false
@@ -44,7 +46,7 @@ struct LockGroup {
     var wanted: [[UInt8]] = []
     for key in all {
       guard !keys.contains(key) else { return false }
-      if case .lock(_, let lock) = call, let state = LockedRows.state(of: key, lock, in: transaction) {
+      if case .lock(_, let lock) = call, let state = LockedRows.state(of: key, lock, in: transaction, lane) {
         known[key] = state
         continue
       }
@@ -87,10 +89,10 @@ struct LockGroup {
   }
 
   /// Passes the rows that have been locked to `LockedRows`.
-  func keep(_ states: [[UInt8]: RowState], in transaction: Transaction, _ catalog: Catalog) {
+  func keep(_ states: [[UInt8]: RowState], in transaction: Transaction) {
     for case .lock(let keys, let lock) in calls {
       let found = keys.filter { states[$0]?.row != nil }
-      LockedRows.keep(found.compactMap { states[$0] }, of: found, lock, in: transaction, catalog)
+      LockedRows.keep(found.compactMap { states[$0] }, of: found, lock, in: transaction)
     }
   }
 }

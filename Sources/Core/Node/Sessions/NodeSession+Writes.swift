@@ -20,6 +20,11 @@ extension NodeSession: LocalWrites {
     return components.directWrites.lock(key, mode, expecting: row, in: transaction)
   }
 
+  func deferLocks(on rows: NewRows, in name: SessionRequest.Slot) -> Bool {
+    guard let transaction = slot(name).owned else { return false }
+    return components.deferredLocks.add(rows, to: transaction)
+  }
+
   func isCached(_ table: TableID) -> Bool { components.directReads.copies.current(table) != nil }
 
   func reference(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), in name: SessionRequest.Slot) -> Bool {

@@ -19,6 +19,8 @@ final class NodeSession: LocalSession {
     let directories: DirectoryCache
     let directReads: DirectReads
     let directWrites: DirectWrites
+    let shortLocks: ShortLocks
+    let deferredLocks: DeferredLocks
     let heldSnapshots: HeldSnapshots
     let leases: CatalogLeaseHolder
     let spaceBudget: SpaceBudget
@@ -175,9 +177,31 @@ final class NodeSession: LocalSession {
         complete(run, SessionCalls.result(of: end), commits: true)
       }
     }
-    let limits = SessionCalls.Limits(
-      statement: run.limit, lock: run.request.lockTimeout.map { lane.now + $0 } ?? .never
-    ) { [self] in current === run }
+    let lockLimit = run.request.lockTimeout.map { lane.now + $0 } ?? .never
+    if call.locks, let group = components.shortLocks.group(run.request.calls[run.results.count...], in: slot) {
+      return lock(group, for: run, in: slot, until: lockLimit)
+    }
+    execute(call, of: run, in: slot, lockLimit: lockLimit)
+  }
+
+  /// Executes all remaining calls with one request.
+  @inline(never) private func lock(
+    _ group: ShortLockGroup, for run: Run, in slot: TransactionSlot, until lockLimit: Instant
+  ) {
+    let deadline = min(lane.now + SessionCalls.callTime, run.limit, lockLimit)
+    components.shortLocks.send(group, until: deadline) { [self] response in
+      let outcome = components.shortLocks.outcome(of: group, response, in: slot)
+      guard current === run, let call = run.call else { return }
+      switch outcome {
+      case .granted(let states): finish(run, group.appendResults(from: states, to: &run.results) ? nil : .mismatch)
+      case .failed(let failure): finish(run, failure)
+      case .undecided: execute(call, of: run, in: slot, lockLimit: lockLimit)
+      }
+    }
+  }
+
+  private func execute(_ call: SessionCall, of run: Run, in slot: TransactionSlot, lockLimit: Instant) {
+    let limits = SessionCalls.Limits(statement: run.limit, lock: lockLimit) { [self] in current === run }
     if case .advisory(let call) = call { return execute(call, of: run, limits) }
     if run.results.count + 1 < run.request.calls.count,
       call.groupedAccess != nil || call.newTable != nil || call.readsRows,

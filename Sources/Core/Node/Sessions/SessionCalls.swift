@@ -28,7 +28,7 @@ final class SessionCalls {
   private let replicaGets: ReplicaGets
 
   /// The time for a call without a timeout. It covers a failover. A lock wait is renewed after it.
-  private static let callTime = Nanoseconds.seconds(30)
+  static let callTime = Nanoseconds.seconds(30)
   /// The time to validate a cached result. It is short, because the query itself may not need a shard that is unavailable.
   private static let checkTime = Nanoseconds.milliseconds(250)
   /// The time to return values to a sequence. A statement that has committed should not wait for an election to avoid a gap.
@@ -165,12 +165,12 @@ final class SessionCalls {
 
   /// Whether a failed call ends its transaction. The victim of a deadlock loses only its wait, and its session then rolls back to the
   /// last savepoint. A transaction of the row API is always rolled back whole.
-  private static func aborts(_ problem: Problem, in slot: TransactionSlot) -> Bool {
+  static func aborts(_ problem: Problem, in slot: TransactionSlot) -> Bool {
     problem.endsTransaction && (problem.code != .deadlock || slot.isJoined)
   }
 
   /// Returns nil for a transaction that is active or has committed.
-  private static func problem(after end: TransactionEnd?) -> Problem? {
+  static func problem(after end: TransactionEnd?) -> Problem? {
     switch end {
     case nil, .committed: nil
     case .aborted(let problem): problem.retry == .unknown ? problem.asRollback : problem
@@ -231,11 +231,11 @@ final class SessionCalls {
         deliver($0.map { .states($0) })
       }
     case .lock(let keys, let request):
-      if let states = LockedRows.states(of: keys, request, in: transaction) { return done(.success(Self.rows(states))) }
-      lock(keys, request, in: transaction, limits) { [lane] result in
-        if case .success(let states) = result {
-          LockedRows.keep(states, of: keys, request, in: transaction, lane.catalog)
-        }
+      if let states = LockedRows.states(of: keys, request, in: transaction, lane) {
+        return done(.success(Self.rows(states)))
+      }
+      lock(keys, request, in: transaction, limits) { result in
+        if case .success(let states) = result { LockedRows.keep(states, of: keys, request, in: transaction) }
         deliver(result.map(Self.rows))
       }
     case .scan(let range, let limit, let validation):
@@ -445,10 +445,10 @@ final class SessionCalls {
       return true
     }
     guard !coordinator.isOverMemory, let transaction = slot.transaction,
-      let group = LockGroup(calls, in: transaction, client)
+      let group = LockGroup(calls, in: transaction, client, lane)
     else { return false }
-    waitForLocks(in: transaction, limits) { [lane, coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in
-      if case .success(let states) = result { group.keep(states, in: transaction, lane.catalog) }
+    waitForLocks(in: transaction, limits) { [coordinator] (result: Result<[[UInt8]: RowState], SessionFailure>) in
+      if case .success(let states) = result { group.keep(states, in: transaction) }
       if case .failure(.problem(let problem)) = result, Self.aborts(problem, in: slot) {
         coordinator.abort(transaction, because: problem)
       }

@@ -9,7 +9,8 @@ final class SessionService {
   private var sessions: [SessionID: NodeSession] = [:]
 
   init(
-    lane: Lane, client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner, runs: RunSender,
+    lane: Lane, replicaSet: ReplicaSet, client: ShardClient, coordinator: TransactionCoordinator,
+    statements: StatementRunner, runs: RunSender,
     writePath: WritePath, monitor: TransactionMonitor, sequences: SequenceService, directReads: DirectReads,
     heldSnapshots: HeldSnapshots, leases: CatalogLeaseHolder, freshness: FreshnessExpiry,
     participant: TransactionParticipant,
@@ -21,10 +22,13 @@ final class SessionService {
       lane: lane, client: client, coordinator: coordinator, statements: statements, runs: runs, writePath: writePath,
       leases: leases, freshness: freshness, leaderSnapshots: leaderSnapshots, replicaGets: replicaGets)
     let directWrites = DirectWrites(lane: lane, reads: directReads, coordinator: coordinator, participant: participant)
+    let predictor = LockPredictor(lane: lane, coordinator: coordinator)
     components = NodeSession.Components(
       lane: lane, client: client, coordinator: coordinator, monitor: monitor, calls: calls, sequences: sequences,
       advisoryLocks: advisoryLocks, directories: DirectoryCache(lane: lane), directReads: directReads,
       directWrites: directWrites,
+      shortLocks: ShortLocks(lane: lane, client: client, coordinator: coordinator, predictor: predictor),
+      deferredLocks: DeferredLocks(lane: lane, replicaSet: replicaSet, coordinator: coordinator, predictor: predictor),
       heldSnapshots: heldSnapshots, leases: leases, spaceBudget: spaceBudget)
   }
 

@@ -40,6 +40,7 @@ final class Transactions {
   let reclaimGrantor: ReclaimGrantor
   let reclaimer: LockReclaimer
   let participant: TransactionParticipant
+  let immediateLocks: ImmediateLocks
   let resolver: TransactionResolver
   let coordinator: TransactionCoordinator
   let statements: StatementRunner
@@ -67,6 +68,7 @@ final class Transactions {
     participant = TransactionParticipant(
       lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer, client: client,
       leases: leaseGrantor, tableLeases: tableLeaseGrantor, reclaims: reclaimGrantor)
+    immediateLocks = ImmediateLocks(lane: lane, reads: directReads, participant: participant)
     resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)
     let committer = TransactionCommitter(lane: lane, client: client)
     coordinator = TransactionCoordinator(

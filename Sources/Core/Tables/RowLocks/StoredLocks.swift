@@ -91,6 +91,14 @@ struct StoredLockLookup {
     self.applied = applied
   }
 
+  /// Checks a write with `RowWrite.takesLock`, for which no lock request has looked at the stored locks.
+  func conflict(withDeferredLockOn row: [UInt8], _ mode: LockMode, of id: TransactionID) throws(PageMissing)
+    -> Conflict?
+  {
+    guard let other = try holder(of: row, conflictingWith: mode, besides: id.begin) else { return nil }
+    return Conflict(.beingChanged, key: row, other: other)
+  }
+
   /// Returns the oldest transaction whose stored lock on a row conflicts with `mode`, other than the one that began at `own`. The
   /// locks of a decided transaction are void.
   func holder(of row: some Collection<UInt8>, conflictingWith mode: LockMode, besides own: Timestamp? = nil)

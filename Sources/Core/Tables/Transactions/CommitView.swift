@@ -11,8 +11,10 @@ struct RowWriteView {
   let releasesLock: Bool
   let mode: LockMode
   let passesFence: Bool
+  let takesLock: Bool
 
   static var passesFenceFlag: UInt8 { 0x80 }
+  static var takesLockFlag: UInt8 { 0x40 }
 
   init(from reader: inout ByteReader) throws(DecodeError) {
     key = try reader.readKeyBytes()
@@ -22,7 +24,8 @@ struct RowWriteView {
     let flags = try reader.read(UInt8.self)
     releasesLock = flags & 1 != 0
     passesFence = flags & Self.passesFenceFlag != 0
-    mode = try LockMode.decode((flags & ~Self.passesFenceFlag) >> 1) ?? .update
+    takesLock = flags & Self.takesLockFlag != 0
+    mode = try LockMode.decode((flags & ~(Self.passesFenceFlag | Self.takesLockFlag)) >> 1) ?? .update
   }
 
   /// Reads a list of writes. Throws unless their keys ascend.
@@ -45,6 +48,7 @@ struct RowWriteView {
     write.releasesLock = releasesLock
     write.mode = mode
     write.passesFence = passesFence
+    write.takesLock = takesLock
     return write
   }
 }

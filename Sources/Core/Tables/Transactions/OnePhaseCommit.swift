@@ -99,6 +99,13 @@ struct OnePhaseCommit {
     {
       return Conflict(.beingChanged, key: Array(key), other: other.id)
     }
+    if write.takesLock, area.totals.transactions.participants > 0,
+      let conflict = try staging({ () throws(PageMissing) in
+        try StoredLockLookup(area.applied)?.conflict(withDeferredLockOn: Array(key), write.mode, of: id)
+      })
+    {
+      return conflict
+    }
     let found = try area.findApplied(key)
     guard found?.version == write.version else {
       return Conflict(.changed, key: Array(key), committedAt: found?.version)

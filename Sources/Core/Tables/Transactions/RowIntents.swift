@@ -37,6 +37,11 @@ struct RowIntents {
       if let other = try others.writer(of: write.key) {
         return Conflict(.beingChanged, key: write.key, other: other.id)
       }
+      if write.takesLock,
+        let conflict = try StoredLockLookup(area.applied)?.conflict(withDeferredLockOn: write.key, write.mode, of: id)
+      {
+        return conflict
+      }
       guard !request.isReplicated || write.key == request.anchor else { continue }
       let latest = try area.applied.getInOrder(write.key).map { StoredValue.version($0) }
       guard latest == write.version else { return Conflict(.changed, key: write.key, committedAt: latest) }

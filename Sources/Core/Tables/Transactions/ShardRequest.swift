@@ -248,6 +248,9 @@ package struct LockRequest: Equatable, Sendable {
   /// If false, a row that another transaction has locked or written is a conflict.
   package var waits = true
   package var queueing = Queueing.untilGranted
+  /// A table whose schema key the leader may also lock, in the mode `share` and in the next generation. The response then has a further
+  /// row. The request never waits for it. It requires cluster version 3.
+  package var ahead: TableID?
 
   /// False if the shard responds with a conflict instead of making the request wait for another transaction.
   package var mayWait: Bool { waits && queueing != .never }
@@ -288,6 +291,9 @@ package struct RowWrite: Equatable, Sendable {
   package var mode = LockMode.update
   /// Whether a session has written the row under a lock on its descriptor, so that no `TableFence` applies.
   package var passesFence = false
+  /// Whether the transaction has not locked the new row, so that the leader does so before it proposes the command. It requires cluster
+  /// version 3.
+  package var takesLock = false
 
   package init(key: [UInt8], version: Timestamp?, row: [UInt8]?, generation: UInt32) {
     (self.key, self.version, self.row, self.generation) = (key, version, row, generation)

@@ -12,7 +12,7 @@ import FSTables
 ///
 /// 1. Each change is translated into the removals and the additions of keys in the table and its indexes.
 /// 2. All those keys are locked, rows before index entries. A row that loses a key is locked FOR UPDATE. An INSERT in a routine may
-///    leave its locks pending.
+///    leave its locks pending, and one whose keys are certain to be free may leave them to the commit.
 /// 3. The keys are written in order. Like PostgreSQL, this checks uniqueness row by row.
 ///
 /// A writer can serve many statements, one after the other. It keeps only empty buffers between calls.
@@ -186,7 +186,26 @@ package final class TableWriter {
   @inline(__always) private func lock(for changes: [Change], _ primary: TableLayout, _ writes: WriteSet) throws {
     if !rowsLosingKeys.isEmpty { try writes.lock(rowsLosingKeys, .update, areNew: true) }
     if hasIndexKeysFirst { try writes.lock(rowKeys, areNew: true) }
+    if writes.mayDeferLocks, removals.isEmpty { return try lockOrDefer(for: changes, writes) }
     try writes.lock(keys, areNew: true) { context.environment.prefetch(for: changes, of: primary.table) }
+  }
+
+  /// Leaves the locks of new rows to the commit if no other transaction can create their keys (Docs/Decisions/0215). The key of an
+  /// entry that is not unique includes that of its row.
+  @inline(never) private func lockOrDefer(for changes: [Change], _ writes: WriteSet) throws {
+    let environment = context.environment
+    let table = primary.table
+    let storage = primary.stored.id
+    guard !keys.isEmpty, keys.count <= Self.pendingKeysMax, changes.allSatisfy({ $0.old == nil }),
+      !hasPrimaryKey || !table.foreignKeys.isEmpty, !table.hasNamedStorage,
+      secondary.allSatisfy({ $0.isValid && !$0.checksConflicts }),
+      additions.allSatisfy({ $0.unique == nil || StateKey.table(of: $0.key) == storage })
+    else { return try writes.lock(keys, areNew: true) { environment.prefetch(for: changes, of: table) } }
+    let needed = environment.prefetch(for: changes, of: table)
+    guard !hasPrimaryKey || needed.owners != nil, environment.storage.deferLocks(on: keys, needed) else {
+      return try writes.lock(keys, areNew: true) { needed }
+    }
+    try writes.assumeFree(keys)
   }
 
   /// Continues as if the keys of new rows were free. Returns false, without an effect, if they have to be locked now.

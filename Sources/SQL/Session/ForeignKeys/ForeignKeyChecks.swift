@@ -285,9 +285,24 @@ package final class ForeignKeyChecks {
       }
       let event = Event(
         key: key.oid, child: table.oid, kind: .referenced, isImmediate: false, options: key.options, values: values)
-      if !isDeferred(event) { add(event, to: &prefetch) }
+      guard !isDeferred(event) else { continue }
+      let start = prefetch.parents.count
+      add(event, to: &prefetch)
+      if prefetch.owners == nil, !values.isEmpty, prefetch.parents.count == start + values.count,
+        isOwning(key, of: table)
+      {
+        prefetch.owners = start..<prefetch.parents.count
+      }
     }
     return prefetch
+  }
+
+  /// Whether a row with a given primary key can be committed only if the row that this key then refers to exists.
+  private func isOwning(_ key: ForeignKeyDescriptor, of table: TableDescriptor) -> Bool {
+    guard key.isValidated, !key.options.isDeferrable, isEnforced(key.oid, on: table),
+      let columns = table.primaryKey?.columns
+    else { return false }
+    return key.columns.allSatisfy { id in columns.contains { $0.id == id } }
   }
 
   /// Adds nothing before the session has checked the foreign key once, with the descriptors locked.

@@ -5,6 +5,9 @@ package struct Prefetch {
   /// These are locked FOR KEY SHARE, one list after the other.
   package var descriptors: [[UInt8]] = []
   package var parents: [[UInt8]] = []
+  /// The positions in `parents` of all rows that one foreign key refers to, if its columns are part of the new rows' primary key and
+  /// it is certain to hold for every committed row.
+  package var owners: Range<Int>?
 
   /// Leaves space for the statement's own keys in one `LockGroup`.
   private static let mergedKeysMax = 256

@@ -37,6 +37,7 @@ extension StorageTransaction {
       return row
     }
     locksByRequest = true
+    state.hasLockedByRequest = true
     return try rows([key]) { .lock($0, lock) }[0]
   }
 
@@ -92,6 +93,7 @@ extension StorageTransaction {
     let requestKeysMax = Self.stepRowsMax
     let extra = keys.count - count <= requestKeysMax ? early ?? prefetching() : Prefetch()
     locksByRequest = true
+    state.hasLockedByRequest = true
     for start in stride(from: count, to: keys.count, by: requestKeysMax) {
       let indexes = (start..<min(start + requestKeysMax, keys.count)).map { order?[$0] ?? $0 }
       let part = indexes.map { keys[$0] }
@@ -138,6 +140,33 @@ extension StorageTransaction {
     // A postponed lock may have yet to begin the transaction.
     if state.hasPostponedCalls, beginTimestamp == nil { prepareShortRequest() }
     applyOrDefer(.passFence(table))
+  }
+
+  // MARK: - Deferred locks
+
+  /// Whether `deferLocks` may succeed. It is false as long as all locks have been direct calls.
+  @inline(__always) package var mayDeferLocks: Bool { state.hasLockedByRequest && isolation == .readCommitted }
+
+  /// Leaves the locks of new keys to the commit, as `LocalWrites.deferLocks` does. Returns false if the caller has to lock them.
+  ///
+  /// - Parameter needed: What the foreign keys of the rows are going to lock. Its `owners` must be set unless the keys are row IDs.
+  package func deferLocks(on keys: [[UInt8]], _ needed: Prefetch) -> Bool {
+    guard needed.descriptors.isEmpty, allowsDirectWrites, outer == nil, !boundaries.areUnsent, !hasUnsentSavepoint,
+      !state.hasPostponedCalls, !session.hasTemporaryRows, let local = session.local
+    else { return false }
+    var rows = NewRows(keys: keys, parents: needed.parents, owners: needed.owners ?? 0..<0)
+    if hasPreconditions {
+      guard preconditions.count == 1, case .expect(let key, let row, .locked(.share)) = preconditions[0] else {
+        return false
+      }
+      rows.tableLock = (key, row)
+    }
+    guard local.deferLocks(on: rows, in: slot) else { return false }
+    if hasPreconditions { preconditions = [] }
+    for key in needed.parents { prefetched.addParent(key) }
+    state.mustCommit = true
+    locksByRequest = false
+    return true
   }
 
   // MARK: - Pending locks

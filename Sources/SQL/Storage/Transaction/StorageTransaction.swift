@@ -85,6 +85,8 @@ package final class StorageTransaction {
     /// Whether a guest knows that the node protects no snapshot for this slot.
     var hasReleasedSnapshots = false
     var mustCommit = false
+    /// Whether any row lock has needed a request.
+    var hasLockedByRequest = false
     var snapshot: Timestamp?
     fileprivate var fixedSnapshot: Timestamp?
     fileprivate var beginTimestamp: Timestamp?

@@ -134,9 +134,12 @@ package final class WriteSet {
   /// Whether no key has been locked since the last flush.
   package var isEmpty: Bool { entries.isEmpty }
 
-  /// Treats new keys as locked and free, once they are among the transaction's `PendingLocks`. The set must be empty.
+  /// See `StorageTransaction.mayDeferLocks`. An UPDATE has locked its rows before, and so never pays for the call.
+  @inline(__always) package var mayDeferLocks: Bool { entries.isEmpty && storage.mayDeferLocks }
+
+  /// Treats new keys as locked and free, once their locks are pending or deferred. The set must be empty.
   package func assumeFree(_ keys: [[UInt8]]) throws {
-    precondition(isEmpty && storage.hasPendingLocks, "a pending lock is the first that a statement has on its key")
+    precondition(isEmpty, "a lock that is taken later is the first that a statement has on its key")
     writeCountAtLock = storage.writeCount
     for key in keys where position(of: key) == nil { try add(key, nil, .noKeyUpdate) }
   }

@@ -123,6 +123,10 @@ struct NodeMetrics {
     page.counter(
       "late_commits_total", "Commits under a lease that their shard declined, and that took the general protocol.",
       statistics.lateCommits)
+    page.counter("deferred_locks_total", "Locks on new rows that were left to the commit.", statistics.deferredLocks)
+    page.counter(
+      "predicted_locks_total", "Table locks that an insert found taken by the previous request.",
+      statistics.predictedLocks)
     page.gauge("row_locks", "Row locks in the shards that this node leads.", UInt64(gauges.locks))
     page.gauge("lock_waiters", "Requests that are waiting for a transaction.", UInt64(gauges.lockWaits))
     page.counter("lock_waits_total", "Times that a request had to wait for a transaction.", statistics.lockWaits)

@@ -106,6 +106,10 @@ final class GuardedSession: LocalSession {
     CriticalSection.run { node.lock(key, mode, expecting: row, in: slot) }
   }
 
+  func deferLocks(on rows: NewRows, in slot: SessionRequest.Slot) -> Bool {
+    CriticalSection.run { node.deferLocks(on: rows, in: slot) }
+  }
+
   func isCached(_ table: TableID) -> Bool {
     CriticalSection.run { node.isCached(table) }
   }

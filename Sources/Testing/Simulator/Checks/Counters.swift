@@ -51,6 +51,7 @@ enum InterestingState: Int, CaseIterable {
   case lockReclaimed, reclaimRefused
   case cachedRead, cachedReference, cacheRevoked, lateCommit
   case parallelCommit, parallelCommitRecovered, parallelCommitPrevented, lastAgentCommit, commitTimestampChecked
+  case deferredLock, predictedLock
   case statusFound, statusForgotten, readSkew, writeSkew
 
   /// States that only seeds with transactions reach. The two skews show that the checker can find anomalies.
@@ -135,6 +136,8 @@ enum InterestingState: Int, CaseIterable {
     case .cachedReference: "foreign key checked in a cached table"
     case .cacheRevoked: "cached table revoked"
     case .lateCommit: "commit declined after its deadline"
+    case .deferredLock: "lock left to the commit"
+    case .predictedLock: "table lock taken ahead of its insert"
     case .lockReclaimed: "lock reclaimed at a new leader"
     case .reclaimRefused: "reclaim of locks refused"
     case .statusFound: "transaction status queried"
@@ -288,7 +291,7 @@ extension SimulationCounters {
     if !hasSpreadSessions { excluded.append(.sessionChangedLane) }
     if !hasElectionTimeouts { excluded += [.electionTimeoutChanged, .longLeaseChecked] }
     let ofOneFocus: [InterestingState] = [
-      .cutOffFollowerChecked, .cachedRead, .cachedReference, .cacheRevoked, .lateCommit,
+      .cutOffFollowerChecked, .cachedRead, .cachedReference, .cacheRevoked, .lateCommit, .deferredLock, .predictedLock,
     ]
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
     let excused = (InterestingState.ofScenarios + ofLinks + excluded + ofOneFocus).map {

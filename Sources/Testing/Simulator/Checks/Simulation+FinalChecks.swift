@@ -227,6 +227,8 @@ extension Simulation {
     counters.states[InterestingState.cachedReference.rawValue] += statistics.tableCacheReferences
     counters.states[InterestingState.cacheRevoked.rawValue] += statistics.tableCacheRevocations
     counters.states[InterestingState.lateCommit.rawValue] += statistics.lateCommits
+    counters.states[InterestingState.deferredLock.rawValue] += statistics.deferredLocks
+    counters.states[InterestingState.predictedLock.rawValue] += statistics.predictedLocks
     counters.states[InterestingState.lockReclaimed.rawValue] += statistics.locksReclaimed
     counters.states[InterestingState.reclaimRefused.rawValue] += statistics.reclaimsRefused
     counters.states[InterestingState.payloadRelayed.rawValue] += statistics.payloadsRelayed

@@ -169,14 +169,14 @@ final class StatementRunner {
   }
 
   /// Adds to a row of a request for `mode` what the transaction already holds.
-  private static func completed(_ wanted: LockRequest.Row, _ mode: LockMode, in transaction: Transaction)
+  static func completed(_ wanted: LockRequest.Row, _ mode: LockMode, in transaction: Transaction)
     -> LockRequest.Row
   {
     guard let entry = transaction.buffer[wanted.key] else { return wanted }
     var row = wanted
-    row.isHeld = true
+    row.isHeld = !entry.isDeferred
     guard let mode = row.mode(in: mode), !entry.mode.covers(mode) else { return row }
-    row.upgradedMode = entry.mode
+    if row.isHeld { row.upgradedMode = entry.mode }
     if entry.isWritten { row.options.insert(.ignoresSnapshot) }
     return row
   }

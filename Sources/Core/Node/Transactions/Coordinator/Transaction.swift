@@ -66,6 +66,9 @@ final class Transaction {
   var runs: RunQueue?
   /// Nil until a session's request has locked a row that is worth keeping.
   var lockedRows: LockedRows?
+  /// The table of the row that a session's request has locked last, and the last lock that was requested ahead. See `LockPredictor`.
+  var lastLockedTable: TableID?
+  var prediction: LockPredictor.Prediction?
   /// Nil until the transaction relies on a lease.
   var leased: LeasedState?
   var reads = ReadSet()
@@ -143,6 +146,9 @@ final class Transaction {
 
   /// Notes that a shard may hold locks, so that they are released in the end.
   func noteLocks(in shard: ShardID) { if grants(in: shard) == nil { lockedShards.append(LockedShard(shard: shard)) } }
+
+  /// Notes a commit in one phase. Its shard has released the locks, so no message has to follow unless another shard may have some.
+  func noteLocksReleasedByCommit() { if lockedShards.count == 1 { lockedShards.removeLast() } }
 
   /// Returns nil unless the shard may hold locks.
   @inline(__always) func grants(in shard: ShardID) -> LockedShard.Grants? {

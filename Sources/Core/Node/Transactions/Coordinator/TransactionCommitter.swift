@@ -50,6 +50,7 @@ final class TransactionCommitter {
     }
     let anchor = request.key
     client.send(request, until: deadline) { [self] response in
+      if case .success(.status(.committed, _)) = response { transaction.noteLocksReleasedByCommit() }
       guard case .success(.spansShards) = response else {
         return conclude(transaction, at: anchor, response, until: deadline, then: done)
       }
@@ -81,6 +82,7 @@ final class TransactionCommitter {
         plain, after: max(transaction.id.begin, client.latestTimestamp(inShardOf: plain.key)), client, cached)
     else { return commitWithLocks() }
     client.send(request, until: deadline) { [self] response in
+      if case .success(.status(.committed, _)) = response { transaction.noteLocksReleasedByCommit() }
       guard case .success(.spansShards) = response else {
         return conclude(transaction, at: request.key, response, decision: request, until: deadline, then: done)
       }

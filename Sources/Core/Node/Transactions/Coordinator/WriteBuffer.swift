@@ -32,6 +32,8 @@ final class WriteBuffer {
     /// Whether the transaction saw a row when it took the lock, and whether that was its own intent.
     fileprivate var exists: Bool
     fileprivate var isIntent: Bool
+    /// Whether the shard may lack the lock, so that the write has to take it. See `DeferredLocks`.
+    fileprivate(set) var isDeferred = false
     fileprivate(set) var write: Write?
     /// The writes that a rollback to a savepoint can restore or a command can read, oldest first; one for each generation.
     /// Nil is cheaper to copy than an empty array.
@@ -155,6 +157,16 @@ final class WriteBuffer {
     byteCount += key.count + Self.entryBytes
   }
 
+  /// Treats a key that is not in the buffer as locked for an insert, and as having no row.
+  func noteDeferredLock(_ key: [UInt8], in shard: ShardID) {
+    guard case .gap(let gap) = key.withBytes({ entries.locate($0) }) else { return }
+    let entry = Entry(
+      mode: .noKeyUpdate, lockedIn: generation, shard: shard, version: nil, storedBytes: 0, origin: nil, exists: false,
+      isIntent: false, isDeferred: true)
+    entries.insert(key, consume entry, at: gap)
+    byteCount += key.count + Self.entryBytes
+  }
+
   /// Notes that the transaction itself has raised the epoch of a schema key, if it still has that lock.
   func noteVersion(_ version: Timestamp, of key: [UInt8]) {
     if let position = position(of: key) { entries[position].version = version }
@@ -217,6 +229,7 @@ final class WriteBuffer {
       if let write = entries[position].write {
         var row = RowWrite(key: key, version: version, row: write.row, generation: write.generation)
         row.mode = entries[position].mode
+        row.takesLock = entries[position].isDeferred
         written(SizedWrite(write: row, storedBytes: storedBytes))
       } else {
         let check = RowCheck(key: key, version: version, mode: entries[position].checkedMode)
@@ -316,7 +329,7 @@ final class WriteBuffer {
     // Going back through the upgrades finds the mode that each one has reached, and in the end the first mode. Never iterated.
     var earlierModes: [Int: LockMode] = [:]
     for upgrade in upgrades.reversed() {
-      guard let position = position(of: upgrade.key), entries[position].shard == shard,
+      guard let position = position(of: upgrade.key), entries[position].shard == shard, !entries[position].isDeferred,
         entries[position].lockedIn < upgrade.generation
       else { continue }
       let reached = earlierModes.updateValue(upgrade.mode, forKey: position) ?? entries[position].mode
@@ -325,7 +338,7 @@ final class WriteBuffer {
     var next = entries.first
     while let position = next {
       next = entries.next(after: position)
-      guard entries[position].shard == shard else { continue }
+      guard entries[position].shard == shard, !entries[position].isDeferred else { continue }
       let mode = earlierModes[position] ?? entries[position].mode
       claims.append(LockClaim(key: entries.key(at: position), mode: mode, generation: entries[position].lockedIn))
     }
@@ -522,6 +535,7 @@ extension SizedWrite {
   init(_ key: [UInt8], _ entry: WriteBuffer.Entry, _ write: WriteBuffer.Write) {
     self.write = RowWrite(key: key, version: entry.version, row: write.row, generation: write.generation)
     self.write.mode = entry.mode
+    self.write.takesLock = entry.isDeferred
     storedBytes = entry.storedBytes
   }
 }

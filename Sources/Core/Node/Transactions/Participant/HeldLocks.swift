@@ -1,6 +1,7 @@
 import FSTables
 
-/// Confirms that a transaction still holds the locks on which one of its requests relies, in at least their modes.
+/// Confirms that a transaction still holds the locks on which one of its requests relies, in at least their modes. A write with
+/// `takesLock` needs none yet.
 struct HeldLocks {
   private let locks: LockTable
   private let holder: LockTable.Holder?
@@ -23,7 +24,7 @@ struct HeldLocks {
     for rows in [write.rows, write.part?.locks ?? []] {
       for row in rows where !include(row.key, row.mode) {
         guard machine.owns(row.key) else { return .spansShards }
-        lost = lost ?? row.key
+        if !row.takesLock { lost = lost ?? row.key }
       }
     }
     return lost.map { .conflict(Conflict(.lockLost, key: $0)) }
@@ -35,7 +36,7 @@ struct HeldLocks {
     // A locked row is almost always owned. Applying makes the final decision.
     for write in writes where !include(write.key, write.mode) {
       guard machine.owns(write.key) else { return .spansShards }
-      lost = lost ?? write.key
+      if !write.takesLock { lost = lost ?? write.key }
     }
     // The schema epoch stands for the lock on a schema key, which may be in another shard.
     for check in checks where !SchemaEpoch.isSchemaKey(check.key) {

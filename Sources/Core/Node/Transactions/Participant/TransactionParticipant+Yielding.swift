@@ -1,8 +1,10 @@
 import FSAPI
 import FSPrimitives
+import FSSchema
 import FSTables
 
-// The waits that end without a lock (Docs/Decisions/0115). They are rare, so they use timers and add nothing to the release of a lock.
+// The waits that end without a lock, or let others pass (Docs/Decisions/0115). They are rare,
+// so they use timers and add nothing to the release of a lock.
 extension TransactionParticipant {
   private static var pollPauseMax: Nanoseconds { .milliseconds(50) }
 
@@ -33,6 +35,15 @@ extension TransactionParticipant {
     ifStillWaiting(replica, handle, after: .milliseconds(UInt64(milliseconds))) { [self] _ in
       fail(replica, handle, Conflict(.locked, key: key))
     }
+  }
+
+  /// As in PostgreSQL, a delete that waits for a row's KEY SHARE locks delays neither new references, nor updates of the row, nor
+  /// ON CONFLICT DO NOTHING.
+  func mayPassQueue(_ key: [UInt8], _ mode: LockMode) -> Bool {
+    guard mode == .keyShare || mode == .noKeyUpdate || mode == .accessShare, !SchemaEpoch.isSchemaKey(key) else {
+      return false
+    }
+    return lane.catalog.table(StateKey.table(of: key)).map { !KeyValueTable.isMetadata($0.name) } ?? false
   }
 
   /// Whether a queued request will leave its queue by itself. A cycle through such a wait is no deadlock.

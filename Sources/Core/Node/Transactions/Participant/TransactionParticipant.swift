@@ -168,13 +168,17 @@ final class TransactionParticipant {
     router.setStage(.waitingForLock, of: handle)
   }
 
-  /// As in PostgreSQL, a delete that waits for a row's KEY SHARE locks delays neither new references, nor updates of the row, nor
-  /// ON CONFLICT DO NOTHING.
-  private func mayPassQueue(_ key: [UInt8], _ mode: LockMode) -> Bool {
-    guard mode == .keyShare || mode == .noKeyUpdate || mode == .accessShare, !SchemaEpoch.isSchemaKey(key) else {
+  /// Takes the locks that a command brings along. Returns false if it has to wait, and will then be routed again.
+  private func acquire(deferred lock: LockRequest, _ replica: Replica, _ handle: RequestHandle, for id: TransactionID)
+    -> Bool
+  {
+    if reclaims.holdsBack(handle, at: replica) || tableLeases.holdsBack(handle, lock, at: replica) { return false }
+    let locks = locks(of: replica)
+    for row in lock.rows where !locks.acquire(row, row.mode ?? lock.mode, for: id, generation: lock.generation) {
+      wait(replica, handle, id, row.key, .lock(row.mode ?? lock.mode, generation: lock.generation))
       return false
     }
-    return lane.catalog.table(StateKey.table(of: key)).map { !KeyValueTable.isMetadata($0.name) } ?? false
+    return true
   }
 
   /// Whether a lock can be granted without a request, in a shard that can serve reads. The applied state must have all earlier
@@ -508,6 +512,7 @@ final class TransactionParticipant {
     default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents(at: replica))
     }
     if let obstacle { return client.respond(to: handle, with: obstacle) }
+    if let lock = request.deferredLocks, !acquire(deferred: lock, replica, handle, for: id) { return }
     replica.locks?.holder(id)?.hasProposed = true
     lane.commands.transaction(request)
     lane.commands.usesReserve = request.freesSpace && request.addsOnlyMetadata(in: replica.machine.catalog)

@@ -1,0 +1,120 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSTables
+
+// A session whose rows another lane leads sends a lock request for almost every statement that writes. This folder makes those
+// requests cheap, and saves some of them (Docs/Decisions/0215):
+//
+//     ShortLocks        the coordinator's short path for a few rows of one shard
+//     ImmediateLocks    the leader's short path for rows that nobody else has locked, in Transactions/Participant
+//     DeferredLocks     leaves the locks of new rows to the commit, if no other transaction can create their keys
+//     LockPredictor     takes the table lock for such an insert with the request of the previous statement
+//
+// Each of them declines whatever is unusual, and the general path then decides.
+
+/// Like `LockGroup`, for calls that only lock a few rows of one shard. Nothing is hashed, and the locks are one request.
+final class ShortLockGroup {
+  let transaction: Transaction
+  /// The shard of the rows according to the local catalog.
+  private(set) var shard: ShardID
+  /// In the order of locking. At least one.
+  private(set) var rows: [LockRequest.Row] = []
+  private let calls: ArraySlice<SessionCall>
+  /// The rows that need no request.
+  private var known: [(key: [UInt8], state: RowState)] = []
+  /// The timeout of one of the locks. It applies to all of them.
+  private var timeoutMilliseconds: UInt16?
+  /// The table of the last of `rows`.
+  private var lastTable: TableID?
+  /// The transaction's generation once the request has been sent.
+  var generation: UInt32 = 0
+  /// Set if the request also asks for a table's lock.
+  var ahead: LockPredictor.Prediction?
+
+  static let keysMax = 12
+
+  /// Returns nil unless all the calls fit, and one of them needs a lock from the shard.
+  init?(_ calls: ArraySlice<SessionCall>, in transaction: Transaction, _ lane: Lane) {
+    self.calls = calls
+    self.transaction = transaction
+    shard = lane.system.shard
+    rows.reserveCapacity(3)
+    for call in calls { guard add(call, lane) else { return nil } }
+    guard !rows.isEmpty else { return nil }
+  }
+
+  private func add(_ call: SessionCall, _ lane: Lane) -> Bool {
+    switch call {
+    case .expect(let key, _, .locked(let mode)): return add(key, SessionLock(mode, ignoresSnapshot: true), lane)
+    case .lock(let keys, let lock):
+      guard lock.waits, !lock.skipsExisting, keys.count <= Self.keysMax else { return false }
+      timeoutMilliseconds = timeoutMilliseconds ?? lock.timeoutMilliseconds
+      for key in keys.count == 1 ? keys : keys.sorted(by: [UInt8].precedes) {
+        if let state = LockedRows.state(of: key, lock, in: transaction, lane) {
+          known.append((key, state))
+        } else if !add(key, lock, lane) {
+          return false
+        }
+      }
+      return true
+    default: return false
+    }
+  }
+
+  private func add(_ key: [UInt8], _ lock: SessionLock, _ lane: Lane) -> Bool {
+    guard rows.count < Self.keysMax, position(of: key) == nil else { return false }
+    let table = StateKey.table(of: key)
+    if table != lastTable {
+      guard !lane.catalog.isSplit(table) else { return false }
+      let place = lane.catalog.firstShard(of: table)
+      guard rows.isEmpty || place == shard else { return false }
+      shard = place
+      lastTable = table
+    }
+    let row = LockRequest.Row(
+      key: key, isHeld: false, options: lock.ignoresSnapshot ? .ignoresSnapshot : [], mode: lock.mode)
+    switch key.withBytes({ transaction.buffer.lockState(of: $0) }) {
+    case .unlocked: rows.append(row)
+    case .locked: rows.append(StatementRunner.completed(row, lock.mode, in: transaction))
+    // The shard does not have the transaction's buffered writes.
+    case .written: return false
+    }
+    return true
+  }
+
+  /// The request for the rows, in the transaction's present generation.
+  var request: LockRequest {
+    var request = LockRequest(
+      rows: rows, mode: .update, generation: transaction.buffer.generation, since: transaction.snapshot,
+      returnsRows: true)
+    if let timeoutMilliseconds { request.queueing = .briefly(milliseconds: timeoutMilliseconds) }
+    return request
+  }
+
+  func position(of key: [UInt8]) -> Int? {
+    rows.indices.first { position in withBytes(rows[position].key, key) { $0.equals($1) } }
+  }
+
+  /// Appends the results of the calls, up to the first that does not find what it expects. Returns false if there is such a call.
+  ///
+  /// - Parameter states: One for each of `rows`.
+  func appendResults(from states: [RowState], to results: inout [SessionResult]) -> Bool {
+    func row(of key: [UInt8]) -> [UInt8]? {
+      if let position = position(of: key) { return states[position].row }
+      return known.first { $0.key == key }?.state.row
+    }
+    results.reserveCapacity(results.count + calls.count)
+    for call in calls {
+      switch call {
+      case .expect(let key, let expected, _):
+        guard row(of: key) == expected else { return false }
+        results.append(.done)
+      case .lock(let keys, _): results.append(.rows(keys.map(row)))
+      default: preconditionFailure("no other call is in a short group")
+      }
+    }
+    return true
+  }
+}
