@@ -199,6 +199,9 @@ package final class LeafBinding {
   private let parts: [Part]
   /// The partitioned tables that the original plan locks, each with a leaf that the copy locks in its place.
   package let lockedParents: [(parent: LockedTable, leaf: TableDescriptor)]
+  /// Set once all those leaves have been found in other groups than the catalog's, which a stored table never leaves. A copy of a plan
+  /// belongs to one statement at a time.
+  package var hasGroupedLeaves = false
 
   package init(_ parts: [Part], lockedParents: [(parent: LockedTable, leaf: TableDescriptor)]) {
     self.parts = parts

@@ -53,10 +53,14 @@ package final class TransactionLocks {
   @inline(never) func lockParents(
     of binding: LeafBinding, isCatalogLatest: Bool, at location: CatalogLocation, as catalog: StoredCatalog
   ) throws {
+    if binding.hasGroupedLeaves, isCatalogLatest, !catalogRows.isUsed { return }
+    var areGrouped = true
     for (parent, leaf) in binding.lockedParents
     where !isCatalogLatest || groupedStorage(of: leaf, in: location.directory) == nil {
+      areGrouped = false
       try lock(parent.table, parent.isWritten ? .share : .keyShare, at: location, as: catalog)
     }
+    binding.hasGroupedLeaves = areGrouped
   }
 
   /// Whether the descriptor of each object that a plan names is locked, or will be by the plan.
