@@ -72,8 +72,8 @@ final class FullBackup {
       while copy.table < copy.tableIDs.count {
         rows += try copyFile()
         progress.update(count: rows, share: total.map { min(1, Double(rows) / Double($0)) })
-        // The pending file lists all files, so saving it after each one would take quadratic time.
-        if copy.manifest.files.count - savedFiles > savedFiles / 64 { try save() }
+        // The pending file lists all tables and files, so saving it after each one would take quadratic time.
+        if copy.manifest.files.count - savedFiles > (savedFiles + copy.tableIDs.count) / 64 { try save() }
       }
     } catch let error as TableDropped {
       Self.release(snapshot, cluster)
