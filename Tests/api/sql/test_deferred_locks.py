@@ -96,6 +96,21 @@ class DeferredLocks(unittest.TestCase):
             commit.result()
         self.assertEqual(self.lines(sale), [1, 2])
 
+    def test_the_commit_waits_for_an_intent_on_the_key(self):
+        # Orphans keep the intents in place. Otherwise they last only while a large transaction that has ended is being resolved.
+        loader = self.enterContext(postgres.connect(self.cluster, 1))
+        sale = self.begin_sale()
+        loader.execute(f"""begin; set local session_replication_role = replica;
+            insert into items select {sale}, g from generate_series(2, 30000) g; select count(*) from items""")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            commit = pool.submit(self.session.execute, "commit")
+            try:
+                self.database.wait(lambda: commit.done() or self.cluster.metric(2, "filestore_lock_waiters") == 1, "the commit waits")
+            finally:
+                loader.execute("rollback")
+            commit.result()
+        self.assertEqual(self.lines(sale), [1, 2])
+
     def test_an_orphan_is_not_replaced(self):
         self.admin.execute("begin; set local session_replication_role = replica; insert into items values (-1, 2, 'orphan'); commit")
         self.begin_sale()

@@ -79,7 +79,9 @@ struct OnePhaseCommit {
     var mayMeetWriters = area.totals.transactions.participants > 0
     if mayMeetWriters { mayMeetWriters = try staging { () throws(PageMissing) in try transactions.hasWriters() } }
     for write in commit.writes {
-      if let conflict = try stage(write, of: id, mayMeetWriters: mayMeetWriters, version) { return .conflict(conflict) }
+      if let conflict = try stage(write, of: id, mayMeetWriters: mayMeetWriters, version) {
+        return write.takesLock ? conflict.responseToDeferredLock : .conflict(conflict)
+      }
     }
     for check in commit.checks {
       if let obstacle = try staging({ () throws(PageMissing) in try obstacle(to: check, version) }) { return obstacle }

@@ -160,6 +160,13 @@ package struct Conflict: Hashable, Sendable {
   package init(_ reason: Reason, key: [UInt8], other: TransactionID? = nil, committedAt: Timestamp? = nil) {
     (self.reason, self.key, self.other, self.committedAt) = (reason, key, other, committedAt)
   }
+
+  /// The response if the row's write has `takesLock`. No lock request has waited for the intents and the stored locks on that row, so
+  /// the command does. They may belong to a transaction that has ended, and whose intent on the row's parent is already resolved.
+  var responseToDeferredLock: ShardResponse {
+    guard reason == .beingChanged, let other else { return .conflict(self) }
+    return .blocked(by: other, key: key)
+  }
 }
 
 extension KeyRange {

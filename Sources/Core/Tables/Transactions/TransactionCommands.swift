@@ -131,7 +131,10 @@ struct TransactionCommands {
       if let part = write.part, let conflict = try storedLocks.conflict(with: part.locks) { return conflict }
       return try write.storesLocks ? storedLocks.conflict(with: write.rows) : rowIntents.conflict(with: write, of: id)
     }
-    if let obstacle { return .conflict(obstacle) }
+    if let obstacle {
+      let takesLock = write.rows.contains { $0.takesLock && $0.key == obstacle.key }
+      return takesLock ? obstacle.responseToDeferredLock : .conflict(obstacle)
+    }
     if write.storesLocks {
       try storedLocks.store(write.rows, for: &own)
     } else {

@@ -129,6 +129,20 @@ import Testing
     #expect(world.lock(10, by: 3) == row)
   }
 
+  @Test(arguments: [false, true]) func aDeferredLockWaitsForAnIntent(storesWrites: Bool) throws {
+    let world = try World()
+    let row = try #require(world.lock(0, by: 1))
+    world.lock(10, by: 2)
+    world.run([.write([(world.key(10), row)]), .storeWrites], by: 2)
+    #expect(world.insert(10, row))
+    #expect(world.run(storesWrites ? [.storeWrites, .commit] : [.commit], by: 1) == nil)
+    world.harness.rollBack(in: SessionID(2), on: world.machine)
+    world.harness.pass(.milliseconds(500))
+    let reply = try #require(world.machine.sessionReplies.first)
+    #expect(reply.failure == nil)
+    #expect(world.lock(10, by: 3) == row)
+  }
+
   @Test func aDeferredLockNeverReplacesARow() throws {
     let world = try World()
     let row = try #require(world.lock(0, by: 1))
