@@ -118,6 +118,15 @@ class DeferredLocks(unittest.TestCase):
         self.assertRaises(errors.SerializationFailure, self.session.execute, "commit")
         self.assertEqual(self.admin.execute("select name from items where sale = -1").fetchall(), [("orphan",)])
 
+    def test_a_parent_may_have_children_before_its_foreign_key_is_added(self):
+        self.admin.execute("""
+            create table batches (id int primary key) with (colocation = 'shop');
+            create table parts (batch int, line int, primary key (batch, line)) with (colocation = 'shop');
+            insert into parts values (1, 1)""")
+        self.session.execute("begin; insert into batches values (1); alter table parts add foreign key (batch) references batches")
+        self.session.execute("insert into parts values (1, 2); insert into parts values (1, 3)")
+        self.assertRaises(errors.UniqueViolation, self.session.execute, "insert into parts values (1, 1)")
+
     def test_a_predicted_lock_protects_its_table_only_if_it_is_used(self):
         def lock_journal(timeout):
             with self.admin.transaction():

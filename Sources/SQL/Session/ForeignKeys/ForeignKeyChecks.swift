@@ -298,9 +298,12 @@ package final class ForeignKeyChecks {
   }
 
   /// Whether a row with a given primary key can be committed only if the row that this key then refers to exists.
+  ///
+  /// After a schema change, a parent that the transaction has written may have committed children: it may have been copied by a
+  /// rewrite, or inserted before the foreign key was added or validated.
   private func isOwning(_ key: ForeignKeyDescriptor, of table: TableDescriptor) -> Bool {
     guard key.isValidated, !key.options.isDeferrable, isEnforced(key.oid, on: table),
-      let columns = table.primaryKey?.columns
+      !session.transaction.hasPrivateCatalog, let columns = table.primaryKey?.columns
     else { return false }
     return key.columns.allSatisfy { id in columns.contains { $0.id == id } }
   }
