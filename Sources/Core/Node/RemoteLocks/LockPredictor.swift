@@ -75,7 +75,8 @@ final class LockPredictor {
   private static let confidenceMin = 2
   /// The confidence after a lock was taken in vain.
   private static let confidenceAfterMiss = -8
-  private static let releaseInterval = Nanoseconds.milliseconds(100)
+  /// Two of them are less than `TransactionMonitor.interval`, so a wait for an unused lock ends before it can count as a deadlock.
+  private static let releaseInterval = Nanoseconds.milliseconds(40)
 
   init(lane: Lane, coordinator: TransactionCoordinator) {
     self.lane = lane

@@ -163,6 +163,20 @@ import Testing
     #expect(reply.failure == nil)
   }
 
+  /// The detector runs periodically, so the cycle is formed at several times within its period.
+  @Test(arguments: [0, 25, 50, 75] as [UInt64]) func aPredictedLockCausesNoDeadlock(delayMilliseconds: UInt64) throws {
+    let world = try World()
+    let row = try #require(world.lock(1, by: 2))
+    world.train(with: row)
+    world.harness.pass(.milliseconds(delayMilliseconds))
+    world.lock(0, by: 1)
+    world.machine.sessionReplies = []
+    world.harness.start([.lock([world.schemaKey], SessionLock(.update))], in: SessionID(2), on: world.machine)
+    world.harness.start([.lock([world.key(1)], SessionLock(.update))], in: SessionID(1), on: world.machine)
+    world.harness.pass(.milliseconds(500))
+    #expect(world.machine.sessionReplies.map { $0.failure == nil } == [true])
+  }
+
   @Test func aPredictedLockThatIsNotUsedIsReleased() throws {
     let world = try World()
     let row = try #require(world.lock(0, by: 1))
