@@ -151,6 +151,17 @@ import Testing
     #expect(reply.failure != nil)
   }
 
+  @Test func aDeferredLockIsNeverReclaimed() {
+    let buffer = WriteBuffer(seed: 1)
+    let shard = TableID(7).shard
+    let key = StateKey.rowPrefix(TableID(7)) + [1]
+    buffer.noteDeferredLock(key, in: shard)
+    buffer.write(key, [1])
+    #expect(buffer.claims(in: shard).isEmpty)
+    #expect(buffer.takeWrites().count == 1)
+    #expect(buffer.claims(in: shard).isEmpty)
+  }
+
   @Test func aPredictedLockLastsOnceItIsUsed() throws {
     let world = try World()
     let row = try #require(world.lock(0, by: 1))

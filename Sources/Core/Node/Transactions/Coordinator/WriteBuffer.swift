@@ -386,8 +386,9 @@ final class WriteBuffer {
       if round == rounds.count { rounds.append([]) }
       rounds[round].append(write)
     }
+    var rowCount = 0
     var next = entries.first
-    while let position = next, taken.count < countMax, writeBytes > 0 {
+    while let position = next, rowCount < countMax, writeBytes > 0 {
       next = entries.next(after: position)
       guard let latest = entries[position].write else { continue }
       let key = entries.key(at: position)
@@ -404,6 +405,8 @@ final class WriteBuffer {
       add(last, toRound: round)
       removeWrites(at: position, from: 0)
       removeEntry(at: position)
+      rowCount += 1
+      guard !entry.isDeferred else { continue }
       taken.append((LockClaim(key: key, mode: entry.mode, generation: entry.lockedIn), entry.shard))
     }
     takenLocks = taken
