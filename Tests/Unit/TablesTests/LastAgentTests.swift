@@ -11,9 +11,9 @@ import Testing
 
   init() throws { shard = try TransactionShard() }
 
-  private func commit(_ id: TransactionID, writing name: String) throws -> ShardResponse {
+  private func commit(_ id: TransactionID, writing name: String, preparedAt: Timestamp? = nil) throws -> ShardResponse {
     var request = ShardRequest(id, .commit([try shard.write(name)], []))
-    request.preparedKeys = [elsewhere]
+    request.preparedParts = PreparedParts(keys: [elsewhere], timestamp: preparedAt ?? id.begin)
     let reply = shard.apply { $0.transaction(request) }
     guard case .transaction(_, let response) = reply else { throw Rejection(.internal, "unexpected reply: \(reply)") }
     return response
@@ -45,6 +45,12 @@ import Testing
     try shard.prepare(id, [shard.write("b")], anchor: shard.key("a"))
     #expect(try commit(id, writing: "a") == .spansShards)
     shard.audit()
+  }
+
+  @Test func aCommitBelowThePreparesIsDeclined() throws {
+    let id = shard.begin()
+    #expect(try commit(id, writing: "a", preparedAt: shard.now + 100) == .spansShards)
+    #expect(try shard.status(id, .abort(shard.key("a"))) == .aborted)
   }
 
   @Test func oneCommandForgetsSeveralCommits() throws {

@@ -38,10 +38,12 @@ import Testing
 
   @Test func theCommitOfALastAgentHasItsGoldenBytes() throws {
     var request = ShardRequest(id, .commit([RowWrite(key: a, version: seven, row: nil, generation: 4)], []))
-    request.preparedKeys = [b]
+    request.preparedParts = PreparedParts(keys: [b], timestamp: seven)
     var writer = ByteWriter()
     request.encode(into: &writer)
-    let golden = [Golden.id, "00c801", "8e01", Golden.b, "0801", Golden.a, Golden.seven, "00", "04000000", "00", "00"]
+    let golden = [
+      Golden.id, "00c801", "8e01", Golden.b, Golden.seven, "0801", Golden.a, Golden.seven, "00", "04000000", "00", "00",
+    ]
     try check(request, writer.bytes, golden) { (reader) throws(DecodeError) in try ShardRequest(from: &reader) }
   }
 

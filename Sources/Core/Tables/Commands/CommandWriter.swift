@@ -314,7 +314,7 @@ package struct CommandWriter {
     case .stage(let run): (operations, addsData) = (run.entries.count + 2, run.entries.addsData)
     case .commit(let writes, _):
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
-      if request.preparedKeys != nil { operations += 1 }
+      if request.preparedParts != nil { operations += 1 }
       hasDeletes = writes.contains { $0.row == nil }
       groupCommitRole = .commit
     case .decide, .resolve:

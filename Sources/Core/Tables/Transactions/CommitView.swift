@@ -73,20 +73,11 @@ struct CommitView {
   /// At least one, sorted by key.
   let writes: [RowWriteView]
   let checks: [RowCheckView]
-  /// See `ShardRequest.preparedKeys`.
-  var preparedKeys: [[UInt8]]?
+  /// See `ShardRequest.preparedParts`.
+  var preparedParts: PreparedParts?
 
   /// The action's first byte.
   static let tag: UInt8 = 8
-  /// The first byte of `preparedKeys`, which precede the action.
-  static let preparedKeysTag: UInt8 = 142
-
-  /// Reads what follows `preparedKeysTag`, through the action's tag.
-  static func readPreparedKeys(from reader: inout ByteReader) throws(DecodeError) -> [[UInt8]] {
-    let keys = try reader.readKeys(1...CommitPart.countMax - 1)
-    guard try reader.read(UInt8.self) == tag else { throw .invalid("prepared parts without a commit") }
-    return keys
-  }
 
   /// Reads what follows the tag.
   init(from reader: inout ByteReader) throws(DecodeError) {

@@ -23,7 +23,9 @@ struct OnePhaseCommit {
 
   func commit(_ commit: CommitView, of id: TransactionID, _ version: Timestamp) throws(PrepareFailure) -> CommandResult
   {
-    if let rejection = try staging({ () throws(PageMissing) in try rejection(of: commit, id) }) { return rejection }
+    if let rejection = try staging({ () throws(PageMissing) in try rejection(of: commit, id, version) }) {
+      return rejection
+    }
     // The keys are distinct, so only the change index looks for a staged row.
     area.buffers.staging.isBatch = area.totals.changes.isCapturing
     if let obstacle = try stage(commit, of: id, version) {
@@ -31,9 +33,11 @@ struct OnePhaseCommit {
       return .transaction(id, obstacle)
     }
     try transactionEntries.addRecord(id, committedAt: version)
-    if let others = commit.preparedKeys { try addParticipant(id, at: commit.writes[0].key, others: others, version) }
+    if let parts = commit.preparedParts {
+      try addParticipant(id, at: commit.writes[0].key, others: parts.keys, version)
+    }
     return .transaction(
-      id, .status(.committed(version, isResolving: commit.preparedKeys != nil), spanEnd: area.span.end))
+      id, .status(.committed(version, isResolving: commit.preparedParts != nil), spanEnd: area.span.end))
   }
 
   @inline(never) private func addParticipant(
@@ -52,7 +56,9 @@ struct OnePhaseCommit {
   }
 
   /// Returns the result of a command that fails, or has already been applied, whatever its rows' versions are.
-  private func rejection(of commit: CommitView, _ id: TransactionID) throws(PageMissing) -> CommandResult? {
+  private func rejection(of commit: CommitView, _ id: TransactionID, _ version: Timestamp) throws(PageMissing)
+    -> CommandResult?
+  {
     if let response = area.state.misrouting(ofKey: commit.writes[0].key) { return .transaction(id, response) }
     if area.totals.transactions.hasTableLocks,
       let response = try locks.tableLockObstacle(to: ShardRequest(id, commit.copied))
@@ -67,9 +73,11 @@ struct OnePhaseCommit {
     if let status = try transactions.recordedStatus(of: id) {
       return .transaction(id, .status(status, spanEnd: area.span.end))
     }
+    guard let parts = commit.preparedParts else { return nil }
+    // An oracle whose clock was paused can issue an old timestamp under its lease. Atomicity must not depend on that.
+    guard parts.timestamp < version else { return .transaction(id, .spansShards) }
     // After a merge, one of the prepared parts may be here.
-    guard commit.preparedKeys != nil, try transactions.participant(begunAt: id.begin) != nil else { return nil }
-    return .transaction(id, .spansShards)
+    return try transactions.participant(begunAt: id.begin) == nil ? nil : .transaction(id, .spansShards)
   }
 
   /// Stages the writes and confirms the checks. Returns the first obstacle, if there is one.

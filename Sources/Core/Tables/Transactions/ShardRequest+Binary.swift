@@ -49,10 +49,7 @@ extension ShardRequest {
       writer.write(RunRequest.tag)
       run.encode(into: &writer)
     case .commit(let writes, let checks):
-      if let preparedKeys {
-        writer.write(CommitView.preparedKeysTag)
-        writer.writeKeys(preparedKeys)
-      }
+      preparedParts?.encode(into: &writer)
       writer.write(CommitView.tag)
       writer.writeList(writes) { $1.encode(into: &$0) }
       writer.writeList(checks) { $1.encode(into: &$0) }
@@ -112,8 +109,8 @@ extension ShardRequest {
     discarded = try reader.readGenerations()
     intentsMax = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
     var tag = try reader.read(UInt8.self)
-    if tag == CommitView.preparedKeysTag {
-      preparedKeys = try CommitView.readPreparedKeys(from: &reader)
+    if tag == PreparedParts.tag {
+      preparedParts = try PreparedParts(from: &reader)
       tag = CommitView.tag
     }
     action = try Action(tag: tag, from: &reader)
@@ -140,10 +137,10 @@ extension ShardRequest {
       _ = try reader.readGenerations()
       _ = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
       let tag = try reader.read(UInt8.self)
-      guard tag == CommitView.tag || tag == CommitView.preparedKeysTag else { return nil }
-      let preparedKeys = tag == CommitView.tag ? nil : try CommitView.readPreparedKeys(from: &reader)
+      guard tag == CommitView.tag || tag == PreparedParts.tag else { return nil }
+      let preparedParts = tag == CommitView.tag ? nil : try PreparedParts(from: &reader)
       var commit = try CommitView(from: &reader)
-      commit.preparedKeys = preparedKeys
+      commit.preparedParts = preparedParts
       return reader.isAtEnd ? (id, commit) : nil
     } catch { return nil }
   }

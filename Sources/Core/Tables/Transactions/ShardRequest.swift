@@ -46,7 +46,7 @@ package struct ShardRequest: Equatable, Sendable {
     case write(WriteRequest)
     /// Stores the first entries of a run as intents, without locks.
     indirect case stage(RunRequest)
-    /// Commits a transaction with a single command. Its rows are all in this shard, or else see `preparedKeys`.
+    /// Commits a transaction with a single command. Its rows are all in this shard, or else see `preparedParts`.
     case commit([RowWrite], [RowCheck])
     /// Commits a prepared transaction at its anchor.
     case decide(CommitDecision)
@@ -78,9 +78,8 @@ package struct ShardRequest: Equatable, Sendable {
   package var action: Action
   /// The generations of writes that were rolled back to a savepoint after they had become intents.
   package var discarded: [Range<UInt32>]
-  /// Set for the `commit` of a last agent (Docs/Decisions/0214): a key in each other shard, all of which have prepared their parts. It
-  /// needs cluster version 3.
-  package var preparedKeys: [[UInt8]]?
+  /// Set for the `commit` of a last agent (Docs/Decisions/0214): the other shards have prepared these parts.
+  package var preparedParts: PreparedParts?
   /// The number of intents that the command may resolve. The leader lowers it when disk space is short.
   package var intentsMax = TransactionLimits.resolvedIntentsMax
   /// Whether the transaction drops or truncates something, so that a full disk admits its writes of SQL's metadata. It is

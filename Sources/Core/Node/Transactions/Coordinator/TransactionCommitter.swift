@@ -165,7 +165,8 @@ final class TransactionCommitter {
     ParallelCommit(plan, of: transaction, lane: lane, client: client).run(until: deadline) { [self] outcome in
       switch outcome {
       case .prepared(let timestamp):
-        if let request = lastAgentCommit {
+        if var request = lastAgentCommit {
+          request.preparedParts?.timestamp = timestamp
           return commit(transaction, byLastAgent: request, until: deadline, then: done)
         }
         lane.statistics.twoPhaseCommits += 1
@@ -190,9 +191,13 @@ final class TransactionCommitter {
       if case .success(.spansShards) = response {
         return commitInSteps(transaction, until: deadline, result: nil, then: done)
       }
-      lane.statistics.twoPhaseCommits += 1
-      lane.statistics.lastAgentCommits += 1
-      conclude(transaction, at: request.key, response, decision: request, until: deadline, then: done)
+      conclude(transaction, at: request.key, response, decision: request, until: deadline) { [self] end in
+        if case .committed = end {
+          lane.statistics.twoPhaseCommits += 1
+          lane.statistics.lastAgentCommits += 1
+        }
+        done(end)
+      }
     }
   }
 

@@ -6,7 +6,7 @@ import FSTables
 struct ParallelCommitPlan {
   /// In the order of their numbers. The first is the anchor's, unless that is a last agent.
   let parts: [WriteRequest]
-  /// The anchor's command, if it commits in one phase after the parts are prepared (Docs/Decisions/0214).
+  /// The anchor's command, if it commits in one phase after the parts are prepared (Docs/Decisions/0214). It still lacks their timestamp.
   let lastAgentCommit: ShardRequest?
 
   /// What the transaction has in one shard, in key order.
@@ -73,7 +73,7 @@ struct ParallelCommitPlan {
       lastAgentCommit = nil
     } else {
       var commit = transaction.request(.commit(shares[0].rows, shares[0].schemaKeys + shares[0].locks))
-      commit.preparedKeys = otherKeys
+      commit.preparedParts = PreparedParts(keys: otherKeys, timestamp: .zero)
       lastAgentCommit = commit
     }
     self.parts = parts

@@ -504,7 +504,7 @@ final class TransactionParticipant {
         obstacle = fits ? held(by: id, in: replica).obstacle(to: write, in: replica.machine) : .spansShards
       }
     case .commit(let writes, let checks):
-      if request.preparedKeys != nil, isDrained(id, from: replica) {
+      if request.preparedParts != nil, isDrained(id, from: replica) {
         return wait(replica, handle, id, writes[0].key, .drain)
       }
       let fits = writes.count == 1 || writes.count <= 2 * spaceBudget.storableRows(of: request, at: replica)
