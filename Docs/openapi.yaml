@@ -143,6 +143,11 @@ components:
         leader: *text
         leader_address: *text
         epoch: *count
+        shard:
+          type: object
+          description: For `wrong-node`, the shard that `leader` leads. Its bounds are written as in the list of shards.
+          required: [id, start, end]
+          properties: {id: *count, start: *text, end: *text}
         table: *text
         key: *text
         operation: *count

@@ -11,8 +11,8 @@ extension Client {
     let shard = routes.shard(of: table, key: exchange.request.pathKey)
     if let leader = routes.leaderToProbe(of: table, shard: shard, now) { probe(leader, now) }
     if routes.beginMap(of: table, shard: shard, now) { fetchMap(of: table, now) }
-    // The request's own redirect takes precedence over the map. While the map lacks a split, requests to the two halves
-    // keep overwriting each other's leader.
+    // The request's own redirect takes precedence over the map. While the map lacks a split and redirects have no range,
+    // requests to the two halves keep overwriting each other's leader.
     exchange.routing =
       exchange.redirectedTo.map { routes.routing(toLeader: $0) } ?? routes.routing(to: table, shard: shard)
     exchange.lane = nil
@@ -32,7 +32,8 @@ extension Client {
       if problem.isFromStandby { return routes.forgetLeaders() }
       if problem.status == 421, let address = problem.leader {
         exchange.metrics.redirections += 1
-        let shard = routes.shard(of: table, key: exchange.request.pathKey)
+        let named = Routes.RedirectedRange.decode(problem: response.body).flatMap { routes.take($0, of: table) }
+        let shard = named ?? routes.shard(of: table, key: exchange.request.pathKey)
         exchange.redirectedTo = routes.updateLeader(table, shard: shard, leader: address, now)
         if exchange.redirectedTo != requested { return }
       }

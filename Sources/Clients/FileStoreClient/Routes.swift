@@ -44,6 +44,19 @@ struct Routes {
     }
   }
 
+  /// The range of the shard that a 421 names.
+  struct RedirectedRange: Decodable {
+    var start: Data
+    var end: Data
+
+    /// Returns nil if the problem has no valid range.
+    static func decode(problem json: [UInt8]) -> RedirectedRange? {
+      struct Problem: Decodable { var shard: RedirectedRange }
+      guard let range = try? JSONDecoder().decode(Problem.self, from: Data(json)).shard else { return nil }
+      return range.end.isEmpty || range.start.lexicographicallyPrecedes(range.end) ? range : nil
+    }
+  }
+
   private struct Shard {
     var start = Data()
     var end = Data()
@@ -143,6 +156,26 @@ struct Routes {
     tables[Name(table)]?.shards[shard].leader = named
     tables[Name(table)]?.shards[shard].leaderUpdatedAt = now
     return named
+  }
+
+  /// Makes a range one of the table's shards, and returns its position. The keys outside it keep their leaders.
+  mutating func take(_ range: RedirectedRange, of table: String) -> Int? {
+    guard var route = tables[Name(table)] else { return nil }
+    let first = route.ranges.position(ofEncoded: Array(range.start))
+    if route.shards[first].start == range.start, route.shards[first].end == range.end { return first }
+    var before = Array(route.shards[...first])
+    before[first].end = range.start
+    if before[first].start == range.start { before.removeLast() }
+    var after: [Shard] = []
+    if !range.end.isEmpty {
+      after = Array(route.shards[route.ranges.position(ofEncoded: Array(range.end))...])
+      after[0].start = range.end
+    }
+    route.shards = before + [Shard(start: range.start, end: range.end)] + after
+    route.ranges.cuts = route.shards.dropFirst().map { Array($0.start) }
+    route.isSuspect = true
+    tables[Name(table)] = route
+    return before.count
   }
 
   /// Returns the lane that leads a shard, if it is known to be one of `endpoint`.

@@ -172,8 +172,8 @@ package struct Problem: Error, Equatable, Sendable {
   package var currentETag: Timestamp?
   /// The suggested delay before a retry. Set when `retry` is `later`.
   package var retryAfterSeconds: UInt32?
-  /// For `wrongNode`: the epoch of this node's shard list. Such a problem is never sent to another node.
-  package var epoch: UInt64?
+  /// Only for `wrongNode`. Such a problem is never sent to another node.
+  package var redirection: Redirection?
 
   package init(_ code: ErrorCode, _ detail: String, retry: Retry? = nil) {
     self.code = code

@@ -76,6 +76,21 @@ import Testing
     #expect(requested == [false, true, false])
   }
 
+  @Test mutating func theRangeOfARedirectSplitsAShard() throws {
+    split()
+    // The keys from 20 to 30.
+    let problem = #"{"code":"wrong-node","shard":{"id":102,"start":"gAAAAAAAABQ=","end":"gAAAAAAAAB4="}}"#
+    let range = try #require(Routes.RedirectedRange.decode(problem: Array(problem.utf8)))
+    let shard = routes.take(range, of: "t")
+    _ = routes.updateLeader("t", shard: shard, leader: "https://b:1", second(3))
+    #expect(routings("/9", "/19", "/20", "/29", "/30") == [.leader(0), .leader(2), .leader(1), .leader(1), .leader(2)])
+  }
+
+  @Test(arguments: [#"{"code":"wrong-node"}"#, #"{"shard":{"start":"Ag==","end":"AQ=="}}"#])
+  func aMissingOrEmptyRangeIsIgnored(problem: String) {
+    #expect(Routes.RedirectedRange.decode(problem: Array(problem.utf8)) == nil)
+  }
+
   @Test mutating func aRecreatedTableNeedsANewDescription() {
     split()
     split(isDescribed: false)

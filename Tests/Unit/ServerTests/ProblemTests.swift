@@ -28,6 +28,15 @@ import Testing
     #expect(text.contains(#""retry":"elsewhere""#))
   }
 
+  @Test func aRedirectionHasTheRangeOfItsShard() {
+    var span = ShardSpan()
+    span.start = [0x6D, 0, 1]
+    var problem = Problem(.wrongNode, "Send it to n2.")
+    problem.redirection = Redirection(shard: ShardID(7), span: span, epoch: 9)
+    let text = String(decoding: problemBody(problem, requestID: "1"), as: UTF8.self)
+    #expect(text.contains(#""epoch":9,"shard":{"id":7,"start":"bQAB","end":""}"#))
+  }
+
   @Test func everyCodeHasAnErrorStatusAndATitle() {
     for code in ErrorCode.allCases {
       #expect(code.status >= 400 && code.status < 600)

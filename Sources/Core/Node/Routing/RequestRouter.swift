@@ -225,7 +225,7 @@ final class RequestRouter {
       return setStage(.waitingForLeader, of: handle)
     }
     if request.isDirect, leader.host != lane.settings.me.node.host {
-      return redirect(handle, with: .redirection(of: request.operation, to: leader.host))
+      return redirect(handle, to: leader.host)
     }
     if lane.hooks.readFromReplica(replica, handle, request) { return }
     forward(handle, request, to: leader)
@@ -490,10 +490,19 @@ final class RequestRouter {
   }
 
   /// Redirects a client that does its own routing and has contacted the wrong node.
+  @inline(never) private func redirect(_ handle: RequestHandle, to leader: NodeID) {
+    guard let request = requests[handle] else { return }
+    let hasRows = lane.catalog.table(of: request.operation)?.id.isSystem == false
+    redirect(handle, with: .redirection(of: request.operation, to: leader, shard: hasRows ? request.shard : nil))
+  }
+
+  /// Completes a redirection with the shard's range and the epoch of the shard list, and sends it.
   func redirect(_ handle: RequestHandle, with redirection: Problem) {
     lane.statistics.redirected += 1
+    let shard = redirection.redirection?.shard
     var problem = redirection
-    problem.epoch = system.latestVersion.rawValue
+    problem.redirection = Redirection(
+      shard: shard, span: shard.flatMap { lane.catalog.shard($0)?.span }, epoch: system.latestVersion.rawValue)
     finish(handle, Reply(problem))
   }
 

@@ -236,11 +236,9 @@ final class ShardClient {
   func route(to table: TableID, at key: [UInt8]?) -> ShardRoute {
     guard key != nil || !lane.catalog.isSplit(table) else { return .dependsOnKey }
     let me = lane.settings.me.node
-    guard let leader = router.liveLeader(of: key.map(shard(of:)) ?? lane.catalog.firstShard(of: table)), leader != me
-    else {
-      return .here
-    }
-    return leader.host == me.host ? .lane(leader.lane) : .node(leader.host)
+    let target = key.map(shard(of:)) ?? lane.catalog.firstShard(of: table)
+    guard let leader = router.liveLeader(of: target), leader != me else { return .here }
+    return leader.host == me.host ? .lane(leader.lane) : .node(leader.host, shard: target)
   }
 
   /// Sends a request for `items`, and further ones for the items that a shard has left over. `take` handles a response

@@ -16,11 +16,17 @@ package struct ShardLocator {
   /// Any privilege on the table suffices, unless the bounds of its shards would show keys that policies or column privileges hide.
   package func showsShards(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool
   {
+    if showsKeys(of: table, in: database, to: principal) { return true }
     let object = Securable(.table(table), in: database)
-    if !principal.privileges(on: object).isEmpty, principal.policies(of: table, in: database.oid) == nil { return true }
     guard !principal.privileges(onAnyColumnOf: object).isEmpty, let stored = node.directory.table(named: table.storage)
     else { return false }
     return onLane { $0.isSplitAtKey(stored) } == false
+  }
+
+  /// Returns whether a role may see the bounds of a table's shards, whatever they are.
+  package func showsKeys(of table: TableDescriptor, in database: DatabaseDescriptor, to principal: Principal) -> Bool {
+    !principal.privileges(on: Securable(.table(table), in: database)).isEmpty
+      && principal.policies(of: table, in: database.oid) == nil
   }
 
   private func onLane<Result>(_ call: (any LocalSession) -> Result) -> Result? {

@@ -84,5 +84,6 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   static let error: Self = [
     "code": .string, "retry": .string, "request_id": .string, "leader": .string, "leader_address": .string,
     "table": .string, "key": .string, "operation": .unsigned, "current_etag": .unsigned, "epoch": .unsigned,
+    "retry_after_seconds": .unsigned, "shard": .message(["id": .unsigned, "start": .string, "end": .string]),
   ]
 }

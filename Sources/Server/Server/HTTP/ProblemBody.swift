@@ -1,6 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSNode
+import FSTables
 
 /// Writes a problem as application/problem+json (RFC 9457).
 ///
@@ -22,7 +23,14 @@ package func problemBody(
     json.add("leader", leader)
     if let leaderAddress { json.add("leader_address", leaderAddress) }
   }
-  if let epoch = problem.epoch { json.add("epoch", epoch) }
+  if let epoch = problem.redirection?.epoch { json.add("epoch", epoch) }
+  if let shard = problem.redirection?.shard, let span = problem.redirection?.span {
+    var range = JSONObjectWriter()
+    range.add("id", shard.rawValue)
+    range.add("start", ShardSpan.text(span.start))
+    range.add("end", ShardSpan.text(span.end))
+    json.add("shard", json: range.finish())
+  }
   if let table = problem.table { json.add("table", table) }
   if let key = problem.key { json.add("key", key) }
   if let operation = problem.operation { json.add("operation", UInt64(operation)) }

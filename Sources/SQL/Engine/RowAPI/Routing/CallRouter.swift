@@ -32,7 +32,7 @@ struct CallRouter {
     default: break
     }
     switch found {
-    case .node(let leader)?: throw Problem.redirection(of: call.request.operation, to: leader)
+    case .node(let leader, let shard)?: throw Problem.redirection(of: call.request.operation, to: leader, shard: shard)
     case .lane(let lane)?: return lane
     default: return nil
     }
@@ -46,8 +46,12 @@ struct CallRouter {
     if route == .dependsOnKey, let key {
       route = locator.route(to: stored, at: try? stateKey(key, in: call.table(name)))
     }
-    guard route != .here, locator.showsShards(of: table, in: call.database, to: call.access.principal(in: call.policy))
-    else { return .here }
+    guard route != .here else { return .here }
+    let principal = call.access.principal(in: call.policy)
+    if locator.showsKeys(of: table, in: call.database, to: principal) { return route }
+    guard locator.showsShards(of: table, in: call.database, to: principal) else { return .here }
+    // The shard may be split at a key before the node looks up its range.
+    if case .node(let leader, _) = route { return .node(leader, shard: nil) }
     return route
   }
 
