@@ -275,7 +275,7 @@ let package = Package(
         "FSRing", "FSTransport", "FSPrimitives", "FSVolume",
         histogram, argumentParser,
       ]),
-    program("simulate", ["FSSimulator", argumentParser]),
+    program("simulate", ["FSSimulator", "FSCheckers", argumentParser]),
     program(
       "ChaosTests", ["FileStoreClient", "FSCheckers", "FSPrimitives", "FSCLinux", argumentParser], cold,
       path: "ChaosTests",

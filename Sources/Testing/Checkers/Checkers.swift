@@ -7,7 +7,8 @@
 //
 // - `checkLinearizability` (Linearizability.swift): every key behaves like a versioned register, and each operation
 //   takes effect at one point between its invocation and its reply. Uses Wing and Gong's search with Lowe's refinements
-//   (a linked list and memoized configurations), per key and pruned by versions.
+//   (a linked list and memoized configurations), per key and pruned by versions. HistoryText.swift parses the histories
+//   of clients in other languages.
 // - `AckedLedger`: acknowledged writes are present at the end. Weaker than linearizability, but cheap for a million
 //   rows.
 // - `ReplicaEquality`: replicas with the same applied index have the same state hash.

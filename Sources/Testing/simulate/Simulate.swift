@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSCheckers
 import FSSimulator
 import Glibc
 
@@ -56,8 +57,11 @@ struct Simulate: ParsableCommand {
   @Flag(help: "Find a minimal set of faults that makes --seed fail.") var shrink = false
   @Flag(help: "List the bugs that this build can plant, one per line.") var listBugs = false
   @Option(help: "Plant this bug (requires a PLANTED_BUGS build).") var bug: String?
+  @Flag(help: "Simulate nothing, but check that the history on the standard input is linearizable.")
+  var checkHistory = false
 
   func run() throws {
+    if checkHistory { return try checkHistoryOnStandardInput() }
     if listBugs {
       for name in SimulatorProgram.bugs { print(name) }
       return
@@ -88,6 +92,23 @@ struct Simulate: ParsableCommand {
       options, count: seed == nil ? seeds : 1, needsCoverage: bug == nil && (options.focus ?? .mixed) == .mixed,
       starting: starting)
     if !passed { throw ExitCode(1) }
+  }
+
+  /// HistoryText.swift in Checkers defines the format.
+  private func checkHistoryOnStandardInput() throws {
+    var history: [FSCheckers.Operation] = []
+    while let line = readLine() {
+      guard let operation = FSCheckers.Operation(id: history.count, line: line) else {
+        throw usageError("line \(history.count + 1) of the history is not an operation: \(line)")
+      }
+      history.append(operation)
+    }
+    switch checkLinearizability(history) {
+    case .linearizable: return print("\(history.count) operations are linearizable")
+    case .violated(let violation): print(violation)
+    case .undecided(let key, let steps): print("the history of key \"\(key)\" is undecided after \(steps) steps")
+    }
+    throw ExitCode(1)
   }
 
   private func options() throws -> SimulationOptions {
