@@ -1,0 +1,256 @@
+"""The calls that take one request: how each is written, and how its response is read. Nothing here does I/O."""
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, Generic, Literal, TypedDict, TypeVar
+
+from . import _coding
+from ._coding import Key, quote
+from ._errors import Rejected
+from ._messages import Request, Response, Safety
+
+Row = TypeVar("Row")
+
+Lock = Literal["update", "share"]
+ColumnType = Literal["bool", "int64", "float64", "decimal", "text", "bytes", "timestamp", "uuid", "json"]
+Send = Callable[[Request], Awaitable[Response]]
+"""Sends a request on its own or in a transaction. It raises a `FileStoreError` unless the response is a success."""
+
+
+@dataclass(frozen=True)
+class Versioned(Generic[Row]):
+    row: Row
+    version: int
+    """The row's etag, for `if_version`. It increases with every write."""
+
+
+@dataclass(frozen=True)
+class Page(Generic[Row]):
+    rows: list[Row]
+    """It may be empty even if more pages follow."""
+    cursor: str | None
+    """Where the next page starts, or None after the last."""
+
+
+class ScanOptions(TypedDict, total=False):
+    """The keyword arguments of a scan. A bound is a whole key or its leading values."""
+
+    start: Key
+    """The inclusive lower bound."""
+    end: Key
+    """The exclusive upper bound."""
+    prefix: Key
+    """If its last value is text or bytes, it matches every value that starts with it."""
+    descending: bool
+    columns: Sequence[str]
+    index: str
+    """An ordered index, whose columns replace the key in the bounds and the order."""
+    page_size: int
+    """The most rows in one request, from 1 to 10,000. The default is 1,000."""
+    cursor: str
+    """Continues an earlier scan after the page that has this cursor."""
+
+
+@dataclass(frozen=True)
+class _Operation:
+    table: str
+    key: Key
+    _: KW_ONLY
+    if_version: int | None = None
+    if_absent: bool = False
+
+
+@dataclass(frozen=True)
+class Put(_Operation):
+    """Inserts or replaces a row in a batch."""
+
+    row: object
+
+
+@dataclass(frozen=True)
+class Patch(_Operation):
+    """Changes some columns of an existing row in a batch."""
+
+    row: Mapping[str, object]
+
+
+@dataclass(frozen=True)
+class Delete(_Operation):
+    """Deletes an existing row in a batch."""
+
+
+@dataclass(frozen=True)
+class Check(_Operation):
+    """Fails a batch unless a row satisfies the condition or, without one, exists."""
+
+
+Operation = Put | Patch | Delete | Check
+
+
+@dataclass(frozen=True)
+class Column:
+    name: str
+    type: ColumnType
+    nullable: bool = False
+    default: object = None
+    """The value of a nullable column that a row omits."""
+
+
+@dataclass(frozen=True)
+class SQLResult:
+    columns: list[str]
+    rows: list[list[Any]]
+    """The values have the form that SQL's `to_json` gives them."""
+    affected: int
+    """The number of rows that were returned or written."""
+
+    def rows_as(self, row_type: type[Row]) -> list[Row]:
+        """Converts the rows by the names of their columns. Raises `CodingError` if they do not fit."""
+        return [_coding.convert(dict(zip(self.columns, row)), row_type) for row in self.rows]
+
+
+def version(response: Response) -> int:
+    return int(response.headers["etag"].strip('"'))
+
+
+async def unless(code: str, sending: Awaitable[Response]) -> Response | None:
+    """Returns None instead of raising the error with this code."""
+    try:
+        return await sending
+    except Rejected as error:
+        if error.problem.code != code:
+            raise
+        return None
+
+
+class RowCalls(Generic[Row]):
+    """The calls on the rows of one table."""
+
+    def __init__(self, table: str, row_type: type[Row]) -> None:
+        self.table = table
+        self._row_type = row_type
+        self.path = f"/v1/tables/{quote(table)}"
+
+    def row(self, value: Any) -> Row:
+        return _coding.convert(value, self._row_type)
+
+    def get(self, key: Key, lock: Lock | None = None) -> Request:
+        return self._on_row("get", "GET", key, Safety.READ, b"", _lock_header(lock))
+
+    def read_row(self, response: Response) -> Row:
+        return self.row(_coding.decode(response.body))
+
+    def put(self, key: Key, row: Row, if_version: int | None, if_absent: bool) -> Request:
+        return self._on_row("put", "PUT", key, Safety.KEYED, _coding.encode(row), _condition(if_version, if_absent))
+
+    def patch(self, key: Key, columns: Mapping[str, object], if_version: int | None) -> Request:
+        return self._on_row("patch", "PATCH", key, Safety.KEYED, _coding.encode(dict(columns)), _condition(if_version))
+
+    def delete(self, key: Key, if_version: int | None) -> Request:
+        return self._on_row("delete", "DELETE", key, Safety.KEYED, b"", _condition(if_version))
+
+    def lookup(self, keys: Sequence[Key], lock: Lock | None = None) -> Request:
+        plain = [_coding.plain_key(key) for key in keys]
+        body = _coding.encode({"table": self.table, "keys": plain})
+        return Request("lookup", "POST", "/v1/lookup", Safety.READ, body, _lock_header(lock), self.table, plain[0])
+
+    def read_lookup(self, response: Response) -> list[Row | None]:
+        return [None if value is None else self.row(value) for value in _coding.decode(response.body)["rows"]]
+
+    def scan(self, options: ScanOptions, lock: Lock | None = None) -> Request:
+        check_options(options, ScanOptions)
+        columns = options.get("columns")
+        query = _coding.query({
+            "start_key": _coding.key_text(options.get("start")),
+            "end_key": _coding.key_text(options.get("end")),
+            "prefix_key": _coding.key_text(options.get("prefix")),
+            "order": "desc" if options.get("descending") else None,
+            "index": options.get("index"),
+            "limit": options.get("page_size"),
+            "cursor": options.get("cursor"),
+        })
+        for column in columns or ():
+            query += ("&" if query else "?") + "columns=" + quote(column)
+        return Request("scan", "GET", f"{self.path}/rows{query}", Safety.READ, b"", _lock_header(lock), self.table)
+
+    def read_page(self, response: Response) -> Page[Row]:
+        page = _coding.decode(response.body)
+        return Page([self.row(value) for value in page["rows"]], page.get("cursor"))
+
+    def _on_row(
+        self, operation: str, method: Literal["GET", "PUT", "PATCH", "DELETE"], key: Key, safety: Safety, body: bytes,
+        headers: Mapping[str, str],
+    ) -> Request:
+        plain = _coding.plain_key(key)
+        target = f"{self.path}/row?key={quote(_coding.encode(plain).decode())}"
+        return Request(operation, method, target, safety, body, headers, self.table, plain)
+
+
+def check_options(options: Mapping[str, object], known: type) -> None:
+    """Rejects a misspelled keyword argument, which would otherwise widen a scan or a watch."""
+    for name in options.keys() - known.__annotations__.keys():
+        raise TypeError(f"Unexpected keyword argument `{name}`. The options are {', '.join(known.__annotations__)}.")
+
+
+def _lock_header(lock: Lock | None) -> dict[str, str]:
+    return {"fs-lock": lock} if lock else {}
+
+
+def _condition(if_version: int | None, if_absent: bool = False) -> dict[str, str]:
+    headers = {"if-none-match": "*"} if if_absent else {}
+    if if_version is not None:
+        headers["if-match"] = f'"{if_version:d}"'
+    return headers
+
+
+def batch(operations: Sequence[Operation]) -> Request:
+    entries = [_batch_entry(operation) for operation in operations]
+    first = entries[0]
+    body = _coding.encode({"operations": entries})
+    return Request("batch", "POST", "/v1/batch", Safety.KEYED, body, table=first["table"], key=first["key"])
+
+
+def _batch_entry(operation: Operation) -> dict[str, Any]:
+    entry: dict[str, Any] = {"table": operation.table, "key": _coding.plain_key(operation.key)}
+    match operation:
+        case Put():
+            entry |= {"op": "put", "row": operation.row}
+        case Patch():
+            entry |= {"op": "patch", "row": dict(operation.row)}
+        case Delete():
+            entry["op"] = "delete"
+        case Check():
+            entry["op"] = "check"
+    if operation.if_version is not None:
+        entry["if_match"] = str(operation.if_version)
+    if operation.if_absent:
+        entry["if_none_match"] = True
+    return entry
+
+
+def read_batch(operations: Sequence[Operation], response: Response) -> int | None:
+    """Returns the version of the rows that were put or patched, if there are any."""
+    for operation, result in zip(operations, _coding.decode(response.body)["results"]):
+        if isinstance(operation, (Put, Patch)):
+            return int(result["etag"])
+    return None
+
+
+def create_table(name: str, columns: Sequence[Column], primary_key: Sequence[str], options: Mapping[str, object]) -> Request:
+    described = [{field: value for field, value in vars(column).items() if value is not None} for column in columns]
+    body = _coding.encode({"name": name, "columns": described, "primary_key": primary_key, **options})
+    return Request("create_table", "POST", "/v1/tables", Safety.UNSAFE, body, is_long=True)
+
+
+def drop_table(name: str) -> Request:
+    return Request("drop_table", "DELETE", f"/v1/tables/{quote(name)}?confirm={quote(name)}", Safety.UNSAFE, is_long=True)
+
+
+def sql(statement: str, parameters: Sequence[object], database: str | None) -> Request:
+    body = {"statement": statement, "parameters": parameters} | ({"database": database} if database else {})
+    return Request("sql", "POST", "/v1/sql", Safety.UNSAFE, _coding.encode(body), is_long=True)
+
+
+def read_sql(response: Response) -> SQLResult:
+    result = _coding.decode(response.body)
+    return SQLResult([column["name"] for column in result["columns"]], result["rows"], result["affected"])

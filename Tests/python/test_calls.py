@@ -1,0 +1,382 @@
+"""The calls of the Python client on real nodes. Most tests use the blocking client, which runs the asyncio one."""
+
+import asyncio
+import contextlib
+import dataclasses
+import os
+import subprocess
+import sys
+import threading
+from datetime import UTC, datetime, timedelta, timezone
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+
+import filestore
+from cluster import free_ports
+from filestore import Change, Check, Checkpoint, Column, Delete, Dropped, Patch, Put
+from fixture import PATIENCE, ROOT, ClusterCase, python_in
+
+EXAMPLES = ROOT / "Docs/examples/python"
+
+
+@dataclasses.dataclass
+class Sample:
+    k: str
+    flag: bool
+    count: int
+    ratio: float
+    price: Decimal
+    data: bytes
+    at: datetime
+    id: UUID
+    extra: Any
+    note: str | None = None
+
+
+SAMPLE_COLUMNS = [
+    Column("k", "text"), Column("flag", "bool"), Column("count", "int64"), Column("ratio", "float64"), Column("price", "decimal"),
+    Column("data", "bytes"), Column("at", "timestamp"), Column("id", "uuid"), Column("extra", "json"),
+    Column("note", "text", nullable=True, default="none"),
+]
+SAMPLE = Sample(
+    "../a b,+%/é", True, -2**63, 1e300, Decimal("1.25E+3"), b"\0\xff\xfe", datetime(2027, 1, 5, 9, 30, 1, 250001, timezone(timedelta(hours=2))),
+    UUID(int=7), {"big": 2**70, "list": [None, "é"]})
+
+
+def until_checkpoint(watch):
+    """Returns the events before the next checkpoint, and that checkpoint."""
+    events = []
+    for event in watch:
+        if isinstance(event, Checkpoint):
+            return events, event
+        events.append(event)
+    raise AssertionError(f"the watch ended after {events}")
+
+
+def next_changes(watch, count):
+    changes = []
+    while len(changes) < count:
+        changes += until_checkpoint(watch)[0]
+    return changes
+
+
+class Calls(ClusterCase):
+    def rejects(self, code, call, *arguments, **options):
+        with self.assertRaises(filestore.Rejected) as caught:
+            call(*arguments, **options)
+        self.assertEqual(caught.exception.problem.code, code)
+        return caught.exception
+
+    # Rows
+
+    def test_all_types_survive_a_round_trip(self):
+        untyped = self.create("all types/é", SAMPLE_COLUMNS)
+        samples = self.client.table("all types/é", Sample)
+        version = samples.put(SAMPLE.k, SAMPLE)
+        self.assertEqual(samples.get(SAMPLE.k), filestore.Versioned(SAMPLE, version))
+        self.assertEqual(samples.lookup(["missing", SAMPLE.k]), [None, SAMPLE])
+        row = untyped.get(SAMPLE.k).row
+        self.assertEqual((row["price"], row["data"], row["at"]), ("1250", "AP/+", "2027-01-05T07:30:01.250001Z"))
+        del row["k"], row["note"]
+        for key in ("", ".", ".."):
+            untyped.put(key, row)
+            self.assertEqual(samples.get(key).row, dataclasses.replace(SAMPLE, k=key, note="none"))
+
+    def test_composite_keys_of_all_types(self):
+        names = ["flag", "price", "data", "at", "id"]
+        table = self.create("composite", [column for column in SAMPLE_COLUMNS if column.name in names], names)
+        key = tuple(getattr(SAMPLE, name) for name in names)
+        table.put(key, {})
+        self.assertEqual([len(list(table.scan(prefix=prefix))) for prefix in (True, False, key[:2], (*key[:2], b"\0"))], [1, 0, 1, 1])
+        self.assertEqual(table.lookup([key]), [table.get(key).row])
+        self.client.batch([Delete("composite", key)])
+        self.assertIsNone(table.get(key))
+
+    def test_conditions(self):
+        table = self.create("conditions")
+        first = table.put(1, {"v": 1}, if_absent=True)
+        second = table.patch(1, {"v": 2}, if_version=first)
+        for call in (lambda: table.put(1, {"v": 3}, if_absent=True), lambda: table.put(1, {"v": 3}, if_version=first),
+                     lambda: table.patch(1, {"v": 3}, if_version=0), lambda: table.delete(1, if_version=first)):
+            self.assertEqual(self.rejects("condition-failed", call).current_version, second)
+        self.assertEqual([table.delete(1, if_version=second), table.delete(1), table.get(1)], [True, False, None])
+        self.rejects("row-not-found", table.patch, 1, {"v": 3})
+
+    def test_a_batch_is_atomic(self):
+        table = self.create("batches")
+        version = self.client.batch([Put("batches", 1, {"v": 1}), Put("batches", 2, {"v": 2}, if_absent=True)])
+        error = self.rejects("condition-failed", self.client.batch, [Delete("batches", 1), Check("batches", 2, if_absent=True)])
+        self.assertEqual((error.problem.members["operation"], table.get(1).version), (1, version))
+        version = self.client.batch([Check("batches", 1), Delete("batches", 1, if_version=version), Patch("batches", 2, {"v": 3})])
+        self.assertEqual((table.get(1), table.get(2)), (None, filestore.Versioned({"k": 2, "v": 3}, version)))
+        self.assertEqual((self.client.batch([]), self.client.batch([Delete("batches", 2)]), table.lookup([])), (None, None, []))
+
+    def test_a_scan_pages_through_all_shards(self):
+        table = self.create("scans")
+        self.client.batch([Put("scans", key, {"v": -key}) for key in range(50)])
+        self.split("scans", 20)
+        self.split("scans", 100)
+        self.assertEqual([row["k"] for row in table.scan(page_size=7)], list(range(50)))
+        self.assertEqual(list(table.scan(start=18, end=22, descending=True, columns=["v"], page_size=1)), [{"v": -k} for k in (21, 20, 19, 18)])
+        page = next(table.pages(page_size=3))
+        self.assertEqual(next(table.scan(cursor=page.cursor))["k"], len(page.rows))
+        self.client.sql("create index by_v on scans (v)")
+        self.assertEqual([row["k"] for row in table.scan(index="by_v", start=-2, page_size=2)], [2, 1, 0])
+        with self.assertRaisesRegex(TypeError, "prefx"):
+            next(table.scan(prefx=1))
+
+    def test_bodies_beyond_the_flow_control_windows(self):
+        table = self.create("large", [Column("k", "int64"), Column("v", "text")])
+        rows = [{"k": key, "v": str(key) * 900_000} for key in range(6)]
+        self.client.batch([Put("large", row["k"], row) for row in rows])
+        for _ in range(4):
+            self.assertTrue(table.lookup(range(6)) == rows)
+        self.rejects("too-large", table.put, 1, {"v": "x" * (17 << 20)})
+        self.assertTrue(table.get(1).row == rows[1])
+
+    def test_more_concurrent_calls_than_a_connection_has_streams(self):
+        self.create("many")
+
+        async def write():
+            async with filestore.AsyncClient(self.configuration) as client:
+                table = client.table("many")
+                await asyncio.gather(*(table.put(key, {"v": key}, if_absent=True) for key in range(300)))
+                return [row["v"] async for row in table.scan()]
+
+        self.assertEqual(asyncio.run(write()), list(range(300)))
+
+    def test_sql_and_other_schemas(self):
+        self.client.sql("create database shop")
+        shop = self.connect(database="shop", schema="é sales")
+        shop.sql('create schema "é sales"')
+        shop.sql('create table "é sales".orders (day date primary key, total int)')
+        shop.table("orders").put("2027-01-05", {"total": 3})
+        result = shop.sql('select total, $1::text as note from "é sales".orders', "x")
+        self.assertEqual((result, result.rows_as(dict)), (filestore.SQLResult(["total", "note"], [[3, "x"]], 1), [{"total": 3, "note": "x"}]))
+        self.assertEqual(self.rejects("invalid-argument", shop.sql, "selec").problem.members["sqlstate"], "42601")
+
+    # Errors
+
+    def test_invalid_calls(self):
+        table = self.create("invalid")
+        self.rejects("table-exists", self.create, "invalid")
+        self.create("invalid", if_absent=True)
+        self.rejects("table-not-found", self.client.table("missing").get, 1)
+        self.rejects("invalid-key", table.get, "x")
+        self.rejects("unknown-column", table.put, 1, {"v": 1, "w": 1})
+        for value in (float("nan"), object(), "\ud800"):
+            self.assertRaises(filestore.CodingError, table.put, 1, {"v": value})
+        table.put(1, {"v": 1})
+        self.assertRaisesRegex(filestore.CodingError, "Sample", self.client.table("invalid", Sample).get, 1)
+        self.client.close()
+        self.assertRaises(filestore.Closed, table.get, 1)
+
+    def test_identities(self):
+        self.client.sql("create role ada login password 'pass:word'")
+        certificate = filestore.Certificate(*self.cluster.make_certificate("admin")[:2])
+        for identity, user in ((filestore.Password("ada", "pass:word"), "ada"), (certificate, "admin")):
+            self.assertEqual(self.connect(identity=identity).sql("select current_user").rows, [[user]])
+        self.rejects("unauthenticated", self.connect(identity=filestore.Token("fst1.a.b")).sql, "select 1")
+        other = self.cluster.make_authority("other")
+        foreign = filestore.Certificate(*self.cluster.make_certificate("foreign", other)[:2])
+        for changes in ({"authority": other[0]}, {"identity": foreign}):
+            self.assertRaises(filestore.ConfigurationError, self.connect(**changes).sql, "select 1")
+
+    def test_an_unreachable_node_is_passed_over(self):
+        dead = f"127.0.0.1:{free_ports(1)[0]}"
+        self.assertEqual(self.connect(endpoints=[dead, self.address(2)]).sql("select 1").rows, [[1]])
+        self.assertRaises(filestore.Unavailable, self.connect(endpoints=[dead], timeout=0.2).table("t").put, 1, {})
+
+    def test_a_forked_process_gets_an_error(self):
+        program = ("import filestore, os; client = filestore.Client(filestore.Configuration(['a:1'], filestore.Token('t')))\n"
+                   "os.wait() if os.fork() else client.sql('select 1')")
+        self.assertIn("after a fork", subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=PATIENCE).stderr)
+
+    # Lost responses
+
+    def lose_response(self, relay, call, has_executed):
+        """Makes a call whose response does not arrive. Returns its future."""
+        relay.is_muted = True
+        future = self.in_background(call)
+        self.cluster.wait(has_executed, "the call is executed", PATIENCE)
+        relay.cut()
+        return future
+
+    def test_a_write_whose_response_is_lost_takes_effect_once(self):
+        table = self.create("lost")
+        reports = []
+        relay, configuration = self.relayed(on_call=reports.append)
+        relayed = self.enterContext(filestore.Client(configuration))
+        relayed.table("lost").get(1)
+        future = self.lose_response(relay, lambda: relayed.table("lost").put(1, {"v": 1}, if_absent=True), lambda: table.get(1))
+        self.assertEqual((future.result(), reports[-1].is_replayed), (table.get(1).version, True))
+        future = self.lose_response(relay, lambda: relayed.sql("update lost set v = v + 1"), lambda: table.get(1).row["v"] == 2)
+        self.assertRaises(filestore.OutcomeUnknown, future.result)
+        self.assertEqual(table.get(1).row["v"], 2)
+
+    def test_a_transaction_whose_commit_is_lost_does_not_run_again(self):
+        table = self.create("commits")
+        relay, configuration = self.relayed()
+        runs = []
+
+        def body(transaction):
+            runs.append(transaction.id)
+            transaction.table("commits").put(1, {"v": len(runs)})
+            relay.is_muted = len(runs) == 1
+
+        future = self.in_background(self.enterContext(filestore.Client(configuration)).transaction, body)
+        self.cluster.wait(lambda: table.get(1), "the transaction commits", PATIENCE)
+        relay.cut()
+        future.result()
+        self.assertEqual((len(runs), table.get(1).row["v"]), (1, 1))
+
+    def test_a_transaction_whose_write_is_lost_runs_again_even_if_it_catches_the_error(self):
+        table = self.create("statements")
+        relay, configuration = self.relayed(attempt_timeout=1)
+        runs = []
+
+        def body(transaction):
+            runs.append(transaction.id)
+            relay.is_muted = len(runs) == 1
+            with contextlib.suppress(filestore.Unavailable):
+                transaction.table("statements").put(len(runs), {"v": 0})
+            relay.is_muted = False
+
+        self.enterContext(filestore.Client(configuration)).transaction(body)
+        self.assertGreater(len(runs), 1)
+        self.assertEqual([row["k"] for row in table.scan()], [len(runs)])
+
+    # Transactions
+
+    def test_a_transaction_runs_again_after_a_conflict(self):
+        table = self.create("conflicts")
+        table.put(1, {"v": 1})
+        threads = []
+
+        def double(transaction):
+            threads.append(threading.current_thread())
+            value = transaction.table("conflicts").get(1)["v"]
+            if len(threads) == 1:
+                table.put(1, {"v": 10})
+            transaction.table("conflicts").patch(1, {"v": 2 * value})
+            return value
+
+        self.assertEqual((self.client.transaction(double), table.get(1).row["v"]), (10, 20))
+        self.assertEqual(threads, [threading.current_thread()] * 2)
+        threads.clear()
+        self.assertRaises(filestore.Aborted, self.client.transaction, double, retry_for=0)
+
+    def test_an_error_of_the_body_rolls_back_and_releases_the_locks(self):
+        table = self.create("errors")
+        for error in (ValueError("no"), StopIteration(), KeyboardInterrupt(), TimeoutError()):
+            def body(transaction):
+                with transaction.savepoint():
+                    transaction.table("errors").put(1, {"v": 1})
+                    raise error
+
+            with self.assertRaises(type(error)) as caught:
+                self.client.transaction(body)
+            self.assertIs(caught.exception, error)
+            self.assertEqual((self.reports[-1].operation, self.reports[-1].status, table.get(1)), ("rollback", 200, None))
+
+    def test_a_savepoint_undoes_its_block(self):
+        table = self.create("savepoints")
+
+        def body(transaction):
+            rows = transaction.table("savepoints")
+            transaction.batch([Put("savepoints", 1, {"v": 1}), Put("savepoints", 2, {"v": 2})])
+            with self.assertRaises(filestore.ConditionFailed), transaction.savepoint():
+                rows.delete(1)
+                rows.put(2, {"v": 0}, if_absent=True)
+            with transaction.savepoint():
+                rows.delete(2)
+            self.assertEqual(list(rows.scan(lock="share")), rows.lookup([1, 2], lock="update")[:1])
+            return rows
+
+        escaped = self.client.transaction(body, isolation="read-committed")
+        self.assertEqual(list(table.scan()), [{"k": 1, "v": 1}])
+        self.assertRaises(filestore.Closed, escaped.get, 1)
+        self.rejects("read-only-transaction", self.client.transaction, lambda one: one.table("savepoints").delete(1), read_only=True)
+
+    def test_a_transaction_with_a_cancelled_write_does_not_commit(self):
+        table = self.create("cancelled")
+
+        async def body(transaction):
+            await transaction.table("cancelled").put(1, {"v": 1})
+            write = asyncio.create_task(transaction.table("cancelled").put(2, {"v": 2}))
+            await asyncio.sleep(0)
+            write.cancel()
+            await asyncio.wait([write])
+
+        async def run():
+            async with filestore.AsyncClient(self.configuration) as client:
+                await client.transaction(body)
+
+        self.assertRaisesRegex(filestore.Closed, "cancelled", asyncio.run, run())
+        self.assertEqual(list(table.scan()), [])
+
+    def test_closing_the_client_inside_a_transaction_does_not_hang(self):
+        self.assertRaises(filestore.Closed, self.client.transaction, lambda _: self.client.close())
+
+    # Watches
+
+    def test_a_watch_returns_the_snapshot_the_changes_and_the_drop(self):
+        table = self.create("watched")
+        table.put(1, {"v": 1})
+        watch = table.watch(snapshot=True)
+        (row,), checkpoint = until_checkpoint(watch)
+        self.assertEqual((row.operation, row.key, row.before, row.after, row.time.tzinfo), ("snapshot", 1, None, {"k": 1, "v": 1}, UTC))
+        version = table.patch(1, {"v": 2})
+        table.delete(1)
+        changes = next_changes(watch, 2)
+        self.assertEqual([(one.operation, one.before["v"]) for one in changes], [("update", 1), ("delete", 2)])
+        self.assertEqual(changes[0].timestamp, version)
+        again = [event for event in table.watch(after=checkpoint.timestamp, follow=False) if isinstance(event, Change)]
+        self.assertEqual([one.timestamp for one in again], [one.timestamp for one in changes])
+        self.rejects("cursor-too-old", next, table.watch(after=1))
+        self.client.drop_table("watched")
+        self.assertEqual([type(event) for event in watch][-2:], [Dropped, Checkpoint])
+
+    def test_a_watch_resumes_after_its_connection_is_cut(self):
+        table = self.create("resumed")
+        relay, configuration = self.relayed()
+        watch = self.enterContext(filestore.Client(configuration)).table("resumed").watch()
+        self.assertIsInstance(next(watch), Checkpoint)
+        for key in range(3):
+            relay.is_muted = True
+            table.put(key, {"v": key})
+            relay.cut()
+            self.assertEqual([change.key for change in next_changes(watch, 1)], [key])
+
+    def test_a_watch_that_is_not_read_holds_up_no_other(self):
+        table = self.create("unread", [Column("k", "int64"), Column("v", "text")])
+        unread, read = table.watch(), table.watch()
+        for watch in (unread, read):
+            next(watch)
+        for key in range(8):
+            table.put(key, {"v": "x" * 500_000})
+        for watch in (read, unread):
+            self.assertEqual(sorted(change.key for change in next_changes(watch, 8)), list(range(8)))
+
+    # Examples
+
+    def run_python(self, *arguments):
+        environment = {**os.environ, "FS_ENDPOINTS": ",".join(self.configuration.endpoints), "FS_CA": self.configuration.authority,
+                       "FS_TOKEN": self.cluster.token}
+        environment.pop("FS_USER", None)
+        done = subprocess.run([sys.executable, "-X", "dev", *arguments], env=environment, capture_output=True, text=True, timeout=5 * PATIENCE)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertNotRegex(done.stderr, "Traceback|Warning")
+        return done.stdout.splitlines()
+
+    def test_the_guide(self):
+        lines = self.run_python("-c", python_in("Python.md"))
+        self.assertEqual((lines[0], lines[-1]), ("Person(name='ada', born=1815)", "[Person(name='lovelace', born=1815)]"))
+
+    def test_the_cache_example(self):
+        for _ in range(2):
+            self.assertEqual(self.run_python(EXAMPLES / "cache.py"), ["bolt: 0.25", "bolt: 0.3, nut: 0.1", "nut: 0.1"])
+
+    def test_the_job_queue_example(self):
+        self.assertEqual(self.run_python(EXAMPLES / "job_queue.py"), ["20 results, whose sum is 2470", "0 jobs are left"])
