@@ -183,7 +183,9 @@ package func appendJSON(_ type: ColumnType, keyComponent: UnsafeRawBufferPointer
 package func prefixEnd(_ prefix: [UInt8]) -> [UInt8] {
   var end = prefix
   while let last = end.popLast() {
-    if last < 0xFF { return end + [last + 1] }
+    guard last < 0xFF else { continue }
+    end.append(last + 1)
+    return end
   }
   return []
 }

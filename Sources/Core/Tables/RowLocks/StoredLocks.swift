@@ -18,17 +18,15 @@ struct StoredLocks {
   private var entries: TransactionEntryWriter { TransactionEntryWriter(area: area) }
 
   private static func key(_ row: some Collection<UInt8>, _ begin: Timestamp) -> [UInt8] {
-    var key = [kind]
+    var key: [UInt8] = []
+    key.reserveCapacity(row.count + holderBytes)
+    key.append(kind)
     key += row.dropFirst()
     key.appendBigEndian(begin.rawValue)
     return key
   }
 
-  private static func list(_ begin: Timestamp) -> [UInt8] {
-    var key = [listKind]
-    key.appendBigEndian(begin.rawValue)
-    return key
-  }
+  private static func list(_ begin: Timestamp) -> [UInt8] { TransactionKey.withKey(listKind, begin) { Array($0) } }
 
   static func isEntry(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
     guard key.count >= holderBytes + StateKey.rowPrefixBytes else { return false }

@@ -89,7 +89,7 @@ enum TransactionKey {
     (Timestamp(key.bigEndian(key.count - writerBytes)), key.bigEndian(key.count - 4))
   }
 
-  static func list(_ begin: Timestamp) -> [UInt8] { key(listKind, begin) }
+  static func list(_ begin: Timestamp) -> [UInt8] { withKey(listKind, begin) { Array($0) } }
 
   /// Calls `body` with the key that lists an intent.
   @inline(__always) static func withListed(
@@ -110,12 +110,19 @@ enum TransactionKey {
     (key.rest(1 + writerBytes), key.bigEndian(9))
   }
 
-  static func participant(_ begin: Timestamp) -> [UInt8] { key(participantKind, begin) }
+  static func participant(_ begin: Timestamp) -> [UInt8] { withKey(participantKind, begin) { Array($0) } }
 
-  private static func key(_ kind: UInt8, _ begin: Timestamp) -> [UInt8] {
-    var key = [kind]
-    key.appendBigEndian(begin.rawValue)
-    return key
+  /// Calls `body` with the key that consists of a kind and a transaction's begin, without allocating.
+  @inline(__always) static func withKey<Result, Failure: Error>(
+    _ kind: UInt8, _ begin: Timestamp, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
+  ) throws(Failure) -> Result {
+    var storage: (UInt64, UInt64) = (0, 0)
+    return try withUnsafeMutablePointer(to: &storage) { (start) throws(Failure) in
+      var fields = FieldWriter(start, capacity: 9)
+      fields.write(kind)
+      fields.write(begin.rawValue.byteSwapped)
+      return try body(UnsafeRawBufferPointer(start: start, count: fields.count))
+    }
   }
 
   /// Whether a tree entry is a valid entry of one of these kinds.
@@ -267,6 +274,7 @@ package struct Participant: Equatable, Sendable {
   mutating func cover(_ key: [UInt8]) {
     let prefix = StateKey.routingPrefix(key)
     if prefix.lexicographicallyPrecedes(lowest) { lowest = prefix }
+    guard prefix != highest else { return }
     if !prefixEnd(prefix).lexicographicallyPrecedes(prefixEnd(highest)) { highest = prefix }
   }
 
@@ -283,7 +291,9 @@ package struct Participant: Equatable, Sendable {
   var encoded: [UInt8] {
     var writer = ByteWriter(capacity: 128)
     id.encode(into: &writer)
-    for key in [anchor, lowest, highest] { writer.writeSized(key) }
+    writer.writeSized(anchor)
+    writer.writeSized(lowest)
+    writer.writeSized(highest)
     writer.write(intents)
     writer.writeTimestamp(preparedAt)
     let flags: UInt8 = (isDecided ? 1 : 0) | (storedLocks > 0 ? 2 : 0)

@@ -19,7 +19,10 @@ struct TransactionLookup {
 
   func participant(begunAt begin: Timestamp) throws(PageMissing) -> Participant? {
     guard applied.totals.transactions.participants > 0 else { return nil }
-    return try applied.get(TransactionKey.participant(begin)).map(Self.decodeParticipant)
+    let value = try TransactionKey.withKey(TransactionKey.participantKind, begin) { (key) throws(PageMissing) in
+      try applied.get(key)
+    }
+    return value.map(Self.decodeParticipant)
   }
 
   /// Returns all participants, oldest first. Throws if a page has to be loaded first.
@@ -69,12 +72,13 @@ struct TransactionLookup {
 
   /// Returns the transaction that has an intent on a row, or the lock on its table.
   func writer(of row: some Collection<UInt8>) throws(PageMissing) -> Participant? {
-    guard applied.totals.transactions.participants > 0 else { return nil }
+    guard applied.totals.transactions.participants > 0, !row.isEmpty else { return nil }
     if applied.totals.transactions.hasTableLocks, let holder = try locks.lockHolder(of: StateKey.table(of: Array(row)))
     {
       return holder
     }
-    let prefix = [TransactionKey.intentKind] + row.dropFirst()
+    var prefix = Array(row)
+    prefix[0] = TransactionKey.intentKind
     let cursor = try applied.cursor()
     guard try cursor.seek(atOrAfter: prefix), case let key = try cursor.key(),
       key.count == prefix.count + TransactionKey.writerBytes, key.starts(with: prefix)
