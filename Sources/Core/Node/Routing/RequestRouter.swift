@@ -252,7 +252,7 @@ final class RequestRouter {
   }
 
   func forward(_ handle: RequestHandle, _ request: PendingRequest, to leader: NodeID) {
-    let bytes = request.operation.byteCount
+    let bytes = requests.byteCount(of: handle) ?? request.operation.byteCount
     if bytes > lane.settings.limits.smallForwardBytes, !request.origin.isInternal,
       !routing.window(to: leader, bytesMax: lane.settings.limits.forwardWindowBytes).acquire(
         handle, bytes: bytes, requests, now: lane.now)
@@ -345,14 +345,15 @@ final class RequestRouter {
 
   func receivedForwardReply(id: UInt64, _ outcome: ForwardOutcome, from node: NodeID) {
     let handle = RequestHandle(id)
-    guard let request = requests[handle], case .forwarded(let target) = request.stage else { return }
+    guard case .forwarded(let target)? = requests.stage(of: handle) else { return }
     switch outcome {
     case .replied(var reply):
-      reply.servingLane = request.isDirect && node.host == lane.settings.me.node.host ? node.lane : nil
+      let isFromThisNode = node.host == lane.settings.me.node.host
+      reply.servingLane = isFromThisNode && requests[handle]?.isDirect == true ? node.lane : nil
       // A rerouted read may also accept the reply of its earlier target.
-      if target == node || !request.operation.isWrite { finish(handle, reply) }
+      if target == node || requests[handle]?.operation.isWrite == false { finish(handle, reply) }
     case .notLeader:
-      guard target == node else { return }
+      guard target == node, let request = requests[handle] else { return }
       setStage(.waitingForLeader, of: handle)
       if case .timestamps = request.origin { oracleRoute.refused(by: node) }
       // The shard may have been dropped or merged since the request was sent.

@@ -216,6 +216,9 @@ struct RequestTable {
 
   func stage(of handle: RequestHandle) -> RequestStage? { holds(handle) ? slots[handle.slot].request?.stage : nil }
 
+  /// Like `self[handle]?.operation.byteCount`, without adding up the operation's parts again.
+  func byteCount(of handle: RequestHandle) -> Int? { holds(handle) ? slots[handle.slot].bytes : nil }
+
   /// A slot's generation matches the handle exactly while the request occupies the slot.
   private func holds(_ handle: RequestHandle) -> Bool {
     handle.slot < slots.count && self.handle(handle.slot) == handle
