@@ -91,28 +91,30 @@ final class ShardClient {
         stage: .waitingForLeader), under: span)
   }
 
-  private func complete(_ call: Call, number: UInt64, _ reply: Reply) {
-    if let problem = reply.problem, mayRepeat(call, after: problem) {
+  /// Repeats or ends a call whose reply has a problem.
+  private func fail(_ call: Call, with problem: Problem, in reply: Reply) {
+    if mayRepeat(call, after: problem) {
       return lane.resume(at: lane.now + Self.retryPause) {
         self.start(call.operation, until: call.deadline, call.handler)
       }
     }
     switch call.handler {
     case .reply(let done): done(reply)
-    case .response(let done):
-      if let problem = reply.problem {
-        return done(isLost(problem, call.operation) ? .success(.shardLost) : .failure(problem))
-      }
-      var lockTerm: LockTerm?
-      let response = try? decode(reply.body) { (reader) throws(DecodeError) -> ShardResponse in
-        let response = try ShardResponse(from: &reader)
-        if !reader.isAtEnd { lockTerm = try LockTerm(from: &reader) }
-        return response
-      }
-      guard let response else { return done(.failure(.unexpectedResponse)) }
-      if response.concernsLocks, intercept(response, grantedIn: lockTerm, call, number: number, then: done) { return }
-      done(.success(response))
+    case .response(let done): done(isLost(problem, call.operation) ? .success(.shardLost) : .failure(problem))
     }
+  }
+
+  /// Decodes the body of a successful reply to `Operation.shard`, and ends the call unless it is intercepted.
+  private func complete(_ call: Call, number: UInt64, body: [UInt8], then done: @escaping ResponseHandler) {
+    var lockTerm: LockTerm?
+    let response = try? decode(body) { (reader) throws(DecodeError) -> ShardResponse in
+      let response = try ShardResponse(from: &reader)
+      if !reader.isAtEnd { lockTerm = try LockTerm(from: &reader) }
+      return response
+    }
+    guard let response else { return done(.failure(.unexpectedResponse)) }
+    if response.concernsLocks, intercept(response, grantedIn: lockTerm, call, number: number, then: done) { return }
+    done(.success(response))
   }
 
   /// Shows a response to `LockReclaimer`. Returns true if the call continues instead of ending with it.
@@ -168,7 +170,17 @@ final class ShardClient {
 
   func replied(to number: UInt64, _ reply: Reply) {
     guard let call = calls.removeValue(forKey: number) else { return }
-    lane.tasks.soon { [self] in lane.tracer.within(call.span) { complete(call, number: number, reply) } }
+    if let problem = reply.problem {
+      return lane.tasks.soon { [self] in lane.tracer.within(call.span) { fail(call, with: problem, in: reply) } }
+    }
+    switch call.handler {
+    case .reply(let done): lane.tasks.soon { [self] in lane.tracer.within(call.span) { done(reply) } }
+    case .response(let done):
+      // A whole reply is expensive to capture.
+      lane.tasks.soon { [self, body = reply.body] in
+        lane.tracer.within(call.span) { complete(call, number: number, body: body, then: done) }
+      }
+    }
   }
 
   /// Finishes a request to a shard that this node leads. If this client has sent it, the response is not encoded. It must
@@ -264,6 +276,7 @@ final class ShardClient {
     then done: @escaping Completion
   ) {
     guard !items.isEmpty else { return done(nil) }
+    guard items.count > 1 else { return body(items[0], done) }
     let run = Fanout(items, body, done)
     for _ in 0..<min(width, items.count) { run.startNext() }
   }

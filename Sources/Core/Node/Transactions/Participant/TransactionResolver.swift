@@ -177,19 +177,19 @@ final class TransactionResolver {
     if found.intents > 0 { resolveIntents(of: found, intentsMax: intentsMax, in: replica) }
     guard !found.others.isEmpty else { return }
     run(.notify, id, in: replica) { done in
-      client.forEach(found.others) { key, next in
-        self.send(id, .resolve(key, committedAt: found.committedAt), intentsMax: intentsMax, then: next)
-      } then: { problem in
+      client.forEach(found.others) { [committedAt = found.committedAt] key, next in
+        self.send(id, .resolve(key, committedAt: committedAt), intentsMax: intentsMax, then: next)
+      } then: { [key = found.lowest] problem in
         guard problem == nil else { return done(problem) }
-        guard self.lane.economizesOnCommits else { return self.send(id, .forget(found.lowest), then: done) }
-        self.forgetSoon(found, in: replica.shard)
+        guard self.lane.economizesOnCommits else { return self.send(id, .forget(key), then: done) }
+        self.forgetSoon(id, at: key, in: replica.shard)
       }
     }
   }
 
   /// Continues the step `notify`, which ends with the command of its batch.
-  private func forgetSoon(_ found: Participant, in shard: ShardID) {
-    switch forgettable.add(found.id, at: found.lowest, to: shard) {
+  private func forgetSoon(_ id: TransactionID, at key: [UInt8], in shard: ShardID) {
+    switch forgettable.add(id, at: key, to: shard) {
     case .opened: lane.tasks.at(lane.now + ForgetBatches.delay) { self.sendBatch(of: shard) }
     case .joined: break
     case .filled: sendBatch(of: shard)
