@@ -23,7 +23,7 @@ import FSEncoding
   /// Whether this is the name of a catalog, the access policy or the audit log. The names of SQL's tables and indexes have
   /// more parts.
   package static func isMetadata(_ name: String) -> Bool {
-    name.utf8.starts(with: namePrefix.utf8) && name.utf8.count { $0 == UInt8(ascii: ".") } <= 2
+    name.utf8.starts(with: namePrefix.utf8) && withText(name) { bytes in bytes.count { $0 == UInt8(ascii: ".") } } <= 2
   }
 
   package static func matches(_ description: TableDescription) -> Bool {

@@ -49,7 +49,7 @@ package struct ShardRequest: Equatable, Sendable {
     /// Commits a transaction with a single command. Its rows are all in this shard, or else see `preparedParts`.
     case commit([RowWrite], [RowCheck])
     /// Commits a prepared transaction at its anchor.
-    case decide(CommitDecision)
+    indirect case decide(CommitDecision)
     /// Prevents the transaction from committing in this shard unless it already has, and returns its status. The anchor of a parallel
     /// commit responds with `undecided` instead.
     case abort([UInt8])

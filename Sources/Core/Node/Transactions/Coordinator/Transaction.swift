@@ -123,11 +123,11 @@ final class Transaction {
   func allowsDirectReads(of table: TableID) -> Bool { allowsDirectScans && !tablesWithIntents.contains(table) }
   var byteCount: Int { buffer.byteCount + reads.byteCount + (runs?.byteCount ?? 0) + (lockedRows?.byteCount ?? 0) }
 
-  func request(_ action: ShardRequest.Action) -> ShardRequest {
+  func request(_ action: consuming ShardRequest.Action) -> ShardRequest {
     var request = ShardRequest(id, action, discarded: buffer.discarded)
     request.freesSpace = freesSpace
     request.obeysFences = obeysFences
-    if !passedFences.isEmpty { request.action = action.passingFences(of: passedFences) }
+    if !passedFences.isEmpty { request.action = request.action.passingFences(of: passedFences) }
     if let runs { request.intentsMax = runs.intentsMax }
     return request
   }

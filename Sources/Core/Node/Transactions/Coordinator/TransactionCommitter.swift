@@ -160,12 +160,10 @@ final class TransactionCommitter {
     guard result == nil, let plan = ParallelCommitPlan(transaction, lane: lane, client: client) else {
       return commitInSteps(transaction, until: deadline, result: result, then: done)
     }
-    let anchor = plan.parts[0].anchor
-    let lastAgentCommit = plan.lastAgentCommit
     ParallelCommit(plan, of: transaction, lane: lane, client: client).run(until: deadline) { [self] outcome in
       switch outcome {
       case .prepared(let timestamp):
-        if var request = lastAgentCommit {
+        if var request = plan.lastAgentCommit {
           request.preparedParts?.timestamp = timestamp
           return commit(transaction, byLastAgent: request, until: deadline, then: done)
         }
@@ -176,8 +174,8 @@ final class TransactionCommitter {
       case .rejected(let problem): done(.aborted(problem))
       case .unknown(let problem):
         // Prepared parts alone commit nothing if there is a last agent.
-        guard lastAgentCommit == nil else { return done(.aborted(problem)) }
-        let abort = ShardRequest(transaction.id, .forceAbort(anchor))
+        guard plan.lastAgentCommit == nil else { return done(.aborted(problem)) }
+        let abort = ShardRequest(transaction.id, .forceAbort(plan.parts[0].anchor))
         settleDoubt(by: abort, problem, until: lane.now + Self.doubtTimeout, then: done)
       }
     }

@@ -49,6 +49,8 @@ final class ParallelCommit {
   private let client: ShardClient
   private let transaction: Transaction
   private let parts: [WriteRequest]
+  /// The request for each of `parts`. Completions capture a position, because a copy of a request is expensive.
+  private let requests: [ShardRequest]
   private let hasLastAgent: Bool
 
   private var runningCount: Int
@@ -66,6 +68,7 @@ final class ParallelCommit {
     self.client = client
     self.transaction = transaction
     parts = plan.parts
+    requests = plan.parts.map { transaction.request(.write($0)) }
     hasLastAgent = plan.lastAgentCommit != nil
     runningCount = plan.parts.count
   }
@@ -73,19 +76,14 @@ final class ParallelCommit {
   /// Call once. The shards that have prepared their parts are the transaction's participants by the time that `done` is called.
   func run(until deadline: Instant, then done: @escaping (Outcome) -> Void) {
     transaction.anchor = parts[0].anchor
-    for (number, part) in parts.enumerated() {
-      lane.budget.spend(rows: part.rowCount)
-      let request = transaction.request(.write(part))
-      perform(step: number) { [self] in
-        prepare(request, doubt: nil, until: deadline) { [self] result in
-          if case .unknown = result { keysInDoubt.append(request.key) }
-          partEnded(result, then: done)
-        }
-      }
+    for position in parts.indices {
+      lane.budget.spend(rows: parts[position].rowCount)
+      perform(step: position) { [self] in prepare(at: position, doubt: nil, until: deadline, then: done) }
     }
   }
 
-  private func partEnded(_ result: Outcome, then done: @escaping (Outcome) -> Void) {
+  private func partEnded(at position: Int, _ result: Outcome, then done: @escaping (Outcome) -> Void) {
+    if case .unknown = result { keysInDoubt.append(parts[position].key) }
     note(result)
     runningCount -= 1
     guard runningCount == 0 else { return }
@@ -109,22 +107,24 @@ final class ParallelCommit {
 
   /// `doubt` is the failure of an earlier copy of the request that may have been applied. No rejection is final after that.
   private func prepare(
-    _ request: ShardRequest, doubt: Problem?, until deadline: Instant, then done: @escaping (Outcome) -> Void
+    at position: Int, doubt: Problem?, until deadline: Instant, then done: @escaping (Outcome) -> Void
   ) {
-    client.send(request, until: deadline) { [self] result in
+    client.send(requests[position], until: deadline) { [self] result in
       switch result {
       case .success(.written(_, let shard, let timestamp)):
-        transaction.noteIntents(in: shard, key: request.key)
-        done(.prepared(timestamp))
-      case .success(.spansShards): done(doubt.map { .unknown($0) } ?? .declined)
+        transaction.noteIntents(in: shard, key: parts[position].key)
+        partEnded(at: position, .prepared(timestamp), then: done)
+      case .success(.spansShards): partEnded(at: position, doubt.map { .unknown($0) } ?? .declined, then: done)
       case .failure(let problem) where problem.retry == .unknown:
-        guard lane.now + Self.retryPause < deadline else { return done(.unknown(problem)) }
+        guard lane.now + Self.retryPause < deadline else {
+          return partEnded(at: position, .unknown(problem), then: done)
+        }
         lane.resume(at: lane.now + Self.retryPause) {
-          self.prepare(request, doubt: problem, until: deadline, then: done)
+          self.prepare(at: position, doubt: problem, until: deadline, then: done)
         }
       default:
-        let problem = client.problem(result, for: request)
-        done(doubt == nil ? .rejected(problem) : .unknown(problem))
+        let problem = client.problem(result, for: requests[position])
+        partEnded(at: position, doubt == nil ? .rejected(problem) : .unknown(problem), then: done)
       }
     }
   }

@@ -3,7 +3,9 @@ import FSSchema
 import FSTables
 
 /// Divides a transaction into the parts of a parallel commit, one command for each shard.
-struct ParallelCommitPlan {
+///
+/// It is a class so that completions can capture it without copying its commands.
+final class ParallelCommitPlan {
   /// In the order of their numbers. The first is the anchor's, unless that is a last agent.
   let parts: [WriteRequest]
   /// The anchor's command, if it commits in one phase after the parts are prepared (Docs/Decisions/0214). It still lacks their timestamp.
@@ -22,6 +24,12 @@ struct ParallelCommitPlan {
 
     var rowCount: Int { rows.count + locks.count }
 
+    /// Whether it writes or locks a row of the table. The loops use indices, because iterating over the elements copies them.
+    func hasRows(of table: TableID) -> Bool {
+      rows.indices.contains { StateKey.table(of: rows[$0].key) == table }
+        || locks.indices.contains { StateKey.table(of: locks[$0].key) == table }
+    }
+
     func part(_ number: Int, anchor: [UInt8], of transaction: Transaction) -> WriteRequest {
       var part = CommitPart(number: number)
       part.locks = locks.map { check in
@@ -39,6 +47,8 @@ struct ParallelCommitPlan {
 
   /// The rows of a whole transaction, in commands. It bounds the work of a turn.
   private static let commandsMax = 4
+  /// The rows for which a share has space at first.
+  private static let reservedRowsMax = 16
 
   /// Returns nil if the transaction has to commit in two phases.
   init?(_ transaction: Transaction, lane: Lane, client: ShardClient) {
@@ -104,6 +114,8 @@ struct ParallelCommitPlan {
   /// Returns nil for a schema change. Leases and table locks rely on the validation of its locks.
   private static func shares(of transaction: Transaction, _ catalog: Catalog, _ client: ShardClient) -> [Share]? {
     var shares: [Share] = []
+    shares.reserveCapacity(2)
+    let reservedRows = min(transaction.buffer.count, reservedRowsMax)
     // The table of the previous key, if it has only one shard.
     var whole: (table: TableID, position: Int)?
     func position(of key: [UInt8]) -> Int {
@@ -127,6 +139,7 @@ struct ParallelCommitPlan {
       previousTable = table
       let place = position(of: sized.write.key)
       shares[place].weight += sized.weight
+      if shares[place].rows.isEmpty { shares[place].rows.reserveCapacity(reservedRows) }
       shares[place].rows.append(sized.write)
     } locked: { sized in
       guard !SchemaEpoch.isSchemaKey(sized.check.key) else { return schemaKeys.append(sized.check) }
@@ -140,10 +153,7 @@ struct ParallelCommitPlan {
     // A schema change raises the epoch in every shard of its table, so any one of them can check it.
     for check in schemaKeys {
       let table = StateKey.table(of: check.key)
-      let withRows = shares.firstIndex { share in
-        share.rows.contains { StateKey.table(of: $0.key) == table }
-          || share.locks.contains { StateKey.table(of: $0.key) == table }
-      }
+      let withRows = shares.firstIndex { $0.hasRows(of: table) }
       let place = withRows ?? position(of: check.key)
       shares[place].schemaKeys.append(check)
     }
