@@ -55,7 +55,8 @@ class DeferredLocks(unittest.TestCase):
     def begin_predicted(self):
         """Begins a transaction that has inserted into `journal` under a lock that its UPDATE has taken."""
         def predicts():
-            self.session.execute("rollback")
+            # After a rollback, the session has to learn the journal's schema epoch again, and that takes a request.
+            self.session.execute("commit")
             before = self.count("predicted_locks")
             self.session.execute("begin; update tills set cash = cash + 1 where id = 1; insert into journal values (1)")
             return self.count("predicted_locks") > before
