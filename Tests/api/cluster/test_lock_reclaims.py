@@ -136,6 +136,8 @@ class OpenTransactions(Case):
         # A new process looks for unused storage as soon as it leads the system shard.
         self.kill_leader(1)
         self.lead_everything(1)
+        # The upgrade of a lock ends only after the reclaim, so the present leader has the locks that are going to expire.
+        holder.execute("select from made where id = 1 for update")
         self.cluster.pause(2)
         try:
             self.database.wait(is_swept, "the sweeper drops the table")

@@ -196,12 +196,13 @@ final class ReclaimGrantor {
     guard request.shard == replica.shard, request.grantedIn.keepsRows(through: replica.machine.spanEpoch) else {
       return refuse(.lockLost, first)
     }
-    if let moved = request.claims.first(where: { !replica.machine.owns($0.key) }) {
-      return refuse(.lockLost, moved.key)
-    }
     // The record may also be that of the transaction's own commit, whose reply was lost. The coordinator then asks for it.
     guard try replica.machine.read(ShardRequest(id, .checkActive(first)), store: lane.store) == .done else {
       return .conflict(Conflict(.lockExpired, key: first))
+    }
+    // The record comes first, because the sweeper drops the new tables of a transaction whose locks have expired.
+    if let moved = request.claims.first(where: { !replica.machine.owns($0.key) }) {
+      return refuse(.lockLost, moved.key)
     }
     let held = HeldLocks(of: id, in: locks)
     let missing = request.claims.filter { !held.include($0.key, $0.mode) }
