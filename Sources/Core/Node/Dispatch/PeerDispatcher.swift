@@ -268,8 +268,11 @@ final class PeerDispatcher {
     else {
       return peerSet.send(.forwardReply(id: id, .notLeader(replicaSet.replica(shard)?.leader)), to: node)
     }
-    // The timestamps that pass a `CommitDeadline` stand for no commands.
-    if case .takeTimestamps(let count) = operation, UInt64(count) != CommitDeadline.span {
+    // Transaction IDs, and the timestamps that pass a `CommitDeadline`, delay no request. If they counted, the oracle would keep moving
+    // between nodes with equal loads.
+    if case .takeTimestamps(let count) = operation, UInt64(count) != CommitDeadline.span,
+      count != TransactionIDSource.blockSize
+    {
       timestamps.countDemand(UInt64(count) - 1, at: node)
     }
     // A follower read on the sender is waiting for the commit index.

@@ -42,6 +42,7 @@ final class ShardClient {
   private let replicaSet: ReplicaSet
   private let router: RequestRouter
   private let directReads: DirectReads
+  private let timestamps: TimestampClient
 
   /// Never iterated.
   private var calls: [UInt64: Call] = [:]
@@ -54,11 +55,13 @@ final class ShardClient {
   /// The requests that one transaction has in flight.
   static let fanOut = 16
 
-  init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter, directReads: DirectReads) {
+  init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter, directReads: DirectReads, timestamps: TimestampClient)
+  {
     self.lane = lane
     self.replicaSet = replicaSet
     self.router = router
     self.directReads = directReads
+    self.timestamps = timestamps
   }
 
   // MARK: - Requests
@@ -320,6 +323,8 @@ final class ShardClient {
     let waiters = timestampWaiters
     timestampWaiters = []
     let deadline = waiters.reduce(lane.now + .seconds(1)) { min($0, $1.deadline) }
+    // The oracle counts the request of another lane in the same way.
+    timestamps.countOwnDemand(waiters.count - 1)
     call(.takeTimestamps(UInt32(waiters.count)), until: deadline) { [self] reply in
       for (offset, waiter) in waiters.enumerated() {
         if let first = reply.snapshot {

@@ -58,7 +58,8 @@ final class Transactions {
     renderer: ReplyRenderer, router: RequestRouter, readPath: ReadPath, directReads: DirectReads, proposer: Proposer,
     writePath: WritePath, timestamps: TimestampClient
   ) {
-    client = ShardClient(lane: lane, replicaSet: replicaSet, router: router, directReads: directReads)
+    client = ShardClient(
+      lane: lane, replicaSet: replicaSet, router: router, directReads: directReads, timestamps: timestamps)
     leaseGrantor = CatalogLeaseGrantor(lane: lane, peerSet: peerSet)
     leaseHolder = CatalogLeaseHolder(lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client)
     freshnessExpiry = FreshnessExpiry(lane: lane, replicaSet: replicaSet, peerSet: peerSet)

@@ -303,6 +303,20 @@ import Testing
     #expect(node.node.isLeader)
   }
 
+  @Test func blocksOfTransactionIDsDoNotAttractTheOracle() throws {
+    let world = try World()
+    let oracle = try #require(world.harness.machines.first { $0.node.isLeader })
+    let other = try #require(world.harness.machines.first { !$0.node.isLeader })
+    let calls: [SessionCall] = [.beginWithoutSnapshot(user: "ada"), .commit]
+    for _ in 0..<160 {
+      other.sessionReplies = []
+      world.harness.start(calls, in: SessionID(1), on: other)
+      world.harness.pass(.milliseconds(200))
+      #expect(other.sessionReplies.count == 1)
+      #expect(oracle.node.isLeader)
+    }
+  }
+
   @Test func reportsAndCommandsRoundTripAndAreRejectedWhenTruncated() throws {
     let (shard, members) = (ShardID(101), Harness.initialVoters(3))
     let report = ShardReport(
