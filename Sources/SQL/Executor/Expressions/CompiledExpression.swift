@@ -42,7 +42,17 @@ struct CompiledExpression {
   /// Returns the values for some rows, of which there must be at least one. The caller must call `discard` afterwards, also
   /// after an error.
   @inline(__always) func values(_ rows: Rows) throws -> Values {
+    try compute(rows)
+    return view(of: rows)
+  }
+
+  /// The first half of `values`.
+  @inline(__always) fileprivate func compute(_ rows: Rows) throws {
     if let node { try node.run(isUniform ? Rows(count: 1) : rows, appendingTo: vector) }
+  }
+
+  /// The second half of `values`.
+  @inline(__always) fileprivate func view(of rows: Rows) -> Values {
     if let uniformPosition { return vector.values(repeating: uniformPosition) }
     return vector.values(at: node == nil ? rows : Rows(count: rows.count))
   }
@@ -72,10 +82,13 @@ struct CompiledExpression {
 class ExpressionNode {
   let context: ExecutionContext
   let operands: [CompiledExpression]
+  /// The vectors of those operands that are computed.
+  private let temporaries: [Vector]
 
   init(_ operands: [CompiledExpression], _ context: ExecutionContext) {
     self.operands = operands
     self.context = context
+    temporaries = operands.compactMap { $0.isComputed ? $0.vector : nil }
   }
 
   fileprivate final func run(_ rows: Rows, appendingTo result: Vector) throws {
@@ -83,7 +96,7 @@ class ExpressionNode {
     let environment = context.environment
     environment.charge(work: rows.count)
     try environment.checkInterruptOccasionally()
-    defer { for operand in operands { operand.discard() } }
+    defer { temporaries.reset() }
     try evaluate(rows, appendingTo: result)
   }
 
@@ -103,7 +116,9 @@ class ExpressionNode {
   /// Evaluates all operands in order, and replaces `values` with the views of their results.
   final func evaluateOperands(_ rows: Rows, into values: inout [Values]) throws {
     for position in operands.indices {
-      let view = try operands[position].values(rows)
+      // An operand that is only read is not retained.
+      if operands[position].isComputed { try operands[position].compute(rows) }
+      let view = operands[position].view(of: rows)
       if position < values.count { values[position] = view } else { values.append(view) }
     }
   }

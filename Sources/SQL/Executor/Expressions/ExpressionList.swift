@@ -12,6 +12,8 @@ final class ExpressionList {
   /// For each vector that belongs to the input, its position there.
   let inputPositions: [Int?]
   private let computed: [(expression: CompiledExpression, result: Vector)]
+  /// The vectors of `computed`.
+  private let results: [Vector]
   private let isImmutable: Bool
   private let context: ExecutionContext
 
@@ -55,6 +57,7 @@ final class ExpressionList {
     vectors = interleaved(first.vectors, second.vectors)
     inputPositions = interleaved(first.inputPositions, second.inputPositions)
     computed = first.computed + second.computed
+    results = first.results + second.results
     // COPY evaluates the list row by row in order to find the line of an error.
     isImmutable = false
     context = first.context
@@ -72,6 +75,7 @@ final class ExpressionList {
     }
     self.vectors = vectors
     self.computed = computed
+    results = computed.map { $0.result }
     self.inputPositions = inputPositions
     self.isImmutable = isImmutable
     self.context = context
@@ -91,7 +95,7 @@ final class ExpressionList {
 
   @inline(__always) private func evaluate(_ rows: Rows, isRowByRow: Bool) throws {
     guard !computed.isEmpty else { return }
-    for (_, result) in computed { result.removeAll() }
+    results.removeValues()
     context.environment.charge(work: rows.count * computed.count)
     try context.evaluating {
       guard isRowByRow, rows.count > 1, !isImmutable else { return try append(rows) }
@@ -114,7 +118,7 @@ final class ExpressionList {
   }
 
   /// Releases the values.
-  func reset() { for (_, result) in computed { result.reset() } }
+  func reset() { results.reset() }
 }
 
 /// Conditions that must all hold. Each is evaluated only for the rows that satisfy the earlier ones.

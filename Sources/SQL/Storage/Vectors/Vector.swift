@@ -410,8 +410,14 @@ extension Array where Element == Vector {
   /// Returns one row of these vectors.
   @inlinable package func row(_ row: Int) -> [Datum] { map { $0[row] } }
 
-  @inlinable package func removeValues() { for vector in self { vector.removeAll() } }
-  @inlinable package func reset() { for vector in self { vector.reset() } }
+  @inlinable package func removeValues() { forEachUnretained { $0.removeAll() } }
+  @inlinable package func reset() { forEachUnretained { $0.reset() } }
+
+  /// The array keeps its vectors alive. Retaining each one would cost more than emptying it.
+  @inlinable @inline(__always) func forEachUnretained(_ body: (Vector) -> Void) {
+    for position in indices { Unmanaged.passUnretained(self[position])._withUnsafeGuaranteedRef(body) }
+    withExtendedLifetime(self) {}
+  }
 }
 
 extension Array {
