@@ -106,6 +106,9 @@ package struct CatalogTable: Equatable {
     prefix = StateKey.rowPrefix(table.id)
   }
 
+  /// Other modules could call a synthesized operator only through the protocol.
+  package static func == (a: CatalogTable, b: CatalogTable) -> Bool { a.prefix == b.prefix }
+
   package var objects: KeyRange { range("object/") }
   package var retired: KeyRange { range("retired/") }
   package var droppedDatabases: KeyRange { range("dropped/") }

@@ -106,7 +106,7 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.partitionKey }
     set { fields.value.partitionKey = newValue }
   }
-  package var isPartitioned: Bool { fields.value.partitionKey != nil }
+  package var isPartitioned: Bool { fields.value.partitionKey.isSet }
   /// Set for a partition, which can itself be partitioned.
   package var partitionOf: PartitionLink? {
     get { fields.value.partitionOf }
@@ -162,7 +162,7 @@ package struct TableDescriptor: Codable, Sendable {
   }
   /// Whether the rows are in typed storage with a user's name, which the node can serve by itself. A restore can also put typed rows
   /// in a stored table with a `StorageName`. That table differs from SQL's other storage only in its format.
-  package var hasNamedStorage: Bool { fields.value.typedStorage != nil && !StorageName.isStored(storage) }
+  package var hasNamedStorage: Bool { fields.value.typedStorage.isSet && !StorageName.isStored(storage) }
   /// Where the rows and the indexes are placed (Docs/Decisions/0175). A partitioned table only passes it on to its partitions.
   /// After a change, the table needs new storage.
   package var sharding: Sharding {
@@ -181,7 +181,7 @@ package struct TableDescriptor: Codable, Sendable {
   /// The storage of a partitioned table stays empty, and so needs no shards of its own.
   package var shardingOfStorage: Sharding { isPartitioned ? Sharding() : sharding }
   /// False if the table was created in its database's group, or has typed storage.
-  package var hasOwnSharding: Bool { fields.value.sharding != nil }
+  package var hasOwnSharding: Bool { fields.value.sharding.isSet }
   /// Whether rows are ordered only within each value of the first key column.
   package var isHashed: Bool { fields.value.sharding?.isHashed ?? typedStorage?.description.isHashed ?? false }
   /// Whether the descriptor was derived from typed storage that has not been adopted yet, and so has no entry in the catalog.
@@ -293,6 +293,11 @@ package struct TableDescriptor: Codable, Sendable {
     table.partitionKey = partitionKey?.mappingTypes { $0.resolved(find) }
     return table
   }
+}
+
+extension Optional {
+  /// Unlike `!= nil`, it does not copy a large value in order to compare it.
+  @inline(__always) fileprivate var isSet: Bool { if case .some = self { true } else { false } }
 }
 
 extension TableDescriptor {

@@ -47,7 +47,8 @@ package final class ConstraintChecker {
       }
     }
     if !rules.checks.isEmpty { try evaluateChecks(changes.compactMap { $0.new }, isExisting: false) }
-    if let partition { try changes.compactMap { $0.new }.forEach(partition.check) }
+    guard let partition else { return }
+    for index in changes.indices { if let row = changes[index].new { try partition.check(row) } }
   }
 
   private func evaluateChecks(_ given: [[Datum]], isExisting: Bool) throws {

@@ -5,6 +5,7 @@ struct NamedObjects<Object: AnyObject> {
   private var named: [String: Object] = [:]
 
   var hasNamed: Bool { !named.isEmpty }
+  func hasOther(than object: Object?) -> Bool { hasNamed || unnamed != nil && unnamed !== object }
   var byName: [(key: String, value: Object)] { named.sorted { $0.key < $1.key } }
   /// Sorted by name.
   var all: [Object] { (unnamed.map { [$0] } ?? []) + byName.map(\.value) }

@@ -410,7 +410,7 @@ package final class Session {
   {
     defer { StackGuard.releaseUnusedPages() }
     do {
-      if portals.hasNamed || portals.unnamed != nil && portals.unnamed !== resuming, !statement.endsTransaction {
+      if portals.hasOther(than: resuming), !statement.endsTransaction {
         if resuming?.isReady == true { try convertPortal(fetchedBy: statement) }
         try setPortalsAside(for: statement, except: resuming)
       }

@@ -525,14 +525,17 @@ package final class PreparedStatement {
 
   /// Returns what is kept for `plan` between executions, and the scope in which it runs.
   func instance(of plan: StatementPlan) -> (instance: PlanInstance, scope: PlanningScope)? {
-    guard let planned, planned.instance.plan === plan else { return nil }
-    return (planned.instance, planned.scope)
+    guard let instance = planned?.instance, instance.plan === plan, let scope = planned?.scope else { return nil }
+    return (instance, scope)
   }
 
   /// Returns the values of all parameters of the most recent plan, given those of the statement's own.
   @inline(__always) func addingLiterals(to parameters: [Datum]) -> [Datum] {
     guard !parameters.isEmpty else { return literalValues }
-    return literalValues.isEmpty ? parameters : parameters + literalValues[parameters.count...]
+    guard !literalValues.isEmpty else { return parameters }
+    var values = literalValues
+    for position in parameters.indices { values[position] = parameters[position] }
+    return values
   }
 
   /// Returns the copy of a plan for the leaves that these parameters select, or else the plan itself (Docs/Decisions/0205).

@@ -268,8 +268,10 @@ package final class SQLTransaction {
 
   /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
   package func prepare(for plan: StatementPlan) throws {
-    for locked in plan.lockedTables where !isReadOnly || !locked.table.oid.isTemporary {
-      try checkWritable(locked.command)
+    if !plan.lockedTables.isEmpty, isReadOnly || node.isStandby {
+      for locked in plan.lockedTables where !isReadOnly || !locked.table.oid.isTemporary {
+        try checkWritable(locked.command)
+      }
     }
     guard plan.usesCatalog else { return }
     // An earlier INSERT may serve as a mutex, so its lock precedes this statement's snapshot and its check of the catalog.

@@ -4,18 +4,18 @@ import FSSQLCatalog
 ///
 /// A plan names a table's storage, and the node's directory says which stored table has that name. The directory can change while
 /// the plan stays valid, so the layout is looked up again whenever it has.
-package struct ResolvedLayout {
+@usableFromInline package struct ResolvedLayout {
   private let table: TableDescriptor
   private let index: IndexDescriptor?
-  private var known: (layout: TableLayout, generation: UInt64)?
+  @usableFromInline var known: (layout: TableLayout, generation: UInt64)?
 
   package init(_ table: TableDescriptor, index: IndexDescriptor?) {
     self.table = table
     self.index = index
   }
 
-  /// The result of the last `resolve`.
-  package var layout: TableLayout {
+  /// The result of the last `resolve`. A call from another module would copy the whole value.
+  @inlinable package var layout: TableLayout {
     guard let known else { preconditionFailure("a layout is resolved before it is used") }
     return known.layout
   }

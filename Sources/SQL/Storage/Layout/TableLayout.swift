@@ -9,7 +9,7 @@ import FSTables
 ///
 /// It is immutable, and has resolved everything that does not depend on a row. The methods that take a buffer replace its contents,
 /// and allocate nothing if it is large enough.
-package final class TableLayout: Sendable {
+@usableFromInline package final class TableLayout: Sendable {
   private struct KeyColumn {
     let isDescending: Bool
     let nullsFirst: Bool

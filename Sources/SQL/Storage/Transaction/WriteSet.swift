@@ -227,7 +227,9 @@ package final class WriteSet {
   package func flush() throws {
     guard !entries.isEmpty else { return }
     defer { discard() }
-    for entry in entries where entry.isWritten { changes.append((entry.key, entry.row)) }
+    for position in entries.indices where entries[position].isWritten {
+      changes.append((entries[position].key, entries[position].row))
+    }
     let storage = storage
     // Other writes, such as the chunks of a large value, may have filled the transaction's buffer. If one of these rows had an
     // earlier write there, that is now an intent, which has replaced the lock and keeps its mode.
