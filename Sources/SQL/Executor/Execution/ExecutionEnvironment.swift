@@ -48,6 +48,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws
   /// Like `note`, for new rows that need no check of a foreign key.
   func noteInserted(count: Int, into table: TableDescriptor)
+  /// Like `note`, for updated rows that keep the values of their foreign keys and their unique indexes.
+  func noteUpdated(count: Int, in table: TableDescriptor)
   /// Notes rows that a `ConflictFinder` has to check in `finishWrites`, or later if the index's constraint is deferred.
   func note(rowKeys: [[UInt8]], toCheckAgainst index: IndexDescriptor, of table: TableDescriptor) throws
   /// Returns what the checks of foreign keys will need for rows that are about to be written.

@@ -37,6 +37,8 @@ package final class TableWriter {
   private let affectedByUpdates: [IndexWriter]
   /// Whether an update keeps the values of the primary key.
   private let updatesKeepKeys: Bool
+  /// Whether an update gives no foreign key, from or to the table, anything to check.
+  private let updatesKeepReferences: Bool
   private let hasPrimaryKey: Bool
   private let unpublishable: UnpublishableChanges?
   /// The positions of the key columns that an update may change.
@@ -84,6 +86,14 @@ package final class TableWriter {
       return isUnaffected ? nil : writer
     }
     updatesKeepKeys = keepsKeys
+    // MATCH FULL rejects a mix of nulls and other values even if they are unchanged.
+    let keepsForeignKeys = table.foreignKeys.allSatisfy { key in
+      !key.options.matchesFull && key.columns.allSatisfy(unchangedIDs.contains)
+    }
+    let keepsUniqueKeys = table.indexes.allSatisfy { index in
+      !index.isUnique || index.columns.allSatisfy { $0.id == 0 || unchangedIDs.contains($0.id) }
+    }
+    updatesKeepReferences = keepsKeys && keepsForeignKeys && keepsUniqueKeys
     assignedKeyColumns = table.keyColumnPositions.filter { !unchanged.contains($0) }
     hasPrimaryKey = table.primaryKey != nil
     unpublishable = rules.unpublishable
@@ -171,7 +181,11 @@ package final class TableWriter {
     }
     progress(nil)
     if !keyChanges.isEmpty { try environment.keyChangeLog(for: primary.stored.id)?.add(keyChanges) }
-    try environment.note(changes, of: primary.table)
+    if updatesKeepReferences, changes.allSatisfy({ $0.old != nil && $0.new != nil }) {
+      environment.noteUpdated(count: changes.count, in: primary.table)
+    } else {
+      try environment.note(changes, of: primary.table)
+    }
   }
 
   /// One call locks in key order, which usually has a table before its indexes.

@@ -260,6 +260,11 @@ extension StatementContext: ExecutionEnvironment {
     counters.inserts.wrappingAdd(count, ordering: .relaxed)
   }
 
+  package func noteUpdated(count: Int, in table: TableDescriptor) {
+    let counters = session.transaction.changedRows.add(count, to: table.oid) { usage(of: table.oid) }
+    counters.updates.wrappingAdd(count, ordering: .relaxed)
+  }
+
   package func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     let transaction = session.transaction
     let counters = transaction.changedRows.add(changes.count, to: table.oid) { usage(of: table.oid) }
