@@ -114,6 +114,7 @@ package final class ForeignKeyChecks {
   func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
     for key in table.foreignKeys where isEnforced(key.oid, on: table) {
       var values = try newReferences(in: changes, by: key, of: table)
+      guard !values.isEmpty else { continue }
       if changes.count > 1 { values.removeAll { !notedReferences[key.oid, default: []].insert($0).inserted } }
       try note(
         Event(
@@ -278,7 +279,7 @@ package final class ForeignKeyChecks {
     guard changes.count <= Self.prefetchedValuesMax else { return prefetch }
     for key in table.foreignKeys {
       // `note` reports the error later.
-      guard var values = try? newReferences(in: changes, by: key, of: table) else { continue }
+      guard var values = try? newReferences(in: changes, by: key, of: table), !values.isEmpty else { continue }
       if values.count > 1 {
         var seen: Set<[Datum]> = []
         values.removeAll { !seen.insert($0).inserted }
@@ -288,9 +289,7 @@ package final class ForeignKeyChecks {
       guard !isDeferred(event) else { continue }
       let start = prefetch.parents.count
       add(event, to: &prefetch)
-      if prefetch.owners == nil, !values.isEmpty, prefetch.parents.count == start + values.count,
-        isOwning(key, of: table)
-      {
+      if prefetch.owners == nil, prefetch.parents.count == start + values.count, isOwning(key, of: table) {
         prefetch.owners = start..<prefetch.parents.count
       }
     }
@@ -314,10 +313,9 @@ package final class ForeignKeyChecks {
       let reference = cachedReference(for: event)?.knownReference(to: event.values),
       reference.addParents(of: event.values, to: &prefetch)
     else { return }
-    for key in session.transaction.unlockedDescriptors(among: reference.tables)
-    where !prefetch.descriptors.contains(key) {
-      prefetch.descriptors.append(key)
-    }
+    let keys = session.transaction.unlockedDescriptors(
+      among: reference.tables, prefersSchemaKeys: reference.hasOwnSharding)
+    for key in keys where !prefetch.descriptors.contains(key) { prefetch.descriptors.append(key) }
   }
 
   // MARK: - Checking

@@ -49,6 +49,10 @@ package final class Reference {
   private var namedParent: TableDescriptor?
   /// Whether the key refers to the primary key of a table in another shard, which the lane may have cached.
   let mayUseCopy: Bool
+  /// The last result of `parentDescriptor`, and the arguments for which it holds.
+  private var knownParent: (table: CatalogTable, catalog: StoredCatalog, key: [UInt8], row: [UInt8]?)?
+  /// Whether either table may be outside its database's colocation group.
+  let hasOwnSharding: Bool
   /// A deep cascade runs the same statement for each level. Never iterated.
   private var templates: [Purpose: Template] = [:]
   private unowned(unsafe) let session: SessionState
@@ -68,6 +72,7 @@ package final class Reference {
     self.parent = parent
     self.session = session
     tables = [child.oid, parent.oid]
+    hasOwnSharding = child.hasOwnSharding || parent.hasOwnSharding
     partitions = parent.isPartitioned ? ReferencedPartitions(key, to: parent) : nil
     layout = try session.transaction.layout(of: parent, index: index)
     indexedRows = index.oid == parent.primaryKey?.oid ? nil : try session.transaction.layout(of: parent)
@@ -94,8 +99,6 @@ package final class Reference {
   }
 
   var hasPartitions: Bool { partitions != nil }
-  /// Whether either table may be outside its database's colocation group.
-  var hasOwnSharding: Bool { child.hasOwnSharding || parent.hasOwnSharding }
 
   /// Returns the reference to the leaf to which all the values belong, or nil if there is no such leaf. Throws XX001.
   func reference(toLeafOf list: [[Datum]]) throws -> Reference? {
@@ -184,13 +187,22 @@ package final class Reference {
     else { return false }
     session.charge(work: 32 * list.count)
     let keys = list.compactMap(parentKey)
-    let descriptor = (key: catalog.key(.object(parent.oid)), row: transaction.stored.row(of: parent.oid))
+    let descriptor = parentDescriptor(in: catalog, as: transaction.stored)
     // The session does not wait between the check of the catalog and that of the lease.
     guard !keys.isEmpty, keys.count == list.count, try transaction.isCatalogKnownToBeLatest(),
       session.node.local?.reference(keys, descriptor: descriptor, in: storage.slot) == true
     else { return false }
     if storage.isolation != .readCommitted { try checkParentsAtSnapshot(of: list) }
     return true
+  }
+
+  /// Returns the state key and the stored row of the referenced table's descriptor.
+  private func parentDescriptor(in table: CatalogTable, as catalog: StoredCatalog) -> (key: [UInt8], row: [UInt8]?) {
+    if let known = knownParent, known.catalog === catalog, known.table == table { return (known.key, known.row) }
+    let key = table.key(.object(parent.oid))
+    let row = catalog.row(of: parent.oid)
+    knownParent = (table, catalog, key, row)
+    return (key, row)
   }
 
   /// Continues as if the parents existed. Returns false, without an effect, if they have to be locked now.
@@ -229,9 +241,11 @@ package final class Reference {
     guard indexedRows == nil, partitions == nil else { return false }
     if mayUseCopy, namedParent == nil, session.node.local?.isCached(layout.stored.id) == true { return false }
     let storage = session.transaction.storage
-    let keys = list.compactMap(parentKey).filter { !storage.hasPrefetchedRow($0) }
-    prefetch.parents += keys
-    return !keys.isEmpty
+    let start = prefetch.parents.count
+    for values in list {
+      if let key = parentKey(values), !storage.hasPrefetchedRow(key) { prefetch.parents.append(key) }
+    }
+    return prefetch.parents.count > start
   }
 
   private func hasPrefetchedParent(_ values: [Datum]) -> Bool {

@@ -38,11 +38,13 @@ extension SQLTransaction {
     stored.table(oid).flatMap { locks.groupedStorage(of: $0, in: node.directory) }
   }
 
-  /// Returns the state keys that `lockDescriptors` with `prefersSchemaKeys` would still have to lock.
-  func unlockedDescriptors(among tables: [OID]) -> [[UInt8]] {
+  /// Returns the state keys that `lockDescriptors` would still have to lock.
+  func unlockedDescriptors(among tables: [OID], prefersSchemaKeys: Bool) -> [[UInt8]] {
     guard let table = try? catalogTable() else { return [] }
     return tables.compactMap { oid -> [UInt8]? in
-      guard let id = groupedStorage(of: oid) else { return locks.descriptors.keyToLock(oid, in: table, as: stored) }
+      guard prefersSchemaKeys, let id = groupedStorage(of: oid) else {
+        return locks.descriptors.keyToLock(oid, in: table, as: stored)
+      }
       return locks.descriptors.keyToLock(oid, bySchemaKeyOf: id, in: table, as: stored)
     }
   }
