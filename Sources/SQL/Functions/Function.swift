@@ -111,12 +111,13 @@ package final class Function: Sendable, Equatable {
   package let resultType: SQLType
   package let context: any FunctionContext
   /// The number of further calls that are about to follow for the same batch of rows.
-  package var remaining = 0
+  package var remaining: Int
   /// For an aggregate: pays for the state that it keeps.
-  package var memory: MemoryReservation?
+  package var memory: Optional<MemoryReservation>
   /// Set if the arguments have a collation other than the database's (`CollationDerivation`).
-  package var collationLetters: Letters?
+  package var collationLetters: Optional<Letters>
 
+  // No property has an initial value, not even an implicit nil. Replacing one would make this copy the whole result.
   package init(
     values: [Datum], types: [SQLType], resultType: SQLType, context: any FunctionContext, remaining: Int = 0,
     memory: MemoryReservation? = nil, collationLetters: Letters? = nil

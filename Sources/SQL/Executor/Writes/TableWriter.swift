@@ -159,7 +159,7 @@ package final class TableWriter {
     var lastKey: [UInt8]?
     for position in changes.indices {
       progress(position)
-      lastKey = try translate(changes[position], primary)
+      lastKey = try translate(at: position, of: changes, primary)
       if let lastKey { try noteKey(lastKey) }
     }
     progress(nil)
@@ -350,25 +350,31 @@ package final class TableWriter {
   // MARK: - Translating changes
 
   /// Appends the removals, the additions and the keys of one change. Returns the key of its new row.
-  private func translate(_ change: Change, _ primary: TableLayout) throws -> [UInt8]? {
-    if let unpublishable, change.old != nil { try unpublishable.check(change.new == nil ? .delete : .update) }
+  private func translate(at position: Int, of changes: [Change], _ primary: TableLayout) throws -> [UInt8]? {
+    // Copying the parts is several times cheaper than copying the change.
+    let old = changes[position].old
+    let new = changes[position].new
+    let largeValues = changes[position].largeValues
+    if let unpublishable, old != nil { try unpublishable.check(new == nil ? .delete : .update) }
     let start = (removals: removals.count, additions: additions.count)
     var newKey: [UInt8]?
     var keepsKey = false
-    if let row = change.new {
-      let key = try key(of: row, replacing: change.old?.key, primary)
-      keepsKey = change.old.map { Self.areEqual($0.key, key) } ?? false
-      let stored = try encode(row, replacing: change.largeValues, adding: change.carried, primary)
+    if let row = new {
+      let key = try key(of: row, replacing: old?.key, primary)
+      keepsKey = old.map { Self.areEqual($0.key, key) } ?? false
+      let stored = try encode(row, replacing: largeValues, adding: changes[position].carried, primary)
       additions.append(Addition(key: key, row: stored, unique: keepsKey ? nil : (primary.index, keyValues)))
       newKey = key
     }
-    if let largeValues = change.largeValues { context.largeValues.remove(largeValues.removed, in: primary) }
-    if !keepsKey, let old = change.old {
+    if let largeValues { context.largeValues.remove(largeValues.removed, in: primary) }
+    if !keepsKey, let old {
       removals.append(Removal(key: old.key, owner: nil))
       if let newKey { keyChanges.append((old.key, newKey)) }
     }
-    if let old = change.old, losesKey(old.values, becoming: change.new) { rowsLosingKeys.append(old.key) }
-    for index in keepsKey ? affectedByUpdates : secondary { try translate(change, newKey: newKey, in: index) }
+    if let old, losesKey(old.values, becoming: new) { rowsLosingKeys.append(old.key) }
+    for index in keepsKey ? affectedByUpdates : secondary {
+      try translate(changes[position], newKey: newKey, in: index)
+    }
     for index in start.removals..<removals.count { keys.append(removals[index].key) }
     for index in start.additions..<additions.count { keys.append(additions[index].key) }
     ends.append((removals.count, additions.count))

@@ -49,10 +49,9 @@ package final class SQLEngine: Sendable {
 
     mutating func catalog(of wanted: DatabaseDescriptor, in engine: SQLEngine) -> StoredCatalog {
       refresh(from: engine)
-      if database != wanted {
-        (catalog, pin) = engine.catalogs.pin(wanted)
-        database = wanted
-      }
+      if let database, database == wanted { return catalog }
+      (catalog, pin) = engine.catalogs.pin(wanted)
+      database = wanted
       return catalog
     }
   }

@@ -120,26 +120,27 @@ package struct CommandTag {
 /// The outcome of starting a statement.
 package struct StatementResult {
   /// Nil if the statement returns no rows.
-  package var columns: [ResultColumn]?
+  package var columns: Optional<[ResultColumn]>
   /// The rows that have been fetched but not sent.
-  package var pending: Batch?
-  package var execution: Execution?
+  package var pending: Optional<Batch>
+  package var execution: Optional<Execution>
   /// The rows of FETCH, or of a cached result.
   package var fetch: ((_ wanted: Int) throws -> Batch?)?
   package var tag: CommandTag
   /// Whether the tag ends with the number of rows that were sent.
-  package var countsRows = false
+  package var countsRows: Bool
   /// Set once the result outlives the statement that began it.
   private var memory: MemoryReservation?
 
   /// An estimate of an execution and its operators.
   private static let overheadBytes = 2 << 10
 
-  package init(_ tag: CommandTag) { self.tag = tag }
-  package init(tag: String, count: Int? = nil) { self.tag = CommandTag(tag, count: count) }
+  package init(_ tag: CommandTag) { self.init(tag, columns: nil) }
+  package init(tag: String, count: Int? = nil) { self.init(CommandTag(tag, count: count)) }
 
   /// The result of a plan. `columns` is nil if it returns no rows.
   package init(_ tag: CommandTag, columns: [ResultColumn]?, pending: Batch? = nil, execution: Execution? = nil) {
+    // These properties have no initial value, not even an implicit nil. Replacing one would copy the whole result.
     self.tag = tag
     self.columns = columns
     self.pending = pending
@@ -148,7 +149,7 @@ package struct StatementResult {
   }
 
   package init(tag: String, columns: [String], rows: [[String]]) {
-    self.tag = CommandTag(tag)
+    self.init(CommandTag(tag))
     self.columns = columns.map { ResultColumn(name: $0, type: .text) }
     pending = Batch(columns: Array(columns.indices), rows: rows.map { $0.map(Datum.text) })
   }

@@ -211,7 +211,7 @@ final class DescriptorLocks {
       guard let mode = descriptor.epochLock.pending.take() else { continue }
       if areTaken { descriptor.epochLock.noteGranted(mode, in: period) } else { descriptor.epoch = nil }
     }
-    pending = []
+    pending.recycle()
   }
 
   /// Forgets all locks, at the end of the transaction or after a rollback to a savepoint.
