@@ -64,8 +64,10 @@ class LostShards(unittest.TestCase):
     def test_every_error_names_the_remedy_and_the_remedy_works(self):
         victim = self.lose_a_table_and_a_database()
         self.assertIn("fscluster recover", self.fscluster("remove", victim, "--yes", code=1))
-        read = self.cluster.call("GET", "/v1/tables/single/rows/2", headers={"fs-timeout-ms": "2000"}, node=self.survivor)
-        self.assertIn("fscluster recover", read.json["detail"])
+        for method, path in (("GET", "rows/2"), ("GET", "rows"), ("DELETE", "rows/2")):
+            response = self.cluster.call(method, f"/v1/tables/single/{path}", headers={"fs-timeout-ms": "2000"}, node=self.survivor)
+            self.assertEqual(response.code, "no-quorum", (method, path))
+            self.assertIn("fscluster recover", response.json["detail"])
 
         self.fscluster("recover", "--lost", victim, "--yes")
         subjects = ["database shop", "database filestore (replicas: 1)"]

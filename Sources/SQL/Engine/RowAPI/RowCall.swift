@@ -22,6 +22,8 @@ final class RowCall {
   var restrictions: RowRestrictions?
   /// Whether the node has refused the call although the descriptors had allowed it.
   private var hasMetFence = false
+  /// Whether an attempt has found no leader. That then explains why the call's deadline has passed.
+  private(set) var hasLackedQuorum = false
 
   /// Throws `not-found` if the database does not exist.
   init(_ request: SQLTableRequest, _ session: SessionState, _ tables: RowTables) throws {
@@ -98,10 +100,16 @@ final class RowCall {
         try session.node.perform(.refreshDirectory)
         isDirectoryCurrent = true
       } catch let error where outer == nil && error.allowsRetry {
+        noteRetry(after: error)
         guard try session.node.pauseBeforeRetry(since: start) else { throw error }
         try session.node.perform(.refreshDirectory)
       }
     }
+  }
+
+  /// Notes an error that the client will not see, because the call is attempted again.
+  func noteRetry(after error: any Error) {
+    if error.sqlError?.cause?.code == .noQuorum { hasLackedQuorum = true }
   }
 
   private func openTransaction(_ isolation: Isolation) -> SQLTransaction {

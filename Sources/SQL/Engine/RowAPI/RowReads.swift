@@ -94,6 +94,7 @@ struct RowReads {
         guard try query.table.largeValues(of: row, in: layout, columns: query.columns).isEmpty else { return nil }
         return try reply(with: KeyedRow(key: key, row: row), etag: etag, to: query, layout)
       } catch let error where error.allowsRetry {
+        call.noteRetry(after: error)
         return nil
       }
     }

@@ -46,6 +46,7 @@ package final class TableService {
       session.timer.stop()
       if !session.notices.pending.isEmpty { session.notices.pending = [] }
     }
+    var startedCall: RowCall?
     do {
       let bytes = request.operation.byteCount
       session.charge(work: bytes / Self.bytesPerWork)
@@ -54,6 +55,7 @@ package final class TableService {
       session.node.updateDirectory()
       if session.node.directory.generation == 0 { try session.node.perform(.refreshDirectory) }
       let call = try RowCall(request, session, tables)
+      startedCall = call
       session.identity.database = call.database
       try authorizeConnection(call)
       if request.wasRejected { call.noteRejection() }
@@ -65,7 +67,9 @@ package final class TableService {
       return try passToNode(call)
     } catch {
       error.sqlError.map(session.access.audit)
-      return Reply(Problem(error, of: request.operation))
+      let problem = Problem(error, of: request.operation)
+      let isUnexecuted = problem.code == .deadlineExceeded && problem.retry != .unknown
+      return Reply(isUnexecuted && startedCall?.hasLackedQuorum == true ? .noQuorum : problem)
     }
   }
 
