@@ -23,6 +23,14 @@ package enum FeedCall: Equatable, Sendable {
   }
 }
 
+/// The rows that a watcher asks for, not yet checked against the table (Docs/Decisions/0218).
+package enum KeySelection: Equatable, Sendable {
+  /// One key, in the form of a path.
+  case key([UInt8])
+  /// The rows within the bounds of a scan.
+  case range(ScanQuery)
+}
+
 package struct FeedOptions: Equatable, Sendable {
   /// With neither a table nor a subscription, the feed has all tables.
   package var table: String?
@@ -37,6 +45,10 @@ package struct FeedOptions: Equatable, Sendable {
   package var isForLink = false
   /// Owns the pinned snapshot.
   package var user = ""
+  /// The keys of the feed's watchers, which a session converts to `FeedPage.ranges`. The feed still has all changes of its table.
+  package var selections: [KeySelection] = []
+  /// If set, the snapshot has only these rows of the span's table.
+  package var snapshotSpan: ChangeSpan?
 
   package init(table: String? = nil, subscription: String? = nil, after: Timestamp? = nil, snapshot: Bool = false) {
     (self.table, self.subscription, self.after, startsWithSnapshot) = (table, subscription, after, snapshot)
@@ -120,6 +132,8 @@ package struct SQLChange: Sendable {
   package var scope: TableScope
   package var content: Content
   package var mark: TimeMark
+  /// For a row: its key in the stored table.
+  package var storedKey: [UInt8]?
 
   package init(table: String, scope: TableScope, _ content: Content, at mark: TimeMark) {
     (self.table, self.scope, self.content, self.mark) = (table, scope, content, mark)
@@ -132,11 +146,14 @@ package final class FeedPage: Equatable, Sendable {
   /// The position after the events. During a snapshot, its checkpoint is the snapshot's timestamp.
   package let cursor: FeedCursor
   package let isLast: Bool
+  /// On the first page: the state keys of each of `FeedOptions.selections`, or the reason why it is invalid.
+  package let ranges: [Result<KeyRange, Problem>]
 
-  package init(_ events: [FeedEvent], cursor: FeedCursor, isLast: Bool) {
+  package init(_ events: [FeedEvent], cursor: FeedCursor, isLast: Bool, ranges: [Result<KeyRange, Problem>] = []) {
     self.events = events
     self.cursor = cursor
     self.isLast = isLast
+    self.ranges = ranges
   }
 
   /// Nil if the feed has ended.

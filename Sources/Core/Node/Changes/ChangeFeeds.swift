@@ -141,7 +141,7 @@ final class ChangeFeeds {
       return renewIfDue(run) { self.beginRound(run) }
     }
     startCapturing(run) { [self] in
-      guard !options.startsWithSnapshot else { return beginSnapshot(for: options.user, run) }
+      guard !options.startsWithSnapshot else { return beginSnapshot(options, run) }
       run.takeTimestamp { [self] timestamp in
         run.cursor.round = FeedCursor.Round(through: timestamp, marks: [TimeMark(timestamp, lane.wallTime)])
         proceed(run)
@@ -213,8 +213,8 @@ final class ChangeFeeds {
     return catalog.sharedShards.filter { !known.contains($0) && (slot?.covers(TableID(of: $0), in: catalog) ?? true) }
   }
 
-  private func beginSnapshot(for user: String, _ run: FeedRun) {
-    run.ask(.pinSnapshot(owner: user, milliseconds: Self.pinTime.wholeMilliseconds)) { [self] reply in
+  private func beginSnapshot(_ options: FeedOptions, _ run: FeedRun) {
+    run.ask(.pinSnapshot(owner: options.user, milliseconds: Self.pinTime.wholeMilliseconds)) { [self] reply in
       guard case .snapshot(let timestamp)? = reply.resource else { return run.fail(.unexpectedResponse) }
       var round = FeedCursor.Round(through: timestamp, marks: [TimeMark(timestamp, lane.wallTime)])
       (run.cursor.after, run.cursor.pinAt) = (timestamp, lane.now + Self.pinRenewalInterval)
@@ -224,6 +224,7 @@ final class ChangeFeeds {
         // A marker has no rows, and its removal would end the snapshot. Only a standby needs to know of it.
         if !run.cursor.isForLink { tables.removeAll { FenceMarker.isName(lane.catalog.table($0)?.name ?? "") } }
         (round.isSnapshot, round.parts) = (true, tables.map { .init(ChangeSpan([$0])) })
+        if let span = options.snapshotSpan, span.tables == tables { round.parts = [.init(span)] }
         if run.cursor.table == nil { round.created = tables }
         run.cursor.round = round
         proceed(run)

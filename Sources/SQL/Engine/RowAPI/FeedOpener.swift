@@ -35,10 +35,25 @@ struct FeedOpener {
       try access.authorize(stored)
       try checkIsFirst(stored, after: options.after)
       options.table = stored.name
+      if !options.selections.isEmpty { return try openForWatchers(options, of: stored) }
     } else {
       try access.authorize(nil)
     }
     return try call.passToNode(.feed(.open(options)))
+  }
+
+  /// Adds the ranges of the watchers' keys to the first page. A single watcher's snapshot has only its rows.
+  private func openForWatchers(_ requested: FeedOptions, of stored: Table) throws -> Reply {
+    var options = requested
+    let ranges = try WatchedKeys(of: stored, sources).ranges(options.selections, for: call.request.operation)
+    if ranges.count == 1 { options.snapshotSpan = ChangeSpan(try ranges[0].get(), of: stored.id) }
+    var reply = try call.passToNode(.feed(.open(options)))
+    guard let page = reply.page else { return reply }
+    guard page.cursor.table == stored.id else {
+      throw Problem(.conflict, "The table was replaced while the watch was starting: retry.")
+    }
+    reply.page = FeedPage(page.events, cursor: page.cursor, isLast: page.isLast, ranges: ranges)
+    return reply
   }
 
   // MARK: - Tables by name

@@ -46,7 +46,7 @@ final class FeedTranslator {
     guard let stored = reply.page else { return reply }
     let cursor = FeedCursor(skippingChunksAfter: stored)
     let page = try translate(FeedPage(stored.events, cursor: cursor, isLast: stored.isLast))
-    reply.page = page
+    reply.page = FeedPage(page.events, cursor: page.cursor, isLast: page.isLast, ranges: stored.ranges)
     guard jsonBytes > 0, let encode = call.request.encodeEvents else { return reply }
     try SQLLimits.checkMemory(jsonBytes)
     reply.body = try encode(page.events, jsonBytes)
@@ -209,11 +209,11 @@ final class FeedTranslator {
       }
     }
     let key = table.keyPositions.compactMap { (rows[1] ?? rows[0])?[$0].value }
-    return [
-      SQLChange(
-        table: table.descriptor.name, scope: source.scope,
-        .row(key: key, before: rows[0], after: rows[1], isSnapshot: snapshot != nil), at: mark)
-    ]
+    var translated = SQLChange(
+      table: table.descriptor.name, scope: source.scope,
+      .row(key: key, before: rows[0], after: rows[1], isSnapshot: snapshot != nil), at: mark)
+    translated.storedKey = change.key
+    return [translated]
   }
 
   /// A table that gets new storage is dropped and created again, because its rows follow as insertions.
