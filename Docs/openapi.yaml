@@ -734,6 +734,32 @@ paths:
         "404": *problem
         "410": *problem
 
+  /v1/watch:
+    parameters: *common
+    get:
+      operationId: watchKeys
+      summary: Stream the changes of a key, a prefix or a range of one table
+      parameters:
+        - {name: table, in: query, required: true, schema: *text, example: packages}
+        - {name: key, in: query, description: "One key as JSON text. Cannot be combined with bounds.", schema: *jsonKey}
+        - {name: start_key, in: query, description: "Inclusive lower bound, as in a scan.", schema: *jsonKey}
+        - {name: end_key, in: query, description: "Exclusive upper bound, as in a scan.", schema: *jsonKey}
+        - {name: prefix_key, in: query, description: "A prefix of the keys, as in a scan.", schema: *jsonKey}
+        - {name: start, in: query, description: "Like `start_key`, but plain text.", schema: *text}
+        - {name: end, in: query, description: "Like `end_key`, but plain text.", schema: *text}
+        - {name: prefix, in: query, description: "Like `prefix_key`, but plain text.", schema: *text}
+        - {name: after, in: query, description: The `resolved` of a checkpoint., schema: *version}
+        - {name: snapshot, in: query, allowEmptyValue: true, schema: {type: boolean, default: false}}
+        - {name: follow, in: query, allowEmptyValue: true, schema: {type: boolean, default: true}}
+      responses:
+        <<: *errors
+        "200":
+          description: One row change or checkpoint per line. The stream is endless unless `follow` is false or the table is dropped.
+          content: {application/x-ndjson: {}}
+        "404": *problem
+        "409": *problem
+        "410": *problem
+
   /v1/sql:
     parameters: *common
     post:

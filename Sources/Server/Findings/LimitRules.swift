@@ -105,6 +105,9 @@ struct LimitRules {
       ("open transactions in one lane", "End the idle ones that `fscluster transactions` lists, or use other nodes.")
     case "feeds": ("change feeds in one lane", "Close feeds, or use other nodes.")
     case "watches": ("watches of shards in one lane", "Close watches, or use other nodes.")
+    case "watchers": ("watches of keys in one lane", "Close watches, or use other nodes.")
+    case "watch-readers":
+      ("readers for watches in one lane", "Watch fewer tables, use fewer roles, or use other nodes.")
     case "pinned-snapshots": ("pinned snapshots", "Release unused ones with `fscluster snapshots release`.")
     case "subscriptions": ("subscriptions", "Drop unused ones with `fscluster subscriptions drop`.")
     case "shards": ("shards", "Drop unused tables, or merge shards.")

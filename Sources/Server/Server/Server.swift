@@ -48,6 +48,7 @@
 // - Tracing/: the sampling of requests, and the export of their spans.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 // - Changes/: the routes and the output of change feeds.
+// - Watches/: watches of keys, which share the feeds of their tables.
 // - Console/: serves the files of the web console.
 // - Failover/: the requests of automatic failover.
 // - Restore/: the routes that `fscluster restore` calls.
@@ -490,6 +491,9 @@ package final class Server {
     for send in effects.linkSends { remoteSites.perform(send) }
     if !effects.failoverSends.isEmpty { effects.failoverSends.forEach(remoteSites.perform) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
+    if clients.keyWatches.hub.awaitsReplies, clients.keyWatches.takeReplies(from: &effects.replies) {
+      clients.keyWatches.serve()
+    }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for (id, reply) in effects.sessionReplies { sql.sessions.deliver(reply, to: id) }
     if !effects.sqlTableRequests.isEmpty { passTableCalls() }

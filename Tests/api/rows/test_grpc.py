@@ -246,6 +246,24 @@ class Rows(Case):
         changes.DropSubscription(name)
         self.fails("OUT_OF_RANGE", "cursor-too-old", changes.Watch, fs.WatchRequest(table="t", after=1))
 
+    def test_a_watch_of_keys(self):
+        self.tables.Create(described("watched", int64="int64"))
+        self.rows.Put(write("a1", table="watched", int64=1))
+        streams = [
+            nodes[2].changes.WatchKeys(fs.WatchKeysRequest(table="watched", snapshot=True, **keys))
+            for keys in ({"key": key("a1")}, {"prefix": key("a")}, {"start": key("a2"), "end": key("c")})]
+        seen = [[], [], []]
+        for stream, keys in zip(streams, seen):
+            while (event := next(stream)).HasField("change"):
+                keys.append(event.change.key)
+        for name in ("a2", "b", "c"):
+            self.rows.Put(write(name, table="watched", int64=2))
+        self.tables.Drop(fs.TableName(name="watched"))
+        for stream, keys in zip(streams, seen):
+            keys += [event.change.key for event in stream if event.HasField("change")]
+        self.assertEqual(seen, [[key("a1")], [key("a1"), key("a2")], [key("a2"), key("b")]])
+        self.fails("INVALID_ARGUMENT", "invalid-key", nodes[2].changes.WatchKeys, fs.WatchKeysRequest(table="t", key=fs.Key(values=[fs.Value()])))
+
     def test_scans(self):
         names = [f"s{number:04}" for number in range(1200)]
         for part in (names[:600], names[600:]):

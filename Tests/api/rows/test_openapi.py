@@ -21,8 +21,8 @@ LONG = bool(os.environ.get("FS_LONG"))
 NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShard|mergeShard|moveShard|drainNode"
 # A setting could make the other operations fail.
 NOT_GENERATED += "|^setSetting$"
-# A change feed does not end.
-NOT_GENERATED += "|^readChanges$"
+# A change feed and a watch do not end.
+NOT_GENERATED += "|^readChanges$|^watchKeys$"
 # These operations reject the token that the others use, or need a signature of the node CA.
 NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$|^updateCertificates$|^attachStandby$"
 # A profile takes up to a minute.

@@ -13,7 +13,7 @@ from schemathesis.specs.openapi import checks
 ORDER = """createTable listTables getTable putRow updateRow getRow scan lookup batch executeSQL deleteRow
 putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listTransactions setSavepoint rollbackToSavepoint
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
-releaseSnapshot createSubscription listSubscriptions getSubscription readChanges acknowledgeChanges dropSubscription
+releaseSnapshot createSubscription listSubscriptions getSubscription readChanges watchKeys acknowledgeChanges dropSubscription
 transferLeadership listShards splitShard mergeShard moveShard changeTable dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
@@ -52,6 +52,7 @@ segments["setting"] = "dead-after"
 QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
 QUERIES["profileNode"] = {"seconds": 1}
 QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}
+QUERIES["watchKeys"] = {"table": "packages", "key": '"bash"', "follow": "false"}
 
 for name in ORDER:
     path, method, operation = operations[name]

@@ -38,6 +38,7 @@ extension Route {
     case .stream(let query, _, _, let transaction):
       (transaction?.call(.scan(query)) ?? .scan(query)).rule(in: scope)
     case .feed(let options): Operation.feed(.open(options)).rule(in: scope)
+    case .watch(let request): Operation.feed(.open(request.options)).rule(in: scope)
     case .watchShards(let table): .shards(of: table)
     case .access(.identity): .identity
     case .sql, .access, .probe, .openAPI, .rejected: .login

@@ -233,6 +233,7 @@ extension Route {
     case .operation(let operation): operation
     case .stream(let query, _, _, _): typed.map(Operation.read) ?? .scan(query)
     case .feed(let options): .feed(.open(options))
+    case .watch(let request): .feed(.open(request.options))
     case .restoreStorage(let operation, _): operation
     default: nil
     }

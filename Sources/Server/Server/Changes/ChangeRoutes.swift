@@ -3,12 +3,22 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Routes for `/v1/changes` and `/v1/subscriptions`.
+/// Routes for `/v1/changes`, `/v1/watch` and `/v1/subscriptions`.
 enum ChangeRoutes {
   static func feed(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .get else { return Router.notAllowed("GET") }
     if let problem = Router.noBody(head) ?? Router.noCondition(head) { return .rejected(problem) }
     do throws(Problem) { return .feed(try checked(Router.feedQuery(target))) } catch { return .rejected(error) }
+  }
+
+  static func watch(_ head: RequestHead, _ target: Target) -> Route {
+    guard head.method == .get else { return Router.notAllowed("GET") }
+    if let problem = Router.noBody(head) ?? Router.noCondition(head) { return .rejected(problem) }
+    do throws(Problem) {
+      var request = try Router.watchQuery(target)
+      request.options = try checked(request.options)
+      return .watch(request)
+    } catch { return .rejected(error) }
   }
 
   /// Throws `invalid-argument` for options that contradict each other.

@@ -41,6 +41,8 @@ package final class Clients {
   let sql: any SQLHandlers
   let arrivals: PeerArrivals
   let tableCalls: SQLTableDispatcher
+  let keyWatches: KeyWatchHandler
+  let changeSignals: ChangeSignals
 
   private var wakeUps = WakeUps()
   private var nextSweep = Instant.zero
@@ -89,6 +91,13 @@ package final class Clients {
     let feeds = FeedHandler(
       clock: clock, limits: limits, connections: connections, authorizer: authorizer, replies: replies,
       submitter: submitter)
+    keyWatches = KeyWatchHandler(
+      inbox: parts.inbox, lanes: lanes, clock: clock, limits: limits.keyWatches, availability: availability,
+      access: access, identities: identities,
+      streams: WatchStreams(
+        clock: clock, limits: limits, connections: connections, admission: admission, authorizer: authorizer,
+        replies: replies))
+    changeSignals = ChangeSignals(node: parts.node, lanes: lanes)
     let joins = JoinHandler(
       node: parts.node, clock: clock, log: log, authenticator: parts.authenticator, replies: replies,
       submitter: submitter, authorities: parts.authorities)
@@ -105,7 +114,7 @@ package final class Clients {
     let dispatcher = RouteDispatcher(
       clock: clock, log: log, limits: limits, authenticator: parts.authenticator, access: access,
       identities: identities, authorizer: authorizer, replies: replies, submitter: submitter,
-      laneRequests: laneRequests, scans: scans, watches: watches, feeds: feeds, sql: sql,
+      laneRequests: laneRequests, scans: scans, watches: watches, feeds: feeds, keyWatches: keyWatches, sql: sql,
       joins: joins, replication: replication, certificates: certificates, doctor: doctor,
       encryption: encryption, probes: probes, names: names, allowsFaults: parts.faults != nil)
     let calls = CallHandler(
@@ -135,6 +144,7 @@ package final class Clients {
   package func followNode() {
     http.followGeneration()
     access.followCatalog()
+    if changeSignals.hasListeners { changeSignals.followNode() }
   }
 
   // MARK: - Opening
@@ -316,6 +326,7 @@ package final class Clients {
   func drain() {
     availability.beginDraining()
     sessions.stopAfterTransactions()
+    keyWatches.serve()
     http.drain()
   }
 
@@ -350,12 +361,13 @@ package final class Clients {
       ? connections.acceptsAt
       : min(
         min(nextSweep, connections.acceptsAt), http.watches.nextCheck, wakeUps.next,
-        min(admission.nextDeadline, access.nextRetry))
+        min(admission.nextDeadline, access.nextRetry, keyWatches.hub.nextDeadline))
   }
 
   /// Serves watches, wake-ups and queued reads that are due. Once a second, closes connections that have timed out.
   package func sweep() {
     if now >= http.watches.nextCheck { http.watches.serveAll() }
+    if now >= keyWatches.hub.nextDeadline { keyWatches.serve() }
     if now >= wakeUps.next { wakeUps.takeDue(at: now).forEach(wake) }
     if now >= admission.nextDeadline { http.expireQueuedReads() }
     if now >= access.nextRetry { followAccess() }
@@ -430,6 +442,7 @@ package final class Clients {
       return
     }
     guard connection.postgreSQL == nil else { return }
+    for watch in connection.watches.values { watch.removeIfEnded() }
     if let session = connection.transport.session, session.openStreams > 0 {
       http.checkStreams(connection, session)
     } else if now - connection.lastReceived > limits.idleTime {

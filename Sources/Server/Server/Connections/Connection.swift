@@ -52,6 +52,8 @@ package final class Connection {
   var streams: [UInt64: RowStream] = [:]
   /// The open change feeds, by stream handle.
   var feeds: [UInt64: FeedStream] = [:]
+  /// The watches of keys, by stream handle.
+  var watches: [UInt64: WatchStream] = [:]
   /// The gRPC calls that wait for the node, by stream handle. `hasCalled` avoids the lookup if there never was one.
   var calls: [UInt64: Call] = [:]
   var hasCalled = false

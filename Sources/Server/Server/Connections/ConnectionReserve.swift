@@ -70,7 +70,7 @@ package struct ConnectionReserve {
     case .operation(let operation): return serves(operation)
     case .probe, .certificates, .encryption, .linkIdentity, .faults, .diagnostics, .warnings: return true
     case .sql, .access: return isSuperuser
-    case .stream, .watchShards, .feed, .openAPI, .profile, .restore, .restoreStorage, .rejected: return false
+    case .stream, .watchShards, .feed, .watch, .openAPI, .profile, .restore, .restoreStorage, .rejected: return false
     }
   }
 

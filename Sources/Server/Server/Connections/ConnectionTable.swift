@@ -125,6 +125,8 @@ package final class ConnectionTable {
       if connection.move == nil { connection.transport.inputEnded() }
       connection.postgreSQL?.disconnect()
       for response in connection.statements.values { response.disconnect() }
+      for watch in connection.watches.values { watch.disconnect() }
+      connection.watches = [:]
       connection.streams = [:]
       connection.feeds = [:]
       connection.statements = [:]

@@ -18,6 +18,7 @@ package struct EdgeLimits: Sendable {
   package var watchesMax = 1024
   /// The number of open change feeds.
   package var feedsMax = 128
+  package var keyWatches = WatchLimits()
   /// The total size of request bodies being received.
   package var bodyBytesMax = 64 << 20
   /// Additional memory that only small bodies may use, so that large uploads cannot lock them out.

@@ -67,6 +67,8 @@ final class DiagnosticReporter {
       laneUsage: [
         LimitUsage("feeds", connections.slots.reduce(0) { $0 + ($1?.feeds.count ?? 0) }, of: limits.feedsMax),
         LimitUsage("watches", clients.http.watches.count, of: limits.watchesMax),
+        LimitUsage("watchers", clients.keyWatches.hub.watcherCount, of: limits.keyWatches.watchersMax),
+        LimitUsage("watch-readers", clients.keyWatches.hub.readerCount, of: limits.keyWatches.readersMax),
       ],
       processUsage: [
         LimitUsage("connections", connections.clientCount + others.count, of: limits.connectionsMax),

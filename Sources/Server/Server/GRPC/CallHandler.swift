@@ -139,6 +139,8 @@ final class CallHandler {
       connection.streams[handle.rawValue]?.call = call
     } else if call.method == .watch {
       connection.feeds[handle.rawValue]?.call = call
+    } else if call.method == .watchKeys {
+      connection.watches[handle.rawValue]?.call = call
     } else {
       awaitReply(to: call, handle, connection)
     }

@@ -12,6 +12,7 @@ enum CallMethod: String, CaseIterable {
   case batch = "/filestore.v1.Rows/Batch"
   case scan = "/filestore.v1.Rows/Scan"
   case watch = "/filestore.v1.Changes/Watch"
+  case watchKeys = "/filestore.v1.Changes/WatchKeys"
   case subscribe = "/filestore.v1.Changes/CreateSubscription"
   case getSubscription = "/filestore.v1.Changes/GetSubscription"
   case listSubscriptions = "/filestore.v1.Changes/ListSubscriptions"
@@ -59,7 +60,7 @@ enum CallMethod: String, CaseIterable {
     case .get, .lookup, .execute: 3
     case .delete: 4
     case .put, .update, .watch: 5
-    case .createTable, .scan: 8
+    case .createTable, .scan, .watchKeys: 8
     }
   }
 

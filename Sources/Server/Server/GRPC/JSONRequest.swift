@@ -10,6 +10,8 @@ import FSTransport
 struct JSONRequest {
   /// The limit of an HTTP/2 request, which other nodes also enforce on forwarded requests.
   private static let bodyBytesMax = HTTPLimits().bodyBytesMax
+  /// JSON can take six bytes for one byte of a key.
+  private static let keyJSONBytesMax = 8 * TableLimits.keyBytesMax
 
   private(set) var method = HTTPMethod.get
   private(set) var target = ""
@@ -21,6 +23,7 @@ struct JSONRequest {
       preconditionFailure("`RowRequest` translates the calls about rows")
     case .execute: preconditionFailure("`SQLRequest` translates statements")
     case .watch: target = "/v1/changes" + Self.query(try Self.feedParameters(message))
+    case .watchKeys: target = "/v1/watch" + Self.query(try Self.watchParameters(message))
     case .subscribe:
       var json = JSONObjectWriter()
       json.add("name", try message.string(1))
@@ -91,6 +94,32 @@ struct JSONRequest {
     let (after, isSnapshot) = (try message.unsigned(3), try message.bool(4))
     let flags = ["snapshot=\(isSnapshot)", "follow=\(try !message.bool(5))"] + (after > 0 ? ["after=\(after)"] : [])
     return parameter("table", table) + parameter("subscription", subscription) + flags
+  }
+
+  private static func watchParameters(_ message: ProtoMessage) throws(Problem) -> [String] {
+    var parameters = parameter("table", try message.string(1))
+    for (field, name) in [(2, "key"), (3, "start_key"), (4, "end_key"), (5, "prefix_key")] where message.has(field) {
+      parameters += parameter(name, try keyJSON(message.message(field, known: 1)))
+    }
+    if case let after = try message.unsigned(6), after > 0 { parameters.append("after=\(after)") }
+    return parameters + ["snapshot=\(try message.bool(7))", "follow=\(try !message.bool(8))"]
+  }
+
+  /// Converts the message `Key` to a JSON array. The table is not known yet, so each value keeps the type that it has.
+  private static func keyJSON(_ key: ProtoMessage) throws(Problem) -> String {
+    var json = Array("[".utf8)
+    for bytes in try key.all(1) {
+      let message = try ProtoMessage(bytes, known: 9)
+      guard let type = message.which(1...9).flatMap({ ColumnType(rawValue: UInt8($0)) }) else {
+        throw Problem(.invalidKey, "A value of a key cannot be null.")
+      }
+      if json.count > 1 { json.append(UInt8(ascii: ",")) }
+      try ProtoValue.value(message, type, column: "of the key").appendJSON(to: &json)
+      guard json.count <= keyJSONBytesMax else {
+        throw Problem(.tooLarge, "A key has at most \(TableLimits.keyBytesMax) bytes.")
+      }
+    }
+    return String(decoding: json, as: UTF8.self) + "]"
   }
 
   private static func query(_ parameters: [String]) -> String {

@@ -145,18 +145,8 @@ extension Router {
     var query = ScanQuery(table: table)
     var hasJSONBounds = false
     try eachParameter(target) { (name, value) throws(Problem) in
-      func bound() throws(Problem) -> [UInt8] {
-        guard name.hasSuffix("_key") else {
-          query.hasTextBounds = true
-          return replacingPlus(value)
-        }
-        hasJSONBounds = true
-        return try pathKey(json: value, parameter: name)
-      }
+      if try setBound(name, value, of: &query, hasJSONBounds: &hasJSONBounds) { return }
       switch name {
-      case "start", "start_key": query.start = try bound()
-      case "end", "end_key": query.end = try bound()
-      case "prefix", "prefix_key": query.prefix = try bound()
       case "limit": query.limit = try decoded(value)
       case "order": query.order = try decoded(value)
       case "cursor": query.cursor = try decoded(value)
@@ -167,12 +157,58 @@ extension Router {
           name, "start, end, prefix, start_key, end_key, prefix_key, limit, order, columns, index and cursor")
       }
     }
-    guard !(hasJSONBounds && query.hasTextBounds) else {
-      throw Problem(
-        .invalidArgument, "Use either `start`, `end` and `prefix`, or `start_key`, `end_key` and `prefix_key`.")
-    }
+    guard !(hasJSONBounds && query.hasTextBounds) else { throw mixedBounds }
     return query
   }
+
+  static func watchQuery(_ target: Target) throws(Problem) -> WatchRequest {
+    var options = FeedOptions()
+    var key: [UInt8]?
+    var bounds = ScanQuery(table: "")
+    var hasJSONBounds = false
+    try eachParameter(target) { (name, value) throws(Problem) in
+      if try setBound(name, value, of: &bounds, hasJSONBounds: &hasJSONBounds) { return }
+      switch name {
+      case "table": options.table = try text(value)
+      case "key": key = try pathKey(json: value, parameter: name)
+      case "after": options.after = try ChangeRoutes.timestamp(text(value), name: name)
+      case "snapshot": options.startsWithSnapshot = try flag(value, name: name)
+      case "follow": options.follows = try flag(value, name: name)
+      default:
+        throw unknownParameter(
+          name, "table, key, start, end, prefix, start_key, end_key, prefix_key, after, snapshot and follow")
+      }
+    }
+    guard let table = options.table else {
+      throw Problem(.invalidArgument, "The parameter `table` is missing. GET /v1/changes follows all tables.")
+    }
+    guard !(hasJSONBounds && bounds.hasTextBounds) else { throw mixedBounds }
+    guard key == nil || !hasJSONBounds && !bounds.hasTextBounds else {
+      throw Problem(.invalidArgument, "Give either `key`, or the bounds of a range.")
+    }
+    bounds.table = table
+    return WatchRequest(options: options, selection: key.map(KeySelection.key) ?? .range(bounds))
+  }
+
+  /// Returns false if the parameter is not a bound.
+  private static func setBound(
+    _ name: String, _ value: UnsafeRawBufferPointer, of query: inout ScanQuery, hasJSONBounds: inout Bool
+  ) throws(Problem) -> Bool {
+    func bound() throws(Problem) -> [UInt8] {
+      name.hasSuffix("_key") ? try pathKey(json: value, parameter: name) : replacingPlus(value)
+    }
+    switch name {
+    case "start", "start_key": query.start = try bound()
+    case "end", "end_key": query.end = try bound()
+    case "prefix", "prefix_key": query.prefix = try bound()
+    default: return false
+    }
+    if name.hasSuffix("_key") { hasJSONBounds = true } else { query.hasTextBounds = true }
+    return true
+  }
+
+  private static let mixedBounds = Problem(
+    .invalidArgument, "Use either `start`, `end` and `prefix`, or `start_key`, `end_key` and `prefix_key`.")
 
   /// Returns the row limit of a whole stream, or nil if it is unlimited.
   static func streamLimit(_ query: ScanQuery) throws(Problem) -> UInt64? {

@@ -15,6 +15,8 @@ package enum Route: Equatable {
   case watchShards(table: String?)
   /// A stream of changes.
   case feed(FeedOptions)
+  /// A stream of the changes of some keys.
+  indirect case watch(WatchRequest)
   indirect case sql(SQLRequest)
   indirect case access(AccessCall)
   indirect case restore(RestoreCall)
@@ -95,6 +97,7 @@ package enum Router {
     if collection.equals("batch") { return posted(head, target) { .batch(body: $0) } }
     if collection.equals("sql") { return SQLRequest.route(head, target) }
     if collection.equals("changes") { return ChangeRoutes.feed(head, target) }
+    if collection.equals("watch") { return ChangeRoutes.watch(head, target) }
     if collection.equals("revocations") { return revocation(head, target) }
     if collection.equals("cluster") { return bodiless(head, target, .clusterStatus) }
     if collection.equals("nodes") { return bodiless(head, target, .nodesStatus) }

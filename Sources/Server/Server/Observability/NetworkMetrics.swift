@@ -36,6 +36,10 @@ struct NetworkMetrics {
       (2...5).map { ("\($0)xx", counters.responses[$0]) })
     page.counter("http_overloaded_total", "Responses with status 429.", counters.overloaded)
     page.counter("http_probes_total", "Requests for /healthz, /readyz, /leaderz and /metrics.", counters.probes)
+    let hub = clients.keyWatches.hub
+    page.gauge("watchers", "Open watches of keys.", UInt64(hub.watcherCount))
+    page.gauge("watch_readers", "Change feeds that serve the watches of keys.", UInt64(hub.readerCount))
+    page.counter("watchers_evicted_total", "Watches ended because their clients did not read.", hub.evictedCount)
     page.counter("tokens_verified_total", "Token signature checks.", clients.trust.authenticator.tokensVerified)
     page.gauge(
       "http_requests_pending", "Requests waiting for the node's reply.", UInt64(clients.connections.pending.count))

@@ -66,6 +66,7 @@ final class HTTPHandler {
     case .closed(let handle, _):
       connection.streams[handle.rawValue] = nil
       connection.feeds[handle.rawValue] = nil
+      connection.watches.removeValue(forKey: handle.rawValue)?.disconnect()
       connection.healthWatches.remove(handle)
       if !connection.statements.isEmpty {
         connection.statements.removeValue(forKey: handle.rawValue)?.disconnect()
@@ -75,6 +76,7 @@ final class HTTPHandler {
     case .drained(let handle):
       scans.fetchMore(handle, connection, session)
       feeds.fetch(handle, connection)
+      connection.watches[handle.rawValue]?.drained()
       watches.drained(handle, connection)
       connection.statements[handle.rawValue]?.drained()
     }

@@ -24,6 +24,7 @@ final class RouteDispatcher {
   private let scans: ScanHandler
   private let watches: ShardWatchHandler
   private let feeds: FeedHandler
+  private let keyWatches: KeyWatchHandler
   private let sql: any SQLHandlers
   private let joins: JoinHandler
   private let replication: ReplicationHandler
@@ -39,7 +40,7 @@ final class RouteDispatcher {
     clock: TurnClock, log: ThrottledLog, limits: EdgeLimits, authenticator: Authenticator, access: AccessControl,
     identities: CredentialChecker, authorizer: RequestAuthorizer, replies: ReplyWriter, submitter: RequestSubmitter,
     laneRequests: LaneRequests, scans: ScanHandler, watches: ShardWatchHandler, feeds: FeedHandler,
-    sql: any SQLHandlers, joins: JoinHandler, replication: ReplicationHandler,
+    keyWatches: KeyWatchHandler, sql: any SQLHandlers, joins: JoinHandler, replication: ReplicationHandler,
     certificates: CertificateHandler, doctor: DoctorHandler, encryption: EncryptionHandler, probes: ProbeHandler,
     names: NameService, allowsFaults: Bool
   ) {
@@ -56,6 +57,7 @@ final class RouteDispatcher {
     self.scans = scans
     self.watches = watches
     self.feeds = feeds
+    self.keyWatches = keyWatches
     self.sql = sql
     self.joins = joins
     self.replication = replication
@@ -185,7 +187,7 @@ final class RouteDispatcher {
       if let scope { operation = operation.scoped(scope) }
       submitter.submit(operation, head, view.startedAt, handle, connection, session)
     case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming,
-      .feed where !view.allowsStreaming, .sql where !view.allowsStreaming:
+      .feed where !view.allowsStreaming, .watch where !view.allowsStreaming, .sql where !view.allowsStreaming:
       replies.respond(.streamOverHTTP10, to: handle, session)
     case .stream(let query, let rowsMax, let snapshot, var transaction):
       transaction?.user = identities.user(view, connection)
@@ -198,6 +200,7 @@ final class RouteDispatcher {
     case .feed(var options):
       options.user = identities.user(view, connection)
       feeds.open(options, in: scope, head, handle, connection, session)
+    case .watch(let request): keyWatches.open(request, in: scope, head, view, handle, connection, session)
     case .sql(let request): sql.serve(request, head, view, handle, connection, session)
     case .access(let call): sql.serve(call, head, view, handle, connection, session)
     case .restore(let call): sql.serve(call, head, view, handle, connection, session)
