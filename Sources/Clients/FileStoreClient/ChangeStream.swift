@@ -1,7 +1,7 @@
 import FSEncoding
 import FSSchema
 
-/// Follows a change feed on a connection of its own, and returns its lines.
+/// Follows a change feed or a watch on a connection of its own, and returns its lines.
 ///
 /// After a failure it resumes from the last checkpoint on any node, and drops the lines that it has returned before. It
 /// reads from the network only inside `next`, so a slow caller holds up the node instead of using memory.
@@ -13,6 +13,8 @@ package final class ChangeStream {
   package struct Options: Sendable {
     package var table: String?
     package var subscription: String?
+    /// If set, the stream is a watch of `table`. These are the parameters that select its keys, percent-encoded.
+    package var selection: [String]?
     package var after: UInt64?
     package var startsWithSnapshot = false
     package var follows = true
@@ -53,6 +55,8 @@ package final class ChangeStream {
   /// A node sends a checkpoint every second, and a page times out after 30 s.
   private static let silenceMilliseconds: UInt32 = 10_000
   private static let snapshotSilenceMilliseconds: UInt32 = 35_000
+  /// An idle watch gets a checkpoint only every 10 s.
+  private static let watchSilenceMilliseconds: UInt32 = 35_000
 
   package init(_ configuration: ClientConfiguration, _ options: Options) throws(FileStoreError) {
     do throws(ClientError) { client = try Client(configuration) } catch { throw FileStoreError(error) }
@@ -78,12 +82,14 @@ package final class ChangeStream {
       options.after.map { "after=\($0)" }, options.startsWithSnapshot ? "snapshot=true" : nil,
       options.follows ? nil : "follow=false",
     ].compactMap { $0 }
-    var request = ClientRequest(
-      .get, "/v1/changes" + (parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&")))
+    let query = (parameters + (options.selection ?? [])).joined(separator: "&")
+    let path = options.selection == nil ? "/v1/changes" : "/v1/watch"
+    var request = ClientRequest(.get, query.isEmpty ? path : path + "?" + query)
     if options.showsStorage { request.headers.append(.storageSchema) }
     request.timeoutMilliseconds = options.timeoutMilliseconds
     request.attemptMilliseconds =
       options.startsWithSnapshot ? Self.snapshotSilenceMilliseconds : Self.silenceMilliseconds
+    if options.selection != nil { request.attemptMilliseconds = Self.watchSilenceMilliseconds }
     var hasBegun = false
     searchedBytes = 0
     let exchange = Exchange(request, now: client.ring.now()) { [unowned self] in

@@ -48,6 +48,21 @@ import Testing
     }
   }
 
+  @Test func aWatchReturnsOnlyTheChangesOfItsKeys() async throws {
+    try await withCluster { _, client in
+      for key in 1...3 { try await client.counters.put(key, CounterRow(count: key)) }
+      var counts: [Int] = []
+      for try await event in client.counters.watch(start: 2, end: 3, from: .snapshot) {
+        guard case .row(let change) = event, let row = try change.after(as: CounterRow.self) else { continue }
+        counts.append(row.count)
+        guard change.operation == .read else { continue }
+        for key in 1...3 { try await client.counters.put(key, CounterRow(count: 10 * key)) }
+        try await client.store.dropTable("counters")
+      }
+      #expect(counts == [2, 20])
+    }
+  }
+
   @Test func cancellingItsTaskEndsAFeed() async throws {
     try await withCluster { _, client in
       let feed = client.store.changes()

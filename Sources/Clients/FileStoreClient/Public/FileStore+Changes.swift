@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-// Change feeds and subscriptions (Docs/API/Changes.md).
+// Change feeds and subscriptions (Docs/API/Changes.md), and watches (Docs/API/Watches.md).
 
 extension FileStore {
   /// Returns the changes of one table, or of all tables. The sequence for one table ends when that table is dropped.
@@ -157,6 +157,38 @@ extension FileStore {
   }
 
   private static func path(ofSubscription name: String) -> String { "/v1/subscriptions/" + name.percentEncoded }
+}
+
+extension FileStore.Table {
+  /// Returns the changes of one row. A node serves many more watches than feeds, and with less delay.
+  ///
+  ///     for try await event in locks.watch("leader", from: .snapshot) {
+  ///       if case .row(let change) = event, change.operation == .delete { break }
+  ///     }
+  ///
+  /// A watch from the present starts with a checkpoint. An invalid key makes the sequence throw `invalid-key`.
+  public func watch(_ key: some FileStoreKey, from start: FileStore.ChangeStart = .default) -> FileStore.ChangeFeed {
+    watch(selection: ["key=" + key.fileStoreKey.inQuery], from: start)
+  }
+
+  /// Returns the changes of the rows that a scan with these bounds covers: from `start` (inclusive) to `end` (exclusive), or
+  /// with a key `prefix`. Without bounds, it watches the whole table.
+  public func watch(
+    start: (any FileStoreKey)? = nil, end: (any FileStoreKey)? = nil, prefix: (any FileStoreKey)? = nil,
+    from position: FileStore.ChangeStart = .default
+  ) -> FileStore.ChangeFeed {
+    var selection: [String] = []
+    for (name, key) in [("start_key", start), ("end_key", end), ("prefix_key", prefix)] {
+      if let key { selection.append("\(name)=\(key.fileStoreKey.inQuery)") }
+    }
+    return watch(selection: selection, from: position)
+  }
+
+  private func watch(selection: [String], from start: FileStore.ChangeStart) -> FileStore.ChangeFeed {
+    var feed = store.changes(of: name, from: start)
+    feed.options.selection = selection
+    return feed
+  }
 }
 
 private struct SubscriptionJSON: Decodable {

@@ -3,19 +3,28 @@ import FSAdmin
 import FSSchema
 import FileStoreClient
 
-/// `fscluster watch [TABLE]`: prints a change feed.
+/// `fscluster watch [TABLE]`: prints a change feed, or the changes of some keys.
 struct WatchCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "watch", abstract: "Print the changes of one table, or of all tables, as they are committed.",
     discussion: """
       Each line is a JSON object: a row change, a created or dropped table, or a checkpoint. Pass the `resolved` of the \
       last checkpoint as --after to continue later. The command continues through node failures, and ends when its \
-      table is dropped.
+      table is dropped. For a composite key, repeat --key, --prefix, --start or --end with the leading values.
 
       Example: fscluster watch orders --snapshot
       """)
 
   @Argument(help: "The table (default: all tables).") var table: String?
+  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Only the row with this key.", valueName: "key"))
+  var key: [String] = []
+  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Only keys with this prefix.", valueName: "key"))
+  var prefix: [String] = []
+  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The lower bound, inclusive.", valueName: "key"))
+  var start: [String] = []
+  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The upper bound, exclusive.", valueName: "key"))
+  var end: [String] = []
+  @OptionGroup var syntax: KeySyntax
   @Option(help: ArgumentHelp("Start after this checkpoint (default: now).", valueName: "timestamp")) var after: UInt64?
   @Flag(help: "Start with the current rows.") var snapshot = false
   @Flag(inversion: .prefixedNo, help: "Wait for further changes after the present ones.") var follow = true
@@ -29,6 +38,13 @@ struct WatchCommand: ParsableCommand {
   func validate() throws {
     if table != nil, subscription != nil { throw ValidationError("A subscription has its own table: omit the table.") }
     if after != nil, snapshot { throw ValidationError("--after and --snapshot cannot be combined.") }
+    if table == nil, !selection.isEmpty { throw ValidationError("--key, --prefix, --start and --end need a table.") }
+    if !key.isEmpty, selection.count > 1 { throw ValidationError("Give either --key, or the bounds of a range.") }
+  }
+
+  /// The parameters that select keys, with their values.
+  private var selection: [(String, [String])] {
+    [("key", key), ("prefix_key", prefix), ("start_key", start), ("end_key", end)].filter { !$0.1.isEmpty }
   }
 
   func run() throws(CommandError) {
@@ -37,6 +53,9 @@ struct WatchCommand: ParsableCommand {
       table, subscription, after, snapshot
     )
     options.follows = follow
+    var parameters: [String] = []
+    for (name, values) in selection { parameters.append("\(name)=\(try syntax.key(values).inQuery)") }
+    if !parameters.isEmpty { options.selection = parameters }
     let configuration = try scope.applied(to: connection.clientConfiguration())
     let (cluster, stream) = (
       try Cluster(configuration),
