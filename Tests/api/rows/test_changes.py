@@ -20,11 +20,11 @@ from cluster import FSCLUSTER
 class Feed:
     """An open feed. Iterating yields its lines, and raises `ConnectionError` if the stream breaks."""
 
-    def __init__(self, client, query):
+    def __init__(self, client, query, path="/v1/changes"):
         cluster = client.connections.cluster
         context = ssl.create_default_context(cafile=f"{cluster.path}/ca/nodes.pem")
         self.connection = http.client.HTTPSConnection("127.0.0.1", cluster.ports[client.node - 1], context=context, timeout=60)
-        self.connection.request("GET", f"/v1/changes?{query}", headers=client.headers)
+        self.connection.request("GET", f"{path}?{query}", headers=client.headers)
         self.response = self.connection.getresponse()
 
     def __iter__(self):
@@ -155,6 +155,8 @@ class ChangesUnderFaults(unittest.TestCase):
     checkpoint. The other is one `fscluster watch` process."""
 
     ACCOUNTS = range(0, 300, 3)
+    PATH = "/v1/changes"
+    WATCH_OPTIONS = ()
 
     def setUp(self):
         self.database = Database(self.addCleanup)
@@ -204,7 +206,7 @@ class ChangesUnderFaults(unittest.TestCase):
             # A consumer that is far behind gets long rounds, and must stay long enough to reach a checkpoint.
             lines, previous = min(2 * lines, 1 << 20) if copy["checkpoint"] == previous else 200, copy["checkpoint"]
             start = f"after={copy['checkpoint']}" if copy["checkpoint"] else "snapshot=true"
-            with contextlib.suppress(OSError), contextlib.closing(Feed(self.table.via(random.choice(NODES)), f"table=accounts&{start}")) as feed:
+            with contextlib.suppress(OSError), contextlib.closing(Feed(self.table.via(random.choice(NODES)), f"table=accounts&{start}", self.PATH)) as feed:
                 self.assertIn(feed.response.status, (200, 503, 504))
                 for _ in self.apply(itertools.islice(feed, random.randrange(lines)) if feed.response.status == 200 else [], copy):
                     if copy["checkpoint"] >= self.end:
@@ -212,7 +214,7 @@ class ChangesUnderFaults(unittest.TestCase):
             time.sleep(0.05)
 
     def watch(self, copy):
-        command = [FSCLUSTER, "watch", "accounts", "--snapshot", "--directory", self.cluster.path]
+        command = [FSCLUSTER, "watch", "accounts", "--snapshot", *self.WATCH_OPTIONS, "--directory", self.cluster.path]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
             self.addCleanup(process.kill)
             for _ in self.apply(map(json.loads, process.stdout), copy):

@@ -1,0 +1,300 @@
+"""Tests watches of keys, prefixes and ranges."""
+
+import collections
+import contextlib
+import glob
+import json
+import pathlib
+import select
+import struct
+import subprocess
+import time
+import unittest
+import urllib.parse
+
+import frames
+import marks
+import postgres
+import test_changes
+from client import A, B, C, CUTS, NODES, Database, TransactionCase, retrying
+from cluster import FSCLUSTER
+from test_changes import Feed, brief, etag
+
+STREAMS_MAX = 128
+
+
+def query(table, **parameters):
+    """Returns a query string in which the keys are JSON."""
+    encoded = {name: json.dumps(value) if name.endswith("key") else value for name, value in parameters.items()}
+    return urllib.parse.urlencode({"table": table, **encoded})
+
+
+class Watches:
+    """Many watches on few HTTP/2 connections. `lines` has the lines that each has received, by its position in `queries`."""
+
+    def __init__(self, cluster, node, queries, window=(1 << 31) - 1):
+        self.lines = [[] for _ in queries]
+        self._rest = collections.defaultdict(bytes)
+        self._connections = {}
+        for first in range(0, len(queries), STREAMS_MAX):
+            connection = frames.Connection(cluster.ports[node - 1], f"{cluster.path}/ca/nodes.pem", cluster.token)
+            self._connections[connection.socket] = connection, first
+            connection.send(
+                frames.frame(frames.SETTINGS, 0, 0, struct.pack(">HI", 4, window)),
+                frames.frame(frames.WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)),
+                *(connection.headers(2 * position + 1, "GET", f"/v1/watch?{text}", [("fs-timeout-ms", "120000")])
+                  for position, text in enumerate(queries[first:first + STREAMS_MAX])))
+
+    def read(self, seconds=1):
+        """Takes the frames that have arrived, after waiting for the first."""
+        for socket in select.select(list(self._connections), [], [], seconds)[0]:
+            connection, first = self._connections[socket]
+            while True:
+                kind, _, stream, payload = connection.read(60)
+                if kind == frames.DATA:
+                    position = first + stream // 2
+                    *lines, self._rest[position] = (self._rest[position] + payload).split(b"\n")
+                    self.lines[position] += map(json.loads, lines)
+                if not socket.pending():
+                    break
+
+    def through(self, timestamp, positions=None, seconds=120):
+        """Reads until these watches, by default all, have a checkpoint that is not earlier than `timestamp`."""
+        waiting, end = list(range(len(self.lines)) if positions is None else positions), time.monotonic() + seconds
+        while waiting:
+            lines = self.lines[waiting[-1]]
+            if lines and int(lines[-1].get("resolved", -1)) >= int(timestamp):
+                waiting.pop()
+            else:
+                assert time.monotonic() < end, f"watch {waiting[-1]} has {lines[-3:]} and {self._rest[waiting[-1]]}"
+                self.read()
+
+    def changes(self, position):
+        return [line for line in self.lines[position] if "op" in line]
+
+    def open_window(self, position):
+        connection = list(self._connections.values())[position // STREAMS_MAX][0]
+        connection.send(frames.frame(frames.WINDOW_UPDATE, 0, position % STREAMS_MAX * 2 + 1, struct.pack(">I", 1 << 30)))
+
+    def error(self, position):
+        """Returns the problem that has ended a watch, or None."""
+        with contextlib.suppress(ValueError):
+            return json.loads(self._rest[position].removeprefix(b"error: "))
+
+    def close(self):
+        for socket in self._connections:
+            socket.close()
+
+
+class KeyWatches(TransactionCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.database = Database(cls.addClassCleanup)
+        cls.cluster = cls.database.cluster
+        # The first watch is in a cluster that has no catalog of SQL yet.
+        cls.database.create("early").put(1, 1)
+        cls.database.client.call("GET", "/v1/watch?table=early&key=1&follow=false")
+        cls.admin = cls.enterClassContext(postgres.connect(cls.cluster))
+
+    def setUp(self):
+        self.name = self.id().rsplit(".", 1)[1][5:40]
+        self.client = self.database.client.on(self.name)
+
+    def watch(self, client=None, **parameters):
+        """Returns a watch. Unless it starts earlier, its first checkpoint has been read."""
+        watch = Feed(client or self.client.via(2), query(self.name, **parameters), "/v1/watch")
+        self.addCleanup(watch.close)
+        self.assertEqual(watch.response.status, 200, watch.response.status == 200 or watch.response.read())
+        if not {"after", "snapshot"} & parameters.keys():
+            watch.start = next(iter(watch))["resolved"]
+        return watch
+
+    def many(self, queries, **options):
+        watches = Watches(self.cluster, 2, queries, **options)
+        self.addCleanup(watches.close)
+        watches.through(0)
+        return watches
+
+    def wait_for_gauges(self, watchers, readers):
+        self.database.wait(lambda: self.database.metrics("watchers", "watch_readers") == [watchers, readers], f"{watchers} watchers")
+
+    def test_a_watch_has_only_its_keys_and_can_be_resumed(self):
+        table = self.database.create(self.name, CUTS)
+        table.write({A: 1, B: 1, C: 1})
+        one, some, whole = self.watch(key=B), self.watch(start_key=A + 1, end_key=C, snapshot="true"), self.watch()
+        self.assertEqual(brief(some.through(0)[0]), [("r", B, None, 1)])
+        transaction = table.begin()
+        transaction.write({A: 2, A + 1: 2, B: 2, C: None})
+        transaction.commit()
+        last = etag(table.put(B, 3))
+        of_b = [("u", B, 1, 2), ("u", B, 2, 3)]
+        self.assertEqual(brief(one.through(last)[0]), of_b)
+        self.assertCountEqual(brief(some.through(last)[0]), [("c", A + 1, None, 2), *of_b])
+        self.assertEqual(len(whole.through(last)[0]), 5)
+        resumed = self.watch(self.client.via(3), key=B, after=one.start, follow="false")
+        self.assertEqual(brief(line for line in resumed if "op" in line), of_b)
+        table.call("DELETE", f"/v1/tables/{self.name}?confirm={self.name}")
+        self.assertEqual([line["schema"] for line in one if "resolved" not in line], ["drop"])
+
+    def test_watchers_share_a_reader_through_a_split_and_a_merge(self):
+        table = self.database.create(self.name)
+        watches = self.many([query(self.name, key=key) for key in range(200)] + [query(self.name, key=7)] * 100)
+        for step, change in enumerate([lambda: self.database.split(self.name, 0, 100), lambda: self.database.merge(self.name, 0)]):
+            change()
+            retrying(table.write, dict.fromkeys(range(200), step))
+        watches.through(etag(table.row("GET", 7)))
+        for position, key in enumerate([*range(200), *[7] * 100]):
+            self.assertEqual(brief(watches.changes(position)), [("c", key, None, 0), ("u", key, 0, 1)])
+        # A connection can be in any lane.
+        self.database.wait(lambda: self.database.metrics("watch_readers")[0] <= 3, "the watchers share their readers")
+        watches.close()
+        self.wait_for_gauges(0, 0)
+
+    def test_keys_of_sql_are_selected_as_in_a_scan(self):
+        self.admin.execute(f"""create table {self.name} (day date, path text, v int, primary key (day, path));
+                               insert into {self.name} values ('2024-01-02', 'a/0', 0), ('2024-01-02', 'b', 0)""")
+        exact, prefix = self.watch(key=["2024-1-2", "b"]), self.watch(prefix_key=["2024-01-02", "a/"], snapshot="true")
+        self.assertEqual([one["key"][1] for one in prefix.through(0)[0]], ["a/0"])
+        self.admin.execute(f"""insert into {self.name} values ('2024-01-02', 'a/1', 1), ('2024-01-02', 'a', 1), ('2024-01-03', 'a/2', 1);
+                               update {self.name} set v = 2 where path = 'b'""")
+        self.admin.execute(f"drop table {self.name}")
+        self.assertEqual([[line["key"][1] for line in watch if "op" in line] for watch in (exact, prefix)], [["b"], ["a/1"]])
+
+    def test_a_name_means_its_present_table(self):
+        self.database.create(self.name)
+        before = self.watch(key=1)
+        self.admin.execute(f"alter table {self.name} rename to renamed; create table {self.name} (k int primary key, v int)")
+        after = self.watch(key=1)
+        written = [etag(self.client.on(table).put(1, value)) for table, value in (("renamed", 1), (self.name, 2))]
+        self.assertEqual(brief(before.through(written[0])[0]), [("c", 1, None, 1)])
+        self.assertEqual(brief(after.through(written[1])[0]), [("c", 1, None, 2)])
+
+    def test_privileges_and_policies_apply_to_each_user(self):
+        table = self.database.create(self.name)
+        self.admin.execute(f"""create role ann login in role fs_changes; create role bob login in role fs_changes;
+                               grant select on {self.name} to ann, bob; create role eve login in role fs_changes""")
+        ann, bob, eve = (self.client.via(2).using({"authorization": f"Bearer {self.cluster.make_token(user)}"}) for user in ("ann", "bob", "eve"))
+        unrestricted, of_ann, of_bob = (self.watch(client, key=1) for client in (None, ann, bob))
+        self.fails("forbidden", eve.call, "GET", f"/v1/watch?table={self.name}&key=1")
+
+        def assert_ends_before(watch, value):
+            written = etag(table.put(1, value))
+            with self.assertRaisesRegex(ConnectionError, "forbidden"):
+                for line in watch:
+                    self.assertNotIn("op", line)
+            return written
+
+        self.admin.execute(f"revoke select on {self.name} from ann")
+        self.assertEqual(len(of_bob.through(assert_ends_before(of_ann, 1))[0]), 1)
+        self.admin.execute(f"alter table {self.name} enable row level security")
+        self.assertEqual(len(unrestricted.through(assert_ends_before(of_bob, 2))[0]), 2)
+
+    def test_a_slow_watcher_delays_nobody_and_catches_up(self):
+        table = self.database.create(self.name)
+        watches = self.many([query(self.name)] * 2, window=1000)
+        watches.open_window(1)
+        for step in range(5):
+            table.write(dict.fromkeys(range(100), step), padding=1000)
+        last = etag(table.put(0, 5))
+        watches.through(last, [1])
+        watches.open_window(0)
+        watches.through(last)
+        self.assertCountEqual(brief(watches.changes(0)), brief(watches.changes(1)))
+        self.assertEqual(len(watches.changes(0)), 501)
+        self.wait_for_gauges(2, 1)
+
+    @marks.full
+    def test_a_watcher_that_does_not_read_is_ended_with_a_checkpoint(self):
+        table = self.database.create(self.name)
+        evicted = self.database.metrics("watchers_evicted_total")[0]
+        watches = self.many([query(self.name)], window=1000)
+        written = [etag(table.row("PUT", key, {"v": 1, "padding": "x" * 20_000})) for key in range(20)]
+        self.database.wait(lambda: self.database.metrics("watchers_evicted_total")[0] > evicted, "the watcher is ended")
+        self.wait_for_gauges(0, 0)
+        watches.open_window(0)
+        self.database.wait(lambda: watches.read() or watches.error(0), "the problem")
+        problem = watches.error(0)
+        self.assertEqual((problem["code"], problem["cursor"]), ("overloaded", [line["resolved"] for line in watches.lines[0] if "resolved" in line][-1]))
+        confirmed = [line for line in watches.changes(0) if int(line["timestamp"]) <= int(problem["cursor"])]
+        rest, _ = self.watch(after=problem["cursor"]).through(written[-1])
+        self.assertCountEqual([line["timestamp"] for line in confirmed + rest], written)
+
+    @marks.full
+    def test_a_change_that_is_too_large_ends_only_its_watchers(self):
+        self.admin.execute(f"create table {self.name} (k int primary key, v text)")
+        large, small = self.watch(key=1), self.watch(key=2)
+        self.admin.execute(f"insert into {self.name} values (1, repeat('x', 9 << 20)), (2, repeat('x', 2 << 20))")
+        self.assertRaisesRegex(ConnectionError, "too-large", list, large)
+        (change,), _ = small.through(etag(self.client.row("GET", 2)))
+        self.assertEqual(len(change["after"]["v"]), 2 << 20)
+
+    def test_bad_requests(self):
+        self.database.create(self.name)
+        for code, queries in {
+            "invalid-argument": ["key=1&prefix=1", "start=1&end_key=2", "start=2&end=2", "subscription=s", "after=1&snapshot=true", f"after={2**62}"],
+            "invalid-key": ["key=x", "key=%22x%22", "key=[1,2]", "start=x"],
+            "cursor-too-old": ["after=1"],
+        }.items():
+            for text in queries:
+                with self.subTest(text):
+                    self.fails(code, self.client.call, "GET", f"/v1/watch?table={self.name}&follow=false&{text}")
+        self.fails("invalid-argument", self.client.call, "GET", "/v1/watch")
+        self.fails("invalid-argument", self.client.call, "GET", "/v1/watch?table=fs_tables")
+        self.fails("invalid-argument", self.client.using({"fs-schema": "fs_storage"}).call, "GET", f"/v1/watch?table={self.name}")
+        self.fails("table-not-found", self.client.call, "GET", "/v1/watch?table=absent")
+
+    def test_fscluster_prints_a_range(self):
+        self.database.create(self.name).write({1: 1, 2: 2, 3: 3})
+        command = [FSCLUSTER, "watch", self.name, "--snapshot", "--no-follow", "--directory", self.cluster.path]
+        for options, keys in ((["--key", "3"], [3]), (["--start", "1", "--end", "3"], [1, 2])):
+            lines = map(json.loads, subprocess.run(command + options, capture_output=True, check=True, timeout=60).stdout.splitlines())
+            self.assertEqual([line["key"] for line in lines if "op" in line], keys)
+
+
+class WatchesUnderFaults(test_changes.ChangesUnderFaults):
+    """Like its superclass, with watches of a range that has all accounts."""
+
+    PATH = "/v1/watch"
+    WATCH_OPTIONS = ("--start", "0", "--end", "300")
+
+
+@marks.full
+@marks.alone
+class ManyWatchers(unittest.TestCase):
+    WATCHERS = 10_000
+    # Each measurement includes one checkpoint for every idle watcher.
+    SECONDS = 10
+
+    def setUp(self):
+        self.database = Database(self.addCleanup, {node: {"FILESTORED_CORES": "1", "FILESTORED_BUSY_POLL": "off"} for node in NODES})
+        self.cluster, self.table = self.database.cluster, self.database.create("t")
+
+    def cpu_per_write(self, watches):
+        """Returns the nanoseconds that n1 spends on a write and its delivery to the first watch."""
+        def cpu():
+            return sum(int(pathlib.Path(path).read_text().split()[0]) for path in glob.glob(f"/proc/{self.cluster.processes[1].pid}/task/*/schedstat"))
+
+        start, end, writes = cpu(), time.monotonic() + self.SECONDS, 0
+        while time.monotonic() < end:
+            watches.through(etag(self.table.put(0, writes)), [0])
+            writes += 1
+        return (cpu() - start) / writes
+
+    def test_watchers_of_other_keys_add_little_to_the_cost_of_a_write(self):
+        with contextlib.closing(Watches(self.cluster, 1, [query("t", key=0)])) as own:
+            own.through(0)
+            few, many = [], []
+            for _ in range(2):
+                self.database.wait(lambda: self.database.metrics("watchers", "watch_readers") == [1, 1], "one watcher")
+                few.append(self.cpu_per_write(own))
+                # Every second one has a range.
+                queries = [query("t", key=key) if key % 2 else query("t", start=key, end=key + 10) for key in range(1, self.WATCHERS + 1)]
+                with contextlib.closing(Watches(self.cluster, 1, queries)) as others:
+                    others.through(0)
+                    self.database.wait(lambda: self.database.metrics("watchers", "watch_readers") == [self.WATCHERS + 1, 1], "one reader")
+                    many.append(self.cpu_per_write(own))
+                    self.table.write(dict.fromkeys(range(1, self.WATCHERS + 1), 1))
+                    others.through(etag(self.table.row("GET", 1)))
+                    self.assertEqual([len(others.changes(position)) for position in range(self.WATCHERS - 10)], [1, 10] * (self.WATCHERS // 2 - 5))
+        print(f"CPU per write in ns, with one watcher: {few}, with {self.WATCHERS} more: {many}")
+        self.assertLessEqual(min(many), 1.2 * min(few))
