@@ -74,8 +74,9 @@ final class ListWorkload {
     return Self.cachedTable
   }
 
+  /// `items` is a JSON string, with its quotes.
   private static func list(_ items: String) -> [UInt64] {
-    items.split(separator: " " as Character).compactMap { UInt64($0) }
+    items.split(whereSeparator: { !$0.isNumber }).compactMap { UInt64($0) }
   }
 
   /// Reads one list by its key, or all lists of the table.
