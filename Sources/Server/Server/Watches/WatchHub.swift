@@ -65,7 +65,7 @@ final class WatchHub {
   /// The least time between two rounds of a reader, for each reader that competes with it.
   private static let roundSpacing = Nanoseconds.milliseconds(1)
   /// How long a reader that is not shared waits for its slower watchers.
-  private static let patience = Nanoseconds.seconds(1)
+  private static let slowWatcherWait = Nanoseconds.seconds(1)
   /// A shared reader whose checkpoint is this much older than another's is replaced by that one.
   private static let lagMicrosecondsMax: Int64 = 2_000_000
 
@@ -293,7 +293,7 @@ final class WatchHub {
       resign(reader)
       return false
     }
-    guard isShared(reader) || now >= reader.position.receivedAt + Self.patience else { return false }
+    guard isShared(reader) || now >= reader.position.receivedAt + Self.slowWatcherWait else { return false }
     if readerCount < limits.readersMax {
       readers.append(reader.splitOffBlocked(at: now))
     } else {
