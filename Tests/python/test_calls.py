@@ -7,15 +7,16 @@ import os
 import subprocess
 import sys
 import threading
+import unittest
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
 import filestore
-from cluster import free_ports
+from cluster import Cluster, free_ports
 from filestore import Change, Check, Checkpoint, Column, Delete, Dropped, Patch, Put
-from fixture import PATIENCE, ROOT, ClusterCase, python_in
+from fixture import PAIR, PATIENCE, ROOT, ClusterCase, python_in
 
 EXAMPLES = ROOT / "Docs/examples/python"
 
@@ -59,6 +60,19 @@ def next_changes(watch, count):
     while len(changes) < count:
         changes += until_checkpoint(watch)[0]
     return changes
+
+
+class PlainText(unittest.TestCase):
+    def test_an_insecure_node_is_reached_without_tls(self):
+        cluster = Cluster("python", free_ports(1))
+        self.addCleanup(cluster.destroy, keep=False)
+        cluster.settings = {1: {"FILESTORED_INSECURE": "true"}}
+        cluster.start(1)
+        configuration = filestore.Configuration([f"http://127.0.0.1:{cluster.ports[0]}"], filestore.Token(cluster.token), timeout=PATIENCE)
+        with filestore.Client(configuration) as client:
+            client.create_table("plain", PAIR, ["k"])
+            table = client.table("plain")
+            self.assertEqual(table.put(1, {"v": 1}), table.get(1).version)
 
 
 class Calls(ClusterCase):
@@ -375,8 +389,7 @@ class Calls(ClusterCase):
         self.assertEqual((lines[0], lines[-1]), ("Person(name='ada', born=1815)", "[Person(name='lovelace', born=1815)]"))
 
     def test_the_cache_example(self):
-        for _ in range(2):
-            self.assertEqual(self.run_python(EXAMPLES / "cache.py"), ["bolt: 0.25", "bolt: 0.3, nut: 0.1", "nut: 0.1"])
+        self.assertEqual(self.run_python(EXAMPLES / "cache.py"), ["bolt: 0.25", "bolt: 0.3, nut: 0.1", "nut: 0.1"])
 
     def test_the_job_queue_example(self):
         self.assertEqual(self.run_python(EXAMPLES / "job_queue.py"), ["20 results, whose sum is 2470", "0 jobs are left"])

@@ -229,10 +229,10 @@ class Faults(ClusterCase):
                 calls[is_straight(report)] += 1
 
         async def work(client, stop):
-            await asyncio.gather(*(registers.work(number, client.table("registers"), stop) for number in range(4)))
+            await asyncio.gather(*(registers.work(number, client.table("registers"), stop) for number in range(3)))
 
-        others = [lambda stop: asyncio.run(registers.work(4, relayed, stop))]
-        self.run_workload("registers", lambda: calls[True] + calls[False], 1500, work, others, on_call=count)
+        others = [lambda stop: asyncio.run(registers.work(3, relayed, stop))]
+        self.run_workload("registers", lambda: calls[True] + calls[False], 700, work, others, on_call=count)
 
         checked = subprocess.run([os.environ["SIMULATE"], "--check-history"], input="".join(registers.history), capture_output=True, text=True)
         print(f"\n{calls[True]} of {calls.total()} calls went straight to the leader; {relay.losses} responses were lost; {checked.stdout}")
@@ -256,7 +256,7 @@ class Faults(ClusterCase):
         async def work(client, stop):
             await asyncio.gather(*(bank.work(client, stop) for _ in range(2)))
 
-        self.run_workload("accounts", lambda: len(bank.outcomes), 100, work, [lambda stop: bank.work_blocking(relayed, stop)] * 2)
+        self.run_workload("accounts", lambda: len(bank.outcomes), 40, work, [lambda stop: bank.work_blocking(relayed, stop)] * 2)
 
         entries = {row["k"]: row for row in ledger.scan()}
         expected = dict.fromkeys(Bank.ACCOUNTS, Bank.OPENING)

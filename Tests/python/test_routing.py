@@ -3,9 +3,12 @@
 import base64
 import itertools
 import signal
+import unittest.mock
 
 import filestore
 from filestore import Column, Put
+from filestore._connection import Connection
+from filestore._messages import NotSent
 from fixture import NODES, PATIENCE, VECTORS, ClusterCase, is_straight
 
 SQL_TYPES = {"int64": "bigint", "text": "text", "bytes": "bytea", "uuid": "uuid"}
@@ -83,10 +86,43 @@ class Routing(ClusterCase):
                 self.go_straight(work, leaders)
             self.assertGreater(self.count("redirected"), redirects, "the nodes check the routes")
 
+    def test_the_range_of_a_redirect_corrects_the_routes_without_a_new_map(self):
+        table = self.create("carved")
+        self.lead("carved", 0, 1)
+        self.reports.clear()
+        self.cluster.wait(lambda: table.get(1) or any(one.operation == "describe" for one in self.reports), "it has the map", PATIENCE)
+        self.go_straight(lambda: table.get(1), [1])
+        self.split("carved", 10)
+        self.lead("carved", 1, 2)
+        self.cluster.wait(lambda: [shard["leader"] for shard in self.shards("carved")] == ["n1", "n2"], "n1 knows the leaders", PATIENCE)
+        with unittest.mock.patch("filestore._routes.TableRoutes.begin_refresh", return_value=False):
+            self.go_straight(lambda: [table.get(key) for key in (9, 10, 9, 10)], [1, 2])
+
     def test_a_client_that_knows_one_node_finds_the_others(self):
         self.create("discovered")
         self.lead("discovered", 0, 3)
         table = self.connect(endpoints=[self.address(1)], on_call=self.reports.append).table("discovered")
+        self.go_straight(lambda: table.get(1), [3])
+
+    def test_other_nodes_forward_to_a_leader_that_only_the_client_cannot_reach(self):
+        self.create("unreachable")
+        self.lead("unreachable", 0, 3)
+        connect = Connection.open
+
+        async def connect_except_to_n3(endpoint, *arguments):
+            if str(endpoint) == self.address(3):
+                raise NotSent("the test blocks n3")
+            return await connect(endpoint, *arguments)
+
+        with unittest.mock.patch.object(Connection, "open", connect_except_to_n3):
+            table = self.connect(on_call=self.reports.append).table("unreachable")
+
+            def is_forwarded():
+                table.put(1, {"v": 1})
+                report = next(report for report in reversed(self.reports) if report.table)
+                return report.attempts == 1 and not report.is_direct
+
+            self.cluster.wait(is_forwarded, "a call is forwarded at its first attempt", PATIENCE)
         self.go_straight(lambda: table.get(1), [3])
 
     def test_a_leader_that_hangs_is_left_and_then_used_again(self):
@@ -104,10 +140,9 @@ class Routing(ClusterCase):
 
     def test_a_node_that_stops_still_sends_its_responses(self):
         stopping = self.connect(endpoints=[self.address(2)], routes_to_leaders=False)
-        statement = "select 1 from pg_sleep(3)"
-        future = self.in_background(stopping.sql, statement)
-        self.cluster.wait(
-            lambda: future.done() or self.client.sql("select 1 from pg_stat_activity where query = $1", statement).rows, "it runs", PATIENCE)
+        future = self.in_background(stopping.sql, "select 1 from pg_sleep(2)")
+        sleeping = "select pid from pg_stat_activity where query like '%pg_sleep%' and pid <> pg_backend_pid()"
+        self.cluster.wait(lambda: future.done() or stopping.sql(sleeping).rows, "the statement runs", PATIENCE)
         self.cluster.stop(2, signal.SIGTERM)
         self.cluster.start(2)
         self.cluster.wait_ready(2)

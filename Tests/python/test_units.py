@@ -1,15 +1,21 @@
 """The parts of the Python client that need no cluster, and the test vectors that all clients check."""
 
+import asyncio
 import base64
 import inspect
 import json
 import re
 import tomllib
 import unittest
+import unittest.mock
+
+import hpack
+from hyperframe.frame import GoAwayFrame, HeadersFrame, SettingsFrame
 
 import filestore
 from filestore import _retries
 from filestore._configuration import Endpoint
+from filestore._connection import Connection
 from filestore._keys import KeyEncoding, stable_hash
 from filestore._messages import Lost, NotSent, Request, Response, Safety
 from filestore._routes import TableRoutes
@@ -121,6 +127,11 @@ class Retries(unittest.TestCase):
     def test_a_proxys_server_error_leaves_the_outcome_unknown(self):
         self.assertTrue(_retries.may_have_executed(Response(502, {}, b"<html>", A)))
 
+    def test_a_rollback_decides_a_commit_but_not_the_earlier_attempts_of_a_batch(self):
+        outcome = response({"status": 409, "code": "deadlock", "retry": "later"})
+        errors = [type(_retries.final_error(write(safety), outcome, is_in_doubt=True)) for safety in (Safety.REPEATABLE, Safety.KEYED)]
+        self.assertEqual(errors, [filestore.Aborted, filestore.OutcomeUnknown])
+
     def test_concurrent_writes_have_different_slots_and_later_ones_reuse_them(self):
         slots = _retries.WriteSlots()
         with slots.take() as first, slots.take() as second:
@@ -147,6 +158,25 @@ class Resuming(unittest.TestCase):
             position.is_new(line)
             states.append(position.can_resume)
         self.assertEqual(states, [True, False, True])
+
+
+class GoAway(unittest.IsolatedAsyncioTestCase):
+    async def test_earlier_streams_are_answered_and_later_ones_were_not_sent(self):
+        transport = unittest.mock.Mock(spec=asyncio.Transport)
+        connection = Connection(A, lane=None)
+        connection.connection_made(transport)
+        connection.data_received(SettingsFrame().serialize())
+        headers = [(":method", "GET"), (":scheme", "https"), (":authority", "a:1"), (":path", "/")]
+        earlier, later = (connection.start(headers, has_body=False) for _ in range(2))
+        answer = HeadersFrame(earlier.number, hpack.Encoder().encode({":status": "204"}), flags=["END_HEADERS", "END_STREAM"])
+        connection.data_received(GoAwayFrame(last_stream_id=earlier.number).serialize() + answer.serialize())
+        self.assertEqual((await earlier.read_headers(), connection.has_free_stream), ({":status": "204"}, False))
+        with self.assertRaises(NotSent):
+            await later.read_headers()
+        for stream in (earlier, later):
+            transport.abort.assert_not_called()
+            stream.close()
+        transport.abort.assert_called_once()
 
 
 class Package(unittest.TestCase):

@@ -97,7 +97,7 @@ class Connection(asyncio.Protocol):
         self.reads = 0
         """The number of times that data has arrived. It shows whether the node has been silent."""
         self.closed = asyncio.Event()
-        self._session = _Session(h2.config.H2Configuration(client_side=True))
+        self._session = _Session(h2.config.H2Configuration(validate_outbound_headers=False, normalize_inbound_headers=False))
         settings: dict[Any, int] = {
             h2.settings.SettingCodes.ENABLE_PUSH: 0,
             h2.settings.SettingCodes.INITIAL_WINDOW_SIZE: _STREAM_WINDOW,

@@ -67,7 +67,8 @@ def final_error(request: Request, outcome: Outcome, is_in_doubt: bool) -> FileSt
         return Unavailable(f"{unavailable}{outcome}")
     problem = outcome.problem
     assert problem is not None, "a successful response is not an error"
-    if problem.is_rollback:
+    # The rollback of a keyed write concerns only its last attempt.
+    if problem.is_rollback and not (is_in_doubt and request.safety is Safety.KEYED):
         return Aborted(problem)
     # An outcome that the shard has determined under the idempotency key applies to all attempts. Other errors, such as
     # an expired token, say nothing about the earlier ones.

@@ -12,7 +12,8 @@ from ._errors import FileStoreError, Rejected
 from ._keys import KeyEncoding
 from ._messages import NotSent, Outcome, Request, Response, Safety
 from ._pool import Pool
-from ._routes import PROBE_INTERVAL, Nodes, TableRoutes
+from ._retries import backoff
+from ._routes import Nodes, TableRoutes
 
 _TABLES_MAX = 16_384
 
@@ -34,6 +35,7 @@ class Router:
         self._send = send
         self._tables: dict[str, TableRoutes] = {}
         self._refreshing: set[str] = set()
+        self._probing: set[Endpoint] = set()
         self._tasks: set[asyncio.Task[None]] = set()
 
     def route(self, request: Request, preferred: Endpoint | None) -> Route:
@@ -45,8 +47,9 @@ class Router:
         leader = preferred or (shard.leader if shard else None)
         if leader is None:
             return Route(self.nodes.current, is_direct=shard is not None)
-        if self.nodes.is_avoided(leader):
-            if self.nodes.begin_probe(leader, time.monotonic()):
+        if leader in self.nodes.avoided:
+            if leader not in self._probing:
+                self._probing.add(leader)
                 self._spawn(self._probe(leader))
             return Route(self.nodes.current)
         return Route(leader, is_direct=True, lane=shard.lane if shard and shard.leader == leader else None)
@@ -70,9 +73,9 @@ class Router:
 
     def avoid(self, endpoint: Endpoint) -> None:
         """Records that a node has failed. Its shards may get other leaders, so the next requests ask for them."""
-        if not self.nodes.is_avoided(endpoint):
+        if endpoint not in self.nodes.avoided:
             self._forget_leader(endpoint)
-        self.nodes.avoid(endpoint, time.monotonic())
+        self.nodes.avoid(endpoint)
 
     async def close(self) -> None:
         self._routes_to_leaders = False
@@ -97,12 +100,16 @@ class Router:
         task.add_done_callback(self._tasks.discard)
 
     async def _probe(self, endpoint: Endpoint) -> None:
+        """Connects to an avoided leader. If that fails, a later request asks again who leads."""
+        self.nodes.avoided[endpoint] += 1
         try:
             await self._pool.connection(endpoint, None)
-            self.nodes.stop_avoiding(endpoint)
+            del self.nodes.avoided[endpoint]
         except NotSent:
-            await asyncio.sleep(PROBE_INTERVAL)
+            await asyncio.sleep(backoff(self.nodes.avoided[endpoint]))
             self._forget_leader(endpoint)
+        finally:
+            self._probing.discard(endpoint)
 
     def _forget_leader(self, endpoint: Endpoint) -> None:
         for table in self._tables.values():
@@ -117,7 +124,7 @@ class Router:
             if not listing["shards"]:
                 return table.refresh_failed(time.monotonic())
             # A map names a failed leader until the election has ended.
-            reachable = {name: endpoint for name, endpoint in nodes.items() if not self.nodes.is_avoided(endpoint)}
+            reachable = {name: endpoint for name, endpoint in nodes.items() if endpoint not in self.nodes.avoided}
             table.install(listing["shards"], reachable, requested_at)
             # It is fetched before the table has several shards, so that the range of a 421 can be used at once.
             if table.encoding is None:

@@ -11,7 +11,7 @@ from ._keys import KeyEncoding
 
 MAP_LIFETIME = 30.0
 SUSPECT_MAP_LIFETIME = 0.1
-PROBE_INTERVAL = 1.0
+FAILED_MAP_LIFETIME = 1.0
 
 
 class Nodes:
@@ -20,7 +20,8 @@ class Nodes:
     def __init__(self, configured: list[Endpoint]) -> None:
         self._configured = configured
         self._all = list(dict.fromkeys(configured))
-        self._probe_times: dict[Endpoint, float] = {}
+        self.avoided: dict[Endpoint, int] = {}
+        """The nodes that have failed, each with the number of probes since then. Other nodes forward their requests."""
         self.current = configured[0]
 
     def __len__(self) -> int:
@@ -29,25 +30,11 @@ class Nodes:
     def set_members(self, members: list[Endpoint]) -> None:
         self._all = list(dict.fromkeys(self._configured + members))
 
-    def avoid(self, endpoint: Endpoint, now: float) -> None:
-        """Records a failure. Other nodes forward the requests for this one, until a probe has reached it."""
-        self._probe_times.setdefault(endpoint, now)
+    def avoid(self, endpoint: Endpoint) -> None:
+        self.avoided.setdefault(endpoint, 0)
         if endpoint == self.current:
             position = self._all.index(endpoint) if endpoint in self._all else -1
             self.current = self._all[(position + 1) % len(self._all)]
-
-    def stop_avoiding(self, endpoint: Endpoint) -> None:
-        self._probe_times.pop(endpoint, None)
-
-    def is_avoided(self, endpoint: Endpoint) -> bool:
-        return endpoint in self._probe_times
-
-    def begin_probe(self, endpoint: Endpoint, now: float) -> bool:
-        """Returns whether an avoided node should be probed now, and records the probe as started."""
-        if now < self._probe_times[endpoint]:
-            return False
-        self._probe_times[endpoint] = now + PROBE_INTERVAL
-        return True
 
 
 @dataclass
@@ -116,7 +103,7 @@ class TableRoutes:
 
     def refresh_failed(self, now: float) -> None:
         """Schedules the next fetch after a failure that may be temporary."""
-        self._map_requested_at = now - MAP_LIFETIME + PROBE_INTERVAL
+        self._map_requested_at = now - MAP_LIFETIME + FAILED_MAP_LIFETIME
 
     def install(self, listed: list[dict[str, Any]], nodes: dict[str, Endpoint], requested_at: float) -> None:
         """Installs the `shards` of a map. A leader that a response has named since the request may be newer, and is kept."""
