@@ -134,6 +134,9 @@ class Shards(unittest.TestCase):
         self.cluster.wait(
             lambda: self.expect(421, "GET", f"{PATH}/80", headers=direct, code="wrong-node").json["leader"] == "n2", "n1 names n2")
         self.assertEqual(self.get(f"{PATH}/80", direct, node=2), ROWS[20])
+        shard = self.get("/v1/shards?table=t")["shards"][1]
+        self.assertEqual(self.expect(421, "GET", f"{PATH}/80", headers=direct, code="wrong-node").json["shard"],
+                         {"id": shard["id"], "start": "gAAAAAAAADI=", "end": ""})
 
     @marks.full
     def test_fsbench_compares_routed_requests_with_forwarded_ones(self):

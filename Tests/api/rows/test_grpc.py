@@ -305,6 +305,7 @@ class Rows(Case):
         self.assertIn("fs-staleness-ms", dict(call.initial_metadata()))
         error = self.fails("FAILED_PRECONDITION", "wrong-node", follower.Get, get("m"), "elsewhere", metadata=[("fs-route", "direct")])
         self.assertEqual((error.leader, error.leader_address, error.epoch > 0), (f"n{leader}", cluster.url(leader, ""), True))
+        self.assertEqual(error.shard.id, cluster.call("GET", "/v1/shards?table=t").json["shards"][0]["id"])
         for wrong in ("fs-nothing", "if-none-match"):
             self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Put, write("m"), metadata=[(wrong, "*")])
 

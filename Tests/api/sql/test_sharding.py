@@ -142,6 +142,17 @@ class Routing(Case):
                 nodes.add(problem.json["leader"])
         return nodes
 
+    def redirected_ranges(self, table, key):
+        """Returns the member `shard` of each node's redirect, or None where it is missing."""
+        ranges = []
+        for node in (1, 2, 3):
+            try:
+                table.via(node).using({"fs-route": "direct"}).get(key)
+            except Problem as problem:
+                self.assertEqual(problem.status, 421, problem)
+                ranges.append(problem.json.get("shard"))
+        return ranges
+
     def listing(self, table):
         return retrying(table.call, "GET", f"/v1/shards?table={table.table}").json["shards"]
 
@@ -181,10 +192,13 @@ class Routing(Case):
         table = self.client.on("ranges").using(self.ada)
         calls = (lambda at: at.put(99, 1), lambda at: at.get(100), lambda at: at.write({101: 1, 1: 1}), lambda at: at.lookup(1, 101))
         self.cluster.wait(lambda: [self.served_by(table, call) for call in calls] == [{"n1"}, {"n2"}, {"n2"}, {"n1"}], "the first key decides")
+        upper = {name: self.listing(table)[1][name] for name in ("id", "start", "end")}
+        self.cluster.wait(lambda: self.redirected_ranges(table, 100) == [upper] * 2, "a redirect has the shard's range")
         self.sql.execute("alter table ranges enable row level security; alter table hashes enable row level security")
         self.fails("forbidden", self.listing, table)
         self.assertEqual(self.served_by(table, calls[1]), {"n1", "n2", "n3"})
         self.cluster.wait(lambda: len(self.listing(table.on("hashes"))) == 3, "the bounds between hashes are shown")
+        self.cluster.wait(lambda: self.redirected_ranges(table.on("hashes"), 1) == [None] * 2, "a redirect has no range")
 
     def test_a_watch_follows_a_rewrite_until_its_privilege_is_revoked(self):
         self.shop.execute(f"create table watched {COLUMNS}; grant select on watched to ada")
