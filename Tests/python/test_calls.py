@@ -352,6 +352,34 @@ class Calls(ClusterCase):
         self.client.drop_table("watched")
         self.assertEqual([type(event) for event in watch][-2:], [Dropped, Checkpoint])
 
+    def test_a_watch_has_only_its_keys_also_after_it_resumes(self):
+        table = self.create("selected", [Column("k", "text"), Column("n", "int64")], ["k", "n"])
+        keys = [("a", 1), ("a", 2), ("ab", 1), ("b", 1)]
+        selections = [({"key": ("a", 2)}, keys[1:2]), ({"prefix": "a"}, keys[:3]), ({"start": ("a", 2), "end": "b"}, keys[1:3])]
+        self.client.batch([Put("selected", key, {}) for key in keys])
+        relay, configuration = self.relayed()
+        relayed = self.enterContext(filestore.Client(configuration)).table("selected")
+        watches = [(relayed.watch(snapshot=True, **selection), expected) for selection, expected in selections]
+        for watch, expected in watches:
+            self.assertEqual(sorted(row.key for row in until_checkpoint(watch)[0]), expected)
+        relay.cut()
+        self.client.batch([Delete("selected", key) for key in keys])
+        for watch, expected in watches:
+            self.assertEqual(sorted(change.key for change in next_changes(watch, len(expected))), expected)
+        self.rejects("invalid-argument", next, table.watch(key=("a", 1), prefix="a"))
+
+    def test_more_watches_than_a_connection_has_streams(self):
+        self.create("watchers")
+
+        async def run():
+            async with filestore.AsyncClient(self.configuration) as client:
+                watches = [client.table("watchers").watch(key=key) for key in range(150)]
+                await asyncio.gather(*map(anext, watches))
+                await client.batch([Put("watchers", key, {"v": key}) for key in range(150)])
+                return [await anext(event.key async for event in watch if isinstance(event, Change)) for watch in watches]
+
+        self.assertEqual(asyncio.run(run()), list(range(150)))
+
     def test_a_watch_resumes_after_its_connection_is_cut(self):
         table = self.create("resumed")
         relay, configuration = self.relayed()

@@ -54,7 +54,7 @@ class AsyncTable(Generic[Row]):
         return _pages(self._send, self._calls, options, None)
 
     def watch(self, **options: Unpack[WatchOptions]) -> AsyncGenerator[Event[Row], None]:
-        """Returns the table's changes, each once, and continues through node failures. It starts when it is first read.
+        """Returns the changes of a key, a range or the table, each once, through node failures. It starts when it is first read.
 
         Raises `Rejected` with the code `cursor-too-old` if changes are no longer retained. Raises `Unavailable` if no node
         continues it within the timeout, or if it is interrupted before its first checkpoint.

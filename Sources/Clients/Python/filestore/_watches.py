@@ -1,4 +1,4 @@
-"""Follows the changes of a table through failures (Docs/API/Changes.md)."""
+"""Follows the changes of a key, a range or a table through failures (Docs/API/Watches.md)."""
 
 import asyncio
 import contextlib
@@ -11,6 +11,7 @@ from typing import Any, Generic, Literal, TypedDict, TypeVar
 
 from . import _coding, _retries
 from ._calls import RowCalls, check_options
+from ._coding import Key
 from ._connection import Stream
 from ._dispatcher import Dispatcher
 from ._errors import Problem, Rejected, Unavailable
@@ -18,8 +19,8 @@ from ._messages import AttemptFailure, Lost, Request, Safety
 
 Row = TypeVar("Row")
 
-# A node sends a checkpoint every second, and a page of a snapshot times out after 30 s.
-_SNAPSHOT_SILENCE = 35.0
+# An idle watch gets a checkpoint every 10 s, and a node aborts a watch whose shard is unavailable for 30 s.
+_SILENCE_MAX = 45.0
 _OPERATIONS: dict[str, Literal["insert", "update", "delete", "snapshot"]] = {
     "c": "insert", "u": "update", "d": "delete", "r": "snapshot",
 }
@@ -60,8 +61,13 @@ Event = Change[Row] | Checkpoint | Dropped
 
 
 class WatchOptions(TypedDict, total=False):
-    """The keyword arguments of a watch. By default, it starts now and never ends."""
+    """The keyword arguments of a watch. By default, it has the whole table, starts now and never ends."""
 
+    key: Key
+    """Only this row. It cannot be combined with the bounds, which are those of a scan."""
+    start: Key
+    end: Key
+    prefix: Key
     snapshot: bool
     """Starts with the current rows."""
     after: int
@@ -89,7 +95,7 @@ class Position:
         """Records a line, and returns whether the application should see it."""
         if "resolved" in line:
             self.after = int(line["resolved"])
-            # A resumed feed may set its first checkpoints earlier than the events that were already returned.
+            # A resumed watch may set its first checkpoints earlier than the events that were already returned.
             if self.after < self._latest:
                 return False
             self._returned.clear()
@@ -116,7 +122,7 @@ async def watch(dispatcher: Dispatcher, calls: RowCalls[Row], options: WatchOpti
         reader = _LineReader(dispatcher, stream)
         try:
             with contextlib.closing(stream):
-                while line := await reader.next(is_in_snapshot=position.after is None and options.get("snapshot", False)):
+                while line := await reader.next():
                     failures = 0
                     if position.is_new(line) and (event := _event(line, calls)):
                         yield event
@@ -137,11 +143,15 @@ async def watch(dispatcher: Dispatcher, calls: RowCalls[Row], options: WatchOpti
 def _request(table: str, options: WatchOptions) -> Request:
     query = _coding.query({
         "table": table,
+        "key": _coding.key_text(options.get("key")),
+        "start_key": _coding.key_text(options.get("start")),
+        "end_key": _coding.key_text(options.get("end")),
+        "prefix_key": _coding.key_text(options.get("prefix")),
         "after": options.get("after"),
         "snapshot": "true" if options.get("snapshot") else None,
         "follow": None if options.get("follow", True) else "false",
     })
-    return Request("watch", "GET", "/v1/changes" + query, Safety.READ)
+    return Request("watch", "GET", "/v1/watch" + query, Safety.READ)
 
 
 def _event(line: dict[str, Any], calls: RowCalls[Row]) -> Event[Row] | None:
@@ -164,25 +174,24 @@ class _LineReader:
         self._stream = stream
         self._buffer = bytearray()
 
-    async def next(self, is_in_snapshot: bool) -> dict[str, Any] | None:
+    async def next(self) -> dict[str, Any] | None:
         """Returns None at the end. Raises `AttemptFailure` if another node may continue, and otherwise `Rejected`."""
         searched = 0
         while (end := self._buffer.find(b"\n", searched)) < 0:
             searched = len(self._buffer)
-            if not await self._fill(is_in_snapshot):
+            if not await self._fill():
                 return None
         line: dict[str, Any] = _coding.decode(bytes(self._buffer[:end]))
         del self._buffer[: end + 1]
         return line
 
-    async def _fill(self, is_in_snapshot: bool) -> bool:
-        seconds = max(self._dispatcher.configuration.attempt_timeout, _SNAPSHOT_SILENCE if is_in_snapshot else 2.0)
+    async def _fill(self) -> bool:
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(_SILENCE_MAX):
                 data = await self._stream.read()
         except TimeoutError:
             self._dispatcher.report_silence(self._stream)
-            raise Lost(f"{self._stream.connection.endpoint}: the node sent nothing for {seconds} s") from None
+            raise Lost(f"{self._stream.connection.endpoint}: the node sent nothing for {_SILENCE_MAX:.0f} s") from None
         except Lost:
             self._raise_final_error()
             raise
