@@ -36,6 +36,7 @@ import Testing
         guard case .row(let change) = event, let row = try change.after(as: CounterRow.self) else { continue }
         counts.append(row.count)
         guard counts == [1] else { continue }
+        cluster.node(1).stop()
         try cluster.restart(1)
         try await client.counters.put(2, CounterRow(count: 2))
       }
