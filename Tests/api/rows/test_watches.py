@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import glob
+import http.client
 import json
 import pathlib
 import select
@@ -115,6 +116,14 @@ class KeyWatches(TransactionCase):
         watches.through(0)
         return watches
 
+    def assert_aborted(self, watch, code):
+        """Asserts that a watch fails with this code before it has another change."""
+        with self.assertRaises(http.client.IncompleteRead) as caught:
+            watch.response.read()
+        rest = caught.exception.partial
+        self.assertNotIn(b'"op"', rest)
+        self.assertIn(f'"code":"{code}"'.encode(), rest)
+
     def wait_for_gauges(self, watchers, readers):
         self.database.wait(lambda: self.database.metrics("watchers", "watch_readers") == [watchers, readers], f"{watchers} watchers")
 
@@ -179,9 +188,7 @@ class KeyWatches(TransactionCase):
 
         def assert_ends_before(watch, value):
             written = etag(table.put(1, value))
-            with self.assertRaisesRegex(ConnectionError, "forbidden"):
-                for line in watch:
-                    self.assertNotIn("op", line)
+            self.assert_aborted(watch, "forbidden")
             return written
 
         self.admin.execute(f"revoke select on {self.name} from ann")
@@ -224,7 +231,7 @@ class KeyWatches(TransactionCase):
         self.admin.execute(f"create table {self.name} (k int primary key, v text)")
         large, small = self.watch(key=1), self.watch(key=2)
         self.admin.execute(f"insert into {self.name} values (1, repeat('x', 9 << 20)), (2, repeat('x', 2 << 20))")
-        self.assertRaisesRegex(ConnectionError, "too-large", list, large)
+        self.assert_aborted(large, "too-large")
         (change,), _ = small.through(etag(self.client.row("GET", 2)))
         self.assertEqual(len(change["after"]["v"]), 2 << 20)
 
@@ -239,7 +246,7 @@ class KeyWatches(TransactionCase):
                 with self.subTest(text):
                     self.fails(code, self.client.call, "GET", f"/v1/watch?table={self.name}&follow=false&{text}")
         self.fails("invalid-argument", self.client.call, "GET", "/v1/watch")
-        self.fails("invalid-argument", self.client.call, "GET", "/v1/watch?table=fs_tables")
+        self.fails("table-not-found", self.client.call, "GET", "/v1/watch?table=fs_tables")
         self.fails("invalid-argument", self.client.using({"fs-schema": "fs_storage"}).call, "GET", f"/v1/watch?table={self.name}")
         self.fails("table-not-found", self.client.call, "GET", "/v1/watch?table=absent")
 
