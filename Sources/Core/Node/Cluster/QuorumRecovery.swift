@@ -57,6 +57,10 @@ final class QuorumRecovery {
     lane.effects.notices.append(.recoveryBegan(generation, survivors: survivors.map(\.node).filter(\.isHost)))
     recovery = Recovery(survivors: survivors, hasPendingShards: true)
     enter(generation)
+    // Another survivor may start a shard's election before `recoverTables` runs here. The replica would then no longer be unused.
+    for replica in replicaSet.replicas where hasLostAllMembers(replica) {
+      lifecycle.convertUnusedToPlaceholder(replica)
+    }
     raftDriver.stepRaft(lane.system, .majorityLost(generation, survivors: survivors))
   }
 

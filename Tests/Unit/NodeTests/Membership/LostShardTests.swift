@@ -14,6 +14,7 @@ import Testing
 
   init() throws {
     world = try ShardTests.World(replicas: 1, more: #","colocation":"g""#)
+    world.harness.finalize()
     try world.fill(3)
     let lost = try #require(world.harness.machines[0].node.replicaSet.replica(ShardID(100))).members.voters[0].node
     survivor = Int(lost.rawValue) % 3
