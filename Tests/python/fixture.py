@@ -24,7 +24,7 @@ VECTORS = json.loads((ROOT / "Docs/API/client-vectors.json").read_text(encoding=
 NODES = (1, 2, 3)
 PAIR = [filestore.Column("k", "int64"), filestore.Column("v", "int64")]
 # No test expects a call to reach this timeout.
-PATIENCE = 120
+WAIT_TIMEOUT = 120
 
 
 def python_in(page):
@@ -47,7 +47,7 @@ class ClusterCase(unittest.TestCase):
         cls.cluster.wait_ready()
         cls.configuration = filestore.Configuration(
             [cls.cluster.url(node, "") for node in NODES], filestore.Token(cls.cluster.token), f"{cls.cluster.path}/ca/nodes.pem",
-            timeout=PATIENCE, connect_timeout=10)
+            timeout=WAIT_TIMEOUT, connect_timeout=10)
         cls.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         cls.tls.load_verify_locations(cls.configuration.authority)
 
@@ -75,10 +75,10 @@ class ClusterCase(unittest.TestCase):
 
     def administer(self, method, path, body=None):
         """Repeats a call on a running node until it succeeds, and returns the body of its response."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + WAIT_TIMEOUT
         while True:
             node = min(self.cluster.processes)
-            with contextlib.closing(http.client.HTTPSConnection(self.address(node), context=self.tls, timeout=PATIENCE)) as connection:
+            with contextlib.closing(http.client.HTTPSConnection(self.address(node), context=self.tls, timeout=WAIT_TIMEOUT)) as connection:
                 connection.request(method, path, body and json.dumps(body), {"authorization": f"Bearer {self.cluster.token}"})
                 response = connection.getresponse()
                 result = json.loads(response.read() or "null")
@@ -92,7 +92,7 @@ class ClusterCase(unittest.TestCase):
 
     def run_job(self, path, body):
         job = f"/v1/jobs/{self.administer('POST', path, body)['id']}"
-        self.cluster.wait(lambda: "waits_for" not in self.administer("GET", job), f"{job} ends", PATIENCE, pause=0.2)
+        self.cluster.wait(lambda: "waits_for" not in self.administer("GET", job), f"{job} ends", WAIT_TIMEOUT, pause=0.2)
         self.assertEqual(self.administer("GET", job)["state"], "done", self.administer("GET", job))
 
     def split(self, table, at):

@@ -16,7 +16,7 @@ from uuid import UUID
 import filestore
 from cluster import Cluster, free_ports
 from filestore import Change, Check, Checkpoint, Column, Delete, Dropped, Patch, Put
-from fixture import PAIR, PATIENCE, ROOT, ClusterCase, python_in
+from fixture import PAIR, WAIT_TIMEOUT, ROOT, ClusterCase, python_in
 
 EXAMPLES = ROOT / "Docs/examples/python"
 
@@ -68,7 +68,7 @@ class PlainText(unittest.TestCase):
         self.addCleanup(cluster.destroy, keep=False)
         cluster.settings = {1: {"FILESTORED_INSECURE": "true"}}
         cluster.start(1)
-        configuration = filestore.Configuration([f"http://127.0.0.1:{cluster.ports[0]}"], filestore.Token(cluster.token), timeout=PATIENCE)
+        configuration = filestore.Configuration([f"http://127.0.0.1:{cluster.ports[0]}"], filestore.Token(cluster.token), timeout=WAIT_TIMEOUT)
         with filestore.Client(configuration) as client:
             client.create_table("plain", PAIR, ["k"])
             table = client.table("plain")
@@ -205,7 +205,7 @@ class Calls(ClusterCase):
     def test_a_forked_process_gets_an_error(self):
         program = ("import filestore, os; client = filestore.Client(filestore.Configuration(['a:1'], filestore.Token('t')))\n"
                    "os.wait() if os.fork() else client.sql('select 1')")
-        self.assertIn("after a fork", subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=PATIENCE).stderr)
+        self.assertIn("after a fork", subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=WAIT_TIMEOUT).stderr)
 
     # Lost responses
 
@@ -213,7 +213,7 @@ class Calls(ClusterCase):
         """Makes a call whose response does not arrive. Returns its future."""
         relay.is_muted = True
         future = self.in_background(call)
-        self.cluster.wait(has_executed, "the call is executed", PATIENCE)
+        self.cluster.wait(has_executed, "the call is executed", WAIT_TIMEOUT)
         relay.cut()
         return future
 
@@ -240,7 +240,7 @@ class Calls(ClusterCase):
             relay.is_muted = len(runs) == 1
 
         future = self.in_background(self.enterContext(filestore.Client(configuration)).transaction, body)
-        self.cluster.wait(lambda: table.get(1), "the transaction commits", PATIENCE)
+        self.cluster.wait(lambda: table.get(1), "the transaction commits", WAIT_TIMEOUT)
         relay.cut()
         future.result()
         self.assertEqual((len(runs), table.get(1).row["v"]), (1, 1))
@@ -407,7 +407,7 @@ class Calls(ClusterCase):
         environment = {**os.environ, "FS_ENDPOINTS": ",".join(self.configuration.endpoints), "FS_CA": self.configuration.authority,
                        "FS_TOKEN": self.cluster.token}
         environment.pop("FS_USER", None)
-        done = subprocess.run([sys.executable, "-X", "dev", *arguments], env=environment, capture_output=True, text=True, timeout=5 * PATIENCE)
+        done = subprocess.run([sys.executable, "-X", "dev", *arguments], env=environment, capture_output=True, text=True, timeout=5 * WAIT_TIMEOUT)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertNotRegex(done.stderr, "Traceback|Warning")
         return done.stdout.splitlines()

@@ -17,7 +17,7 @@ import time
 
 import filestore
 from filestore import Change, Checkpoint, Column, Put
-from fixture import NODES, PATIENCE, ClusterCase, is_straight
+from fixture import NODES, WAIT_TIMEOUT, ClusterCase, is_straight
 
 # The keys of a table are in four ranges of this size, which become its shards.
 RANGE = 1000
@@ -181,7 +181,7 @@ class Faults(ClusterCase):
             goal = progress() + pace
             while progress() < goal:
                 before = progress()
-                self.cluster.wait(lambda: progress() > before or any(worker.done() for worker in workers), "a call completes", 2 * PATIENCE)
+                self.cluster.wait(lambda: progress() > before or any(worker.done() for worker in workers), "a call completes", 2 * WAIT_TIMEOUT)
                 for worker in workers:
                     if worker.done():
                         self.fail(f"a worker has ended with {worker.result()}")
@@ -249,7 +249,7 @@ class Faults(ClusterCase):
         watching = filestore.Client(configuration)
         watcher = self.in_background(bank.follow, watching.table("accounts").watch(snapshot=True))
         self.addCleanup(watching.close)
-        self.cluster.wait(lambda: bank.checkpoints or watcher.done(), "the watcher has its snapshot", PATIENCE)
+        self.cluster.wait(lambda: bank.checkpoints or watcher.done(), "the watcher has its snapshot", WAIT_TIMEOUT)
         relay.loss = 0.03
         relayed = self.enterContext(filestore.Client(configuration))
 
@@ -269,5 +269,5 @@ class Faults(ClusterCase):
                           if outcome == ("failed" if number in entries else "committed")}, {})
         self.assertTrue(entries and bank.audits and relay.losses)
         self.client.drop_table("accounts")
-        watcher.result(PATIENCE)
+        watcher.result(WAIT_TIMEOUT)
         self.assertEqual({key: row["v"] for key, row in bank.copy.items()}, expected)

@@ -9,7 +9,7 @@ import filestore
 from filestore import Column, Put
 from filestore._connection import Connection
 from filestore._messages import NotSent
-from fixture import NODES, PATIENCE, VECTORS, ClusterCase, is_straight
+from fixture import NODES, WAIT_TIMEOUT, VECTORS, ClusterCase, is_straight
 
 SQL_TYPES = {"int64": "bigint", "text": "text", "bytes": "bytea", "uuid": "uuid"}
 
@@ -29,7 +29,7 @@ class Routing(ClusterCase):
             calls = [report for report in self.reports if report.table]
             return all(map(is_straight, calls)) and {report.node for report in calls} == set(map(self.address, nodes))
 
-        self.cluster.wait(is_routed, f"all calls go straight to the nodes {nodes}", PATIENCE)
+        self.cluster.wait(is_routed, f"all calls go straight to the nodes {nodes}", WAIT_TIMEOUT)
 
     def test_the_nodes_encode_the_keys_of_the_vectors_alike(self):
         # A split at a key shows its encoding.
@@ -70,7 +70,7 @@ class Routing(ClusterCase):
         self.client.sql("create table key_value (k int primary key, v int, day date) with (partition = hash, shards = 2)")
         for name in ("ranged", "hashed", "key_value"):
             table = self.client.table(name)
-            self.cluster.wait(lambda: len(self.shards(name)) == 2, f"{name} is split", PATIENCE)
+            self.cluster.wait(lambda: len(self.shards(name)) == 2, f"{name} is split", WAIT_TIMEOUT)
 
             def work():
                 for key in range(16):
@@ -90,11 +90,11 @@ class Routing(ClusterCase):
         table = self.create("carved")
         self.lead("carved", 0, 1)
         self.reports.clear()
-        self.cluster.wait(lambda: table.get(1) or any(one.operation == "describe" for one in self.reports), "it has the map", PATIENCE)
+        self.cluster.wait(lambda: table.get(1) or any(one.operation == "describe" for one in self.reports), "it has the map", WAIT_TIMEOUT)
         self.go_straight(lambda: table.get(1), [1])
         self.split("carved", 10)
         self.lead("carved", 1, 2)
-        self.cluster.wait(lambda: [shard["leader"] for shard in self.shards("carved")] == ["n1", "n2"], "n1 knows the leaders", PATIENCE)
+        self.cluster.wait(lambda: [shard["leader"] for shard in self.shards("carved")] == ["n1", "n2"], "n1 knows the leaders", WAIT_TIMEOUT)
         with unittest.mock.patch("filestore._routes.TableRoutes.begin_refresh", return_value=False):
             self.go_straight(lambda: [table.get(key) for key in (9, 10, 9, 10)], [1, 2])
 
@@ -122,7 +122,7 @@ class Routing(ClusterCase):
                 report = next(report for report in reversed(self.reports) if report.table)
                 return report.attempts == 1 and not report.is_direct
 
-            self.cluster.wait(is_forwarded, "a call is forwarded at its first attempt", PATIENCE)
+            self.cluster.wait(is_forwarded, "a call is forwarded at its first attempt", WAIT_TIMEOUT)
         self.go_straight(lambda: table.get(1), [3])
 
     def test_a_leader_that_hangs_is_left_and_then_used_again(self):
@@ -142,7 +142,7 @@ class Routing(ClusterCase):
         stopping = self.connect(endpoints=[self.address(2)], routes_to_leaders=False)
         future = self.in_background(stopping.sql, "select 1 from pg_sleep(2)")
         sleeping = "select pid from pg_stat_activity where query like '%pg_sleep%' and pid <> pg_backend_pid()"
-        self.cluster.wait(lambda: future.done() or stopping.sql(sleeping).rows, "the statement runs", PATIENCE)
+        self.cluster.wait(lambda: future.done() or stopping.sql(sleeping).rows, "the statement runs", WAIT_TIMEOUT)
         self.cluster.stop(2, signal.SIGTERM)
         self.cluster.start(2)
         self.cluster.wait_ready(2)
@@ -150,17 +150,17 @@ class Routing(ClusterCase):
 
     def test_calls_reach_the_lane_of_the_leader(self):
         tables = [self.create(name) for name in ("first_lane", "second_lane")]
-        self.cluster.wait(lambda: self.administer("GET", "/v1/nodes")["nodes"][0]["lanes"] == 2, "n1 uses its lanes", PATIENCE)
+        self.cluster.wait(lambda: self.administer("GET", "/v1/nodes")["nodes"][0]["lanes"] == 2, "n1 uses its lanes", WAIT_TIMEOUT)
         for lane, name in enumerate(("first_lane", "second_lane")):
             (shard,) = self.shards(name)
             if [replica.get("lane", 0) for replica in shard["replicas"] if replica["node"] == "n1"] != [lane]:
                 self.run_job(f"/v1/shards/{shard['id']}/move", {"from": "n1", "to": f"n1.{lane}"})
             self.lead(name, 0, 1)
-            self.cluster.wait(lambda: self.shards(name)[0].get("leader_lane") == lane, f"lane {lane} leads {name}", PATIENCE)
+            self.cluster.wait(lambda: self.shards(name)[0].get("leader_lane") == lane, f"lane {lane} leads {name}", WAIT_TIMEOUT)
 
         def is_served_by_the_lanes():
             forwards = self.cluster.metric(1, "filestore_lane_forwarded_total")
             self.go_straight(lambda: [table.get(1) for table in 10 * tables], [1])
             return self.cluster.metric(1, "filestore_lane_forwarded_total") == forwards
 
-        self.cluster.wait(is_served_by_the_lanes, "no call is forwarded between lanes", PATIENCE)
+        self.cluster.wait(is_served_by_the_lanes, "no call is forwarded between lanes", WAIT_TIMEOUT)
