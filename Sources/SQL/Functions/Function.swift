@@ -56,11 +56,13 @@ package final class Function: Sendable, Equatable {
   package let definition: (any AnyObject & Sendable)?
   /// Set for one of the `CollatedFunctions`.
   package let collator: Collator?
+  /// Whether release 1.1 lacks this signature. See `FunctionTable.addNew`.
+  package let isNew: Bool
 
   package init(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
     kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil, collator: Collator? = nil,
-    countsOwnWork: Bool = false
+    countsOwnWork: Bool = false, isNew: Bool = false
   ) {
     self.name = name
     self.parameters = parameters
@@ -70,6 +72,7 @@ package final class Function: Sendable, Equatable {
     self.kernel = kernel
     self.definition = definition
     self.collator = collator
+    self.isNew = isNew
     comparison = Comparison(rawValue: name)
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
@@ -180,6 +183,7 @@ package struct FunctionTable: Sendable {
   package private(set) var functions: [String: [Function]] = [:]
   /// The functions and operators that each extension adds. Never iterated.
   package var extensions: [BuiltInExtension: FunctionTable] = [:]
+  private var isAddingNew = false
 
   package init() {}
 
@@ -211,6 +215,13 @@ package struct FunctionTable: Sendable {
   /// Returns all signatures with this name.
   package func named(_ name: String) -> [Function] { functions[name] ?? [] }
 
+  /// Adds signatures that release 1.1 lacks. A stored definition cannot use them before cluster version 3 (`UpgradeGate`).
+  package mutating func addNew(_ addFunctions: (inout FunctionTable) -> Void) {
+    let wasAddingNew = exchange(&isAddingNew, with: true)
+    addFunctions(&self)
+    isAddingNew = wasAddingNew
+  }
+
   /// Adds a function under each of the space-separated names. The last `optional` parameters can be omitted.
   package mutating func add(
     _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], optional: Int = 0,
@@ -221,7 +232,8 @@ package struct FunctionTable: Sendable {
       for omitted in 0...optional {
         let required = Array(parameters.dropLast(omitted))
         let kernel = ScalarKernel.forFunction(name, required)
-        functions[name, default: []].append(Function(name, required, result, traits, body, kernel: kernel))
+        functions[name, default: []].append(
+          Function(name, required, result, traits, body, kernel: kernel, isNew: isAddingNew))
       }
     }
   }

@@ -1,5 +1,6 @@
 import FSAPI
 import FSSQLCatalog
+import FSSQLPlanner
 import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
@@ -343,6 +344,7 @@ struct SchemaEditor {
   }
 
   func save(_ entry: CatalogEntry) throws {
+    try UpgradeGate(statement)?.check(entry)
     try RoleLocks(access, transaction).lock(newOwnerOf: entry, in: transaction.stored)
     switch entry {
     case .table(let table):

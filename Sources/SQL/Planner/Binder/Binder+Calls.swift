@@ -26,6 +26,7 @@ extension Binder {
       return try unresolvedCall(name, arguments, isAmbiguous: false)
     }
     activeRecorder?.note(function, named: name, for: types)
+    if function.isNew { try noteNewConstruct("the \(function.isOperator ? "operator" : "function") \(name)") }
     // A conversion to `name` would truncate the other string, and keep its index from serving `tenant = current_user`.
     if function.comparison != nil, function.parameters[0] == .name,
       let position = types.firstIndex(where: { $0 == .varchar || $0 == .bpchar })
@@ -96,7 +97,6 @@ extension Binder {
       throw SQLError(.undefinedFunction, "function \(name) takes one ordering column")
     }
     if result.type.isTextSearch { result = choosingVersion(of: result, named: syntax.name) }
-    if case .call = result.operation, let construct = result.newConstruct { try noteNewConstruct(construct) }
     // With WITHIN GROUP, the signature gives the sorted values their types.
     let typedValues = syntax.isWithinGroup ? Array(result.arguments.suffix(sortValues.count)) : sortValues
     return try place(result, syntax, sortedBy: typedValues, in: scope)

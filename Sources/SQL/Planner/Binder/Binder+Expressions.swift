@@ -31,6 +31,7 @@ extension Binder {
       }
       try count(expression)
       security.columns.note(expression)
+      if recorder != nil, let construct = expression.newBuiltIn { try noteNewConstruct(construct) }
       // Each field of a row has its own collation.
       if usesCollations, !isLenient, expression.operation != .row, expression.operation != .rowComparison {
         try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit(resolver)

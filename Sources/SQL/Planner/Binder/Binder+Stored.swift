@@ -79,8 +79,10 @@ extension Binder {
     var stored = StoredExpression(text: try Deparser(self, isStored: true).text(expression))
     stored.columns = expression.freeColumns.compactMap { columns[$0].origin?.column }.sorted()
     var objects: Set<OID> = []
+    let gate = UpgradeGate(context)
+    try gate?.check(statements: "SELECT " + stored.text)
     try expression.forEach { node in
-      if let construct = node.newConstruct { try context.require(.third, for: "\(construct) in a definition") }
+      if let gate, let construct = node.newConstruct { try gate.reject(construct) }
       if let routine = node.routine, routine.operation == nil { objects.insert(routine.declared.oid) }
       objects.formUnion(self.objects(namedBy: node))
       if let object = node.type.dependency { objects.insert(object) }
@@ -104,7 +106,7 @@ extension Binder {
   /// standard body that nodes of that release may still have to read.
   func noteNewConstruct(_ description: @autoclosure () -> String) throws {
     guard activeRecorder?.storesResolution == false else { return }
-    try context.require(.third, for: "\(description()) in a definition")
+    try UpgradeGate(context)?.reject(description())
   }
 
   package func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule
@@ -267,10 +269,18 @@ extension Expression {
       return "NULLIF that compares \(type.displayName) as \(compared.type.displayName)"
     case .cast where type.isComposite && arguments[0].type.isComposite && arguments[0].type != type:
       return "a cast from \(arguments[0].type.displayName) to \(type.displayName)"
-    case .call(let function) where function.name == "pg_get_statisticsobjdef_expressions" && routine == nil:
-      return "the function \(function.name)"
-    default: return nil
+    default: return newBuiltIn
     }
+  }
+
+  /// Describes the function or the type of this node, if release 1.1 lacks it.
+  var newBuiltIn: String? {
+    if let function = appliedFunction, routine == nil,
+      function.isNew || function.name == "pg_get_statisticsobjdef_expressions"
+    {
+      return "the \(function.isOperator ? "operator" : "function") \(function.name)"
+    }
+    return type.isNew ? "the type \(type.displayName)" : nil
   }
 }
 

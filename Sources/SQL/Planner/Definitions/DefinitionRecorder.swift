@@ -75,8 +75,10 @@ package final class DefinitionRecorder {
 
   // MARK: - The stored form
 
-  /// `references` are those of the binder for `source`. Throws 0A000 if no single text has all the values of a literal.
+  /// `references` are those of the binder for `source`. Throws 0A000 if no single text has all the values of a literal, and
+  /// 55000 for syntax that the cluster cannot store yet.
   package func definition(of source: String, references: [ViewDescriptor.Reference]) throws -> Definition {
+    try UpgradeGate(context)?.check(statements: source)
     var editor = LiteralEditor(source)
     var constants: [Resolution.Constant] = []
     var constantTypes: [SQLType] = []

@@ -93,8 +93,13 @@ struct BodyParser {
   func embedded(_ text: [UInt8], as form: EmbeddedSQL.Form) throws -> EmbeddedSQL {
     nested.session.charge(work: Parser.work(bytes: text.count + 16))
     try nested.session.checkInterrupt()
-    return try EmbeddedSQL(text, form, names)
+    let embedded = try EmbeddedSQL(text, form, names)
+    try upgradeGate?.check(body: embedded.text, names: nested.names())
+    return embedded
   }
+
+  /// Set while CREATE checks a body that nodes of release 1.1 may have to run.
+  private var upgradeGate: UpgradeGate? { isValidating ? UpgradeGate(nested.session.statement) : nil }
 
   // MARK: - Blocks
 
@@ -257,6 +262,7 @@ struct BodyParser {
     if let builtIn = SQLType(name: syntax.name.name) { try Self.checkIsStorable(builtIn, in: name) }
     let (type, modifier) = try Binder(nested.session.statement, names: nested.names()).resolve(syntax)
     try Self.checkIsStorable(type, in: name)
+    try upgradeGate?.check(types: [type])
     return DeclaredType(type, modifier: modifier)
   }
 

@@ -1,10 +1,8 @@
 import FSCPgQuery
 import FSSQLTypes
 
-/// Rejects the syntax that PostgreSQL 16 and 17 have added, so that `Parser` sees only trees of version 15 (Docs/Decisions/0168).
-///
-/// The whole text fails, as after a syntax error. An unsupported statement would fail only when it runs, so a routine could store
-/// it, and release 1.1 could then not parse that routine.
+/// Finds the syntax that PostgreSQL 16 and 17 have added. Release 1.1 cannot parse it, so it is not stored before cluster version 3
+/// (Docs/Decisions/0227). Every such feature stays listed here, also once `Parser` converts it.
 struct NewerSyntax {
   private let text: [UInt8]
   /// Some new spellings give the same tree as an old one. Only the statements that have such spellings are scanned.
@@ -20,16 +18,30 @@ struct NewerSyntax {
 
   private init(_ text: [UInt8]) { self.text = text }
 
-  /// Throws 0A000.
+  /// Returns the name of one feature, or nil if the tree has none.
+  static func find(in tree: ParseTree, of text: [UInt8]) -> String? {
+    var syntax = NewerSyntax(text)
+    var found: String?
+    tree.walk(
+      nodes: { pointer in
+        guard found == nil else { return }
+        let node = pointer.pointee
+        found = Self.jsonFeature(node) ?? syntax.queryFeature(node) ?? syntax.commandFeature(node)
+      }, strings: { _ in })
+    return found
+  }
+
+  /// Throws 0A000 for a feature that `Parser` does not convert.
   static func reject(in tree: ParseTree, of text: [UInt8]) throws {
     var syntax = NewerSyntax(text)
     try tree.walk(nodes: { node in
-      guard let feature = syntax.queryFeature(node.pointee) ?? syntax.commandFeature(node.pointee) else { return }
+      let other = syntax.queryFeature(node.pointee) ?? syntax.commandFeature(node.pointee)
+      guard let feature = Self.jsonFeature(node.pointee) ?? other else { return }
       throw SQLError.unsupported(feature)
     })
   }
 
-  private mutating func queryFeature(_ node: PgQuery__Node) -> String? {
+  private static func jsonFeature(_ node: PgQuery__Node) -> String? {
     switch node.node_case {
     case PG_QUERY__NODE__NODE_JSON_ARRAY_AGG: "JSON_ARRAYAGG"
     case PG_QUERY__NODE__NODE_JSON_ARRAY_CONSTRUCTOR, PG_QUERY__NODE__NODE_JSON_ARRAY_QUERY_CONSTRUCTOR: "JSON_ARRAY"
@@ -41,6 +53,12 @@ struct NewerSyntax {
     case PG_QUERY__NODE__NODE_JSON_SCALAR_EXPR: "JSON_SCALAR"
     case PG_QUERY__NODE__NODE_JSON_SERIALIZE_EXPR: "JSON_SERIALIZE"
     case PG_QUERY__NODE__NODE_JSON_TABLE: "JSON_TABLE"
+    default: nil
+    }
+  }
+
+  private mutating func queryFeature(_ node: PgQuery__Node) -> String? {
+    switch node.node_case {
     case PG_QUERY__NODE__NODE_MERGE_SUPPORT_FUNC: "MERGE_ACTION"
     case PG_QUERY__NODE__NODE_MERGE_STMT where node.merge_stmt.pointee.n_returning_list > 0: "MERGE with RETURNING"
     case PG_QUERY__NODE__NODE_MERGE_STMT where hasMatchedBy: "WHEN NOT MATCHED BY SOURCE or BY TARGET"

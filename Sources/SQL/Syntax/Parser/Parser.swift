@@ -23,18 +23,7 @@ package enum Parser {
   package static func parseWithSources(_ text: [UInt8]) throws -> [(
     statement: Syntax.Statement, source: ArraySlice<UInt8>
   )] {
-    let estimate = text.count < SQLLimits.depthMax ? nil : NestingEstimate(text)
-    let longStrings = LongStrings(text, constants: estimate?.longStrings ?? [])
-    guard text.count - longStrings.byteCount <= SQLLimits.queryBytesMax else {
-      throw SQLError(
-        .programLimitExceeded, "the query is longer than \(SQLLimits.queryBytesMax) bytes",
-        detail: "String constants of at least \(LongStrings.bytesMin) bytes do not count.",
-        hint: "Use COPY or parameters for large amounts of data.")
-    }
-    guard estimate?.depth ?? 0 <= SQLLimits.depthMax else { throw SQLError.tooComplex }
-    guard estimate?.isSlowToScan != true else { throw SQLError(.statementTooComplex, NestingEstimate.slowScanMessage) }
-    try StackGuard.check()
-    let tree = try ParseTree.parse(text, longStrings)
+    let tree = try tree(of: text)
     defer { tree.free() }
     return try tree.statements.map { raw in
       let source = text.dropFirst(Int(raw.stmt_location)).prefix(raw.stmt_len == 0 ? text.count : Int(raw.stmt_len))
@@ -55,6 +44,22 @@ package enum Parser {
         return (.unsupported(error), source)
       }
     }
+  }
+
+  /// Checks the limits of size and depth, and parses. The caller frees the tree.
+  static func tree(of text: [UInt8]) throws -> ParseTree {
+    let estimate = text.count < SQLLimits.depthMax ? nil : NestingEstimate(text)
+    let longStrings = LongStrings(text, constants: estimate?.longStrings ?? [])
+    guard text.count - longStrings.byteCount <= SQLLimits.queryBytesMax else {
+      throw SQLError(
+        .programLimitExceeded, "the query is longer than \(SQLLimits.queryBytesMax) bytes",
+        detail: "String constants of at least \(LongStrings.bytesMin) bytes do not count.",
+        hint: "Use COPY or parameters for large amounts of data.")
+    }
+    guard estimate?.depth ?? 0 <= SQLLimits.depthMax else { throw SQLError.tooComplex }
+    guard estimate?.isSlowToScan != true else { throw SQLError(.statementTooComplex, NestingEstimate.slowScanMessage) }
+    try StackGuard.check()
+    return try ParseTree.parse(text, longStrings)
   }
 
   /// The constants of a query are bytes. Those of other statements become strings, which `withBoundedMarks` must not change.
