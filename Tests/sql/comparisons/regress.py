@@ -2,7 +2,7 @@
 
   regress.py SOURCE-TREE REFERENCE-DSN FILESTORE-DSN [--only a,b] [--adapt] [--restart COMMAND] [--json FILE] [--scores FILE [--record]]
 
-SOURCE-TREE is an unpacked PostgreSQL 15 (`apt-get source postgresql-15`).  Both DSNs name a superuser, best one with the same
+SOURCE-TREE is an unpacked PostgreSQL 15 or 17 (`apt-get source postgresql-15`), of the reference's version.  Both DSNs name a superuser, best one with the same
 name on both sides.  Use a PostgreSQL of your own: the files create roles and lock shared catalogs.  Databases and roles whose
 names start with regress or regresz are dropped first, on both servers.
 
@@ -19,7 +19,8 @@ So a difference that merely follows from an earlier rejection is distinguished f
   accepted      the shadow fails and the subject succeeds
   wrong answer  both succeed with different rows
   crash, hang   the connection is lost, or the time limit passes
-  undefined     both succeed, but SQL does not fix the rows (clock, chance, OIDs, LIMIT without order); outside the score
+  undefined     both succeed, but SQL does not fix the rows (clock, chance, OIDs, LIMIT without order), or PostgreSQL crashes;
+                outside the score
 
 The order of rows counts only under an outermost ORDER BY, and only for the keys if they are output columns.  Differences in the
 names and types of result columns are recorded in the JSON file but not scored.  EXPLAIN and psql's commands are skipped.  Inside a
@@ -47,7 +48,7 @@ from dataclasses import dataclass, field
 from psycopg import OperationalError, pq
 from psycopg.conninfo import make_conninfo
 
-FILES = """
+FILES_OF_15 = """
 boolean char varchar text int2 int4 int8 float4 float8 bit numeric uuid enum money rangetypes
 strings numerology date time timetz timestamp timestamptz interval inet horology regex comments expressions unicode
 copy copyselect copydml insert insert_conflict create_misc create_table create_schema create_index create_view index_including
@@ -58,6 +59,9 @@ create_table_like async merge tsrf create_role select_views portals_p2 foreign_k
 advisory_lock json jsonb json_encoding jsonb_jsonpath limit copy2 temp domain rangefuncs prepare truncate alter_table sequence
 rowtypes returning with fast_default
 """.split()
+# FileStore keeps the results of 15 where a later version has others, so only the files for new features are run from 17.
+FILES_OF_17 = "numerology merge jsonb_jsonpath sqljson sqljson_queryfuncs sqljson_jsontable copy2".split()
+FILES = {15: FILES_OF_15, 17: FILES_OF_17}
 CLASSES = ["same", "unsupported", "cascade", "wrong error", "accepted", "wrong answer", "crash", "hang"]
 DATABASE = "regress_db"
 
@@ -302,6 +306,17 @@ class Run:
             subprocess.run(self.options.restart, shell=True, check=True, stdout=subprocess.DEVNULL)
         self.open_session([self.shadow, self.subject])
 
+    def await_reference(self):
+        """Opens new sessions after PostgreSQL has crashed.  The files can test a fix that is newer than the server."""
+        deadline = time.monotonic() + 120
+        while True:
+            time.sleep(0.5)
+            try:
+                return self.open_session(self.sides)
+            except OperationalError:
+                if time.monotonic() > deadline:
+                    raise
+
     def prepare(self, statement):
         """Moves COPY to the client and adapts the text.  Returns the name of the file that the statement writes."""
         text, target = statement.text, None
@@ -324,6 +339,9 @@ class Run:
     def execute(self, statement):
         text, data = statement.text, statement.data
         whole = self.whole.run(text, data)
+        if whole.state == "crash":
+            self.await_reference()
+            return whole, whole, Outcome()
         free = CONTROL.match(text) or ";" in statement.outer
         guarded = not whole.state and not free and self.subject.connection.transaction_status == pq.TransactionStatus.INTRANS
         if guarded:
@@ -368,6 +386,8 @@ class Run:
             self.shadow.run("rollback")
 
     def classify(self, statement, whole, shadow, subject):
+        if whole.state == "crash":
+            return "undefined"
         if subject.state in ("crash", "hang"):
             return subject.state
         if equal(statement, whole, subject):
@@ -455,11 +475,12 @@ def main():
     run = Run(options)
     for side in run.sides:
         side.start_afresh()
+    version = run.whole.connection.server_version // 10000
     list(run.file("test_setup"))
     print(f"{'file':22}{'all':>6}{'% same':>7}" + "".join(f"  {c}" for c in CLASSES))
     records, files, total = [], {}, Counter()
     try:
-        for name in options.only.split(",") if options.only else FILES:
+        for name in options.only.split(",") if options.only else FILES[version]:
             found = list(run.file(name))
             records += found
             files[name] = Counter(record["class"] for record in found)
