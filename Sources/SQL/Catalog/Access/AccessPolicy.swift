@@ -119,8 +119,11 @@ package struct AccessPolicy: Sendable {
     object.owner ?? self[object.key]?.list?.owner ?? Role.administratorName
   }
 
+  /// Returns nil if the object has its initial privileges.
+  package func storedList(of object: Securable) -> AccessList? { object.temporaryGrants ?? self[object.key]?.list }
+
   package func list(of object: Securable) -> AccessList {
-    self[object.key]?.list ?? AccessList(initialFor: object, owner: owner(of: object))
+    storedList(of: object) ?? AccessList(initialFor: object, owner: owner(of: object))
   }
 
   /// Returns a role and those of which it is a member, also indirectly. With `onlyInherited`, stops at roles with NOINHERIT.

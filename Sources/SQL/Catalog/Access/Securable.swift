@@ -15,6 +15,17 @@ package struct Securable: Sendable {
   package private(set) var publicPrivileges: Privileges = []
   /// For a table: `RowSecurity.revision` of the definition that is being used.
   package private(set) var securityRevision = 0
+  /// The access list of a temporary relation after a GRANT or a REVOKE. It is part of the relation's descriptor, because each session
+  /// uses the same OIDs, and the policy is shared.
+  package var temporaryGrants: AccessList? { grants?.list }
+  /// Boxed, because plans copy this type.
+  private var grants: Grants?
+
+  private final class Grants: Sendable {
+    let list: AccessList
+
+    init(_ list: AccessList) { self.list = list }
+  }
 
   package init(database oid: OID, name: String) {
     kind = .database
@@ -85,6 +96,7 @@ package struct Securable: Sendable {
       self.init(.table, table.oid, table.name, owner: Role.administratorName, in: database)
       if !table.isRestricted { publicPrivileges = .select }
     }
+    if let list = relation.temporaryGrants { grants = Grants(list) }
   }
 
   private init(_ kind: SecurableKind, _ oid: OID, _ name: String, owner: String, in database: DatabaseDescriptor) {
@@ -282,5 +294,23 @@ package struct Requirement: Sendable {
     self.object = object
     self.privileges = privileges
     self.role = role
+  }
+}
+
+extension Relation {
+  /// The stored list does not follow a change of the owner or a dropped column, so that is done here.
+  fileprivate var temporaryGrants: AccessList? {
+    let stored: AccessList? =
+      switch self {
+      case .table(let table): table.oid.isTemporary ? table.temporaryGrants : nil
+      case .view(let view): view.temporaryGrants
+      case .sequence(let sequence): sequence.temporaryGrants
+      case .index, .system: nil
+      }
+    guard var list = stored else { return nil }
+    let ids: [UInt16] = columns.map(\.id)
+    list.items.removeAll { item in item.column.map { !ids.contains($0) } ?? false }
+    if list.owner != owner { list.transfer(to: owner) }
+    return list
   }
 }

@@ -206,6 +206,8 @@ package struct ViewDescriptor: Codable, Sendable {
   package var options: StorageHints?
   /// The extension of which the view is a member.
   package var extensionOID: OID?
+  /// See `Securable.temporaryGrants`.
+  package var temporaryGrants: AccessList?
   var triggerList: [TriggerDescriptor]?
   package var comment: String?
 
@@ -295,6 +297,8 @@ package struct SequenceDescriptor: Codable, Sendable {
   package var comment: String?
   /// A storage hint, which is nil instead of false.
   package var isUnlogged: Bool?
+  /// See `Securable.temporaryGrants`.
+  package var temporaryGrants: AccessList?
 
   package init(
     oid: OID, schema: OID, name: String, owner: String, type: SQLType = .int8, increment: Int64 = 1, minimum: Int64 = 1,

@@ -31,9 +31,11 @@ package struct TableDescriptor: Codable, Sendable {
     var hints: StorageHints?
     var materialized: MaterializedQuery?
     var ofType: OID?
+    var temporaryGrants: AccessList?
 
     private enum CodingKeys: CodingKey {
       case partitionKey, partitionOf, publications, typedStorage, sharding
+      case temporaryGrants
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -125,6 +127,11 @@ package struct TableDescriptor: Codable, Sendable {
   package var referencedBy: [OID] {
     get { fields.value.referencedBy }
     set { fields.value.referencedBy = newValue }
+  }
+  /// See `Securable.temporaryGrants`.
+  package var temporaryGrants: AccessList? {
+    get { fields.value.temporaryGrants }
+    set { fields.value.temporaryGrants = newValue }
   }
   package var hints: StorageHints? {
     get { fields.value.hints }

@@ -30,7 +30,7 @@ struct GrantEditor {
       for column in Set(columns).sorted() {
         items += self.items(grant, (column, grant.privileges ?? .ofColumns), on: object, grantees, editor, warns: false)
       }
-      if !items.isEmpty { try apply(grant, items, to: object, editor) }
+      if !items.isEmpty { try apply(grant, items, to: object, oid: oid, editor) }
     }
   }
 
@@ -76,12 +76,10 @@ struct GrantEditor {
     }
   }
 
-  private func apply(_ grant: Syntax.Grant, _ items: [AccessList.Item], to object: Securable, _ editor: PolicyEditor)
-    throws
-  {
-    let startsAuditing = items.contains { $0.grantee == PredefinedRole.audited.rawValue }
-    try editor.update(object, isRestrictive: object.defaultsSchema == nil && (!grant.isGrant || startsAuditing)) {
-      list in
+  private func apply(
+    _ grant: Syntax.Grant, _ items: [AccessList.Item], to object: Securable, oid: OID?, _ editor: PolicyEditor
+  ) throws {
+    func change(_ list: inout AccessList) throws {
       for item in items {
         try session.checkInterrupt()
         if grant.isGrant { list.add(item) } else { list.remove(item, onlyOption: grant.concernsOption) }
@@ -91,6 +89,13 @@ struct GrantEditor {
           .dependentObjectsStillExist, "dependent privileges exist", hint: "Use CASCADE to revoke them too.")
       }
     }
+    if let oid, oid.isTemporary, let relation = names.catalog.relation(oid) {
+      var list = editor.policy.list(of: object)
+      try change(&list)
+      return try TemporaryEditor(SchemaEditor(session)).setGrants(list, of: relation)
+    }
+    let startsAuditing = items.contains { $0.grantee == PredefinedRole.audited.rawValue }
+    try editor.update(object, isRestrictive: object.defaultsSchema == nil && (!grant.isGrant || startsAuditing), change)
   }
 
   /// Returns the objects, and keeps those whose privileges will change from being dropped or given away until the transaction

@@ -33,6 +33,26 @@ struct TemporaryEditor {
     try editor.refresh()
   }
 
+  /// Stores the result of GRANT or REVOKE.
+  func setGrants(_ list: AccessList, of relation: Relation) throws {
+    guard !list.mentions(PredefinedRole.audited.rawValue) else {
+      throw SQLError.unsupported("auditing a temporary relation")
+    }
+    switch relation {
+    case .table(var table):
+      table.temporaryGrants = list
+      try editor.save(.table(table))
+    case .view(var view):
+      view.temporaryGrants = list
+      try editor.save(.view(view))
+    case .sequence(var sequence):
+      sequence.temporaryGrants = list
+      try editor.save(.sequence(sequence))
+    case .index, .system: preconditionFailure("only tables, views and sequences have grants")
+    }
+    try editor.refresh()
+  }
+
   /// Implements DISCARD TEMP. Nothing outside the schema depends on its objects, so their rows are simply deleted.
   func discard() throws {
     try editor.refresh()

@@ -151,7 +151,9 @@ package struct PolicyEditor {
     try change(&list)
     if isRestrictive { restrict() }
     guard list != policy.list(of: object) else { return }
-    guard !object.isTemporary else { throw SQLError.unsupported("changing the privileges on a temporary object") }
+    guard !object.isTemporary else {
+      throw SQLError.unsupported("changing the privileges on this kind of temporary object")
+    }
     let initial = AccessList(initialFor: object, owner: list.owner).items
     let isRemoved =
       object.defaultsSchema != nil && list.items.count == initial.count && list.items.allSatisfy(initial.contains)

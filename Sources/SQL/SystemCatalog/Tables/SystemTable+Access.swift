@@ -108,7 +108,7 @@ extension SystemView {
 
   /// Returns the object's access list. Null stands for the default privileges of its kind.
   func accessList(of object: Securable) throws -> Datum {
-    guard let list = try policy[object.key]?.list else { return Self.initialAccessList(of: object) ?? .null }
+    guard let list = try policy.storedList(of: object) else { return Self.initialAccessList(of: object) ?? .null }
     // Policies and grants on columns also create a list.
     let hasOtherUse = list.securityRevision != nil || list.items.contains { $0.column != nil }
     let isInitial = hasOtherUse && list.items(on: nil) == AccessList(initialFor: object, owner: list.owner).items
@@ -117,7 +117,7 @@ extension SystemView {
 
   /// Adds `attacl` to a relation's rows of `pg_attribute`.
   func addingAccessLists(to rows: [SystemTable.Row], of relation: Relation) throws -> [SystemTable.Row] {
-    guard relation.kind != .index, let list = try policy[session.access.securable(relation).key]?.list else {
+    guard relation.kind != .index, let list = try policy.storedList(of: session.access.securable(relation)) else {
       return rows
     }
     return rows.map { original in
