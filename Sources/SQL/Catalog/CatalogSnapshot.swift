@@ -63,7 +63,12 @@ package indirect enum Relation: Sendable {
 
 /// What a `CatalogSnapshot` needs of its session.
 package protocol CatalogContext: TypeContext {
-  var systemTables: SystemTableSet { get }
+  var postgresVersion: PostgresVersion { get }
+  func systemTables(of version: PostgresVersion) -> SystemTableSet
+}
+
+extension CatalogContext {
+  package var systemTables: SystemTableSet { systemTables(of: postgresVersion) }
 }
 
 /// Everything that a transaction can refer to: the stored objects, the system tables, and in the default database the implicit

@@ -297,6 +297,7 @@ package struct FunctionTable: Sendable {
   /// The functions that belong to `information_schema` instead of `pg_catalog`.
   package static let informationSchemaNames = [
     "_pg_expandarray", "_pg_char_max_length", "_pg_char_octet_length", "_pg_numeric_precision",
-    "_pg_numeric_precision_radix", "_pg_numeric_scale", "_pg_datetime_precision",
+    "_pg_numeric_precision_radix", "_pg_numeric_scale", "_pg_datetime_precision", "_pg_truetypid", "_pg_truetypmod",
+    "_pg_index_position", "_pg_interval_type",
   ]
 }

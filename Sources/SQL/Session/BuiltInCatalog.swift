@@ -5,7 +5,7 @@ import FSSQLTypes
 /// The functions and system tables that every database has. Many of them describe sessions, so they are defined in a higher module.
 package protocol BuiltInCatalog: Sendable {
   var functions: FunctionTable { get }
-  var systemTables: SystemTableSet { get }
+  func systemTables(of version: PostgresVersion) -> SystemTableSet
   /// The settings that SHOW ALL lists.
   var listedSettings: [(name: String, summary: String)] { get }
 

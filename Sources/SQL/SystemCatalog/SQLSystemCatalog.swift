@@ -11,6 +11,8 @@
 // from the protocol `BuiltInCatalog`, which `SystemCatalog` implements, and which the creator of an `SQLEngine` passes in.
 //
 // - Tables/: the rows of each family of system tables.
+// - Versions/: the tables of the versions that `filestore.postgres_version` selects (Docs/Decisions/0228).
+// - Tools/: what administration and monitoring tools read about machinery that FileStore lacks or has in another form.
 // - Lookups/: how the value of a key column leads to the few objects whose rows must be computed (Docs/Decisions/0107).
 // - Functions/: the system functions.
 // - Publications/: the tables and functions for publications and their consumers.

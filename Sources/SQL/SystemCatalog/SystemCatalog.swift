@@ -8,9 +8,12 @@ package struct SystemCatalog: BuiltInCatalog {
   package init() {}
 
   package var functions: FunctionTable { .builtIn }
-  package var systemTables: SystemTableSet { SystemTable.descriptors }
   package var listedSettings: [(name: String, summary: String)] {
     ParameterListing.names.map { ($0, ParameterListing.summary(of: $0)) }
+  }
+
+  package func systemTables(of version: PostgresVersion) -> SystemTableSet {
+    SystemTableVersions.of(version).descriptors
   }
 
   package func read(
@@ -18,7 +21,7 @@ package struct SystemCatalog: BuiltInCatalog {
   ) throws -> (
     vectors: [[Datum]], count: Int
   ) {
-    try SystemTable.described(by: table).read(positions, keys: keys, session)
+    try SystemTableVersions.of(table.version).table(table.oid).read(positions, keys: keys, session)
   }
 
   package func oid(named name: String, as type: SQLType, using names: NameResolver?, _ session: SessionState) throws
@@ -53,6 +56,7 @@ extension FunctionTable {
     SlotFunctions.add(to: &table)
     StatementFunctions.add(to: &table)
     CollationListing.addFunctions(to: &table)
+    table.addNew(ToolFunctions.add)
     return table
   }()
 }

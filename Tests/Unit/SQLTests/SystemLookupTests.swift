@@ -8,7 +8,7 @@ import Testing
 /// Lookups in system tables. Scripts/catalog-lookups.sql compares the results of joins and subqueries with PostgreSQL's.
 @Suite struct SystemLookupTests {
   private let node = MemoryNode()
-  private static let tables = SystemCatalog().systemTables
+  private static let tables = SystemCatalog().systemTables(of: .v15)
   /// The statistics views of system tables are always empty.
   private static let keyedTables = tables.all.filter { !$0.keys.isEmpty && !$0.name.contains("_sys_") }
 

@@ -2,7 +2,8 @@
 
     python3 Tests/sql/generators/system_tables.py 'host=… user=… dbname=…'
 
-rewrites Sources/SQL/Catalog/Builtins/PostgresTables+Generated.swift from a PostgreSQL 15 server.
+rewrites Sources/SQL/Catalog/Builtins/PostgresTables+Generated.swift from a PostgreSQL 15 server. With two further
+connection strings, for servers of versions 16 and 17, it also rewrites PostgresTables+Later.swift.
 """
 
 import sys
@@ -14,6 +15,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 from connection import Connection  # noqa: E402
 
 GENERATED = Path(__file__).resolve().parents[3] / "Sources/SQL/Catalog/Builtins/PostgresTables+Generated.swift"
+LATER = GENERATED.with_name("PostgresTables+Later.swift")
 # PostgreSQL fixes only the OIDs below this one. Its other relations are numbered in the order of their names.
 FIXED_OIDS_END = 10_000
 FIRST_NUMBERED_OID = 14_000
@@ -49,6 +51,21 @@ extension PostgresTables {{
 }}
 '''
 
+LATER_TEMPLATE = '''\
+// Generated from PostgreSQL 16 and 17 by Tests/sql/generators/system_tables.py. Do not edit.
+
+extension PostgresTables {{
+  /// For each table or view that differs from version 15: its name, its columns as `name:type`, and a semicolon.
+  static let changesIn16 = """
+{}
+    """
+
+  static let changesIn17 = """
+{}
+    """
+}}
+'''
+
 
 def tables(connection):
     """Returns {(schema, name): (oid, [(column, type)])}. A domain is given as its base type."""
@@ -73,5 +90,15 @@ def generate(connection):
     return TEMPLATE.format(tables=wrapped(entries), indexes=wrapped(indexes), keywords=wrapped(keywords))
 
 
+def changes(original, later):
+    """Returns the text for the tables that a later server has added or changed."""
+    known = {key: columns for key, (_, columns) in tables(original).items()}
+    return wrapped(f"{name} {' '.join(f'{column}:{kind}' for column, kind in columns)};"
+                   for (schema, name), (_, columns) in tables(later).items() if columns != known.get((schema, name)))
+
+
 if __name__ == "__main__":
-    GENERATED.write_text(generate(Connection(sys.argv[1])))
+    first, *others = map(Connection, sys.argv[1:])
+    GENERATED.write_text(generate(first))
+    if others:
+        LATER.write_text(LATER_TEMPLATE.format(*(changes(first, other) for other in others)))

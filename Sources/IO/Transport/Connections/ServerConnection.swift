@@ -87,6 +87,8 @@ package final class ServerConnection {
   package var isSecure: Bool { channel.isSecure }
   /// The hash of the server's certificate to which a login can be bound, if there is one.
   package var channelBinding: [UInt8]? { channel.serverEndPoint }
+  /// See `Channel.encryption`.
+  package var encryption: (version: String, cipher: String, bits: Int)? { channel.encryption }
 
   /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
   package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }

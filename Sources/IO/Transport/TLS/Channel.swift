@@ -80,6 +80,15 @@ package final class Channel {
 
   package var isSecure: Bool { session != nil }
 
+  /// The protocol, such as `TLSv1.3`, the cipher suite, and the length of its key in bits. Nil unless the channel is secure and open.
+  var encryption: (version: String, cipher: String, bits: Int)? {
+    guard state == .open, let session, let cipher = SSL_get_current_cipher(session) else { return nil }
+    return (
+      String(cString: SSL_get_version(session)), String(cString: SSL_CIPHER_get_name(cipher)),
+      Int(SSL_CIPHER_get_bits(cipher, nil))
+    )
+  }
+
   /// The channel binding `tls-server-end-point` of an open server (RFC 5929, section 4.1): its certificate, hashed with the
   /// function of that certificate's signature. Nil for plaintext, and for a signature without one, such as Ed25519.
   var serverEndPoint: [UInt8]? {

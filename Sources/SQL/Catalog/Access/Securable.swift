@@ -156,14 +156,10 @@ package struct AccessList: Codable, Equatable, Sendable {
 
     /// The form of PostgreSQL's type `aclitem`, such as `alice=r*w/admin`.
     package var text: String {
-      func quoted(_ name: String) -> String {
-        name.utf8.allSatisfy { $0.isLetter || $0.isDigit || $0.is("_") }
-          ? name : "\"" + name.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\""
-      }
-      let letters = Privileges.all.filter { privileges.contains($0.privilege) }.map {
-        String($0.letter) + (grantable.contains($0.privilege) ? "*" : "")
-      }
-      return "\(grantee == Self.everyone ? "" : quoted(grantee))=\(letters.joined())/\(quoted(grantor))"
+      var item = AccessItem(grantee: grantee == Self.everyone ? "" : grantee, grantor: grantor)
+      item.privileges = Set(Privileges.all.filter { privileges.contains($0.privilege) }.map { $0.letter })
+      item.grantable = Set(Privileges.all.filter { grantable.contains($0.privilege) }.map { $0.letter })
+      return item.text
     }
   }
 

@@ -43,6 +43,15 @@ package enum PostgresTables {
 
   package static func table(named name: String) -> Table? { tables[name] }
 
+  /// Returns the columns as `name:type` of the tables that a version has added or changed since version 15, by their names.
+  package static func changes(in version: PostgresVersion) -> [String: [Substring]] {
+    let text = version == .v15 ? "" : version == .v16 ? changesIn16 : changesIn17
+    return text.split(separator: ";").reduce(into: [:]) { changes, entry in
+      let words = entry.split(whereSeparator: \.isWhitespace)
+      changes[String(words[0])] = Array(words.dropFirst())
+    }
+  }
+
   /// Whether PostgreSQL has a table, a view or an index with this name in this built-in schema.
   static func hasRelation(named name: String, in schema: OID) -> Bool {
     tables[name]?.schema.oid == schema || schema == SchemaDescriptor.system.oid && indexes.contains(name[...])

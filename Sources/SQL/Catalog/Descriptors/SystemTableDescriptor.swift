@@ -40,8 +40,16 @@ package final class SystemTableDescriptor: Sendable {
   package let name: String
   package let columns: [Field]
   package let keys: [Key]
+  /// Each version has its own descriptor, with the same OID.
+  package let version: PostgresVersion
+  /// Whether release 1.1 lacks the table, so that no definition can use it before cluster version 3.
+  package let isNew: Bool
 
-  package init(oid: OID, schema: OID, name: String, columns: [Field], keys: [Key]) {
+  package init(
+    oid: OID, schema: OID, name: String, columns: [Field], keys: [Key], version: PostgresVersion, isNew: Bool
+  ) {
+    self.isNew = isNew
+    self.version = version
     self.oid = oid
     self.schema = schema
     self.name = name
@@ -55,7 +63,7 @@ package final class SystemTableDescriptor: Sendable {
   package var isRestricted: Bool { name == "pg_authid" || name == "pg_shadow" || name == "pg_largeobject" }
 }
 
-/// The system tables that exist. Their names are unique across both schemas.
+/// The system tables of one version. Their names are unique across both schemas.
 package final class SystemTableSet: Sendable {
   package let all: [SystemTableDescriptor]
   // These are never iterated.

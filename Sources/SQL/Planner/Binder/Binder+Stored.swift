@@ -171,12 +171,21 @@ extension Binder {
       precondition(!isInternal || name.schema != nil, "internal text qualifies the names of relations")
       let relation = try names.relation(name)
       let columns = relation.columns.map { ViewDescriptor.Reference.Column(id: $0.id, name: $0.name) }
-      references.append(
-        .init(location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias))
+      var reference = ViewDescriptor.Reference(
+        location: name.location, oid: relation.identity.oid, columns: columns, hasAlias: hasAlias)
+      if case .system(let table) = relation {
+        if table.version != .v15 { reference.postgresVersion = table.version }
+        if table.isNew { try noteNewConstruct("the system table \(table.name)") }
+      }
+      references.append(reference)
       return (relation, nil)
     }
     // An implicit table has another OID on a standby, after a restore and once it is adopted. Its storage does not change.
     func find(_ reference: ViewDescriptor.Reference) -> Relation? {
+      if reference.oid < 16_384 {
+        let tables = names.catalog.context.systemTables(of: reference.postgresVersion ?? .v15)
+        return tables.withOID(reference.oid).map(Relation.system)
+      }
       guard reference.oid >= TableDescriptor.firstImplicitOID else { return names.catalog.relation(reference.oid) }
       guard let storage = names.catalog.directory?.table(named: name.name),
         storage.description.columns.elementsEqual(reference.columns ?? [], by: { $0.id == $1.id && $0.name == $1.name })

@@ -121,7 +121,9 @@ extension Binder {
       if base == .timetz, context.timeZone !== SQLTimeZone.utc, !isInDefinition { hasTransientValues = true }
     }
     // The session resolves these names, and a plan has no means to notice that the object is gone.
-    if base == .regrole || base == .regtype || base == .regproc || base == .regprocedure { hasTransientValues = true }
+    if base == .aclitem || base == .regrole || base == .regtype || base == .regproc || base == .regprocedure {
+      hasTransientValues = true
+    }
   }
 
   /// Returns the settings with which a literal is read. Those of a stored definition never depend on the session.

@@ -189,7 +189,8 @@ package final class LiteralTracker {
     let base = type.element ?? type
     let isPlain =
       base.isNumber || [.string, .dateTime, .timespan, .enumeration].contains(base.category)
-      || [.oid, .uuid, .bytea, .json, .jsonb].contains(base) || base.isSpecialScalar && base.category != .bitString
+      || [.oid, .uuid, .bytea, .json, .jsonb].contains(base)
+      || base.isSpecialScalar && base.category != .bitString && base != .aclitem
     return isPlain && !value.isNull && (progress?.valueBytes ?? 0) + value.byteCount <= LiteralTemplate.valueBytesMax
   }
 

@@ -12,7 +12,8 @@ package final class SystemRowCache: Sendable {
     /// See `PlanningScope.bytesWithUsers`.
     let scope: [UInt8]
     let policyVersion: [UInt8]?
-    let table: OID
+    /// A view can read the table of another version than the session's.
+    let table: ObjectIdentifier
     let positions: [Int]
     let keyPositions: [Int]?
     let keyValues: [[Datum]]
@@ -34,7 +35,8 @@ package final class SystemRowCache: Sendable {
 
   /// Returns the result of `compute`, or that of an equal read. The transaction must have confirmed its catalog.
   package func rows(
-    of table: OID, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?, in transaction: SQLTransaction,
+    of table: SystemTableDescriptor, positions: [Int], keys: [SystemTableDescriptor.KeyValues]?,
+    in transaction: SQLTransaction,
     compute: () throws -> Rows
   ) throws -> Rows {
     func currentKey() throws -> Key? {
@@ -45,7 +47,8 @@ package final class SystemRowCache: Sendable {
         session.settings.current.hasStandardStrings
       else { return nil }
       return Key(
-        scope: scope.bytesWithUsers, policyVersion: policy.version, table: table, positions: positions,
+        scope: scope.bytesWithUsers, policyVersion: policy.version, table: ObjectIdentifier(table),
+        positions: positions,
         keyPositions: keys?.map(\.position), keyValues: keys?.map(\.values) ?? [])
     }
     guard let key = try currentKey() else { return try compute() }

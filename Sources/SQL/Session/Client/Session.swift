@@ -44,7 +44,7 @@ package final class Session {
     if let database, database != state.identity.database.name { try use(database) }
     if state.identity.database == .standard { tracker.noteDatabase() }
     do {
-      try InitialSettings(state.access, state.settings, state.notices, state.timer).apply(
+      try InitialSettings(state.access, state.settings, state.notices, state.node).apply(
         node: nodeDefaults, client: parameters)
       try state.access.authorize([
         Requirement(object: Securable(state.identity.database), privileges: .connect, role: user)

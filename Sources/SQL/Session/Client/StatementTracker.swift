@@ -26,7 +26,7 @@ final class StatementTracker {
     self.blocks = blocks
     monitor = node.engine.monitor
     activity = SessionActivity(
-      processID: node.identity.processID, startedAt: node.host.wallTime, client: node.host.endpoints?.client)
+      processID: node.identity.processID, startedAt: node.host.wallTime, endpoints: node.host.endpoints)
     databaseName = node.identity.database.name
     activity.state.withLock { state in
       state.user = node.identity.loginUser

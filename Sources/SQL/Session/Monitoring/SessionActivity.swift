@@ -25,13 +25,13 @@ package final class SessionActivity: Sendable {
 
   let processID: Int32
   private let startedAt: Int64
-  private let client: SessionEndpoints.Endpoint?
+  private let endpoints: SessionEndpoints?
   package let state: SessionMutex<State>
   /// Set while the session parses a text, which is therefore not yet `State.statement`.
   package let isParsing = Atomic(false)
 
-  package init(processID: Int32, startedAt: Int64, client: SessionEndpoints.Endpoint? = nil) {
-    self.client = client
+  package init(processID: Int32, startedAt: Int64, endpoints: SessionEndpoints? = nil) {
+    self.endpoints = endpoints
     self.processID = processID
     self.startedAt = startedAt
     state = SessionMutex(State(changedAt: startedAt))
@@ -52,9 +52,14 @@ package final class SessionActivity: Sendable {
     json.add("datname", state.database)
     json.add("usename", state.user)
     json.add("application_name", state.application)
-    if let client {
-      json.add("client_addr", client.host)
-      json.add("client_port", integer: client.port)
+    if let endpoints {
+      json.add("client_addr", endpoints.client.host)
+      json.add("client_port", integer: endpoints.client.port)
+      json.add("tls_version", endpoints.encryption?.version ?? "")
+    }
+    if let encryption = endpoints?.encryption {
+      json.add("tls_cipher", encryption.cipher)
+      json.add("tls_bits", integer: encryption.bits)
     }
     json.add("backend_start", integer: startedAt)
     json.add("xact_start", integer: state.transactionStart)

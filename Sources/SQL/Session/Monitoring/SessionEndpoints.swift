@@ -4,11 +4,16 @@ import FSSQLTypes
 package struct SessionEndpoints: Sendable {
   /// The host is a numeric address.
   package typealias Endpoint = (host: String, port: UInt16)
+  /// The columns of `pg_stat_ssl`.
+  package typealias Encryption = (version: String, cipher: String, bits: Int)
 
   package let client: Endpoint
   package let server: Endpoint
+  /// Nil without TLS.
+  package let encryption: Encryption?
 
-  package init(client: Endpoint, server: Endpoint) {
+  package init(client: Endpoint, server: Endpoint, encryption: Encryption? = nil) {
+    self.encryption = encryption
     self.client = client
     self.server = server
   }

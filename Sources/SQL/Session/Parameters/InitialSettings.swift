@@ -8,13 +8,14 @@ package struct InitialSettings {
   private let access: SessionAccess
   private let settings: SessionSettings
   private let notices: Notices
-  private let timer: StatementTimer
+  private let node: NodeClient
+  private var timer: StatementTimer { node.timer }
 
-  package init(_ access: SessionAccess, _ settings: SessionSettings, _ notices: Notices, _ timer: StatementTimer) {
+  package init(_ access: SessionAccess, _ settings: SessionSettings, _ notices: Notices, _ node: NodeClient) {
     self.access = access
     self.settings = settings
     self.notices = notices
-    self.timer = timer
+    self.node = node
   }
 
   /// Throws the errors of SET for the client's values. A stored value that is no longer valid only causes a warning.
@@ -29,7 +30,7 @@ package struct InitialSettings {
     for (database, role, source) in levels where policy.version != nil {
       for assignment in SessionDefaults(database: database, role: role, in: policy).assignments {
         do { try set(assignment.name, to: assignment.value, source: source) } catch let error as SQLError
-          where ["0A", "22", "42", "54"].contains(String(error.state.code.prefix(2)))
+          where ["0A", "22", "42", "54", "55"].contains(String(error.state.code.prefix(2)))
         {
           notices.add(error.message, error.state, severity: .warning)
         }
@@ -47,7 +48,11 @@ package struct InitialSettings {
     timer.charge(work: 64 + settings.sources.count)
     if Settings.readsFile(key, for: value) { timer.leaveLane() }
     if key == "role", value != "none" { try access.checkSetRole(value) }
-    settings.initial = try settings.initial.setting(name, to: value)
+    let changed = try settings.initial.setting(name, to: value)
+    if key == PostgresVersion.parameterName, changed.postgresVersion != .v15 {
+      try node.require(.third, for: "\(key) = \(value)")
+    }
+    settings.initial = changed
     settings.sources[key] = source
   }
 }

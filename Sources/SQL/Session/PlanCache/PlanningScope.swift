@@ -46,7 +46,7 @@ final class PlanningScope {
     bytes.append(UInt8(truncatingIfNeeded: settings.extraFloatDigits))
     bytes.append(settings.disabledMethods.rawValue)
     withUnsafeBytes(of: settings.disabledRules.rawValue) { bytes += $0 }
-    bytes.append(settings.escapesBytes ? 1 : 0)
+    bytes.append(session.postgresVersion.rawValue << 1 | (settings.escapesBytes ? 1 : 0))
     bytes.appendLittleEndian(names.existingSchemas.count)
     for schema in names.existingSchemas { bytes.appendLittleEndian(schema.oid) }
     bytes.appendLittleEndian(transaction.stored.version?.count ?? -1)

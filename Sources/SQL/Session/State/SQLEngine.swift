@@ -56,8 +56,8 @@ package final class SQLEngine: Sendable {
     }
   }
 
-  /// The value of `server_version`. Drivers decide by its number which syntax they send.
-  package let serverVersion: String
+  /// The release of FileStore.
+  let version: String
   let builtIns: any BuiltInCatalog
   package let definitions: any DefinitionCommands
   package let decoding: any SlotProvider
@@ -88,8 +88,6 @@ package final class SQLEngine: Sendable {
   /// Increases, under the respective lock, with each new directory or catalog.
   private let generation = Atomic<UInt64>(0)
 
-  static let postgresVersion = (text: "15.0", number: 150_000)
-
   /// The nonce must be random. Without `autoAnalyze`, only ANALYZE refreshes statistics.
   package init(
     version: String, builtIns: any BuiltInCatalog, definitions: any DefinitionCommands, decoding: any SlotProvider,
@@ -112,7 +110,7 @@ package final class SQLEngine: Sendable {
     self.monitor = monitor
     self.spillDirectory = spillDirectory
     spillSpace = budget.spillSpace
-    serverVersion = "\(Self.postgresVersion.text) (FileStore \(version))"
+    self.version = version
     self.nonce = Int64(nonce)
     memory = budget.memory
     resultCache = ResultCache(capacity: resultCacheBytes)

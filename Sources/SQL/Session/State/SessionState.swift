@@ -177,7 +177,11 @@ package final class SessionState: CatalogContext {
 
   // MARK: - Names
 
-  package var systemTables: SystemTableSet { node.engine.builtIns.systemTables }
+  package var postgresVersion: PostgresVersion { settings.initial.postgresVersion }
+
+  package func systemTables(of version: PostgresVersion) -> SystemTableSet {
+    node.engine.builtIns.systemTables(of: version)
+  }
 
   package var usableSearchPath: [String] {
     access.usableSchemas(of: settings.current.searchPath.map { $0 == "$user" ? identity.user : $0 })
@@ -231,7 +235,10 @@ package final class SessionState: CatalogContext {
     case "lc_collate": return (key, identity.database.locale.collate)
     case "lc_ctype": return (key, identity.database.locale.ctype)
     case "max_connections", "max_wal_senders": return (key, String(node.engine.monitor.node.connectionsMax))
-    case "server_version": return (key, node.engine.serverVersion)
+    case "server_version": return (key, "\(postgresVersion.rawValue).0 (FileStore \(node.engine.version))")
+    case "server_version_num": return (key, String(postgresVersion.number))
+    case "ssl": return (key, node.host.endpoints?.encryption == nil ? "off" : "on")
+    case "port": return (key, String(node.host.endpoints?.server.port ?? 0))
     case "session_authorization": return (key, identity.sessionUser)
     case "is_superuser": return (key, access.isKnownSuperuser ? "on" : "off")
     case "audit_log": return (key, try access.currentPolicy().isAuditing ? "on" : "off")
@@ -256,6 +263,11 @@ package final class SessionState: CatalogContext {
     if value == nil, !Settings.isDefined(key), PostgresBuiltins.parameter(named: key)?.isSettable == true { return }
     if key == "role", let value, value != "none" { try access.checkSetRole(value) }
     let value = value ?? (try? settings.initial.get(name).value) ?? ""
+    if key == PostgresVersion.parameterName, PostgresVersion(setting: value) != postgresVersion {
+      throw SQLError(
+        .cannotChangeParameter, "parameter \"\(key)\" cannot be set after connection start",
+        hint: "Use ALTER DATABASE … SET or the connection's options, and connect again.")
+    }
     openTransaction()
     try access.checkCanSet(key)
     if Settings.readsFile(key, for: value) { leaveLane() }

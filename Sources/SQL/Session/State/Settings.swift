@@ -76,6 +76,8 @@ package final class Settings {
   private(set) var workMemory = 64 << 20
   /// In bytes. Nil means no limit.
   private(set) var temporaryFileLimit: Int?
+  /// It cannot change within a session.
+  private(set) var postgresVersion = PostgresVersion.v15
 
   package init() {}
 
@@ -107,6 +109,7 @@ package final class Settings {
     sessionUser = other.sessionUser
     allowsRowSecurity = other.allowsRowSecurity
     traceParent = other.traceParent
+    postgresVersion = other.postgresVersion
     workMemory = other.workMemory
     temporaryFileLimit = other.temporaryFileLimit
   }
@@ -127,7 +130,7 @@ package final class Settings {
   private static let computed = [
     "audit_fail_closed", "audit_log", "audit_retention", "in_hot_standby", "is_superuser", "lc_collate", "lc_ctype",
     "max_connections", "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
-    "transaction_read_only", "max_wal_senders",
+    "transaction_read_only", "max_wal_senders", "server_version_num", "ssl", "port",
   ]
   package static let names = (allDefinitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
 
@@ -154,6 +157,7 @@ package final class Settings {
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("filestore.disabled_rules", "") { $0 },
     Definition("filestore.dump_sharding", "off", boolean),
+    Definition(PostgresVersion.parameterName, "15") { PostgresVersion(setting: $0).map { String($0.rawValue) } },
     Definition(ShardBy.limitName, String(ShardBy.defaultLimit), groupCount),
     Definition(ShardBy.parameterName, ShardBy.database.rawValue) { ShardBy(rawValue: $0.asciiLowercased)?.rawValue },
     Definition("idle_in_transaction_session_timeout", "0", duration),
@@ -199,7 +203,6 @@ package final class Settings {
     Definition("integer_datetimes", "on"),
     Definition("max_identifier_length", "63"), Definition("max_index_keys", "32"),
     Definition("server_encoding", "UTF8"),
-    Definition("server_version_num", String(SQLEngine.postgresVersion.number)),
 
     // These values describe how FileStore always behaves.
     Definition("allow_system_table_mods", always: false),
@@ -236,6 +239,12 @@ package final class Settings {
     Definition("shared_preload_libraries", ""),
     Definition("ssl_library", "OpenSSL"),
     Definition("track_commit_timestamp", "off"),
+
+    // Monitoring tools compute with these. They have PostgreSQL's defaults, although FileStore lacks what they measure.
+    Definition("autovacuum_freeze_max_age", "200000000"),
+    Definition("block_size", "8192"),
+    Definition("wal_block_size", "8192"),
+    Definition("wal_segment_size", "16MB"),
   ]
   private static let allDefinitions: [Definition] = {
     var all = definitions
@@ -406,6 +415,7 @@ package final class Settings {
     case "session_replication_role": isReplica = canonical == "replica"
     case "enable_result_cache": usesResultCache = canonical == "on"
     case "filestore.disabled_rules": disabledRules = try RuleSet(setting: canonical)
+    case PostgresVersion.parameterName: postgresVersion = PostgresVersion(setting: canonical) ?? .v15
     case "plan_cache_mode": planCacheMode = PlanCacheMode(rawValue: canonical) ?? .auto
     case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
     case "role": role = canonical == "none" ? sessionUser : canonical
@@ -460,6 +470,8 @@ package final class Settings {
   package func hasValueUnknownToOlderNodes(_ name: String) -> Bool {
     switch name.asciiLowercased {
     case "temp_file_limit": true
+    // That release would accept it as a custom parameter, and report another version than this one.
+    case PostgresVersion.parameterName: postgresVersion != .v15
     case "transaction_timeout": transactionTimeout != nil
     default: false
     }

@@ -119,7 +119,8 @@ extension StatementContext: FunctionContext {
 }
 
 extension StatementContext: CatalogContext {
-  package var systemTables: SystemTableSet { session.systemTables }
+  package var postgresVersion: PostgresVersion { session.postgresVersion }
+  package func systemTables(of version: PostgresVersion) -> SystemTableSet { session.systemTables(of: version) }
 
   /// Resolves names with the catalog at the statement's snapshot.
   package func names() throws -> NameResolver { try session.names() }

@@ -55,6 +55,29 @@ extension FunctionTable {
     }
   }
 
+  /// Adds the inquiries about kinds of objects on which FileStore has no grants. Only superusers have these privileges.
+  mutating func addInquiriesWithoutGrants() {
+    @Sendable func check(_ request: String, isAmong valid: [String]) throws {
+      guard valid.contains(where: { request == $0 || request == $0 + Self.grantOption }) else {
+        throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
+      }
+    }
+    addInquiry("has_parameter_privilege", objects: [.text]) { principal, _, _, request, _ in
+      try check(request, isAmong: ["set", "alter system"])
+      return principal.isSuperuser
+    }
+    let kinds = [("tablespace", "tablespace"), ("server", "server"), ("foreign_data_wrapper", "foreign-data wrapper")]
+    for (kind, noun) in kinds {
+      addInquiry("has_\(kind)_privilege") { principal, values, type, request, _ in
+        try check(request, isAmong: [kind == "tablespace" ? "create" : "usage"])
+        let defaultTablespace: Datum = type == .oid ? .integer(SystemTable.defaultTablespace) : .text("pg_default")
+        if kind == "tablespace", values[0] == defaultTablespace { return principal.isSuperuser }
+        guard type == .oid else { throw SQLError(.undefinedObject, "\(noun) \"\(values[0].string)\" does not exist") }
+        return nil
+      }
+    }
+  }
+
   private mutating func addColumnInquiries() {
     addInquiry("has_any_column_privilege") { principal, values, type, request, session in
       guard let relation = try Relation.find(values[0], type, session) else { return nil }
@@ -106,27 +129,11 @@ extension FunctionTable {
 
   /// Returns a row for each privilege of an item such as `alice=r*w/admin`. Throws 22P02.
   private static func explode(_ item: Datum) throws -> [[Datum]] {
-    var parts: [[UInt8]] = [[]]
-    var isQuoted = false
-    var rest = (item.isNull ? [] : item.bytes)[...]
-    while let byte = rest.popFirst() {
-      if byte.is("\""), isQuoted, rest.first == byte {
-        parts[parts.count - 1].append(rest.removeFirst())
-      } else if byte.is("\"") {
-        isQuoted.toggle()
-      } else if !isQuoted, byte.is("=") || byte.is("/"), parts.count < 3 {
-        parts.append([])
-      } else {
-        parts[parts.count - 1].append(byte)
-      }
-    }
-    guard parts.count == 3 else { throw SQLError(.invalidTextRepresentation, "invalid input syntax for type aclitem") }
-    let letters = String(utf8: parts[1])
-    let grantee: Datum = parts[0].isEmpty ? .int(0) : SystemView.roleOID(String(utf8: parts[0]))
-    let grantor = SystemView.roleOID(String(utf8: parts[2]))
-    return Privileges.all.filter { letters.contains($0.letter) }.map { privilege -> [Datum] in
-      let isGrantable = letters.drop { $0 != privilege.letter }.dropFirst().first == "*"
-      return [grantor, grantee, .text(privilege.name), .bool(isGrantable)]
+    let parsed = try AccessItem(text: item.isNull ? [] : item.bytes)
+    let grantee: Datum = parsed.grantee.isEmpty ? .int(0) : SystemView.roleOID(parsed.grantee)
+    return Privileges.all.filter { parsed.privileges.contains($0.letter) }.map { privilege -> [Datum] in
+      let isGrantable = parsed.grantable.contains(privilege.letter)
+      return [SystemView.roleOID(parsed.grantor), grantee, .text(privilege.name), .bool(isGrantable)]
     }
   }
 
@@ -136,11 +143,11 @@ extension FunctionTable {
   /// The result is true if `test` is for any of the privileges, and null if the object's OID does not exist. `test` gets the object,
   /// followed by the arguments that name a `part` of it.
   private mutating func addInquiry(
-    _ name: String, part: [SQLType] = [],
+    _ name: String, objects: [SQLType]? = nil, part: [SQLType] = [],
     _ test: @escaping @Sendable (Principal, [Datum], SQLType, _ request: String, SessionState) throws -> Bool?
   ) {
     for user in [[], [SQLType.name], [.oid]] {
-      for object in [name == "pg_has_role" ? SQLType.name : .text, .oid] {
+      for object in objects ?? [name == "pg_has_role" ? SQLType.name : .text, .oid] {
         let subject: [SQLType] = [object] + part
         add(name, user + subject + [.text], .bool, .stable) { call in
           let policy = try call.session.access.currentPolicy()

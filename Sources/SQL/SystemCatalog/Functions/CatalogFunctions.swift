@@ -67,11 +67,11 @@ extension FunctionTable {
     addInformationSchemaFunctions()
     addDefinitions()
     add("shobj_description", [.oid, .name], .text, .stable) { call in
-      let comments = try call.view().sharedComments(in: SystemTable.descriptors.named(call[1].string)?.oid ?? 0)
+      let comments = try call.view().sharedComments(in: call.session.systemTables.named(call[1].string)?.oid ?? 0)
       return comments.first { $0.object == call.oid }.map { .text($0.text) } ?? .null
     }
     add("obj_description", [.oid, .name], .text, .stable, optional: 1) { call in
-      let list = call.optional(1).map { name in SystemTable.descriptors.named(name.string)?.oid ?? 0 }
+      let list = call.optional(1).map { name in call.session.systemTables.named(name.string)?.oid ?? 0 }
       var view = try call.view()
       view.sources = RowSources(view.catalog, only: Set(view.catalog.sources(ofPart: call.oid)))
       let comments = try list == SubscriptionListing.list ? SubscriptionListing(view).comments : view.comments

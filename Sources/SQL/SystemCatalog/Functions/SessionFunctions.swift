@@ -9,7 +9,7 @@ import FSSQLTypes
 extension FunctionTable {
   mutating func addSessionFunctions() {
     addNotificationFunctions()
-    add("version", [], .text, .stable) { .text("PostgreSQL \($0.session.node.engine.serverVersion) on Linux") }
+    add("version", [], .text, .stable) { .text("PostgreSQL \(try $0.session.show("server_version").value) on Linux") }
     add("current_database", [], .name, .stable) { .text($0.session.identity.database.name) }
     add("current_user getpgusername", [], .name, .stable) { .text($0.session.identity.user) }
     add("session_user", [], .name, .stable) { .text($0.session.identity.sessionUser) }
@@ -25,9 +25,7 @@ extension FunctionTable {
     }
     // A session never sees the temporary schema of another.
     add("pg_is_other_temp_schema", [.oid], .bool, .stable) { _ in .bool(false) }
-    add("pg_postmaster_start_time", [], .timestamptz, .stable) {
-      .int($0.session.node.engine.monitor.node.startedAt - Microseconds.unixEpoch)
-    }
+    add("pg_postmaster_start_time", [], .timestamptz, .stable) { MonitoringViews.startTime(of: $0.session.node) }
     add("pg_backend_pid", [], .int4, .stable) { .integer($0.session.identity.processID) }
     for side in ["client", "server"] {
       @Sendable func endpoint(_ call: Call) -> SessionEndpoints.Endpoint? {

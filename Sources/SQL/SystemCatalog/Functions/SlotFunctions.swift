@@ -9,7 +9,8 @@ enum SlotFunctions {
   static let tables: [SystemTable] = [SystemTable("pg_replication_slots") { try rows($0) }]
 
   private static func rows(_ view: SystemView) throws -> [SystemTable.Row] {
-    let checksRetention = view.wantedColumns.contains { $0 == "wal_status" || $0 == "restart_lsn" }
+    let checksRetention = view.wantedColumns.contains(
+      where: ["wal_status", "restart_lsn", "invalidation_reason"].contains)
     let slots = try view.session.node.engine.decoding.slots(for: view.session).list(checksRetention: checksRetention)
     return slots.map { slot -> SystemTable.Row in
       var row: SystemTable.Row = [

@@ -6,9 +6,11 @@ struct RowSources {
   private let catalog: CatalogSnapshot
   /// In ascending order. Nil for the whole catalog.
   private let oids: [OID]?
+  private let system: SystemTableSet
 
-  /// OIDs that do not exist are ignored.
-  init(_ catalog: CatalogSnapshot, only oids: Set<OID>? = nil) {
+  /// OIDs that do not exist are ignored. The version defaults to the session's.
+  init(_ catalog: CatalogSnapshot, version: PostgresVersion? = nil, only oids: Set<OID>? = nil) {
+    system = SystemTableVersions.of(version ?? catalog.context.postgresVersion).descriptors
     self.catalog = catalog
     self.oids = oids?.sorted()
   }
@@ -31,11 +33,11 @@ struct RowSources {
   }
 
   var systemTables: [SystemTableDescriptor] {
-    oids?.compactMap(SystemTable.descriptors.withOID) ?? SystemTable.descriptors.all
+    oids?.compactMap(system.withOID) ?? system.all
   }
 
   var userRelations: [Relation] {
-    oids?.compactMap { SystemTable.descriptors.withOID($0) == nil ? catalog.relation($0) : nil }
+    oids?.compactMap { $0 < 16_384 ? nil : catalog.relation($0) }
       ?? catalog.userRelations
   }
 

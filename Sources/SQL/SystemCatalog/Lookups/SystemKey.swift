@@ -108,14 +108,14 @@ extension CatalogSnapshot {
   }
 
   fileprivate func relationOIDs(in schema: OID) -> [OID] {
-    let system: [OID] = context.systemTables.all.filter { $0.schema == schema }.map { $0.oid }
+    let system: [OID] = SystemTableVersions.identities.filter { $0.schema == schema }.map { $0.oid }
     let types: [OID] = stored.types(in: schema).map { $0.oid }
     return system + types + relations(in: schema).map { $0.identity.oid }
   }
 
   /// Types share their names with relations, and a composite type is listed as one.
   fileprivate func relationOIDs(named name: String) -> [OID] {
-    let system: [OID] = context.systemTables.named(name).map { [$0.oid] } ?? []
+    let system: [OID] = SystemTableVersions.byName[name].map { [$0] } ?? []
     let declared: [OID] = types(named: name).map { $0.oid }
     return system + declared + relations(named: name).map { $0.identity.oid }
   }

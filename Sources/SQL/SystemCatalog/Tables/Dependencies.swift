@@ -214,7 +214,7 @@ struct Dependencies {
   private mutating func add(_ policy: RowPolicy, of table: OID) {
     let address = Address(list: SystemOID.policy, oid: policy.oid)
     add(address, on: .relation(table), .automatic)
-    for oid in Set(policy.references.map { $0.oid }).sorted() where SystemTable.descriptors.withOID(oid) == nil {
+    for oid in Set(policy.references.map { $0.oid }).sorted() where oid >= 16_384 {
       let columns: [UInt16] = policy.references.filter { $0.oid == oid }.flatMap { $0.usedColumns }
       if !columns.isEmpty {
         add(address, onColumns: columns, of: oid)
@@ -262,7 +262,7 @@ struct Dependencies {
     let rule = Address(list: SystemOID.rule, oid: view.oid)
     add(rule, on: .relation(view.oid), .internal)
     add(rule, on: .relation(view.oid))
-    for oid in Set(view.dependencies).sorted() where SystemTable.descriptors.withOID(oid) == nil {
+    for oid in Set(view.dependencies).sorted() where oid >= 16_384 {
       let columns = view.references.filter { $0.oid == oid }.flatMap(\.usedColumns)
       if columns.isEmpty { add(rule, onObjects: [oid]) } else { add(rule, onColumns: columns, of: oid) }
     }

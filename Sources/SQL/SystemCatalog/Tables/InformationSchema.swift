@@ -211,7 +211,7 @@ struct InformationSchema {
 
   /// The columns of the system tables that every user may read.
   func systemColumns() throws -> [Row] {
-    try columns(of: SystemTable.descriptors.all.filter { !$0.isRestricted }.map(Relation.system))
+    try columns(of: view.systemTables.all.filter { !$0.isRestricted }.map(Relation.system))
   }
 
   func columns() throws -> [Row] {

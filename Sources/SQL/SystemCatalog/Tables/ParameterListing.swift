@@ -25,7 +25,7 @@ struct ParameterListing {
     func inBaseUnit(_ value: String) -> Datum { .text(ParameterUnit(parameter?.unit).plainText(of: value)) }
     let context =
       parameter.map { $0.isSettable && !SessionAccess.needsSuperuser(name) ? "user" : $0.context }
-      ?? (name.hasPrefix("audit_") ? "sighup" : "user")
+      ?? (name.hasPrefix("audit_") ? "sighup" : name == PostgresVersion.parameterName ? "backend" : "user")
     let valueType = parameter?.valueType ?? (boot == "on" || boot == "off" ? "bool" : "string")
     let choices = parameter?.choices.map(Datum.text) ?? []
     return [
@@ -80,6 +80,7 @@ struct ParameterListing {
     "filestore.dump_sharding": "Whether pg_dump sees the options for sharding, which PostgreSQL would reject.",
     "filestore.max_groups":
       "The number of colocation groups in a database from which new schemas and bounds share one.",
+    "filestore.postgres_version": "The version of PostgreSQL that the session reports, and whose system tables it has.",
     "filestore.shard_by": "Which new tables share a colocation group: those of a database, a partition or a schema.",
     "idle_in_transaction_session_timeout": "How long a session may be idle in a transaction. 0 means no limit.",
     "idle_session_timeout": "How long a session may be idle outside a transaction. 0 means no limit.",
@@ -100,6 +101,9 @@ struct ParameterListing {
     "plpgsql.print_strict_params": "Whether the errors of INTO STRICT show the values of parameters.",
     "plpgsql.variable_conflict": "What a name means if it fits both a variable and a column.",
     "search_path": "The schemas in which names without a schema are looked up.",
+    "port": "The port to which the client has connected.",
+    "ssl": "Whether the connection uses TLS.",
+    "server_version_num": "The version of PostgreSQL's dialect as a number.",
     "server_version": "The version of PostgreSQL's dialect, followed by that of FileStore.",
     "session_replication_role": "With replica, ordinary triggers do not fire, and foreign keys are not enforced.",
     "statement_timeout": "How long a statement may run. 0 means no limit.",

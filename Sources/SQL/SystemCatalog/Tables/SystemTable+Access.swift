@@ -90,7 +90,7 @@ extension SystemTable {
     }
     let schemas = [SchemaDescriptor.system, .standard, .information].filter { view.catalog.schema($0.oid) != nil }
     return schemas.compactMap { row($0.oid, in: SystemOID.namespace, view.access.securable($0)) }
-      + descriptors.all.compactMap { row($0.oid, in: SystemOID.relation, view.access.securable(.system($0))) }
+      + view.systemTables.all.compactMap { row($0.oid, in: SystemOID.relation, view.access.securable(.system($0))) }
   }
 }
 

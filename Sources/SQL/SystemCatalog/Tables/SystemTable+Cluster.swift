@@ -34,7 +34,9 @@ extension SystemTable {
     SystemTable("pg_prepared_statements") { view in
       view.session.monitoring.namedStatements().map { name, statement -> Row in
         let types: [Datum] = (statement.parameterTypes ?? []).map { .integer($0.oid) }
+        let results: [Datum]? = (statement.description ?? nil)?.map { Datum.integer($0.type.oid) }
         return [
+          "result_types": results.map { Datum.list($0, of: .regtype) } ?? .null,
           "name": .text(name), "statement": .bytes(statement.text), "prepare_time": .int(statement.preparedAt),
           "parameter_types": .list(types, of: .regtype), "from_sql": .bool(statement.isFromSQL), "generic_plans": .null,
           "custom_plans": .null,

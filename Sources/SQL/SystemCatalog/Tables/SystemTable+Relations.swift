@@ -16,7 +16,7 @@ extension SystemTable {
     },
     SystemTable(
       "pg_class", keys: ["oid": .source, "relname": .relationName, "relnamespace": .containingSchema],
-      builtInRows: { view in try descriptors.all.map { try classRow(.system($0), view) } }
+      builtInRows: { view in try view.systemTables.all.map { try classRow(.system($0), view) } }
     ) {
       view in
       try view.sources.userRelations.map { try classRow($0, view) }
@@ -24,7 +24,7 @@ extension SystemTable {
     },
     SystemTable(
       "pg_attribute", keys: ["attrelid": .parent],
-      builtInRows: { view in try descriptors.all.flatMap { try attributeRows(.system($0), view) } }
+      builtInRows: { view in try view.systemTables.all.flatMap { try attributeRows(.system($0), view) } }
     ) {
       view in
       let composites: [Relation] = view.sources.compositeTypes.map { .table($0.asTable) }

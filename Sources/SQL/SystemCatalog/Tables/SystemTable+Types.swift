@@ -122,7 +122,7 @@ extension SystemTable {
       """,
       keys: ["oid": .part, "typname": .typeName],
       builtInRows: { view in
-        let rowTypes: [UserType] = descriptors.all.compactMap { view.catalog.rowType(of: .system($0)).definition }
+        let rowTypes: [UserType] = view.systemTables.all.compactMap { view.catalog.rowType(of: .system($0)).definition }
         let builtIn: [Row] =
           ImplementedBuiltins.nameOnlyTypes.map { typeRow($0) } + SQLType.all.map { typeRow($0.type) }
         return try builtIn + rowTypes.flatMap { try typeRows($0, view) }

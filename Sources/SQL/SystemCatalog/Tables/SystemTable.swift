@@ -25,17 +25,16 @@ package final class SystemTable: Sendable {
   /// Those rows, once they have been read.
   private let builtInRows = SessionMutex<BuiltInRows?>(nil)
 
-  static let all: [SystemTable] = [
-    relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views,
-    informationSchema,
-    usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables,
-    routineTables,
-    RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables,
-    PublicationListing.tables, ShardingListing.tables, StatisticsListing.tables,
-  ].flatMap { $0 }
-  static let descriptors = SystemTableSet(all.map(\.descriptor))
-  /// Never iterated.
-  private static let byOID = Dictionary(uniqueKeysWithValues: all.map { ($0.descriptor.oid, $0) })
+  /// The tables of version 15. `SystemTableVersions` derives the others from them.
+  static let all: [SystemTable] =
+    [
+      relationTables, typeTables, indexingTables, addOnTables, clusterTables, accessTables, emptyTables, views,
+      informationSchema,
+      usageTables, sharedTables, monitoringTables, timeZoneTables, cursorTables, triggerTables, PolicyListing.tables,
+      routineTables,
+      RoutineListing.tables, SlotFunctions.tables, PartitionListing.tables, SubscriptionListing.tables,
+      PublicationListing.tables, ShardingListing.tables, StatisticsListing.tables,
+    ].flatMap { $0 } + MonitoringViews.tables
 
   /// The tables that `SystemRowCache` may hold. `pg_description` also has the comments on subscriptions, which are stored elsewhere.
   /// Never iterated.
@@ -48,20 +47,15 @@ package final class SystemTable: Sendable {
   /// The owner of the built-in objects.
   static let owner = SystemView.roleOID(Role.administratorName)
 
-  /// Returns the table to which one of `descriptors` belongs.
-  static func described(by descriptor: SystemTableDescriptor) -> SystemTable {
-    guard let table = byOID[descriptor.oid] else {
-      preconditionFailure("a system table's descriptor comes from its table")
-    }
-    return table
-  }
-
   /// Defines a table with the schema and the columns that it has in PostgreSQL. The OID defaults to the generated one.
   convenience init(
-    _ name: String, oid: OID? = nil, keys: Keys = [:], builtInRows: MakeRows? = nil, rows: @escaping MakeRows
+    _ name: String, oid: OID? = nil, keys: Keys = [:], isNew: Bool = false, builtInRows: MakeRows? = nil,
+    rows: @escaping MakeRows
   ) {
     guard let table = PostgresTables.table(named: name) else { preconditionFailure("PostgreSQL has the table \(name)") }
-    self.init(oid ?? table.oid, name, in: table.schema, table.columns, keys: keys, builtInRows: builtInRows, rows: rows)
+    self.init(
+      oid ?? table.oid, name, in: table.schema.oid, table.columns.map(PostgresTables.field), keys: Array(keys),
+      isNew: isNew, builtInRows: builtInRows, rows: rows)
   }
 
   /// Defines a table of `pg_catalog` with columns of its own, as `name:type` pairs. The type defaults to `oid`.
@@ -70,23 +64,53 @@ package final class SystemTable: Sendable {
     rows: @escaping MakeRows
   ) {
     let columns = columns.split(whereSeparator: \.isWhitespace)
-    self.init(oid, name, in: .system, columns, keys: keys, builtInRows: builtInRows, rows: rows)
+    self.init(
+      oid, name, in: SchemaDescriptor.system.oid, columns.map(PostgresTables.field), keys: Array(keys),
+      builtInRows: builtInRows, rows: rows)
+  }
+
+  /// Returns the table of a later version. `newColumns` is nil if they are the same. `adapt` completes each row.
+  func inVersion(_ version: PostgresVersion, newColumns: [Substring]?, adapt: (@Sendable (inout Row) -> Void)?)
+    -> SystemTable
+  {
+    func adapted(_ make: @escaping MakeRows) -> MakeRows {
+      guard let adapt else { return make }
+      return { view in
+        var rows = try make(view)
+        for position in rows.indices { adapt(&rows[position]) }
+        return rows
+      }
+    }
+    let named: [(key: String, value: SystemKey)] = zip(columns, keys).compactMap { column, key in
+      key.map { (column.name, $0) }
+    }
+    return SystemTable(
+      descriptor.oid, descriptor.name, in: descriptor.schema, newColumns?.map(PostgresTables.field) ?? columns,
+      keys: named, version: version, isNew: descriptor.isNew, builtInRows: makeBuiltInRows.map(adapted),
+      rows: adapted(makeRows))
   }
 
   private init(
-    _ oid: OID, _ name: String, in schema: SchemaDescriptor, _ columns: [Substring], keys named: Keys,
-    builtInRows: MakeRows?, rows: @escaping MakeRows
+    _ oid: OID, _ name: String, in schema: OID, _ fields: [Field], keys named: [(key: String, value: SystemKey)],
+    version: PostgresVersion = .v15, isNew: Bool = false, builtInRows: MakeRows?, rows: @escaping MakeRows
   ) {
-    let fields = columns.map(PostgresTables.field)
     keys = fields.map { field in named.first { $0.key == field.name }?.value }
     let described = keys.enumerated().compactMap { position, key in
       key.map { SystemTableDescriptor.Key(position: position, reach: $0.reach) }
     }
     precondition(described.count == named.count, "each key of \(name) is one of its columns")
-    descriptor = SystemTableDescriptor(oid: oid, schema: schema.oid, name: name, columns: fields, keys: described)
+    descriptor = SystemTableDescriptor(
+      oid: oid, schema: schema, name: name, columns: fields, keys: described, version: version, isNew: isNew)
     positionsByName = Dictionary(uniqueKeysWithValues: fields.enumerated().map { ($0.element.name, $0.offset) })
     makeRows = rows
     makeBuiltInRows = builtInRows
+  }
+
+  /// Returns the rows with these columns, for a function that has the same result as the table.
+  func values(of fields: [Field], _ session: SessionState) throws -> [[Datum]] {
+    let (vectors, count) = try read(fields.compactMap { positionsByName[$0.name] }, keys: nil, session)
+    precondition(vectors.count == fields.count, "the function's fields are columns of \(descriptor.name)")
+    return (0..<count).map { row in vectors.map { $0[row] } }
   }
 
   private var columns: [Field] { descriptor.columns }
@@ -104,7 +128,7 @@ package final class SystemTable: Sendable {
       return try compute(positions, keys: keys, view)
     }
     return try view.node.engine.systemRows.rows(
-      of: descriptor.oid, positions: positions, keys: keys, in: view.transaction
+      of: descriptor, positions: positions, keys: keys, in: view.transaction
     ) {
       try compute(positions, keys: keys, SystemView(session: session, names: session.cachedNames))
     }
@@ -114,6 +138,8 @@ package final class SystemTable: Sendable {
     -> SystemRowCache.Rows
   {
     var view = whole
+    view.version = descriptor.version
+    view.sources = RowSources(view.catalog, version: view.version)
     let builtIn = try loadBuiltInRows(view)
     view.wantedColumns = positions.map { columns[$0].name }
     let wanted = keys?.map { $0.withoutDuplicates }
@@ -138,11 +164,11 @@ package final class SystemTable: Sendable {
       guard let key = keys[column.position] else { preconditionFailure("only a key column is looked up") }
       for value in column.values {
         try view.node.checkInterrupt()
-        guard let found = key.sources(of: value, in: view.catalog) else { return RowSources(view.catalog) }
+        guard let found = key.sources(of: value, in: view.catalog) else { return view.sources }
         oids.formUnion(found)
       }
     }
-    return RowSources(view.catalog, only: oids)
+    return RowSources(view.catalog, version: view.version, only: oids)
   }
 
   private func loadBuiltInRows(_ view: SystemView) throws -> BuiltInRows {

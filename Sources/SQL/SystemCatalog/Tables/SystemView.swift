@@ -12,12 +12,17 @@ package struct SystemView {
   var sources: RowSources
   /// The columns that the query uses. A table may leave out others that are expensive.
   var wantedColumns: [String] = []
+  /// That of the table that is being read. Within a stored view, it can differ from the session's.
+  var version: PostgresVersion
 
   package init(session: SessionState, names: NameResolver) {
     self.session = session
     self.names = names
+    version = session.postgresVersion
     sources = RowSources(names.catalog)
   }
+
+  var systemTables: SystemTableSet { SystemTableVersions.of(version).descriptors }
 
   package var node: NodeClient { session.node }
   var identity: SessionIdentity { session.identity }

@@ -21,16 +21,20 @@ extension SystemTable {
         tables.append(measured("pg_\(family)_\(scope)_tables", keys: keys) { isEmpty ? [] : try $0.tableRows() })
         tables.append(measured("pg_\(family)_\(scope)_indexes", keys: keys) { isEmpty ? [] : try $0.indexRows() })
       }
+      tables.append(
+        measured("pg_stat_xact_\(scope)_tables", keys: keys, isNew: true) { isEmpty ? [] : $0.unmeasuredTableRows() })
       tables.append(measured("pg_statio_\(scope)_sequences", keys: keys) { isEmpty ? [] : $0.sequenceRows() })
     }
     return tables
   }()
 
   /// What FileStore does not measure is null, because a zero would be a wrong answer.
-  private static func measured(_ name: String, keys: Keys, _ rows: @escaping @Sendable (UsageViews) throws -> [Row])
+  private static func measured(
+    _ name: String, keys: Keys, isNew: Bool = false, _ rows: @escaping @Sendable (UsageViews) throws -> [Row]
+  )
     -> SystemTable
   {
-    SystemTable(name, keys: keys) { view in
+    SystemTable(name, keys: keys, isNew: isNew) { view in
       try rows(UsageViews(view: view)).map { known -> Row in
         var row = known
         for column in view.wantedColumns where row[column] == nil { row[column] = Datum.null }
@@ -41,7 +45,7 @@ extension SystemTable {
 }
 
 /// Computes the statistics views from the `UsageCounters` of all nodes, and from the results of ANALYZE.
-private struct UsageViews {
+struct UsageViews {
   typealias Row = SystemTable.Row
 
   /// The reports of the nodes.
@@ -137,6 +141,7 @@ private struct UsageViews {
     }
   }
 
+  func unmeasuredTableRows() -> [Row] { tables.map { naming(.table($0)) } }
   func sequenceRows() -> [Row] { view.sources.sequences.map { naming(.sequence($0)) } }
 
   /// Returns the rows of `pg_stats` for the columns that the user may read in all rows. The planner keeps only the starts of common values and

@@ -18,6 +18,7 @@ extension SQLType {
     guard baseOID >= Self.cidr.baseOID else { return false }
     switch self {
     case .cidr, .macaddr8, .money, .macaddr, .inet, .timetz, .bit, .varbit, .lsn, .jsonpath, .hstore: return true
+    case .aclitem: return true
     default: return false
     }
   }
@@ -36,6 +37,7 @@ package enum SpecialScalars {
     case .inet, .cidr: return try IPAddress(text: text, as: type).datum
     case .macaddr, .macaddr8: return .bytes(try MACAddress.parse(text, as: type))
     case .money: return .int(try Money.parse(text))
+    case .aclitem: return .text(try AccessItem(text: text, context).text)
     case .timetz: return try DateTimeParser.parseZonedTime(text, context).datum
     case .bit, .varbit: return .bytes(try BitString.parse(text))
     case .lsn: return try LogSequenceNumber(text: text).datum
@@ -85,6 +87,7 @@ package enum SpecialScalars {
     switch type {
     case .inet, .cidr: return try IPAddress(from: &reader, as: type).datum
     case .money: return .int(try reader.read(Int64.self))
+    case .aclitem: return .text(try AccessItem(text: reader.readRest().validatedText()).text)
     case .timetz: return try ZonedTime(from: &reader).datum
     case .bit, .varbit: return .bytes(try BitString.read(from: &reader))
     case .hstore: return try HStore(from: &reader).datum()
@@ -107,6 +110,8 @@ package enum SpecialScalars {
     case (.cidr, .inet), (.bit, .varbit), (.varbit, .bit), (.macaddr, .macaddr8), (.macaddr8, .macaddr),
       (.time, .timetz):
       return .implicit
+    // The system tables have their access lists as `text[]`.
+    case (.aclitem, .text): return .implicit
     case (.inet, .cidr), (.money, .numeric), (.numeric, .money), (.int4, .money), (.int8, .money),
       (.timestamptz, .timetz), (.timetz, .time), (.inet, .text), (.inet, .varchar), (.inet, .bpchar), (.inet, .citext):
       return .assignment
@@ -121,6 +126,7 @@ package enum SpecialScalars {
   static func convert(
     _ value: Datum, from source: SQLType, to target: SQLType, modifier: Int32, _ context: any TypeContext
   ) throws -> Datum {
+    if source == .aclitem { return value }
     switch target {
     case .cidr: return IPAddress(value).network.datum
     case .macaddr8: return .bytes(MACAddress.widened(value.bytes))

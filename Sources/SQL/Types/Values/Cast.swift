@@ -18,7 +18,10 @@ package enum Cast {
     if target.isOID, source.isInteger || source == .oid || source.isOID && target == .oid { return .implicit }
     if source == .record && target.isComposite || target == .record && source.isComposite { return .implicit }
     if source.isOID, target == .int4 || target == .int8 { return .assignment }
-    if let from = source.element, let to = target.element, to.array == target { return context(from: from, to: to) }
+    if let from = source.element, let to = target.element, to.array == target {
+      // The system tables have their access lists as `text[]`.
+      return from == .text && to == .aclitem ? .implicit : context(from: from, to: to)
+    }
     switch (source, target) {
     case (.date, .timestamp), (.date, .timestamptz), (.timestamp, .timestamptz), (.time, .interval), (.byte, .text),
       (.text, .regclass), (.varchar, .regclass), (.regproc, .regprocedure), (.regprocedure, .regproc),
@@ -61,7 +64,7 @@ package enum Cast {
     if source.hasRanges != target.hasRanges { return true }
     if source.isComposite || target.isComposite { return target != .record }
     if source.isEnum || target.isEnum || source == .timestamptz || target == .timestamptz { return true }
-    if target == .timetz { return true }
+    if target == .timetz || target == .aclitem { return true }
     guard source.category == .string || target.category == .string else { return false }
     if [.date, .timestamp, .interval, .bytea].contains(source) || target == .interval { return true }
     if source == .oid || target == .oid { return false }

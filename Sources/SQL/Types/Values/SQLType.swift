@@ -206,6 +206,7 @@
     Info(.tsquery, "tsquery", nil, -1, .user, array: 3645),
     Info(.regconfig, "regconfig", nil, 4, .number, array: 3735),
     Info(.regdictionary, "regdictionary", nil, 4, .number, array: 3770),
+    Info(.aclitem, "aclitem", nil, 12, .user, array: 1034),
     Info(.inet, "inet", nil, -1, .network, isPreferred: true, array: 1041),
     Info(.cidr, "cidr", nil, -1, .network, array: 651),
     Info(.macaddr, "macaddr", nil, 6, .user, array: 1040),

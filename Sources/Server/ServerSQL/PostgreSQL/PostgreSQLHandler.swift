@@ -349,7 +349,9 @@ final class PostgreSQLHandler {
     guard let client = try? SocketAddress(peerOf: connection.socket.descriptor),
       let server = try? SocketAddress(boundTo: connection.socket.descriptor)
     else { return nil }
-    return SessionEndpoints(client: (client.host, client.port), server: (server.host, server.port))
+    return SessionEndpoints(
+      client: (client.host, client.port), server: (server.host, server.port),
+      encryption: connection.transport.encryption)
   }
 
   /// Continues a session that `SessionMover` has sent from another lane.
