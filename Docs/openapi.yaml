@@ -166,6 +166,7 @@ components:
         replicas: {type: integer, minimum: 1, maximum: 9, default: 3, description: "A new table with 3 follows its database."}
         auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
         colocation: *Name
+        expiry_column: {type: string, description: A timestamp column. Each row is deleted soon after its time in that column.}
         sql: {type: boolean, enum: [true], writeOnly: true, description: "Chooses the key-value format, which allows large rows and all types of SQL."}
         storage: {type: string, readOnly: true, description: "The format: sql for key-value, and otherwise typed or absent."}
         indexes: {type: array, readOnly: true, description: The secondary indexes., items: {type: object}}
@@ -430,7 +431,7 @@ paths:
                       op:
                         type: string
                         enum: [add_column, alter_column, drop_column, rename_column, add_index, drop_index, add_check, add_foreign_key,
-                               drop_constraint, set_replicas, rename]
+                               drop_constraint, set_replicas, set_expiry, rename]
             example: {changes: [{op: add_column, name: note, type: text, nullable: true}]}
       responses:
         <<: *errors
@@ -1565,7 +1566,7 @@ paths:
                              table_limit: {type: string},
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
-                             most_sql_memory: {type: object}, stalls: *diagnosticList,
+                             most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
 

@@ -233,6 +233,14 @@ groups:
           summary: 'The P99 of {{ $labels.kind }}s in cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }}.'
           runbook_url: Docs/Operating/Runbooks.md#filestorelatencyhigh
 
+      - alert: FileStoreExpiryFailing
+        expr: filestore_sql_expiry_failing_tables > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Expired rows of {{ $value }} tables in cluster {{ $labels.cluster }} cannot be deleted.'
+          runbook_url: Docs/Operating/Runbooks.md#filestoreexpiryfailing
+
       - alert: FileStoreTrapContained
         expr: increase(filestore_sql_contained_traps_total[1h]) > 0
         labels: {severity: warning}

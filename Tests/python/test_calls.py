@@ -352,6 +352,16 @@ class Calls(ClusterCase):
         self.client.drop_table("watched")
         self.assertEqual([type(event) for event in watch][-2:], [Dropped, Checkpoint])
 
+    def test_rows_expire(self):
+        table = self.create("expiring", [Column("k", "int64"), Column("ends", "timestamp")], ["k"], expiry_column="ends")
+        self.client.set_expiry_column("expiring", None)
+        table.put(1, {"ends": "2001-01-01T00:00:00Z"})
+        watch = table.watch(snapshot=True)
+        self.assertEqual(len(until_checkpoint(watch)[0]), 1)
+        self.client.set_expiry_column("expiring", "ends")
+        self.assertIsNone(next(event for event in watch if not isinstance(event, Checkpoint)).after)
+        watch.close()
+
     def test_a_watch_has_only_its_keys_also_after_it_resumes(self):
         table = self.create("selected", [Column("k", "text"), Column("n", "int64")], ["k", "n"])
         keys = [("a", 1), ("a", 2), ("ab", 1), ("b", 1)]

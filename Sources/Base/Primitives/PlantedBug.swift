@@ -301,6 +301,8 @@
     case exclusionNotLocked = "exclusion-not-locked"
     /// The check of an exclusion constraint reads at its statement's snapshot.
     case exclusionReadsOldSnapshot = "exclusion-reads-old-snapshot"
+    /// An expired row is deleted without a second look at its time under the lock.
+    case expiryNotRechecked = "expiry-not-rechecked"
     /// A commit does not repeat the checks of deferred unique and exclusion constraints.
     case deferredConflictForgotten = "deferred-conflict-forgotten"
     /// A serializable transaction commits although a table that it has read has got other storage.

@@ -12,7 +12,14 @@ package struct Definitions: DefinitionCommands {
   {
     var editor = SchemaEditor(session, hasShortSteps: definition.hasShortSteps)
     editor.preparedQuery = preparedQuery
-    return try editor.run(definition)
+    return try run(definition, with: editor)
+  }
+
+  private func run(_ definition: Syntax.Definition, with editor: SchemaEditor) throws -> CommandTag {
+    let tag = try editor.run(definition)
+    let isDrop = if case .drop = definition { true } else { false }
+    try ExpiryEditor(editor).reconcileIndexes(announces: isDrop)
+    return tag
   }
 
   package func ignoresConcurrency(of definition: Syntax.Definition, _ session: SessionState) throws -> Bool {
@@ -25,6 +32,8 @@ package struct Definitions: DefinitionCommands {
 
   package func run(_ change: Syntax.AccessChange, _ session: SessionState) throws {
     try change.run(session)
+    // DROP OWNED can take an index with it.
+    try ExpiryEditor(SchemaEditor(session)).reconcileIndexes(announces: true)
   }
 
   package func analyze(_ targets: [Syntax.MaintenanceTarget], _ session: SessionState) throws {
@@ -40,7 +49,7 @@ package struct Definitions: DefinitionCommands {
   }
 
   package func runAndRefresh(_ definition: Syntax.Definition, _ session: SessionState) throws {
-    _ = try SchemaEditor(session).run(definition)
+    _ = try run(definition, with: SchemaEditor(session))
     try SchemaEditor(session).refresh()
   }
 

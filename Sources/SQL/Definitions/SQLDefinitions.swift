@@ -25,6 +25,7 @@
 // - Routines/, Triggers/, Types/ and Views/: the editors of routines, triggers, types and materialized views.
 // - Hints/: storage parameters, which are checked and stored but have no effect.
 // - Sharding/: the storage parameters that place a table, and the choice of its colocation group.
+// - Expiry/: the storage parameter that makes rows expire, and the indexes that it needs.
 // - Templates/: copies a database for CREATE DATABASE … TEMPLATE.
 // - Restore/: creates objects and roles from the catalog in a backup. `RestoreService` serves the calls of `fscluster restore`.
 // - Maintenance/: removes unused storage, and refreshes statistics.

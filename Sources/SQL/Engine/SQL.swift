@@ -14,7 +14,7 @@
 // opens with an overview.
 //
 //     PGWire            PostgreSQL's protocol
-//     SQL               the row API and the calls about roles (this module)
+//     SQL               the row API, the calls about roles, and the expiry of rows (this module)
 //     SQLDefinitions    CREATE, ALTER and GRANT, restores, and background maintenance
 //     SQLSystemCatalog  system tables and system functions
 //     SQLProcedural     PL/pgSQL
@@ -41,10 +41,11 @@
 //
 // # This module
 //
-// It serves the calls of the HTTP API that need the engine but have no SQL text.
+// It does the work that needs the engine but has no SQL text.
 //
 // - RowAPI/: the row API and change feeds for these tables. `TableService` is its entry point, and
 //   `DirectTableService` the one for calls that need no transaction (Direct/). Tuples/ converts between JSON and stored rows.
+// - Expiry/: finds and deletes expired rows. Like the row API, it writes rows by their stored keys.
 // - Access/: `AccessService` serves the calls of the HTTP API about roles and tokens.
 //
 // # Threads

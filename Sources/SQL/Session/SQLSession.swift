@@ -51,6 +51,7 @@
 // - ForeignKeys/: the checks and actions of foreign keys.
 // - Sequences/: `nextval` and its relatives.
 // - Subscriptions/: the stored records of subscriptions, which the module SQLSubscriber runs.
+// - Expiry/: the list of the databases in which rows expire, and what a schema change leaves to do for it.
 // - ResultCache/: the results of recent queries, and their validation.
 // - TextSearch/: the dictionaries that a session has loaded.
 // - Monitoring/: statement statistics, slow statements, sessions' activity and spans.

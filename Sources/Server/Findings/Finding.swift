@@ -14,6 +14,7 @@ package struct Finding: Encodable, Equatable {
     case oldSnapshot = "old-snapshot"
     case laggingConsumer = "lagging-consumer"
     case subscription
+    case expiry
     case containedTrap = "contained-trap"
     case nearLimit = "near-limit"
     case hotKey = "hot-key"

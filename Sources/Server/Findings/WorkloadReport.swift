@@ -95,6 +95,7 @@ package struct WorkloadReport: Decodable {
   var backlogs: [Backlog]?
   var usage: [Usage]?
   var failingSubscriptions: [FailingSubscription]?
+  var failingExpiry: [FailingExpiry]?
   var containedTraps: [ContainedTraps]?
   var standby: LinkReport?
   var mostSessions: UserSessions?

@@ -8,6 +8,7 @@ package struct WorkloadRules {
   private let retention: RetentionRules
   private let limits: LimitRules
   private let subscriptions: [FailingSubscription]
+  private let expiry: [FailingExpiry]
   private let traps: [Finding]
 
   /// The reports may lack some nodes, and need not be from the same instant.
@@ -17,6 +18,7 @@ package struct WorkloadRules {
     limits = LimitRules(reports: reports)
     // Each node lists those of the whole cluster.
     subscriptions = reports.compactMap { $0.failingSubscriptions }.first ?? []
+    expiry = reports.flatMap { $0.failingExpiry ?? [] }
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
     self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
   }
@@ -24,7 +26,7 @@ package struct WorkloadRules {
   package var findings: [Finding] {
     let byRule = [
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
-      limits.largeDatabases, limits.nearlyFullDisks, subscriptions.map { $0.finding }, traps,
+      limits.largeDatabases, limits.nearlyFullDisks, subscriptions.map { $0.finding }, expiry.map { $0.finding }, traps,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

@@ -195,6 +195,12 @@ class Rows(Case):
         found = self.rows.Lookup(fs.LookupRequest(table="t", keys=[key("b2"), key("b1")], columns=["int64"])).results
         self.assertEqual((found[0].HasField("row"), found[1].row), (False, row(int64=7)))
 
+    def test_a_table_can_have_an_expiry_column(self):
+        table = described("expiring", timestamp="timestamp")
+        table.expiry_column = "timestamp"
+        self.assertEqual(self.tables.Create(table).expiry_column, "timestamp")
+        self.tables.Drop(fs.TableName(name="expiring"))
+
     def test_batches_and_lookups_span_tables(self):
         other = described("other", int64="int64")
         other.colocation, other.auto_split = "group", False

@@ -119,6 +119,7 @@ SCENARIOS = [
         **histogram("http_request_seconds", 'kind="write"', 0.05, slow=0.5)}), []),
     ("a node is overloaded", on([1], {"http_overloaded_total": per_second(40)}), ["Overloaded"]),
     ("writes are slow", on(NODES, histogram("http_request_seconds", 'kind="write"', 100, slow=0.05)), ["LatencyHigh"]),
+    ("expired rows cannot be deleted", on([1], {"sql_expiry_failing_tables": constant(1)}), ["ExpiryFailing"]),
     ("a statement has trapped", on([1], {"sql_contained_traps_total": last(5, 1, before=0)}), ["TrapContained"]),
     ("a role is refused after earlier traps", on([1], {"sql_contained_traps_total": constant(500), "sql_trap_refused_owners": constant(1)}),
      ["TrapLimitReached"]),

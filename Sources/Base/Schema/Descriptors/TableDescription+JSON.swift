@@ -90,7 +90,7 @@ private struct DescriptionParser {
     default:
       throw invalid(
         "Unknown table description member \"\(member.name)\": use name, columns, primary_key, partition, shards, "
-          + "replicas, auto_split and colocation.")
+          + "replicas, auto_split, colocation and expiry_column.")
     }
   }
 

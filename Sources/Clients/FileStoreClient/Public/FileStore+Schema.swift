@@ -20,10 +20,12 @@ extension FileStore {
     /// The name of a colocation group, of 1 to 63 bytes. The group's tables share one shard, so a transaction over them
     /// commits in one replication round. With `autoSplit`, a large or busy table moves to a shard of its own.
     public var colocation: String?
+    /// The name of a `timestamp` column. The cluster deletes a row soon after its time in that column, unless that is null.
+    public var expiryColumn: String?
 
     public init(
       _ name: String, columns: [Column], primaryKey: [String], replicas: Int = 3, autoSplit: Bool = true,
-      hashShards: Int? = nil, colocation: String? = nil
+      hashShards: Int? = nil, colocation: String? = nil, expiryColumn: String? = nil
     ) {
       self.name = name
       self.columns = columns
@@ -32,6 +34,7 @@ extension FileStore {
       self.autoSplit = autoSplit
       self.hashShards = hashShards
       self.colocation = colocation
+      self.expiryColumn = expiryColumn
     }
   }
 
@@ -68,6 +71,16 @@ extension FileStore {
     _ = try await send("dropTable", ClientRequest(.delete, URLText.dropTarget(name)))
   }
 
+  /// Makes the rows of a table expire at their time in a `timestamp` column. With nil, they no longer expire.
+  public func setExpiryColumn(_ column: String?, of table: String) async throws(FileStoreError) {
+    let change = JSONValue.object([
+      .init(name: "op", value: .string("set_expiry")),
+      .init(name: "expiry_column", value: column.map(JSONValue.string) ?? .null),
+    ])
+    let body = JSONValue.object([.init(name: "changes", value: .array([change]))]).bytes
+    _ = try await send("setExpiryColumn", ClientRequest(.patch, "/v1/tables/" + table.percentEncoded, body: body))
+  }
+
   public func schema(of table: String) async throws(FileStoreError) -> Schema {
     let response = try await send("schema", ClientRequest(.get, "/v1/tables/" + table.percentEncoded))
     return try Schema(json: JSONValue(response.body))
@@ -96,6 +109,7 @@ extension FileStore.Schema {
     replicas = count
     autoSplit = json["auto_split"] != .bool(false)
     if case .string(let group) = json["colocation"] { colocation = group }
+    if case .string(let column) = json["expiry_column"] { expiryColumn = column }
     if json["partition"] == .string("hash"), case .number(let digits) = json["shards"] {
       hashShards = Int(String(decoding: digits, as: UTF8.self))
     }
@@ -116,6 +130,7 @@ extension FileStore.Schema {
     }
     if !autoSplit { members.append(.init(name: "auto_split", value: .bool(false))) }
     if let colocation { members.append(.init(name: "colocation", value: .string(colocation))) }
+    if let expiryColumn { members.append(.init(name: "expiry_column", value: .string(expiryColumn))) }
     return .object(members)
   }
 }

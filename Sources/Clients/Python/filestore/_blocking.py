@@ -148,5 +148,8 @@ class Client:
     ) -> None:
         return self._portal.run(self._client.create_table(name, columns, primary_key, if_absent=if_absent, **options))
 
+    def set_expiry_column(self, table: str, column: str | None) -> None:
+        return self._portal.run(self._client.set_expiry_column(table, column))
+
     def drop_table(self, name: str) -> None:
         return self._portal.run(self._client.drop_table(name))

@@ -242,6 +242,11 @@ def create_table(name: str, columns: Sequence[Column], primary_key: Sequence[str
     return Request("create_table", "POST", "/v1/tables", Safety.UNSAFE, body, is_long=True)
 
 
+def set_expiry_column(table: str, column: str | None) -> Request:
+    body = _coding.encode({"changes": [{"op": "set_expiry", "expiry_column": column}]})
+    return Request("set_expiry_column", "PATCH", f"/v1/tables/{quote(table)}", Safety.UNSAFE, body, is_long=True)
+
+
 def drop_table(name: str) -> Request:
     return Request("drop_table", "DELETE", f"/v1/tables/{quote(name)}?confirm={quote(name)}", Safety.UNSAFE, is_long=True)
 

@@ -117,10 +117,14 @@ class AsyncClient:
     ) -> None:
         """Creates a table. With `if_absent`, an existing table of this name is not an error, even if its columns differ.
 
-        `options` are further fields of the description, such as `partition="hash", shards=4` (Docs/API.md, section 2).
+        `options` are further fields of the description, such as `partition="hash"` or `expiry_column="ends"` (Docs/API.md, section 2).
         """
         sending = self._dispatcher.send(_calls.create_table(name, columns, primary_key, options))
         await (_calls.unless("table-exists", sending) if if_absent else sending)
+
+    async def set_expiry_column(self, table: str, column: str | None) -> None:
+        """Makes each row of a table expire at its time in a `timestamp` column (Docs/SQL/Expiry.md). With None, rows no longer expire."""
+        await self._dispatcher.send(_calls.set_expiry_column(table, column))
 
     async def drop_table(self, name: str) -> None:
         """Drops a table with its rows. Raises `Rejected` if it does not exist."""

@@ -57,6 +57,7 @@ package struct IndexDescriptor: Codable, Sendable {
     var inheritedFrom: OID?
     var expressionCollators: [CollatorIdentity]?
     var isNewerThanSnapshot: Bool?
+    var wasAddedForExpiry: Bool?
   }
 
   private var fields: CopyOnWrite<Fields>
@@ -121,6 +122,11 @@ package struct IndexDescriptor: Codable, Sendable {
   package var isNewerThanSnapshot: Bool {
     get { fields.value.isNewerThanSnapshot == true }
     set { fields.value.isNewerThanSnapshot = newValue ? true : nil }
+  }
+  /// True if FileStore has created the index in order to find expired rows.
+  package var wasAddedForExpiry: Bool {
+    get { fields.value.wasAddedForExpiry == true }
+    set { fields.value.wasAddedForExpiry = newValue ? true : nil }
   }
   /// For an index of a partition: the parent's index to which it is attached.
   package var inheritedFrom: OID? {

@@ -31,11 +31,12 @@ package struct TableDescriptor: Codable, Sendable {
     var hints: StorageHints?
     var materialized: MaterializedQuery?
     var ofType: OID?
+    var expiryColumn: UInt16?
     var temporaryGrants: AccessList?
 
     private enum CodingKeys: CodingKey {
       case partitionKey, partitionOf, publications, typedStorage, sharding
-      case temporaryGrants
+      case temporaryGrants, expiryColumn
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
         referencedBy,
@@ -141,6 +142,11 @@ package struct TableDescriptor: Codable, Sendable {
   package var ofType: OID? {
     get { fields.value.ofType }
     set { fields.value.ofType = newValue }
+  }
+  /// The id of the column with the time at which a row expires. A partition also obeys those of the tables above it.
+  package var expiryColumn: UInt16? {
+    get { fields.value.expiryColumn }
+    set { fields.value.expiryColumn = newValue }
   }
   /// Set for a materialized view.
   package var materialized: MaterializedQuery? {
@@ -280,6 +286,7 @@ package struct TableDescriptor: Codable, Sendable {
     for key in foreignKeys where key.options.assignedOnDelete?.allSatisfy({ key.columns.indices.contains($0) }) == false
     { return false }
     if let key = partitionKey, key.columns.isEmpty || !key.usedColumns.allSatisfy(ids.contains) { return false }
+    if let expiryColumn, !ids.contains(expiryColumn) { return false }
     guard publications.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     guard triggers.allSatisfy({ $0.usedColumns.allSatisfy(ids.contains) }) else { return false }
     return zip([0] + ids, ids).allSatisfy(<) && ids.last ?? 0 <= lastColumn && columns.allSatisfy(\.type.isStorable)

@@ -162,6 +162,7 @@ final class CatalogObject: Sendable {
       for membership in table.publications { groups.append(.dependents(of: membership.publication)) }
       if table.conversion != nil { groups.append(.convertedTables) }
       if !table.rowSecurity.isUnused { groups.append(.securedTables) }
+      if table.expiryColumn != nil { groups.append(.tablesWithExpiry) }
     default: break
     }
     return groups
@@ -191,7 +192,7 @@ struct ObjectGroup: Hashable {
   private enum Kind: UInt64 {
     case addOns, addOnsInSchema, operators, partitions, hashedPartitions, publications
     case databases, schemas, types, convertedTables, relationsInSchema, typesInSchema, dependents, users, named
-    case routines, routinesInSchema, routinesNamed, implicitTableUsers, securedTables
+    case routines, routinesInSchema, routinesNamed, implicitTableUsers, securedTables, tablesWithExpiry
   }
 
   let id: UInt64
@@ -203,6 +204,7 @@ struct ObjectGroup: Hashable {
   static let types = ObjectGroup(.types)
   static let convertedTables = ObjectGroup(.convertedTables)
   static let securedTables = ObjectGroup(.securedTables)
+  static let tablesWithExpiry = ObjectGroup(.tablesWithExpiry)
   static let publications = ObjectGroup(.publications)
   static let hashedPartitions = ObjectGroup(.hashedPartitions)
   static let addOns = ObjectGroup(.addOns)

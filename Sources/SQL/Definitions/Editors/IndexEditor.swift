@@ -16,6 +16,7 @@ struct IndexEditor {
     index: OID, table: OID
   )? {
     guard var table = try editor.lockIndexableTable(name) else { return nil }
+    if let name = syntax.name, fills, !ifNotExists { try ExpiryEditor(editor).releaseName(name, in: &table) }
     let schema = editor.names.catalog.schema(table.schema)?.name
     if let name = syntax.name,
       try editor.claim(Syntax.Name(schema: schema, name: name), ifNotExists: ifNotExists) == nil

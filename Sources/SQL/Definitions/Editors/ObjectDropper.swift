@@ -274,6 +274,10 @@ struct ObjectDropper {
       // That may have removed some of the other dependents.
       table = try editor.lockTable(oid)
     }
+    if table.expiryColumn == id {
+      try cascade(to: "the expiry of rows in table \(table.name)", from: "column \(name) of table \(table.name)")
+      try ExpiryEditor(editor).setColumn(nil, of: oid)
+    }
     try TriggerEditor(editor).removeTriggers(of: oid) { trigger in
       guard trigger.usedColumns.contains(id) else { return false }
       try cascade(to: "trigger \(trigger.name) on table \(table.name)", from: "column \(name) of table \(table.name)")

@@ -112,7 +112,7 @@ struct SchemaEditor {
     case .createWithHints(let creation, let name, let hints):
       return try HintEditor(self).create(creation, named: name, hints)
     case .alterHints(let object, let hints):
-      let lock: SchemaLock = ShardingEditor.isNeeded(for: hints) ? .exclusive : .besideWriters(removesStorage: false)
+      let lock: SchemaLock = HintEditor.areOnlyHints(hints) ? .besideWriters(removesStorage: false) : .exclusive
       try HintEditor(locking(lock)).alter(object, hints)
     case .truncate(let names, let restartsIdentity, let cascades):
       try tables.truncate(names, restartsIdentity: restartsIdentity, cascades: cascades)

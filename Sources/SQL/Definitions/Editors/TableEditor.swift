@@ -224,7 +224,8 @@ struct TableEditor {
         try constraints.setTiming(of: name, in: oid, isDeferrable: isDeferrable, isInitiallyDeferred: isDeferred)
       }
     }
-    try ShardingEditor(editor).alter(name, changes.compactMap { if case .hint(let hint) = $0 { hint } else { nil } })
+    let hints: [Syntax.HintChange] = changes.compactMap { if case .hint(let hint) = $0 { hint } else { nil } }
+    try HintEditor(editor).applyOptions(hints, to: name)
   }
 
   func truncate(_ names: [Syntax.Name], restartsIdentity: Bool, cascades: Bool) throws {

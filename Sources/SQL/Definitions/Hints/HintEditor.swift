@@ -12,11 +12,16 @@ struct HintEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
+  /// Whether the changes leave the table's sharding and the expiry of its rows as they are.
+  static func areOnlyHints(_ changes: [Syntax.HintChange]) -> Bool {
+    !ShardingEditor.isNeeded(for: changes) && !ExpiryEditor.isNeeded(for: changes)
+  }
+
   func create(_ creation: Syntax.Definition, named name: Syntax.Name, _ changes: [Syntax.HintChange]) throws
     -> CommandTag
   {
     var checked: StorageHints?
-    for case .parameters(let list) in changes { try StorageParameters.table.apply(list.withoutSharding, to: &checked) }
+    for case .parameters(let list) in changes { try StorageParameters.table.apply(list.hints, to: &checked) }
     let qualified = Syntax.Name(schema: try editor.creationSchema(for: name).name, name: name.name)
     let isNew = try editor.names.find(qualified) == nil
     var isLogged = true
@@ -28,6 +33,7 @@ struct HintEditor {
     guard isNew else { return tag }
     try editor.refresh()
     try store(changes, of: Syntax.Object(kind: .table, name: qualified))
+    try ExpiryEditor(editor).alter(qualified, changes)
     return tag
   }
 
@@ -40,10 +46,16 @@ struct HintEditor {
 
   func alter(_ object: Syntax.Object, _ changes: [Syntax.HintChange]) throws {
     try store(changes, of: object)
-    try ShardingEditor(editor).alter(object.name, changes)
+    try applyOptions(changes, to: object.name)
   }
 
-  /// Applies all changes except those of a table's sharding.
+  /// Applies the parameters that have an effect: those of a table's sharding, and its expiry column.
+  func applyOptions(_ changes: [Syntax.HintChange], to name: Syntax.Name) throws {
+    try ShardingEditor(editor).alter(name, changes)
+    try ExpiryEditor(editor).alter(name, changes)
+  }
+
+  /// Applies all changes except those of `applyOptions`.
   func store(_ changes: [Syntax.HintChange], of object: Syntax.Object) throws {
     for change in changes {
       guard let relation = try editor.lockRelation(object.name) else {
@@ -53,7 +65,7 @@ struct HintEditor {
         throw SQLError.wrongKind(object.name, object.kind)
       }
       switch (relation, change) {
-      case (.table, .parameters(let list)) where list.withoutSharding.isEmpty: break
+      case (.table, .parameters(let list)) where list.hints.isEmpty: break
       case (.table(let table), _) where table.isImplicit,
         (.index(_, let table), _) where table.isImplicit:
         throw editor.lacksDescriptor(for: "a storage hint for table \"\(table.name)\"")
@@ -81,11 +93,11 @@ struct HintEditor {
 
   private func apply(_ change: Syntax.HintChange, to table: inout TableDescriptor) throws {
     switch change {
-    case .parameters(let list) where table.isPartitioned && list.withoutSharding.contains(where: { $0.value != nil }):
+    case .parameters(let list) where table.isPartitioned && list.hints.contains(where: { $0.value != nil }):
       throw SQLError.invalidParameter("a partitioned table has no storage parameters")
     case .cluster where table.isPartitioned:
       throw SQLError(.featureNotSupported, "cannot mark index clustered in partitioned table")
-    case .parameters(let list): try StorageParameters.table.apply(list.withoutSharding, to: &table.hints)
+    case .parameters(let list): try StorageParameters.table.apply(list.hints, to: &table.hints)
     case .setLogged(let isLogged): try setLogged(isLogged, of: &table)
     case .cluster(let name):
       try mark(name, as: .clustered, in: &table) { index, _ in
@@ -189,4 +201,9 @@ struct HintEditor {
     sequence.isUnlogged = isLogged ? nil : true
     try editor.save(.sequence(sequence))
   }
+}
+
+extension [Syntax.StorageParameter] {
+  /// The parameters of a table that have no effect.
+  fileprivate var hints: [Syntax.StorageParameter] { withoutSharding.filter { $0.name != ExpiryEditor.parameter } }
 }

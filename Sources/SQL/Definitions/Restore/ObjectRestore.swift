@@ -247,6 +247,9 @@ struct ObjectRestore {
       let own: [(CatalogKey, [UInt8])] = [(.allocator, allocator.json), (.version, Array(record.nonce.utf8))]
       try Self.fillCatalog(of: database, with: own + rows(of: restored, record), session.transaction)
       try editor.save(.database(database))
+      for case .table(let table) in restored.entries {
+        session.transaction.changes.expiry.noteDefinition(of: table, in: database)
+      }
       if let count = backup.replicas { try ReplicaChoiceEditor(session, for: database).setCount(count) }
       try roles.restoreDefaults(of: backup, in: database)
     } else {

@@ -323,6 +323,11 @@ final class RestoredDefinitions {
     }
     if !source.publications.isEmpty { warnings.append("\(backup.describe(source)) was not added to its publications") }
     var table = source
+    // A copy is often made in order to look at rows that have been deleted since.
+    if isCopy, table.expiryColumn.take() != nil {
+      warnings.append(
+        "the rows of the copy of \(backup.describe(source)) do not expire until you set its expiry_column")
+    }
     table.publications = []
     table.referencedBy.removeAll { created[$0] == nil }
     table.foreignKeys.removeAll { created[$0.parent] == nil }

@@ -44,7 +44,7 @@ struct DefinitionStatements {
       "(" + (try list(member).map { Quoting.identifier(try Self.name($0, in: member)) }.joined(separator: ", ")) + ")"
     }
 
-    private static func name(_ value: JSONValue?, in member: String) throws -> String {
+    static func name(_ value: JSONValue?, in member: String) throws -> String {
       guard case .string(let name)? = value, Name(name).isValid else {
         throw invalid("\(member) needs a name of 1 to 63 bytes.")
       }
@@ -69,10 +69,10 @@ struct DefinitionStatements {
   var qualifiedName: String { qualified(Quoting.identifier(table)) }
   private func qualified(_ identifier: String) -> String { Quoting.identifier(schema) + "." + identifier }
 
-  static func asksForSQL(_ json: JSONValue) -> Bool {
-    (try? Members(json)).map {
-      var members = $0; return members.take("sql") != nil
-    } ?? false
+  /// Returns whether a description has a member.
+  static func has(_ member: String, in json: JSONValue) -> Bool {
+    var members = try? Members(json)
+    return members?.take(member) != nil
   }
 
   mutating func create(_ json: JSONValue) throws -> String {
@@ -91,9 +91,15 @@ struct DefinitionStatements {
     var sharding = Sharding()
     let options = try options(&members, applyingTo: &sharding)
     try sharding.validate()
+    var parameters = sharding.isDefault ? [] : [options]
+    if let column = members.take("expiry_column") { parameters.append(try expiryParameter(column)) }
     try members.finish()
     return "CREATE TABLE \(qualifiedName) (\(columns.joined(separator: ", ")), PRIMARY KEY \(key))"
-      + (sharding.isDefault ? "" : " WITH (\(options))")
+      + (parameters.isEmpty ? "" : " WITH (\(parameters.joined(separator: ", ")))")
+  }
+
+  private func expiryParameter(_ column: JSONValue) throws -> String {
+    "expiry_column = " + Quoting.literal(try Members.name(column, in: "expiry_column"))
   }
 
   /// Checks the members that are options for sharding, and returns them as storage parameters.
@@ -157,13 +163,18 @@ struct DefinitionStatements {
       var checked = Sharding()
       try checked.set(.replicas, to: value)
       return alter + "SET (replicas = \(String(utf8: value.bytes)))"
+    case "set_expiry":
+      guard let column = change.take("expiry_column") else {
+        throw invalid("set_expiry needs expiry_column: the name of a column, or null.")
+      }
+      return alter + (column == .null ? "RESET (expiry_column)" : "SET (\(try expiryParameter(column)))")
     case "rename":
       table = try change.name("to")
       return alter + "RENAME TO " + Quoting.identifier(table)
     default:
       throw invalid(
         "op must be add_column, drop_column, rename_column, alter_column, add_index, drop_index, add_check, add_foreign_key, "
-          + "drop_constraint, set_replicas or rename.")
+          + "drop_constraint, set_replicas, set_expiry or rename.")
     }
   }
 

@@ -47,7 +47,11 @@ struct TableDefinitions {
   private func newTypedTable() throws -> String? {
     guard case .createTable(let body) = call.request.operation, call.isInDefaultSchema else { return nil }
     if body.count > Self.laneBodyBytesMax { session.leaveLane() }
-    guard !DefinitionStatements.asksForSQL(try JSONValue.parse(body).withBoundedMarks) else { return nil }
+    let json = try JSONValue.parse(body).withBoundedMarks
+    // Such a table is created with an index.
+    guard !DefinitionStatements.has("sql", in: json), !DefinitionStatements.has("expiry_column", in: json) else {
+      return nil
+    }
     return try TableDescription.parse(body).name
   }
 
@@ -126,8 +130,9 @@ struct TableDefinitions {
 
   private func create(_ body: [UInt8]) throws -> Reply {
     var statements = DefinitionStatements(schema: call.schemaName, table: "")
-    statements.keepsJSONText = try newTypedTable() != nil
-    let text = try statements.create(JSONValue.parse(body).withBoundedMarks)
+    let json = try JSONValue.parse(body).withBoundedMarks
+    statements.keepsJSONText = call.isInDefaultSchema && !DefinitionStatements.has("sql", in: json)
+    let text = try statements.create(json)
     try recording("CREATE TABLE", statements.table) { try execute([text]) }
     var reply = Reply(outcome: .created, body: Self.describe(try table(statements.table), call))
     reply.resource = .table(statements.table)
@@ -196,6 +201,7 @@ struct TableDefinitions {
       "replicas": .number(Array(String(replicas).utf8)),
       "auto_split": sharding.autoSplits ? nil : .bool(false),
       "colocation": sharding.colocation.map(JSONValue.string),
+      "expiry_column": table.expiryColumn.map { .string(table.column($0).name) },
       "indexes": indexes.isEmpty ? nil : .array(indexes), "storage": .string(typed == nil ? "sql" : "typed"),
     ]).bytes
   }

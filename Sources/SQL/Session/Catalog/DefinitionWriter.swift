@@ -38,8 +38,11 @@ package struct DefinitionWriter {
     try transaction.storage.write([(try transaction.catalogTable().key(key), row)])
   }
 
-  /// Must follow each write of a table's descriptor, so that the commit establishes its fence.
+  /// Must follow each write of a table's descriptor, so that the commit establishes its fence and its expiry. Throws 42804.
   package func noteWrite(of table: TableDescriptor) throws {
+    try table.checkExpiryColumn()
+    changes.expiry.noteDefinition(of: table, in: transaction.database)
+    changes.expiry.noteChange(of: table, in: transaction.stored)
     guard table.hasNamedStorage else { return }
     if transaction.stored.table(table.oid) == nil {
       transaction.locks.catalogRows.forgetLock(on: try transaction.catalogTable().key(.object(table.oid)))
@@ -61,6 +64,7 @@ package struct DefinitionWriter {
       try transaction.locks.catalogRows.upgradeForCommit(
         of: changes.writes.keys, in: transaction.catalogTable(), as: transaction.stored, transaction.storage, node)
       try establishFences()
+      for database in changes.expiry.databases { try ExpiryRegistry.add(database, in: transaction) }
     }
     if changes.policy.isRestrictive { try FreedNames(transaction).record(changes.sealedStorage) }
     if transaction.changesPolicy { try changes.policy.write(transaction.session.access, transaction) }

@@ -23,6 +23,7 @@ package final class DefinitionChanges {
   /// The named storage that has a table lock, and that the commit therefore drops.
   package var sealedStorage: [Table] = []
   var policy = PolicyChange()
+  package var expiry = ExpiryChanges()
   /// The OIDs that have been reserved for new objects. They outlast a rollback to a savepoint.
   package var reserved: OIDReservation?
 

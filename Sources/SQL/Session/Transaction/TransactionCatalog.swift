@@ -50,7 +50,7 @@ package final class TransactionCatalog {
   /// Set once the transaction uses definitions that are newer than its snapshot.
   private(set) var adopted: AdoptedDefinitions?
   /// Nil until `openChanges`.
-  private(set) var changes: DefinitionChanges?
+  package private(set) var changes: DefinitionChanges?
   /// Empty unless the transaction is serializable.
   var reads = DefinitionReads.State()
 

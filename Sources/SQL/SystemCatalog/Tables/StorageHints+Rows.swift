@@ -29,7 +29,8 @@ extension Relation {
     case .table(let table):
       isUnlogged = table.hints?[.persistence] != nil
       let sharding: [String] = withSharding ? ShardingListing.parameters(of: table.sharding) : []
-      let texts: [String] = (table.hints?.texts ?? []) + sharding
+      let expiry: [String] = table.expiryColumn.map { ["expiry_column=" + table.column($0).name] } ?? []
+      let texts: [String] = (table.hints?.texts ?? []) + expiry + sharding
       if !texts.isEmpty { row["reloptions"] = StorageHints.options(texts) }
       if let letter = table.hints?[.replicaIdentity] { row["relreplident"] = .text(letter) }
     case .index(let index, let table):

@@ -60,7 +60,8 @@ enum CallMethod: String, CaseIterable {
     case .get, .lookup, .execute: 3
     case .delete: 4
     case .put, .update, .watch: 5
-    case .createTable, .scan, .watchKeys: 8
+    case .scan, .watchKeys: 8
+    case .createTable: 9
     }
   }
 

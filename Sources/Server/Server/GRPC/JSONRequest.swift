@@ -166,6 +166,7 @@ struct JSONRequest {
     if case let replicas = try message.unsigned(6), replicas > 0 { json.add("replicas", replicas) }
     if message.has(7), try !message.bool(7) { json.add("auto_split", json: Array("false".utf8)) }
     if case let group = try message.string(8), !group.isEmpty { json.add("colocation", group) }
+    if case let column = try message.string(9), !column.isEmpty { json.add("expiry_column", column) }
     return json.finish()
   }
 

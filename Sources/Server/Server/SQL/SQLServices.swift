@@ -64,5 +64,6 @@ package protocol ClientWorkload: WorkloadContext {
   /// The user who holds the most memory for SQL on this node, and that user's largest session.
   var mostMemory: [UInt8]? { get }
   var failingSubscriptions: [[UInt8]] { get }
+  var failingExpiry: [[UInt8]] { get }
   var containedTraps: [[UInt8]] { get }
 }

@@ -46,7 +46,7 @@ package protocol SessionRunner: AnyObject {
 
   /// Frees the threads and stacks that are no longer needed.
   func releaseUnused(at now: Instant)
-  /// Starts the subscriptions and the removal of unused storage, if they are due. Call it in lane 0, while the node serves.
+  /// Starts the subscriptions, the expiry of rows and other maintenance, if they are due. Call it in lane 0, while the node serves.
   func startBackgroundWork(at now: Instant)
   /// Returns the transactions of all lanes since the previous call, busiest database first. Call it in lane 0.
   func measureClientLoad() -> [ClientLoad]

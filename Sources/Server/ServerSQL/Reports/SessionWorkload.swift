@@ -66,6 +66,8 @@ struct SessionWorkload: ClientWorkload {
     SubscriptionMonitor(service: sql.subscriptions).failures(databases: sql.engine.catalog(of: .standard))
   }
 
+  var failingExpiry: [[UInt8]] { sql.expiry.failures }
+
   /// The ledger is the whole node's, so only the first lane reports it.
   var containedTraps: [[UInt8]] { isFirstLane ? sql.shared.traps.rows : [] }
 

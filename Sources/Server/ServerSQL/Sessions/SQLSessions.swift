@@ -64,6 +64,7 @@ final class SQLSessions: SessionRunner {
   private let trapReporter: TrapReporter
   private let adoption: AdoptionScheduler
   private let replicaRules = ReplicaRuleScheduler()
+  let expiry = ExpiryScheduler()
   private let node: Node
   private let inbox: Inbox
   /// Iterated only where the order does not matter.
@@ -302,6 +303,7 @@ final class SQLSessions: SessionRunner {
     launchSubscriptions()
     adoption.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     replicaRules.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
+    expiry.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     if node.isLeader, node.catalog.table(named: StorageName.catalog) != nil { sweepIfDue(at: now) }
   }
 

@@ -44,15 +44,16 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case cached
   /// Strictly serializable transactions over several colocation groups and a cached table.
   case lists
+  /// Rows that expire while others extend them. No seed chooses it.
+  case expiry
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
   /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    let choices = Self.allCases.filter {
-      $0 != .mixed && $0 != .paths && $0 != .reclaims && $0 != .cached && $0 != .lists && $0 != .planned
-    }
+    let others: [Self] = [.mixed, .paths, .reclaims, .cached, .lists, .expiry, .planned]
+    let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
       switch position {
       case ..<64: .mixed
@@ -80,6 +81,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .paths: [PathWorkload.table] + PathWorkload.indexes
     case .cached: CachedTableWorkload.tables
     case .lists: ListWorkload.tables
+    case .expiry: ExpiryWorkload.tables
     case .fences: FencedTable.names
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access, .reclaims: []
@@ -106,13 +108,15 @@ extension Traits {
     checkpointLogBytes = 192 << 10
     hasLeases = true
     if focus == .fences || focus == .reclaims, finalizedAt == .never { finalizedAt = .zero }
-    if focus.usesCachedTable { finalizedAt = .zero }
+    if focus.usesCachedTable || focus == .expiry { finalizedAt = .zero }
     // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
     if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.
     lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
     changesCores = false
-    if focus == .exclusion || focus == .slots || focus == .epochs { hasPlacement = options.placement ?? true }
+    if focus == .exclusion || focus == .slots || focus == .epochs || focus == .expiry {
+      hasPlacement = options.placement ?? true
+    }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
     guard focus == .planned else { return }
     // A replica needs a spare node and a spare lane to move to.

@@ -49,6 +49,7 @@ final class SQLWorkload {
   private lazy var cached = CachedTableWorkload(clients)
   private lazy var lists = ListWorkload(clients, log: log.lists)
   private lazy var paths = PathWorkload(clients)
+  private lazy var expiry = ExpiryWorkload(clients)
   private lazy var storage = StorageWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
@@ -96,6 +97,7 @@ final class SQLWorkload {
     if clients.focus == .cached { try cached.createSchema(connection) }
     if clients.focus == .lists { try lists.createSchema(connection) }
     if clients.focus == .paths { try paths.createSchema(connection) }
+    if clients.focus == .expiry { try expiry.createSchema(connection) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
@@ -123,6 +125,7 @@ final class SQLWorkload {
     case .cached: try cached.act(connection)
     case .lists: try lists.act(connection)
     case .paths: try paths.act(connection)
+    case .expiry: try expiry.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
     case .reclaims: try reclaims.act(connection)
@@ -399,6 +402,7 @@ final class SQLWorkload {
     if clients.focus == .planned { try planned.checkAtTheEnd(connection) }
     if clients.focus == .slots { try slots.checkAtTheEnd(connection) }
     if clients.focus == .cached { try cached.check(connection) }
+    if clients.focus == .expiry { try expiry.checkAtTheEnd(connection) }
     if clients.focus == .lists { try lists.checkAtTheEnd(connection, mayHaveLosses: log.mayHaveLosses) }
     let cachedTables = clients.focus.usesCachedTable ? clients.focus.tables.count : 0
     let slotTables = clients.focus == .slots ? SlotWorkload.tables.count : 0
@@ -407,13 +411,14 @@ final class SQLWorkload {
       clients.focus == .partitions ? PartitionWorkload.tables.count + TenantWorkload.tables.count : 0
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count + 1 : 0
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
+    let expiryTables = clients.focus == .expiry ? ExpiryWorkload.storedTables : 0
     let pathTables = clients.focus == .paths ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
       + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
-      + log.finalConversions.count + slotTables + storageTables + pathTables + cachedTables
+      + log.finalConversions.count + slotTables + storageTables + pathTables + cachedTables + expiryTables
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")

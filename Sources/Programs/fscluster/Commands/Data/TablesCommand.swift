@@ -11,8 +11,8 @@ import FileStoreClient
 /// could remove a table that someone has just created again.
 struct TablesCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "tables", abstract: "List, describe, create or drop tables.",
-    subcommands: [List.self, Describe.self, Create.self, Drop.self], defaultSubcommand: List.self)
+    commandName: "tables", abstract: "List, describe, create or drop tables, or make their rows expire.",
+    subcommands: [List.self, Describe.self, Create.self, Expire.self, Drop.self], defaultSubcommand: List.self)
 
   /// `fscluster tables list`
   struct List: ParsableCommand {
@@ -68,11 +68,12 @@ struct TablesCommand: ParsableCommand {
         columns.append([text(column["name"]), text(column["type"]), nullable, text(column["default"])])
       }
       let key: [String] = (description["primary_key"]?.elements ?? []).map { text($0) }
-      let options: [[String]] = [
+      var options: [[String]] = [
         ["primary key", key.joined(separator: ", ")], ["partition", text(description["partition"])],
         ["replicas", text(description["replicas"])],
         ["auto split", text(description["auto_split"]) == "false" ? "no" : "yes"],
       ]
+      if let column = description["expiry_column"] { options.append(["expiry column", text(column)]) }
       return Pretty.table(columns) + [""] + Pretty.table(options)
     }
   }
@@ -100,6 +101,8 @@ struct TablesCommand: ParsableCommand {
     @Option(help: ArgumentHelp("Replicas of each shard, 1 to 9 (default: 3).", valueName: "number"))
     var replicas: UInt32?
     @OptionGroup var sharding: ShardingOptions
+    @Option(help: ArgumentHelp("Delete each row after its time in this timestamp column.", valueName: "column"))
+    var expiryColumn: String?
     @Flag(help: "Print the new table's description as JSON.") var json = false
     @OptionGroup var scope: ScopeOptions
     @OptionGroup var connection: LocationOptions
@@ -118,6 +121,7 @@ struct TablesCommand: ParsableCommand {
       set("name", .string(table.name))
       if let replicas { set("replicas", .number(Array(String(replicas).utf8))) }
       for member in sharding.members { set(member.name, member.value) }
+      if let expiryColumn { set("expiry_column", .string(expiryColumn)) }
       let request = ClientRequest(.post, "/v1/tables", body: JSONValue.object(members).bytes)
       let body = try Cluster(scope.applied(to: connection.clientConfiguration())).access(request).body
       Console.out(json ? String(decoding: body, as: UTF8.self) : "created table \(Pretty.printable(table.name))")
@@ -159,6 +163,37 @@ struct TablesCommand: ParsableCommand {
         JSONValue.Member(name: "type", value: .string(type)),
         JSONValue.Member(name: "nullable", value: .bool(isNullable)),
       ])
+    }
+  }
+
+  /// `fscluster tables expire TABLE --column COLUMN`
+  struct Expire: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Make a table's rows expire, or stop that. Exits with 4 if the table does not exist.")
+
+    @OptionGroup var table: TableName
+    @Option(help: ArgumentHelp("Delete each row after its time in this timestamp column.", valueName: "column"))
+    var column: String?
+    @Flag(help: "Stop deleting expired rows.") var never = false
+    @Flag(help: "Print the table's description as JSON.") var json = false
+    @OptionGroup var scope: ScopeOptions
+    @OptionGroup var connection: ConnectionOptions
+
+    func validate() throws {
+      guard never == (column == nil) else { throw ValidationError("Specify either --column or --never.") }
+    }
+
+    func run() throws(CommandError) {
+      let change = JSONValue.object([
+        .init(name: "op", value: .string("set_expiry")),
+        .init(name: "expiry_column", value: column.map(JSONValue.string) ?? .null),
+      ])
+      let body = JSONValue.object([.init(name: "changes", value: .array([change]))]).bytes
+      let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
+      let response = try cluster.access(ClientRequest(.patch, table.path, body: body), notFound: "table-not-found")
+      if json { return Console.out(String(decoding: response.body, as: UTF8.self)) }
+      let effect = column.map { "expire by column \(Pretty.printable($0))" } ?? "do not expire"
+      Console.out("the rows of table \(Pretty.printable(table.name)) \(effect)")
     }
   }
 

@@ -1,0 +1,121 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSTables
+
+/// Finds the tables that have expired rows (Docs/Decisions/0220). It reads at most one index entry for each, and runs no code of users.
+package struct ExpiryPoll {
+  package struct Result: Sendable {
+    /// The progress of all targets that exist, except the busy ones. Iterated only where the order does not matter.
+    package var progress: [ExpiryTarget: ExpiryProgress] = [:]
+    package var due: [ExpiryTarget] = []
+    /// The time of the reads that have succeeded.
+    package var workTime = Nanoseconds.zero
+  }
+
+  private let session: SessionState
+  private var node: NodeClient { session.node }
+
+  /// An unavailable shard delays the other tables by this much.
+  private static let readTime = Nanoseconds.seconds(2)
+  /// Loading a large catalog takes longer.
+  private static let catalogTime = Nanoseconds.seconds(15)
+
+  package init(engine: SQLEngine, host: any SessionHost) {
+    session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+  }
+
+  /// Continues from the `known` progress, and skips the `busy` targets. Throws if the list of databases cannot be read.
+  package func run(from known: [ExpiryTarget: ExpiryProgress], skipping busy: Set<ExpiryTarget>) throws -> Result {
+    var result = Result()
+    let databases = try limited(to: Self.catalogTime) { () -> [DatabaseDescriptor] in
+      if ExpiryRegistry(node) == nil { try node.perform(.refreshDirectory) }
+      return try node.isStandby ? [] : ExpiryRegistry(node)?.databases() ?? []
+    }
+    for database in databases {
+      let start = node.host.now
+      let catalog: StoredCatalog
+      do { catalog = try limited(to: Self.catalogTime) { try self.catalog(of: database) } } catch {
+        for (target, progress) in known where target.database == database && !busy.contains(target) {
+          result.progress[target] = progress
+          result.progress[target]?.pause(after: SQLError(error), at: node.host.now)
+        }
+        continue
+      }
+      result.workTime = result.workTime + (node.host.now - start)
+      for table in catalog.expiringLeaves {
+        let name = RelationName(table.name, schema: catalog.schemaName(table.schema) ?? "", in: database).text
+        for column in catalog.expiryColumns(of: table) {
+          let target = ExpiryTarget(database: database, table: table.oid, column: column)
+          guard !busy.contains(target), let index = table.expiryIndex(on: column), let storage = index.storage else {
+            continue
+          }
+          var progress = ExpiryProgress(name: name, owner: table.owner, indexStorage: storage)
+          if let earlier = known[target], earlier.indexStorage == storage { progress = earlier }
+          progress.name = name
+          progress.owner = table.owner
+          if progress.wake(at: node.host.now), isDue(table, index, &progress, time: &result.workTime) {
+            result.due.append(target)
+          }
+          result.progress[target] = progress
+        }
+      }
+    }
+    return result
+  }
+
+  private func limited<Value>(to time: Nanoseconds, _ body: () throws -> Value) rethrows -> Value {
+    node.startStatementTimer(timeout: time)
+    defer { node.timer.stop() }
+    return try body()
+  }
+
+  private func catalog(of database: DatabaseDescriptor) throws -> StoredCatalog {
+    if CatalogTable(database, in: node.directory) == nil { try node.perform(.refreshDirectory) }
+    return try session.inOwnTransaction(on: database) {
+      let transaction = session.transaction
+      if transaction.stored.tablesWithExpiry.isEmpty { try ExpiryRegistry(node)?.removeIfUnused(in: transaction) }
+      return transaction.stored
+    }
+  }
+
+  private func isDue(
+    _ table: TableDescriptor, _ index: IndexDescriptor, _ progress: inout ExpiryProgress, time: inout Nanoseconds
+  ) -> Bool {
+    let start = node.host.now
+    do {
+      let isDue = try limited(to: Self.readTime) { try hasUnreadEntry(in: index, of: table, progress) }
+      time = time + (node.host.now - start)
+      // Until garbage collection, the first read of a pass crosses the versions of the deleted entries.
+      if progress.isAtStart { progress.noteWaste(node.host.now - start) }
+      if !isDue { progress.noteCaughtUp(at: node.host.now) }
+      return isDue
+    } catch {
+      progress.pause(after: SQLError(error), at: node.host.now)
+      return false
+    }
+  }
+
+  private func hasUnreadEntry(in index: IndexDescriptor, of table: TableDescriptor, _ progress: ExpiryProgress) throws
+    -> Bool
+  {
+    if table.storedTable(of: index, in: node.directory) == nil { try node.perform(.refreshDirectory) }
+    guard let stored = table.storedTable(of: index, in: node.directory),
+      let range = progress.unread(of: TableLayout(table, index: index, in: stored).entries(dueAt: node.clockTime))
+    else { return false }
+    let page = try node.autonomously { try $0.execute([.scan(range, limit: 1, .never)])[0].page }
+    return !page.rows.isEmpty || page.rest != nil
+  }
+}
+
+extension TableLayout {
+  /// Returns the entries of an expiry index whose time is not after `time`, in microseconds since 2000.
+  func entries(dueAt time: Int64) -> KeyRange {
+    guard var upper = keyPrefix([.int(time)]) else { preconditionFailure("a timestamp fits in a key") }
+    moveToEnd(ofPrefix: &upper)
+    return KeyRange(lower: wholeRange.lower, upper: upper)
+  }
+}

@@ -1,0 +1,157 @@
+import FSAPI
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLExecutor
+import FSSQLPlanner
+import FSSQLSession
+import FSSQLStorage
+import FSSQLSyntax
+import FSSQLTypes
+import FSTables
+
+/// Deletes the expired rows of one table for a short time, as its owner (Docs/Decisions/0220).
+///
+/// Each batch is one transaction, and to triggers one DELETE:
+///
+///     lock the descriptor ─► read due index entries ─► lock their rows ─► check each time again ─► delete ─► commit
+///
+/// Only the check under the row's lock decides. The index, the `ExpiryProgress` and the choice of the node are hints, so two workers of
+/// one table are safe.
+package final class ExpiryWorker {
+  package struct Result: Sendable {
+    package var progress: ExpiryProgress
+    package var deletedRows: UInt64 = 0
+    /// The times that a row or the whole table has failed.
+    package var errors: UInt64 = 0
+    /// Whether the time has run out while rows were still due.
+    package var hasMore = false
+  }
+
+  /// The rows of some consecutive index entries.
+  private struct Batch {
+    var keys: [[UInt8]]
+    /// The key after those entries.
+    var end: [UInt8]
+    var isLast: Bool
+  }
+
+  /// The table no longer is as the poll has found it.
+  private struct TargetChanged: Error {}
+
+  private let session: SessionState
+  private let target: ExpiryTarget
+  private var result: Result
+  private var now: Instant { session.node.host.now }
+
+  /// After this time, other tables get their turn.
+  private static let turnTime = Nanoseconds.seconds(1)
+  private static let batchTimeout = Nanoseconds.seconds(5)
+  /// The deletion of one row cannot be divided, and may cascade to many others.
+  private static let rowTimeout = Nanoseconds.seconds(60)
+  /// These override the defaults of the owner and of the database.
+  private static let settings: [(String, String)] = [
+    ("role", "none"), ("lock_timeout", "200ms"), ("transaction_timeout", "0"), ("default_transaction_read_only", "off"),
+  ]
+
+  package init(_ target: ExpiryTarget, from progress: ExpiryProgress, engine: SQLEngine, host: any SessionHost) {
+    session = SessionState(engine: engine, host: host, user: progress.owner, processID: 0)
+    session.nested.host = .withoutClient
+    session.identity.database = target.database
+    self.target = target
+    result = Result(progress: progress)
+  }
+
+  package func run() -> Result {
+    let deadline = now + Self.turnTime
+    do {
+      try InitialSettings(session.access, session.settings, session.notices, session.timer).apply(
+        node: [], client: Self.settings)
+      session.access.checksSearchPath = true
+      repeat { result.hasMore = try session.memory.payingForTransients(step) } while result.hasMore && now < deadline
+    } catch {
+      result.hasMore = false
+      guard !(error is TargetChanged), case let cause = SQLError(error), cause.state != .lockNotAvailable else {
+        return result
+      }
+      result.errors += 1
+      result.progress.pause(after: cause, at: now)
+    }
+    return result
+  }
+
+  /// Runs one transaction, and returns whether more rows may be due. Throws an error that concerns the whole table.
+  private func step() throws -> Bool {
+    let start = now
+    session.node.startStatementTimer(timeout: result.progress.batchRows == 1 ? Self.rowTimeout : Self.batchTimeout)
+    defer {
+      session.timer.stop()
+      session.notices.pending = []
+    }
+    var attempted: Batch?
+    do {
+      let count = try session.inOwnTransaction(on: target.database) { () -> Int in
+        attempted = nil
+        let (table, index) = try lockTable()
+        let time = session.node.clockTime
+        attempted = try readBatch(of: table, index, dueAt: time)
+        return try delete(attempted?.keys ?? [], from: table, dueAt: time)
+      }
+      result.deletedRows += UInt64(count)
+      result.progress.noteCommit(after: now - start)
+      if count < attempted?.keys.count ?? 0 { result.progress.noteWaste(now - start) }
+    } catch {
+      let cause = SQLError(error)
+      guard let rows = attempted?.keys.count, rows > 0, session.node.host.interruption == nil else { throw error }
+      result.progress.noteWaste(now - start)
+      // A single row is given up only after an attempt with the longer timeout.
+      guard rows == 1, result.progress.batchRows == 1 else {
+        result.progress.narrow(from: rows)
+        return true
+      }
+      if cause.state != .lockNotAvailable {
+        result.errors += 1
+        result.progress.noteFailure(cause, at: now)
+      }
+    }
+    if let attempted { result.progress.advance(to: attempted.end) }
+    guard attempted?.isLast != false else { return true }
+    result.progress.noteCaughtUp(at: now)
+    return false
+  }
+
+  /// Throws 42501 if the owner has given up the privilege DELETE, and 55P03 during a schema change.
+  private func lockTable() throws -> (TableDescriptor, IndexDescriptor) {
+    let transaction = session.transaction
+    guard !session.node.isStandby, transaction.stored.table(target.table) != nil else { throw TargetChanged() }
+    try transaction.lockDescriptors([target.table])
+    guard let table = transaction.stored.table(target.table), table.owner == result.progress.owner,
+      transaction.stored.expiryColumns(of: table).contains(target.column),
+      let index = table.expiryIndex(on: target.column), index.storage == result.progress.indexStorage
+    else { throw TargetChanged() }
+    try session.access.authorize([Requirement(object: session.access.securable(.table(table)), privileges: .delete)])
+    return (table, index)
+  }
+
+  private func readBatch(of table: TableDescriptor, _ index: IndexDescriptor, dueAt time: Int64) throws -> Batch? {
+    let transaction = session.transaction
+    let entries = try transaction.layout(of: table, index: index)
+    guard let range = result.progress.unread(of: entries.entries(dueAt: time)) else { return nil }
+    let page = try transaction.storage.execute([.scan(range, limit: result.progress.batchRows, .never)])[0].page
+    let rows = try transaction.layout(of: table)
+    return Batch(
+      keys: try page.rows.map { try rows.rowKey(in: $0.row) }, end: page.rest?.lower ?? range.upper,
+      isLast: page.rest == nil)
+  }
+
+  /// Returns the number of deleted rows. Throws 55P03 if one of them is locked.
+  private func delete(_ keys: [[UInt8]], from table: TableDescriptor, dueAt time: Int64) throws -> Int {
+    guard !keys.isEmpty else { return 0 }
+    _ = try session.transaction.storage.lock(keys, SessionLock(.update, waits: false))
+    // Triggers and policies see everything that was committed before the locks.
+    try session.transaction.renewSnapshot()
+    try session.transaction.confirmCatalog()
+    return try ExpiredRows(
+      of: table, column: target.column, dueAt: time, in: session.transaction, session.statement, session.access
+    ).delete(keys)
+  }
+}

@@ -1,0 +1,138 @@
+import DequeModule
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSRing
+import FSSQL
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+import FSSchema
+import FSServer
+import FSTables
+
+/// Runs the expiry of rows on the leader of the system shard (Docs/Decisions/0220).
+///
+///     ExpiryPoll, once a second ─► the tables with due rows ─► a few ExpiryWorkers, which take turns
+///
+/// Each worker is a session of its own, so a slow or failing trigger delays only its table, and a trap is charged to that table.
+///
+/// Invariant: while a target is `busy`, only its worker changes its progress.
+final class ExpiryScheduler {
+  /// Iterated only if followed by a sort, or where the order does not matter.
+  private var progress: [ExpiryTarget: ExpiryProgress] = [:]
+  /// The targets that have a worker, or wait for one. Iterated only where the order does not matter.
+  private var busy: Set<ExpiryTarget> = []
+  private var waiting: Deque<ExpiryTarget> = []
+  private var workerCount = 0
+  private var isResponsible = false
+  private var isPolling = false
+  private var nextPoll = Instant.zero
+  private var deletedRows: UInt64 = 0
+  private var errors: UInt64 = 0
+
+  private static let workersMax = 4
+  /// With many tables, the polls are spaced so that they take at most one part in this many of the time.
+  private static let timePerPollTime: UInt64 = 10
+  private static let reportedTablesMax = 20
+
+  /// Called once a second.
+  func startIfDue(_ catalog: Catalog, isLeader: Bool, at now: Instant, in sessions: SQLSessions) {
+    isResponsible =
+      isLeader && !catalog.isFenced && catalog.table(named: ExpiryRegistry.tableName) != nil
+      && catalog.table(named: StorageName.restoreMarker) == nil
+    guard isResponsible else {
+      busy.subtract(exchange(&waiting, with: []))
+      progress = [:]
+      return
+    }
+    guard !isPolling, now >= nextPoll else { return }
+    let skipped = busy
+    isPolling = run(for: .task("expiry"), in: sessions) { [progress] host, engine in
+      try ExpiryPoll(engine: engine, host: host).run(from: progress, skipping: skipped)
+    } then: { [self] outcome in
+      isPolling = false
+      guard isResponsible else { return }
+      guard case .success(let poll) = outcome else { return errors += 1 }
+      nextPoll = now + Nanoseconds(Self.timePerPollTime * poll.workTime.rawValue)
+      progress = poll.progress.merging(progress.filter { skipped.contains($0.key) }) { _, own in own }
+      busy.formUnion(poll.due)
+      waiting += poll.due
+      startWorkers(in: sessions)
+    }
+  }
+
+  private func startWorkers(in sessions: SQLSessions) {
+    while workerCount < Self.workersMax, let target = waiting.popFirst() {
+      if isResponsible, startWorker(for: target, in: sessions) { workerCount += 1 } else { busy.remove(target) }
+    }
+  }
+
+  private func startWorker(for target: ExpiryTarget, in sessions: SQLSessions) -> Bool {
+    guard let start = progress[target] else { return false }
+    let owner = TrapOwner.task("expiry of table \(target.table) in database \(target.database.oid)")
+    return run(for: owner, in: sessions) { host, engine in
+      ExpiryWorker(target, from: start, engine: engine, host: host).run()
+    } then: { [self] outcome in
+      workerCount -= 1
+      var hasMore = false
+      switch outcome {
+      case .success(let result):
+        progress[target] = result.progress
+        deletedRows += result.deletedRows
+        errors += result.errors
+        hasMore = result.hasMore
+      case .failure(let error):
+        progress[target]?.pause(after: error, at: Condition.now)
+        errors += 1
+      }
+      if hasMore { waiting.append(target) } else { busy.remove(target) }
+      startWorkers(in: sessions)
+    }
+  }
+
+  /// Like `SQLSessions.call`, for work with any result. A trap is a failure.
+  private func run<Value: Sendable>(
+    for owner: TrapOwner, in sessions: SQLSessions,
+    _ work: @escaping @Sendable (SessionFiber, SQLEngine) throws -> Value,
+    then done: @escaping (Result<Value, SQLError>) -> Void
+  ) -> Bool {
+    let outcome = Outcome<Value>()
+    return sessions.call(for: owner) { fiber, engine in
+      let result = Result { try work(fiber, engine) }.mapError { SQLError($0) }
+      outcome.result.withLock { $0 = result }
+      return Reply(outcome: .done)
+    } then: { _ in
+      done(outcome.result.withLock { $0 })
+    }
+  }
+
+  private final class Outcome<Value: Sendable>: Sendable {
+    let result = SessionMutex<Result<Value, SQLError>>(.failure(.trapped(afterRequestingCommit: false)))
+  }
+
+  // MARK: - Reports
+
+  private var failing: [(table: String, code: String)] {
+    progress.values.compactMap { progress in
+      progress.failure.flatMap { $0.isLasting ? (progress.name, $0.code) : nil }
+    }
+  }
+
+  /// The member `failing_expiry` of `GET /v1/diagnostics`, as JSON objects.
+  var failures: [[UInt8]] {
+    failing.sorted { $0 < $1 }.prefix(Self.reportedTablesMax).map { table, code in
+      var json = JSONObjectWriter()
+      json.add("table", table)
+      json.add("code", code)
+      return json.finish()
+    }
+  }
+
+  func addMetrics(to page: inout Exposition) {
+    page.counter("sql_expired_rows_total", "Expired rows that this node has deleted.", deletedRows)
+    page.counter("sql_expiry_errors_total", "Errors that have kept expired rows from being deleted.", errors)
+    page.gauge(
+      "sql_expiry_failing_tables", "Tables in which the deletion of expired rows keeps failing.", UInt64(failing.count))
+  }
+}

@@ -1,0 +1,333 @@
+"""Tests the expiry of rows. With FS_LONG, the table in which nothing is due has a million rows."""
+
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+import time
+
+import psycopg
+
+import marks
+import postgres
+import test_standby
+from client import Database, TransactionCase, retrying
+from cluster import FSCLUSTER
+from test_changes import Feed
+
+COLUMNS = "(k int primary key, ends timestamptz)"
+EXPIRING = "with (expiry_column = 'ends')"
+PAST, FUTURE = "now() - interval '1 hour'", "now() + interval '1 hour'"
+
+
+class Case(TransactionCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.database = Database(cls.addClassCleanup)
+        cls.cluster, cls.client = cls.database.cluster, cls.database.client
+        cls.sql = cls.enterClassContext(postgres.connect(cls.cluster, 2))
+
+    def tearDown(self):
+        """The job's own transactions come and go, so the cluster never becomes idle."""
+        for node, process in self.cluster.processes.items():
+            self.assertIsNone(process.poll(), self.cluster.log_end(node))
+
+    def connect(self, cluster=None, **changes):
+        return self.enterContext(postgres.connect(cluster or self.cluster, **changes))
+
+    def column(self, query, sql=None):
+        return [row[0] for row in (sql or self.sql).execute(query)]
+
+    def wait_for(self, table, keys, sql=None):
+        self.cluster.wait(lambda: self.column(f"select k from {table} order by k", sql) == keys, f"{table} has the keys {keys}", 120, pause=0.2)
+
+    def indexes(self, table, sql=None):
+        return self.column(f"select indexname from pg_indexes where tablename = '{table}' and indexname not like '%pkey' order by 1", sql)
+
+    def await_poll(self, sql=None):
+        """Returns once the job has examined every table of the database, and has deleted a row of another one."""
+        for _ in range(2):
+            (sql or self.sql).execute(f"create table if not exists probe {COLUMNS} {EXPIRING}; insert into probe values (1, now())")
+            self.wait_for("probe", [], sql)
+
+    def fscluster(self, *arguments, cluster=None):
+        done = subprocess.run(
+            [FSCLUSTER, *map(str, arguments), "--directory", (cluster or self.cluster).path], capture_output=True, text=True, timeout=300)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout + done.stderr
+
+
+class Definitions(Case):
+    def test_bad_definitions(self):
+        self.sql.execute(f"""create table good {COLUMNS} {EXPIRING}; create materialized view frozen as select * from good;
+                             create domain moment as timestamptz; create role stranger""")
+        for code, statement in (
+            ("42703", f"create table bad (k int) {EXPIRING}"),
+            ("42804", f"create table bad (ends timestamp) {EXPIRING}"),
+            ("42804", f"create table bad (ends moment) {EXPIRING}"),
+            ("22023", "alter table good set (expiry_column = ends, expiry_column = ends)"),
+            ("0A000", f"create temporary table bad {COLUMNS} {EXPIRING}"),
+            ("42809", "alter materialized view frozen set (expiry_column = ends)"),
+            ("42501", "set local role stranger; alter table good reset (expiry_column)"),
+            ("42804", "drop materialized view frozen; alter table good alter ends type date"),
+            ("2BP01", "drop materialized view frozen; alter table good drop ends"),
+        ):
+            with self.subTest(statement), self.assertRaises(psycopg.Error) as caught:
+                self.sql.execute(statement)
+            self.assertEqual(caught.exception.sqlstate, code, caught.exception)
+
+    def test_the_table_always_has_one_suitable_index(self):
+        self.sql.execute("create table indexed (k int primary key, ends timestamptz, other int)")
+        added = ["indexed_ends_expiry_idx"]
+        for statement, indexes, options in (
+            ("alter table indexed set (expiry_column = ends)", added, ["expiry_column=ends"]),
+            ("create index own on indexed (ends, other)", ["own"], ["expiry_column=ends"]),
+            ("alter table indexed drop other", added, ["expiry_column=ends"]),
+            ("create index partial on indexed (ends) where k > 0", added + ["partial"], ["expiry_column=ends"]),
+            ("drop index partial, indexed_ends_expiry_idx", added, ["expiry_column=ends"]),
+            ("alter table indexed rename ends to until", added, ["expiry_column=until"]),
+            ("alter table indexed reset (expiry_column)", [], None),
+            ("alter table indexed add ends timestamptz, set (expiry_column = ends, fillfactor = 50)", added, ["fillfactor=50", "expiry_column=ends"]),
+            ("alter table indexed drop ends cascade", [], ["fillfactor=50"]),
+        ):
+            self.sql.execute(statement)
+            self.assertEqual((self.indexes("indexed"), self.column("select reloptions from pg_class where relname = 'indexed'")),
+                             (indexes, [options]), statement)
+
+    def test_the_row_api_and_fscluster(self):
+        def rows(table):
+            return [row["k"] for row in self.client.call("GET", f"/v1/tables/{table}/rows").json["rows"]]
+
+        columns = [{"name": "k", "type": "int64"}, {"name": "ends", "type": "timestamp", "nullable": True}]
+        body = {"name": "created", "columns": columns, "primary_key": ["k"]}
+        for code, column in (("type-mismatch", "k"), ("unknown-column", "absent"), ("invalid-argument", 1)):
+            self.fails(code, self.client.call, "POST", "/v1/tables", {**body, "expiry_column": column})
+        self.assertEqual(self.client.call("POST", "/v1/tables", {**body, "expiry_column": "ends"}).json["expiry_column"], "ends")
+        self.fscluster("tables", "create", "by_command", "k:int64", "ends:timestamp:nullable", "--key", "k", "--expiry-column", "ends")
+        self.client.call("POST", "/v1/tables", {**body, "name": "changed"})
+        self.fscluster("tables", "expire", "changed", "--column", "ends")
+        self.assertRegex(self.fscluster("tables", "describe", "changed"), r"expiry column +ends")
+        feed = Feed(self.client, "table=changed")
+        self.addCleanup(feed.close)
+        feed.through(0)
+        for table in ("created", "by_command", "changed"):
+            for key, ends in ((1, "2001-01-01T00:00:00Z"), (2, "9001-01-01T00:00:00Z"), (3, None)):
+                self.client.on(table).row("PUT", key, {"ends": ends})
+        self.cluster.wait(lambda: [rows(table) for table in ("created", "by_command", "changed")] == [[2, 3]] * 3, "the rows have expired")
+        self.assertEqual(next(line["key"] for line in feed if line.get("op") == "d"), 1)
+        self.assertNotIn("expiry_column", json.loads(self.fscluster("tables", "expire", "changed", "--never", "--json")))
+        self.client.on("changed").row("PUT", 1, {"ends": "2001-01-01T00:00:00Z"})
+        self.await_poll()
+        self.assertEqual(rows("changed"), [1, 2, 3])
+
+
+class Deletions(Case):
+    def test_split_hashed_partitioned_and_keyless_tables(self):
+        self.sql.execute(f"""
+            create table split {COLUMNS} {EXPIRING};
+            create table hashed {COLUMNS} with (expiry_column = ends, partition = hash, shards = 2);
+            create table keyless (k int, ends timestamptz, large text) {EXPIRING};
+            create table tree (k int, ends timestamptz) partition by range (k) {EXPIRING};
+            create table low partition of tree for values from (0) to (300);
+            create table high (ends timestamptz, k int);
+            alter table tree attach partition high for values from (300) to (1000);
+            create table gone partition of tree default; alter table tree detach partition gone;
+            insert into gone values (1, {PAST})""")
+        self.database.detach("split")
+        self.database.split("split", 0, 300)
+        self.database.spread_leaders("split")
+        tables = ("split", "hashed", "keyless", "tree")
+        for table in tables:
+            self.sql.execute(f"""
+                insert into {table} select k, now() + interval '1 second' from generate_series(3, 600) k;
+                insert into {table} values (0, null), (1, {FUTURE}), (2, '-infinity'), (999, 'infinity')""")
+        self.sql.execute("insert into keyless values (5, now(), (select string_agg(md5(n::text), '') from generate_series(1, 40000) n))")
+        for table in tables:
+            self.wait_for(table, [0, 1, 999])
+        self.assertEqual((self.column("select k from gone"), self.indexes("gone")), ([1], []))
+
+    def test_an_extended_row_is_never_deleted(self):
+        self.sql.execute(f"""
+            create table extended {COLUMNS} {EXPIRING};
+            create function extend_next() returns trigger language plpgsql as $$
+            begin
+              update extended set ends = {FUTURE} where k = old.k + 1;
+              return old;
+            end $$;
+            create trigger extend before delete on extended for each row when (old.k = 1) execute function extend_next();
+            insert into extended values (3, now() + interval '1 hour')""")
+        # The job has read the entry of row 2 when the trigger extends it.
+        self.sql.execute("insert into extended values (1, '2001-01-01'), (2, '2001-01-02')")
+        self.wait_for("extended", [2, 3])
+        other = self.connect(node=3)
+        self.sql.execute("insert into extended values (4, now() + interval '1 hour'), (5, 'infinity')")
+        with other.transaction():
+            # This lock lets the next statement change the time, but keeps the job from deleting the row.
+            other.execute("select from extended where k = 4 for key share")
+            self.sql.execute(f"update extended set ends = {PAST} where k in (4, 5)")
+            self.wait_for("extended", [2, 3, 4])
+            other.execute(f"update extended set ends = {FUTURE} where k = 4")
+        self.await_poll()
+        self.wait_for("extended", [2, 3, 4])
+
+    def test_deletions_have_the_rights_of_the_owner_and_fire_triggers_and_foreign_keys(self):
+        self.sql.execute("create database shop")
+        sql = self.connect(dbname="shop")
+        sql.execute(f"""
+            create role keeper; create schema keeper authorization keeper; set role keeper;
+            create table orders {COLUMNS} {EXPIRING};
+            create table items (k int references orders on delete cascade);
+            create table notes (k int references orders on delete set null);
+            create table log (line text);
+            create function log_row() returns trigger language plpgsql as $$
+            begin
+              insert into log values (format('%s %s %s', tg_when, old.k, current_user));
+              return case when old.k <> 3 then old end;
+            end $$;
+            create trigger a before delete on orders for each row when (old.k <> 2) execute function log_row();
+            create trigger b after delete on orders for each row execute function log_row();
+            insert into orders select k, {PAST} from generate_series(1, 4) k;
+            insert into items values (1), (3); insert into notes values (2);
+            create policy visible on orders using (k <> 4);
+            alter table orders enable row level security, force row level security;
+            reset role; set search_path = keeper""")
+        self.wait_for("orders", [3, 4], sql)
+        self.assertEqual(self.column("select k from items union all select k from notes", sql), [3, None])
+        self.assertEqual(
+            self.column("select line from log where line not like 'BEFORE 3 %' order by 1", sql), ["AFTER 1 keeper", "AFTER 2 keeper", "BEFORE 1 keeper"])
+        sql.execute(f"revoke delete on orders from keeper; insert into orders values (5, {PAST})")
+        self.wait_for_warning("shop.keeper.orders cannot be deleted: error 42501")
+        self.wait_for("orders", [3, 4, 5], sql)
+        sql.execute("grant delete on orders to keeper")
+        self.wait_for("orders", [3, 4], sql)
+
+    def warnings(self):
+        return [one["cause"] for one in self.client.call("GET", "/v1/warnings").json["warnings"] if one["kind"] == "expiry"]
+
+    def wait_for_warning(self, text):
+        self.cluster.wait(lambda: any(text in cause for cause in self.warnings()), f"a warning has: {text}", 120, pause=0.5)
+
+    def test_rows_that_cannot_be_deleted_block_no_others_and_are_reported(self):
+        self.sql.execute(f"""
+            create table stuck {COLUMNS} {EXPIRING};
+            create table needs (k int references stuck);
+            create table needs_later (k int references stuck deferrable initially deferred);
+            insert into stuck select k, '2001-01-01' from generate_series(1, 300) k;
+            insert into needs values (1), (2); insert into needs_later values (150)""")
+        self.wait_for("stuck", [1, 2, 150])
+        self.sql.execute("insert into stuck values (400, now()), (401, '2000-01-01')")
+        self.wait_for("stuck", [1, 2, 150])
+        self.wait_for_warning("table stuck cannot be deleted: error 23503")
+        self.assertGreaterEqual(min(self.database.metrics("sql_expiry_failing_tables", "sql_expiry_errors_total")), 1)
+        self.sql.execute("delete from needs; delete from needs_later")
+        self.wait_for("stuck", [])
+        self.cluster.wait(lambda: not any("stuck" in cause for cause in self.warnings()), "the warning has ended", 120, pause=0.5)
+
+
+class Cost(Case):
+    ROWS = 1_000_000 if os.environ.get("FS_LONG") else 20_000
+
+    def test_the_job_reads_almost_nothing_while_no_row_is_due(self):
+        self.sql.execute(f"create table large {COLUMNS} {EXPIRING}")
+        for first in range(0, self.ROWS, 100_000):
+            self.sql.execute(f"insert into large select k, {FUTURE} from generate_series({first + 1}, {min(first + 100_000, self.ROWS)}) k")
+        # The job then starts without any state, and with no page in the cache.
+        self.cluster.stop(1), self.cluster.stop(2), self.cluster.stop(3)
+        self.cluster.start()
+        self.cluster.wait_ready()
+        sql = self.connect()
+        before = self.database.metrics("pages_read_total", "reads_total")
+        self.await_poll(sql)
+        sql.execute("update large set ends = now() where k = 77")
+        self.cluster.wait(lambda: not self.column("select k from large where k = 77", sql), "the row has expired", pause=0.5)
+        pages, reads = (new - old for new, old in zip(self.database.metrics("pages_read_total", "reads_total"), before))
+        sql.execute("select count(*) from large where ends > now() and k % 2 = 0")
+        scanned = self.database.metrics("pages_read_total")[0] - before[0] - pages
+        print(f"the job and its test read {pages:.0f} pages with {reads:.0f} reads, and a scan {scanned:.0f} pages")
+        self.assertLess(pages, 150)
+
+
+class Failures(Case):
+    @marks.full
+    def test_rows_expire_and_extensions_hold_while_leaders_are_killed(self):
+        self.sql.execute(f"create table raced {COLUMNS} {EXPIRING}")
+        self.database.detach("raced")
+        self.database.split("raced", 0, 500)
+        extended = set()
+        for step in range(3):
+            leader = self.cluster.leader()
+            sql = self.connect(node=leader % 3 + 1)
+            sql.execute(f"insert into raced select k, now() + k * interval '3 ms' from generate_series({step}, 999, 3) k")
+            for key in range(step, 1000, 6):
+                if key == 498 + step:
+                    self.cluster.kill(leader)
+                # An extension arrives at about the time at which its row is due.
+                time.sleep(0.015)
+                try:
+                    extended.update(self.column(f"update raced set ends = 'infinity' where k = {key} returning k", sql))
+                except psycopg.Error:
+                    extended.update(self.column(f"update raced set ends = 'infinity' where k = {key} returning k", self.connect(node=leader % 3 + 1)))
+            self.wait_for("raced", sorted(extended), sql)
+            self.cluster.start(leader)
+            self.cluster.wait_ready()
+
+
+@marks.full
+class Copies(Case):
+    def test_dumps_templates_and_backups_keep_the_expiry(self):
+        self.sql.execute("create database original")
+        with postgres.connect(self.cluster, dbname="original") as sql:
+            sql.execute(f"""
+                create table plain {COLUMNS} {EXPIRING};
+                create table own {COLUMNS} {EXPIRING}; create index by_end on own (ends, k);
+                create table tree (k int, ends timestamptz) partition by list (k) {EXPIRING};
+                create table leaf partition of tree default;
+                insert into plain values (1, {FUTURE}); insert into own table plain; insert into tree table plain""")
+        dump = postgres.run(self.cluster, "pg_dump", "original")
+        self.sql.execute("create database loaded")
+        postgres.run(self.cluster, "psql", "-q", "-v", "ON_ERROR_STOP=1", "--single-transaction", "loaded", data=dump)
+        self.sql.execute("create database templated template original")
+        backups = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="filestore-backup-")))
+        self.fscluster("backup", "create", backups)
+        self.fscluster("restore", backups, "--database", "original", "--as", "restored")
+        self.assertIn("do not expire", self.fscluster("restore", backups, "--database", "original", "--table", "plain", "--as", "copy"))
+        other = Database(self.addCleanup).cluster
+        self.fscluster("restore", backups, cluster=other)
+        for cluster, name in ((self.cluster, "loaded"), (self.cluster, "templated"), (self.cluster, "restored"), (other, "original")):
+            with self.subTest(name):
+                sql = self.connect(cluster, dbname=name)
+                self.assertEqual([self.indexes(table, sql) for table in ("plain", "own", "leaf")], [["plain_ends_expiry_idx"], ["by_end"], ["leaf_ends_expiry_idx"]])
+                for table in ("plain", "own", "tree"):
+                    sql.execute(f"insert into {table} values (2, {PAST})")
+                    self.wait_for(table, [1], sql)
+        sql = self.connect(dbname="original")
+        sql.execute(f"insert into copy values (2, {PAST})")
+        self.await_poll(sql)
+        self.wait_for("copy", [1, 2], sql)
+
+
+@marks.full
+class Standby(test_standby.Case):
+    def test_only_the_primary_deletes(self):
+        def wait_for(sql, keys):
+            def has_keys():
+                try:
+                    return [row[0] for row in sql.execute("select k from t order by k")] == keys
+                except psycopg.errors.UndefinedTable:
+                    return False
+
+            self.west.cluster.wait(has_keys, f"the keys are {keys}", pause=0.2)
+
+        east, west = (self.enterContext(postgres.connect(site.cluster)) for site in (self.east, self.west))
+        east.execute(f"create table t {COLUMNS} {EXPIRING}; insert into t values (1, {FUTURE}), (2, {FUTURE})")
+        self.passes(self.west, *self.link_options(self.east))
+        wait_for(west, [1, 2])
+        east.execute("update t set ends = now() where k = 1")
+        wait_for(west, [2])
+        self.assertEqual(self.west.metrics("sql_expired_rows_total", "sql_expiry_errors_total"), [0, 0])
+        self.passes(self.west, "switchover", "--yes")
+        retrying(self.copy.put, 1, 1)
+        west.execute("update t set ends = now()")
+        wait_for(east, [])
+        self.assertEqual([site.metrics("sql_expired_rows_total") for site in (self.east, self.west)], [[1], [1]])
