@@ -34,7 +34,7 @@ package final class Maintenance {
     let isChained = (try? AuditLog(session).append()) != nil || session.node.isStandby
     let hasExpiredRecords = (try? AuditLog(session).prune()) ?? true
     let areSlotsSwept = (try? sweepSlots()) != nil
-    let areRulesCurrent = ReplicaRulePublisher(session).publish()
+    let areRulesCurrent = ReplicaRulePublisher(session.node, session.access).publish()
     return sweeper.sweep() || !areSlotsSwept || !areRulesCurrent || !isChained || hasExpiredRecords
       || !session.node.engine.staleStatistics.tables.isEmpty
   }

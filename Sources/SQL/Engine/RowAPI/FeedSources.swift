@@ -62,7 +62,6 @@ final class FeedSources {
   }
 
   private let call: RowCall
-  private var session: SessionState { call.session }
   /// By the name of the stored table. Never iterated.
   private var sources: [String: FeedSource?] = [:]
   /// For the stored tables whose names can be reused. Never iterated.
@@ -77,7 +76,7 @@ final class FeedSources {
 
   /// Runs `body` in a transaction with the current catalog of a database.
   func reading<Result>(_ database: DatabaseDescriptor, _ body: (SQLTransaction) throws -> Result) throws -> Result {
-    try session.inOwnTransaction(on: database, evenIfDropped: true) { try body(session.transaction) }
+    try call.session.inOwnTransaction(on: database, evenIfDropped: true) { try body(call.currentTransaction) }
   }
 
   func database(of storage: String) throws -> Database {
@@ -89,17 +88,17 @@ final class FeedSources {
 
   private func findDatabase(_ token: String) throws -> Database {
     if existing == nil {
-      try session.node.perform(.refreshDirectory)
-      existing = try session.node.databases()
+      try call.node.perform(.refreshDirectory)
+      existing = try call.node.databases()
     }
     if let database = existing?.first(where: { $0.token == token }) { return .existing(database) }
     // The token of the default database is not in its descriptor.
-    guard let catalog = CatalogTable(.standard, in: session.node.engine.directory) else { return .existing(.standard) }
-    let state = try session.node.autonomously { try $0.inspect([catalog.key(.droppedDatabase(token))], .snapshot)[0] }
+    guard let catalog = CatalogTable(.standard, in: call.node.engine.directory) else { return .existing(.standard) }
+    let state = try call.node.autonomously { try $0.inspect([catalog.key(.droppedDatabase(token))], .snapshot)[0] }
     guard let row = state.row, let droppedAt = state.version else { return .existing(.standard) }
     let json = Array(KeyValueTable.value(in: row))
     let database = try json.isEmpty ? nil : DatabaseDescriptor(json: json)
-    guard let database, CatalogTable(database, in: session.node.engine.directory) != nil else {
+    guard let database, CatalogTable(database, in: call.node.engine.directory) != nil else {
       return .removed(name: database?.name, at: droppedAt)
     }
     return .dropped(database, at: droppedAt)
@@ -115,25 +114,25 @@ final class FeedSources {
   }
 
   private func namedSource(_ stored: Table) throws -> FeedSource? {
-    if namedSources.isEmpty { try session.node.perform(.refreshDirectory) }
-    let directory = session.node.engine.directory
+    if namedSources.isEmpty { try call.node.perform(.refreshDirectory) }
+    let directory = call.node.engine.directory
     guard directory.clusterVersion >= .third, CatalogTable(.standard, in: directory) != nil else { return nil }
     let current = try reading(.standard) { transaction in
       try transaction.stored.table(storedIn: stored.name).map { table in
         FeedSource(
-          table: try RowTable(table, session.statement), database: .standard,
+          table: try RowTable(table, call.statement), database: .standard,
           schemaName: transaction.catalog.schema(table.schema)?.name ?? "",
           requirements: call.requirements(.select, on: table), end: nil, restoredAt: nil)
       }
     }
     // The descriptor was read first. If the stored table is current afterwards, the descriptor was not a successor's.
-    let retention = try session.node.readRetention()
+    let retention = try call.node.readRetention()
     if let current, retention.isCurrent(stored.id) { return current }
     if let lineage = retention.lineage(of: stored.id), let retired = try retiredSource(stored.name, lineage: lineage) {
       return retired
     }
     // A record is removed only after its stored table, so a table that still exists has never had one.
-    guard try session.node.readRetention().name(of: stored.id) != nil else { throw Problem.droppedChangesAreGone }
+    guard try call.node.readRetention().name(of: stored.id) != nil else { throw Problem.droppedChangesAreGone }
     return nil
   }
 
@@ -164,7 +163,7 @@ final class FeedSources {
       guard !table.columns.isEmpty else { return nil }
       let claim = try transaction.catalogTable().key(.claim(id))
       return FeedSource(
-        table: try RowTable(table, session.statement), database: database,
+        table: try RowTable(table, call.statement), database: database,
         schemaName: catalog.schema(table.schema)?.name ?? "",
         requirements: call.requirements(.select, on: table), end: owner.droppedAt.map { .dropped(at: $0) },
         restoredAt: try StorageName.isRestored(storage)
@@ -186,7 +185,7 @@ final class FeedSources {
     var withoutList = table
     withoutList.typedStorage = nil
     return FeedSource(
-      table: try RowTable(table, session.statement), database: transaction.database, schemaName: retired.schemaName,
+      table: try RowTable(table, call.statement), database: transaction.database, schemaName: retired.schemaName,
       requirements: call.requirements(.select, on: current ?? withoutList),
       end: retired.isReplaced ?? (current != nil) ? .replaced(at: retiredAt) : .dropped(at: retiredAt),
       restoredAt: StorageName.isRestored(storage) ? retired.claimedAt.map { Timestamp($0) } : nil)

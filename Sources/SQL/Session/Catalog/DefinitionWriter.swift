@@ -89,7 +89,9 @@ package struct DefinitionWriter {
 
   /// Does what remains of the changes once they have committed. Throws 40003.
   func completeCommit() throws {
-    if changes.policy.changesReplicas, !ReplicaRulePublisher(transaction.session).publish() { node.host.requestSweep() }
+    if changes.policy.changesReplicas, !ReplicaRulePublisher(node, transaction.session.access).publish() {
+      node.host.requestSweep()
+    }
     if changes.policy.isRestrictive {
       changes.policy.awaitLeases(node)
       if node.host.interruption != .terminated { try? FreedNames(transaction).release(changes.sealedStorage) }

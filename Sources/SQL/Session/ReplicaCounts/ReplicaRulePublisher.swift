@@ -11,21 +11,25 @@ import FSTables
 /// It takes no lock, so one publisher's command can overwrite another's newer one. Each therefore compares again after it has written,
 /// and the one that writes last sees the latest policy.
 package struct ReplicaRulePublisher {
-  private let session: SessionState
+  private let node: NodeClient
+  private let access: SessionAccess
 
   private static let roundsMax = 4
 
-  package init(_ session: SessionState) { self.session = session }
+  package init(_ node: NodeClient, _ access: SessionAccess) {
+    self.node = node
+    self.access = access
+  }
 
   /// Returns false if the rules may still differ, so that it has to run again.
   package func publish() -> Bool {
-    guard session.node.directory.clusterVersion >= .third else { return true }
+    guard node.directory.clusterVersion >= .third else { return true }
     do {
       for _ in 0..<Self.roundsMax {
         let commands = try missingCommands()
         if commands.isEmpty { return true }
         for command in commands {
-          guard try session.node.passToNode(.replicaRule(command)).problem == nil else { return false }
+          guard try node.passToNode(.replicaRule(command)).problem == nil else { return false }
         }
       }
       return false
@@ -33,9 +37,9 @@ package struct ReplicaRulePublisher {
   }
 
   private func missingCommands() throws -> [ReplicaRuleCommand] {
-    try session.node.perform(.refreshDirectory)
-    let counts = session.node.directory.replicaCounts
-    let policy = try session.access.read()
+    try node.perform(.refreshDirectory)
+    let counts = node.directory.replicaCounts
+    let policy = try access.read()
     // A restore has written only a part of the policy. The server runs this again after its end.
     guard !policy.isProvisional else { return [] }
     return counts.commands(toReach: policy.replicaChoices.flatMap { $0.choices.rules })

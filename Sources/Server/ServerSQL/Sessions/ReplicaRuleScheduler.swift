@@ -32,7 +32,8 @@ final class ReplicaRuleScheduler {
     isRunning = sessions.call(for: .task("replica rules")) { fiber, engine in
       fiber.leaveLane()
       let session = SQLSessions.administratorSession(on: fiber, engine)
-      return ReplicaRulePublisher(session).publish()
+      defer { withExtendedLifetime(session) {} }
+      return ReplicaRulePublisher(session.node, session.access).publish()
         ? Reply(outcome: .done) : Reply(Problem(.conflict, "The replica rules may be out of date."))
     } then: { [self] reply in
       isRunning = false
