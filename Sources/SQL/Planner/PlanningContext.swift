@@ -24,6 +24,7 @@ package protocol PlanningContext: FunctionContext {
   var disabledRules: RuleSet { get }
   /// Takes a cursor's name and a table's OID, and returns the stored key of the cursor's current row.
   var currentRowKey: Function { get }
+  var systemColumns: SystemColumnFunctions { get }
   var routineInvoker: any RoutineInvoker { get }
 
   /// Returns the OIDs of a table's policies that apply to a role, or nil if it is exempt. A nil role is the current one. Throws

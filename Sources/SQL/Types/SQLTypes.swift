@@ -16,6 +16,7 @@
 // - DateTime/: the calendar, time zones, and the input and output of dates, times and intervals.
 // - JSON/: `JSONDocument` keeps the text of a `json` value, and `JSONB` is the binary form of a `jsonb` value.
 // - JSONPath/: the tree, the parser and the normalized text of `jsonpath`.
+// - Transactions/: `tid`, `xid`, `xid8`, `cid` and the snapshot types.
 // - Scalars/: network addresses, bit strings, `timetz`, `money`, `pg_lsn` and `hstore`.
 // - Text/: UTF-8, collations and quoting.
 // - TextSearch/, Extensions/: `tsvector` and `tsquery`, and the list of built-in extensions.

@@ -38,7 +38,7 @@ package enum PostgresTables {
   /// The types that stand in for those of PostgreSQL's catalog that FileStore does not have.
   private static let substitutes: [Substring: String] = [
     "_aclitem": "_text", "_pg_statistic": "_text", "anyarray": "text", "pg_dependencies": "text",
-    "pg_mcv_list": "text", "pg_ndistinct": "text", "pg_node_tree": "text", "xid": "oid",
+    "pg_mcv_list": "text", "pg_ndistinct": "text", "pg_node_tree": "text",
   ]
 
   package static func table(named name: String) -> Table? { tables[name] }

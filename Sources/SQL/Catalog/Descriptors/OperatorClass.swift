@@ -42,8 +42,9 @@ package struct OperatorClass {
     let families: [SQLType] = [.anyArray, .anyEnum, .record, .anyRange, .anyMultirange]
     for type in scalars + families {
       let name = type.isPolymorphic ? String(type.name.dropFirst("any".count)) : type.name
-      add(name, .btree, type)
+      if !type.isUnordered { add(name, .btree, type) }
       add(name, .hash, type)
+      if type.isUnordered || type == .xid8 { continue }
       if type.isPolymorphicRange { add(name, .gist, type) }
       guard type == .anyEnum || !families.contains(type) && !type.isTextSearch && type != .jsonb else { continue }
       add("gist_" + name, .gist, type)

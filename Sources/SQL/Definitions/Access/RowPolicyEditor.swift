@@ -135,6 +135,11 @@ struct RowPolicyEditor {
     let views = ViewEditor(editor)
     let query = "SELECT FROM \(editor.names.displayName(Relation.table(table), isQualified: true)) WHERE \(text)"
     let view = try views.lockDependencies(of: views.define(columns: [], text: query), columns: [])
+    // A new row has no system columns yet when its policies are checked.
+    let binder = Binder(editor.statement, names: editor.names)
+    binder.security.appliesPolicies = false
+    _ = try binder.bind(.query(Parser.query(text: query)))
+    guard !binder.usesSystemColumns else { throw SQLError.unsupported("ctid, xmin or xmax in a policy") }
     // Operators and casts have no location.
     let references = view.references.filter { $0.location >= 0 } + view.references.filter { $0.location < 0 }
     guard references.first?.oid == table.oid else { throw SQLError.droppedConcurrently }

@@ -112,6 +112,7 @@ final class PlanCompiler {
     switch plan.operation {
     case .values(let columns, let rows): return try ValuesOperator(columns, rows: rows, expressions(for: VectorSet([])))
     case .scan(let scan):
+      if scan.returnsVersion { return try versioned(scan) }
       let topN = topScans.removeValue(forKey: scan.keyColumn)
       if let tree = scan.partitions {
         return try PartitionScanOperator(scan, tree, .rows(topN, isReadToEnd: readsToEnd), within: fanOut, self)
@@ -150,6 +151,12 @@ final class PlanCompiler {
       let input = modification.source == nil ? try compile(plan.inputs[0]) : try compile(belowLocks: plan.inputs[0])
       return try modify(modification, input)
     }
+  }
+
+  @inline(never) private func versioned(_ scan: Scan) throws -> Operator {
+    var plain = scan
+    plain.returnsVersion = false
+    return RowVersionOperator(try makeOperator(Plan(.scan(plain))), scan.hiddenColumns)
   }
 
   private func compile(belowLocks plan: Plan) throws -> Operator {
@@ -336,9 +343,11 @@ final class PlanCompiler {
       result = try InsteadOfOperator(input, modification, runner, source: fields, self)
       triggers = runner
     } else {
+      let hidden = modification.returnedHiddenColumns
+      if hidden != nil, WrittenRowsOperator.needsSingleRows(modification) { input = RowByRowOperator(input) }
       let writer = try write(modification, input, copying: fields)
       writer.policies = try PolicyChecker(modification.policyChecks, columns: modification.columns, self)
-      result = writer
+      result = hidden.map { WrittenRowsOperator(writer, modification, $0) } ?? writer
       triggers = writer.triggers
     }
     if !modification.viewChecks.isEmpty { result = try CheckOptionOperator(result, modification, self) }

@@ -93,6 +93,7 @@ final class PartitionUpsertOperator: ModifyOperator {
     let own = try tree.upsert(into: table, for: modification, conflict, context.environment.planning)
     let leaf = try UpsertOperator(run, own, own.onConflict ?? conflict, plans)
     leaf.policies = try PolicyChecker(own.policyChecks, columns: own.columns, plans)
+    leaf.writer.log = writer.log
     if let triggers { leaf.partitionedTable = (triggers, try PartitionColumns(table, of: modification.table)) }
     return leaf
   }

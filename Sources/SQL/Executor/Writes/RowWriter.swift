@@ -62,6 +62,7 @@ final class RowWriter {
   private let router: PartitionRouter?
   private let transitions: TriggerRunner?
   private let policies: PolicyChecker?
+  private let log: WriteLog?
   private let targets: PartitionCache<Target>
   private let context: ExecutionContext
   private let isRestartable: Bool
@@ -80,6 +81,7 @@ final class RowWriter {
     self.isRestartable = isRestartable
     transitions = router == nil ? nil : owner.triggers
     policies = owner.policies
+    log = owner.writer.log
     context = owner.context
     targets = PartitionCache(owner.context)
   }
@@ -126,6 +128,7 @@ final class RowWriter {
       try context.lock(partition: target.rules.table, .share, isRestartable: isRestartable && !hasWritten)
     }
     try target.writer.open()
+    target.writer.log = log
     target.isOpen = true
     opened.append(target)
     return target

@@ -33,6 +33,8 @@ package final class TableWriter {
   }
 
   let secondary: [IndexWriter]
+  /// Set if RETURNING needs the stored form of the new rows.
+  final var log: WriteLog?
   /// The indexes whose entries can differ after an update that keeps the row's key.
   private let affectedByUpdates: [IndexWriter]
   /// Whether an update keeps the values of the primary key.
@@ -180,11 +182,24 @@ package final class TableWriter {
       done = ends[position]
     }
     progress(nil)
+    if let log { record(changes, in: log) }
     if !keyChanges.isEmpty { try environment.keyChangeLog(for: primary.stored.id)?.add(keyChanges) }
     if updatesKeepReferences, changes.allSatisfy({ $0.old != nil && $0.new != nil }) {
       environment.noteUpdated(count: changes.count, in: primary.table)
     } else {
       try environment.note(changes, of: primary.table)
+    }
+  }
+
+  /// The first addition of a change is its row.
+  @inline(never) private func record(_ changes: [Change], in log: WriteLog) {
+    for (position, change) in changes.enumerated() {
+      guard change.new != nil else {
+        log.entries.append(.deleted)
+        continue
+      }
+      let addition = additions[position == 0 ? 0 : ends[position - 1].additions]
+      log.entries.append(.written(key: addition.key, row: addition.row, isUpdate: change.old != nil))
     }
   }
 

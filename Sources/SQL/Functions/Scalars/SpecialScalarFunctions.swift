@@ -5,7 +5,7 @@ enum SpecialScalarFunctions {
   /// Each type with the start of the names of its support functions.
   private static let ordered: [(type: SQLType, prefix: String)] = [
     (.inet, "network_"), (.macaddr, "macaddr_"), (.macaddr8, "macaddr8_"), (.timetz, "timetz_"), (.bit, "bit"),
-    (.varbit, "varbit"), (.money, "cash_"), (.lsn, "pg_lsn_"),
+    (.varbit, "varbit"), (.money, "cash_"), (.lsn, "pg_lsn_"), (.tid, "tid"), (.xid8, "xid8_"),
   ]
 
   /// Whether a signature is a candidate only for an argument of one of the types. This holds for the names that common types share,
@@ -22,15 +22,17 @@ enum SpecialScalarFunctions {
       for comparison in Comparison.allCases {
         table.add(comparison.rawValue, [type, type], .bool) { .bool(comparison.holds(for: $0[0].compare($0[1]))) }
       }
-      table.add(prefix + "cmp", [type, type], .int4) { .integer($0[0].compare($0[1]).signum()) }
+      let order = type == .tid ? "bttidcmp" : type == .xid8 ? "xid8cmp" : prefix + "cmp"
+      table.add(order, [type, type], .int4) { .integer($0[0].compare($0[1]).signum()) }
       guard type.category != .bitString, type != .macaddr, type != .macaddr8 else { continue }
       table.addReduction("min", type) { min($0, $1) }
       table.addReduction("max", type) { max($0, $1) }
       table.add(type == .money ? "cashsmaller" : prefix + "smaller", [type, type], type) { min($0[0], $0[1]) }
       table.add(type == .money ? "cashlarger" : prefix + "larger", [type, type], type) { max($0[0], $0[1]) }
     }
-    for type in ordered.map({ $0.type }) + [SQLType.cidr, .jsonpath] {
-      table.add(type == .money ? "cash_send" : type.name + "_send", [type], .bytea) { call in
+    for type in ordered.map({ $0.type }) + [SQLType.cidr, .jsonpath, .xid, .cid, .snapshot, .txidSnapshot] {
+      let suffix = type.isTransactionType && type.length > 0 ? "send" : "_send"
+      table.add(type == .money ? "cash_send" : type.name + suffix, [type], .bytea) { call in
         var bytes: [UInt8] = []
         try BinaryFormat.append(call[0], as: type, to: &bytes)
         return .bytes(bytes)
@@ -38,6 +40,7 @@ enum SpecialScalarFunctions {
     }
     addLogSequenceNumbers(to: &table)
     addZonedTimes(to: &table)
+    table.addNew(TransactionTypeFunctions.add)
     NetworkFunctions.add(to: &table)
     BitStringFunctions.add(to: &table)
     MoneyFunctions.add(to: &table)

@@ -27,7 +27,11 @@ struct AccessChooser {
   private static let pageRangesMax = 6
 
   init(_ scan: Scan, conditions: [Expression], _ estimator: Estimator) {
-    let usable = scan.partitions.map { tree in conditions.filter { !$0.freeColumns.contains(tree.tableOID) } }
+    let usable = scan.partitions.map { tree in
+      conditions.filter { condition in
+        !condition.freeColumns.contains { $0 == tree.tableOID || $0 == scan.keyColumn || $0 == scan.versionColumn }
+      }
+    }
     builder = PathBuilder(scan: scan, estimator: estimator)
     restrictions = Restrictions(usable ?? conditions, on: scan, estimator)
   }

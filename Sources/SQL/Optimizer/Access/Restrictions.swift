@@ -89,7 +89,9 @@ extension Scan {
   /// Whether a value is the same for all rows of one run of the scan.
   func isFixed(_ value: Expression) -> Bool {
     if let column = value.column { return !columns.contains(column) }
-    return value.isKnown || !value.isVolatile && value.freeColumns.isDisjoint(with: columns)
+    guard !value.isKnown else { return true }
+    guard !value.isVolatile, case let used = value.freeColumns, used.isDisjoint(with: columns) else { return false }
+    return !returnsStoredRow || used.isDisjoint(with: hiddenColumns.all)
   }
 
   /// Whether the entries of an index, or without one the rows, are ordered only within each value of their first key column.

@@ -12,6 +12,11 @@ struct ScanPlanner {
     let folder = planner.environment.folder
     planner.estimator.add(Plan(.scan(scan)))
     try scan.table.checkIsPopulated()
+    if scan.returnsStoredRow, planner.environment.statement.usesSystemColumns,
+      let plan = RowHandleAccess(scan, planner).plan(for: given)
+    {
+      return plan.filtered(by: given.cheapestFirst)
+    }
     if let current = given.first(where: { $0.arguments.first?.column == scan.keyColumn }) {
       scan.access.storedKey = current.arguments[1]
       scan.access.isPoint = true

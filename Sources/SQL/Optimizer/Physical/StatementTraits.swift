@@ -84,7 +84,8 @@ enum StatementTraits {
   /// the scan is marked as locking it.
   private static func accessesOneRow(_ plan: inout Plan) -> Bool {
     switch plan.operation {
-    case .scan(let scan): return scan.access.isOnePrimaryKey
+    // The version is a second read, which needs the same snapshot.
+    case .scan(let scan): return scan.access.isOnePrimaryKey && !scan.returnsVersion
     case .modify(let change):
       guard change.source != nil else { return change.onConflict == nil && isValues(plan.inputs[0]) }
       return !change.isRouted
@@ -108,7 +109,7 @@ enum StatementTraits {
       return !plan.expressions.contains(where: \.isVolatile) && lockInScan(&plan.inputs[0], strength, forClause: true)
     }
     guard case .filter(let conditions) = plan.operation, case .scan(var scan) = plan.inputs[0].operation,
-      conditions.count == scan.access.prefix.count, scan.access.isOnePrimaryKey
+      conditions.count == scan.access.prefix.count, scan.access.isOnePrimaryKey, !scan.returnsVersion
     else { return false }
     scan.rowLock = strength
     scan.locksForClause = forClause

@@ -38,10 +38,11 @@ struct ColumnPruner {
       plan.operation = .project(needed)
       if isBelowBarrier { environment.columns.guarded.formUnion(needed.map { $0.column }) }
     case .scan(var scan):
-      (scan.positions, scan.returnsStoredRow) = (
-        scan.positions.filter { used.contains(scan.columns[$0]) }, used.contains(scan.keyColumn)
-      )
+      scan.positions = scan.positions.filter { used.contains(scan.columns[$0]) }
+      scan.returnsVersion = environment.statement.usesSystemColumns && used.contains(scan.versionColumn)
+      scan.returnsStoredRow = scan.returnsVersion || used.contains(scan.keyColumn)
       plan.operation = .scan(scan)
+    case .modify where environment.statement.usesSystemColumns: pruneHiddenColumns(of: &plan)
     case .catalogScan(var scan):
       let kept = scan.positions.indices.filter { used.contains(scan.columns[$0]) }
       scan.columns = kept.map { scan.columns[$0] } + scan.columns.suffix(1)
@@ -80,6 +81,17 @@ struct ColumnPruner {
     // A lateral input on the right uses columns of the left one.
     for position in plan.inputs.indices.reversed() { plan.inputs[position] = try prune(plan.inputs[position]) }
     return plan
+  }
+
+  /// So far, only RETURNING can have used the hidden columns of a modification's table.
+  @inline(never) private mutating func pruneHiddenColumns(of plan: inout Plan) {
+    guard case .modify(var change) = plan.operation,
+      let hidden = change.returnedHiddenColumns ?? change.source?.hiddenColumns
+    else { return }
+    change.returnedHiddenColumns = used.isDisjoint(with: hidden.all) ? nil : hidden
+    // Only a deleted row keeps the version that it had.
+    if !change.events.contains(.delete) { used.remove(hidden.version) }
+    plan.operation = .modify(change)
   }
 
   private mutating func noteUses(_ expression: Expression) throws {

@@ -101,7 +101,7 @@ struct CorrelatedFilter {
 extension Plan {
   /// The values that all scans find in an index or by a key of a system table, apart from subqueries and common tables.
   var keyValues: [Expression] {
-    var found = accesses.flatMap { $0.prefix.map(\.value) }
+    var found = accesses.flatMap { $0.storedKey?.arguments ?? $0.prefix.map(\.value) }
     forEach { if case .catalogScan(let scan) = $0.operation { found += scan.lookups.map { $0.value } } }
     return found
   }

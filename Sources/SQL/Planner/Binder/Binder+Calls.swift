@@ -49,6 +49,9 @@ extension Binder {
       else { continue }
       converted[position] = operand
     }
+    if function.needsSpecialArgument, let adapted = try SystemColumnBinder(self).adapt(function, converted) {
+      return adapted
+    }
     let variant = usesCollations && isCollated ? try CollationBinder(self).adapt(function, to: &converted) : function
     let isOfUserRange = function.needsRange && result.definition != nil
     var call = Expression(.call(variant), converted, type: isOfUserRange ? names.catalog.resolved(result) : result)
@@ -89,6 +92,7 @@ extension Binder {
     let rank =
       syntax.isWithinGroup ? try HypotheticalRank.bind(syntax, direct: arguments, sorted: sortValues, self) : nil
     var result = try rank ?? call(name, arguments + (syntax.isWithinGroup ? sortValues : []))
+    if result.type == .xid8 { result = try withPreviousType(result) }
     guard rank != nil || syntax.isWithinGroup == OrderedSets.names.contains(name) else {
       throw SQLError(
         .wrongObjectType, "WITHIN GROUP is \(syntax.isWithinGroup ? "not allowed" : "required") for \(name)")
@@ -127,6 +131,7 @@ extension Binder {
   /// Prepares a key of ORDER BY. Throws 42883, or 42809 if the operator after USING does not define an order.
   func sortable(_ original: Expression, by key: Syntax.SortKey) throws -> Expression {
     var value = try comparable(original, for: "an ordering")
+    guard !value.type.isUnordered else { throw SQLError.noOperator("an ordering", for: value.type, at: value.location) }
     guard let written = key.usingOperator else { return value }
     switch try UserOperators(self).apply(written, [value, value], isCollated: false).function?.name {
     case "<", ">": break

@@ -94,9 +94,14 @@ extension Binder {
         try items.flatMap { try expand($0, in: scope) }.enumerated().map { Output(name: "f\($0 + 1)", value: $1.value) }
       )
     case .cast(let operand, var name):
-      // Tools of change capture combine such a literal with `pg_current_xact_id()`, which is a `bigint` here.
-      if case .string = operand.kind, name.name.name == "xid8", name.name.schema == nil {
-        name.name.name = "int8"
+      if name.name.name == "xid8", name.name.schema == nil {
+        // Tools of change capture combine such a literal with `pg_current_xact_id()`.
+        if case .string = operand.kind, lacksTransactionTypes { name.name.name = "int8" }
+        if case .call(let call) = operand.kind, isBindingStored, call.arguments.isEmpty,
+          Self.transactionIDFunctions[call.name.name] != nil
+        {
+          return try self.call(call.name.name, [])
+        }
       }
       let (type, modifier) = try resolve(name)
       return try cast(exposingLiterals(operand, castTo: type), to: type, modifier: modifier, in: scope)
@@ -168,9 +173,8 @@ extension Binder {
         return wholeRow(of: range)
       }
     }
-    if name == "tableoid", let value = try tableOID(of: parts.dropLast(), at: location, in: scope) { return value }
-    guard !["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) else {
-      throw SQLError.unsupported("the system column \(name)")
+    if SystemColumnBinder.names.contains(name) {
+      return try SystemColumnBinder(self).bind(name, of: parts.dropLast(), at: location, in: scope)
     }
     if parts.count > 1 {
       let row = wholeRow(of: try scope.requireRange(named: parts.dropLast(), at: location))
@@ -183,25 +187,6 @@ extension Binder {
     throw SQLError(
       .undefinedColumn,
       "column \(parts.count > 1 ? parts.suffix(2).joined(separator: ".") : "\"\(name)\"") does not exist")
-  }
-
-  /// Resolves the system column `tableoid`. Returns nil in a stored expression, which has no item in FROM. Throws 42702 or 42703.
-  private func tableOID(of qualifiers: [String], at location: Int, in scope: Scope) throws -> Expression? {
-    guard scope.level.clause.allowsSubqueries else { return nil }
-    func value(_ range: Scope.Range) -> Expression? {
-      if let column = range.tableOID ?? range.scan?.partitions?.tableOID { return reference(column) }
-      guard let table = range.scan?.table, !table.storage.isEmpty else { return nil }
-      let oid = Expression(.integer(table.oid), type: .oid)
-      guard let presence = range.presence else { return oid }
-      return Expression(.conditional, [reference(presence), oid, Expression(.null, type: .oid)], type: .oid)
-    }
-    let levels: [[Scope.Range]] =
-      try qualifiers.isEmpty ? scope.chain.map { $0.ranges } : [[scope.requireRange(named: qualifiers, at: location)]]
-    for ranges in levels {
-      let columns = ranges.compactMap(value).map { Output(name: "tableoid", value: $0) }
-      if let found = try Scope.find("tableoid", in: columns, at: location) { return found }
-    }
-    throw SQLError(.undefinedColumn, "column \"tableoid\" does not exist")
   }
 
   func row(_ items: [Output]) -> Expression {

@@ -141,7 +141,11 @@ extension Binder {
       return source
     case .system, .sequence:
       if case .system = relation { readsSystemTables = true }
-      let ids = relation.columns.map { newColumn($0.name, of: name, type: $0.type, depth: scope.depth) }
+      let ids = relation.columns.map { column in
+        var type = column.type
+        if type == .xid, lacksTransactionTypes { type = relation.identity.name == "pg_stat_activity" ? .int8 : .oid }
+        return newColumn(column.name, of: name, type: type, depth: scope.depth)
+      }
       let tableOID = newColumn("tableoid", of: name, type: .oid, depth: scope.depth)
       let scan = Plan(
         .catalogScan(CatalogScan(relation: relation, columns: ids + [tableOID], positions: Array(ids.indices))))
@@ -157,8 +161,9 @@ extension Binder {
     var scan = Scan(
       table: table, alias: name, columns: newColumns(of: table, alias: name, depth: scope.depth),
       positions: Array(table.columns.indices),
-      keyColumn: newColumn("key", type: .bytea, depth: scope.depth),
-      rowColumn: newColumn("row", type: .bytea, depth: scope.depth))
+      keyColumn: newHiddenColumn("key", type: .bytea, depth: scope.depth),
+      rowColumn: newHiddenColumn("row", type: .bytea, depth: scope.depth),
+      versionColumn: newHiddenColumn("version", type: .int8, depth: scope.depth))
     scan.indexes = try table.allIndexes.filter(\.isValid).map { try rule(for: $0, of: table, columns: scan.columns) }
     scan.addStatistics(self)
     if table.isPartitioned {

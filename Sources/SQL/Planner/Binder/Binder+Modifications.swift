@@ -63,6 +63,10 @@ extension Binder {
     let reads = (used + outputs.map(\.value)).contains(where: target.isRead)
     try PolicyBinder(scan, self)?.restrict(&change, input: &input, reads: reads || privileges.contains(.select))
     if change.onConflict?.values != nil { change.policyChecks += target.conflictChecks }
+    if usesSystemColumns, !target.isBaseView {
+      try SystemColumnBinder.checkAreUnused(scan.hiddenColumns, byNewRowsOf: change)
+      change.returnedHiddenColumns = scan.hiddenColumns
+    }
     need(reads ? [privileges, .select] : privileges, on: target)
     change.buffersInput = isReadAgain(table) || table.isPartitioned && syntax.event == .update
     return (BoundQuery(plan: try plan(change, input, assignments: assignments), outputs: outputs), change.verb)

@@ -102,6 +102,23 @@ extension Binder {
     return scope.level.clause.isStored && !isBindingStored && context.clusterVersion < .third
   }
 
+  /// Whether to bind as release 1.1 does, which has `bigint` in place of `xid8`, and `oid` in place of `xid`.
+  var lacksTransactionTypes: Bool { followsPreviousRelease || context.clusterVersion < .third }
+
+  /// The functions that have returned a `bigint` in release 1.1, and those that still do. Never iterated.
+  static let transactionIDFunctions = [
+    "pg_current_xact_id": "txid_current", "pg_current_xact_id_if_assigned": "txid_current_if_assigned",
+  ]
+
+  /// Gives a call of `pg_current_xact_id` the type that it has in the definitions of release 1.1. A newer stored expression casts
+  /// the call to `xid8`, and does not get here.
+  func withPreviousType(_ value: Expression) throws -> Expression {
+    guard lacksTransactionTypes || isBindingStored, value.arguments.isEmpty,
+      let previous = value.function.flatMap({ Self.transactionIDFunctions[$0.name] })
+    else { return value }
+    return try call(previous, [])
+  }
+
   /// Notes a construct that release 1.1 cannot bind, or binds to another type. Throws 55000 if it is part of a new view, policy or
   /// standard body that nodes of that release may still have to read.
   func noteNewConstruct(_ description: @autoclosure () -> String) throws {

@@ -51,6 +51,8 @@ package final class Binder {
   package var security = StatementSecurity()
   package internal(set) var usesCatalog = false
   var readsSystemTables = false
+  /// Whether `ctid`, `xmin` or `xmax` of a table has been bound.
+  package internal(set) var usesSystemColumns = false
   var hasTransientValues = false
   /// Set while the text of a new view, policy or standard body is bound.
   package var recorder: DefinitionRecorder?
@@ -173,6 +175,7 @@ package final class Binder {
     statement.appliedRules = inlining.applied
     statement.policySelections = security.selections
     statement.hidesRows = security.hidesRows
+    statement.usesSystemColumns = usesSystemColumns
     statement.rowKeys = keyed.map { $0.table.oid }
     return statement
   }
@@ -321,6 +324,18 @@ package final class Binder {
     -> ColumnID
   {
     newColumn(name, of: qualifier, like: Expression(.null, type: type, modifier: modifier), depth: depth)
+  }
+
+  /// Returns one of the `HiddenColumns`.
+  func newHiddenColumn(_ name: String, type: SQLType, depth: Int) -> ColumnID {
+    columns.append(ColumnInfo(name: name, type: type, modifier: -1, fields: [], depth: depth))
+    return columns.count - 1
+  }
+
+  /// Names a hidden column after the system column that is computed from it, for error messages and EXPLAIN.
+  func rename(_ id: ColumnID, to name: String, of qualifier: String) {
+    columns[id].name = name
+    columns[id].qualifier = qualifier
   }
 
   /// Returns one column for each of the table's.

@@ -13,6 +13,8 @@ package final class Scope {
     var scan: Scan?
     /// For a system table: the column `tableoid`, which `*` does not include.
     var tableOID: ColumnID?
+    /// While a definition is printed: the placeholders for the other system columns.
+    var printedSystemColumns: [Output] = []
     /// Set for a table or a view: its current columns under their own names, which are the fields of its whole row.
     var rowFields: [Output]?
     /// The object that defines the type of its whole row.

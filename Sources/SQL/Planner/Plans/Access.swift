@@ -87,7 +87,7 @@ package struct Access {
   package var search: [(column: Int, type: SQLType, symbol: String, operand: Expression, isList: Bool)]?
   package var combination: Combination?
   package var nearest: Nearest?
-  /// For WHERE CURRENT OF: the stored key of the only row.
+  /// For WHERE CURRENT OF and `ctid`: the stored key of the only row, or an array of such keys.
   package var storedKey: Expression?
   package var isBackward = false
   /// Whether the plan relies on the order of the rows.
@@ -103,7 +103,9 @@ package struct Access {
 
   package init(index: IndexDescriptor? = nil) { self.index = index }
 
-  package var readsOneRow: Bool { isPoint && !prefix.contains { $0.isList } }
+  package var readsOneRow: Bool {
+    isPoint && (prefix.isEmpty ? storedKey?.type.element == nil : !prefix.contains { $0.isList })
+  }
   package var isOnePrimaryKey: Bool { index == nil && readsOneRow }
   /// Whether the scan gets the keys of its rows from a search, and so does not follow the order of an index's keys.
   package var findsRowKeys: Bool { search != nil || combination != nil || nearest != nil }

@@ -129,6 +129,10 @@ package struct Deparser {
       return keyword.uppercased() + (expression.modifier >= 0 ? "(\(expression.modifier))" : "")
     case .call(let function) where form == .call:
       if let routine = expression.routine { return try text(of: routine, arguments) }
+      if context.systemColumns.isColumn(function), let hidden = arguments[0].column {
+        let qualifier = qualifiesColumns ? columns[hidden].qualifier.map { Quoting.identifier($0) + "." } : nil
+        return (qualifier ?? "") + function.name
+      }
       if function.traits.contains(.takesArray), let array = arguments.last {
         let items: [String] = try arguments.dropLast().map(text) + ["VARIADIC " + text(array)]
         return "\(Quoting.identifier(function.name))(\(items.joined(separator: ", ")))"
@@ -141,7 +145,9 @@ package struct Deparser {
       let schema =
         FunctionTable.informationSchemaNames.contains(function.name)
         ? "information_schema." : versionMarker(of: function)
-      return "\(schema)\(Quoting.identifier(function.name))(\(try list(arguments)))"
+      let call = "\(schema)\(Quoting.identifier(function.name))(\(try list(arguments)))"
+      // See `Binder.withPreviousType`.
+      return isStored && expression.type == .xid8 && arguments.isEmpty ? "(\(call)::xid8)" : call
     case .call(let function):
       guard arguments.count == 2 else { return wrapped("\(symbol(of: function)) \(try operand(0))") }
       arguments = expression.with(arguments).writtenOperands

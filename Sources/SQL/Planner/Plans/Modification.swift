@@ -39,10 +39,16 @@ package struct Modification {
   /// The conditions of views that each new row must satisfy.
   package var viewChecks: [(view: String, condition: Expression)] = []
   package var policyChecks: [PolicyCheck] = []
+  /// Set if the output has these columns of the written rows. The optimizer keeps it only if RETURNING uses them.
+  package var returnedHiddenColumns: HiddenColumns?
 
   package var table: TableDescriptor { rules.table }
   /// One column for each of the table's.
   package var columns: [ColumnID] { rules.columns }
+  var newColumns: [ColumnID] {
+    let visible = partitions.map { $0.columns + [$0.tableOID] } ?? columns
+    return returnedHiddenColumns.map { visible + $0.all } ?? visible
+  }
   /// The positions of the columns whose values an UPDATE or a DO UPDATE keeps.
   package var unchangedPositions: [Int] {
     guard let new = source == nil ? onConflict?.values : values else { return [] }

@@ -87,7 +87,7 @@ package struct Plan {
     case .project(let projections), .projectSet(let projections): projections.map(\.column)
     case .aggregate(_, let calls), .window(_, let calls): calls.map(\.column)
     case .setOperation(_, _, let columns), .recursion(_, _, let columns): columns.output
-    case .modify(let modification): modification.partitions.map { $0.columns + [$0.tableOID] } ?? modification.columns
+    case .modify(let modification): modification.newColumns
     case .filter, .barrier, .join, .hashedRows, .sort, .distinct, .limit, .lock: []
     }
   }

@@ -12,7 +12,10 @@ package struct Scan {
   /// The stored key and the stored row, which are read if `returnsStoredRow`.
   package var keyColumn: ColumnID
   package var rowColumn: ColumnID
+  /// The row's `RowVersion`, which is read if `returnsVersion`. That implies `returnsStoredRow`.
+  package var versionColumn: ColumnID
   package var returnsStoredRow = true
+  package var returnsVersion = true
   /// The indexes that can be read, starting with the primary key.
   package var indexes: [IndexRule] = []
   package var statistics: TableStatistics?
@@ -31,8 +34,11 @@ package struct Scan {
   package var partitions: PartitionTree?
   package var pruning: PartitionPruning?
 
+  package var hiddenColumns: HiddenColumns { HiddenColumns(key: keyColumn, row: rowColumn, version: versionColumn) }
+
   package var outputColumns: [ColumnID] {
-    let read = positions.map { columns[$0] } + (returnsStoredRow ? [keyColumn, rowColumn] : [])
+    var read = positions.map { columns[$0] }
+    if returnsStoredRow { read += returnsVersion ? [keyColumn, rowColumn, versionColumn] : [keyColumn, rowColumn] }
     return partitions.map { read + [$0.tableOID] } ?? read
   }
 }

@@ -76,6 +76,8 @@ package final class StatementPlan {
   package internal(set) var routineCalls = RoutineCalls()
   /// One for each table with row-level security, and each role that uses it.
   package internal(set) var policySelections: [PolicySelection] = []
+  /// Whether the statement uses `ctid`, `xmin` or `xmax` of a table.
+  package internal(set) var usesSystemColumns = false
   /// Whether a policy or a security barrier view hides rows.
   package internal(set) var hidesRows = false
   /// For a statement of a routine: what each parameter stands for.
@@ -131,6 +133,7 @@ package final class StatementPlan {
     copy.routineCalls = routineCalls
     copy.policySelections = policySelections
     copy.hidesRows = hidesRows
+    copy.usesSystemColumns = usesSystemColumns
     copy.variables = variables
     copy.rowKeys = rowKeys
     return copy

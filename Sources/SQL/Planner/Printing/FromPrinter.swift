@@ -100,6 +100,12 @@ struct FromPrinter {
     item.ranges[0].relation = relation.identity.oid
     item.ranges[0].tableOID =
       printer.newColumn(named: "tableoid", of: item.name, like: Expression(.null, type: .oid), in: scope).value.column
+    if relation.hasSystemColumns {
+      item.ranges[0].printedSystemColumns = [("ctid", SQLType.tid), ("xmin", .xid), ("xmax", .xid)].map { name, type in
+        let column = printer.newColumn(named: name, of: item.name, like: Expression(.null, type: type), in: scope)
+        return Output(name: name, value: column.value)
+      }
+    }
     if item.alias == nil {
       item.ranges[0].schema = name.schema ?? printer.binder.names.catalog.schema(relation.identity.schema)?.name
     }

@@ -9,6 +9,9 @@ struct ColumnTracker {
   struct Tag {
     fileprivate let mention: Int32
     fileprivate let column: UInt16
+
+    /// No column has the id 0, so a system column needs the privilege on the whole relation.
+    var forSystemColumn: Tag { Tag(mention: mention, column: 0) }
   }
 
   /// One of the relations of a `ModificationTarget`.

@@ -102,6 +102,11 @@ struct OperationDescriber {
 
   func describe(_ scan: Scan) throws -> ExplainNode {
     let access = scan.access
+    if access.storedKey != nil, !access.conditions.isEmpty {
+      var result = node("Tid Scan", on: scan.table, alias: scan.alias)
+      result.details = try condition("TID Cond", access.conditions)
+      return result
+    }
     if access.combination != nil {
       var result = node("Bitmap Heap Scan", on: scan.table, alias: scan.alias)
       result.details = try condition("Recheck Cond", access.conditions)

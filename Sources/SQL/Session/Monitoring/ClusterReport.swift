@@ -42,6 +42,8 @@ package struct ClusterReport {
   }
 
   private var reports: [Record] = []
+  /// The nodes without a report.
+  package private(set) var skippedNodes: [NodeID] = []
   private let memory: MemoryReservation
 
   /// An estimate for a report, its parsed form and its rows.
@@ -62,7 +64,9 @@ package struct ClusterReport {
         case .object(let members)? = answer.reply.body.withUnsafeBytes({ try? JSONValue(parsing: $0) })
       {
         reports.append(Record(node: answer.node, members: members))
-      } else if warns {
+      } else {
+        skippedNodes.append(answer.node)
+        guard warns else { continue }
         let reason = answer.reply.problem?.detail ?? "Its report is malformed."
         notices.add("node \(answer.node) was skipped. \(reason)", .warning, severity: .warning)
       }

@@ -38,7 +38,7 @@ package final class SessionActivity: Sendable {
   }
 
   /// The row of `pg_stat_activity` as a JSON object. During a COPY, it also has that of `pg_stat_progress_copy`.
-  var row: [UInt8] {
+  func row(transactionID: Int64?) -> [UInt8] {
     let state = self.state.withLock { $0 }
     let name =
       switch state.status {
@@ -66,6 +66,7 @@ package final class SessionActivity: Sendable {
     json.add("query_start", integer: state.statementStart)
     json.add("state_change", integer: state.changedAt)
     json.add("state", name)
+    json.add("backend_xid", integer: transactionID.map { UInt32(truncatingIfNeeded: $0) })
     json.add("query_id", integer: state.statement?.fingerprint)
     json.add("query", state.statement?.text ?? "")
     state.copy?.add(to: &json)

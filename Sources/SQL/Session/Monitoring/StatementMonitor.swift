@@ -36,6 +36,7 @@ package final class StatementMonitor: Sendable {
   }
 
   package let usage = UsageStatistics()
+  package let transactions = TransactionRegistry()
   package let normalizer = StatementNormalizer()
   private let statistics = SessionMutex(StatementStatistics())
   private let slowLog = SessionMutex(SlowLog())
@@ -136,7 +137,10 @@ package final class StatementMonitor: Sendable {
     return (statements, count - statements.count)
   }
 
-  package var sessionRows: [[UInt8]] { sessions.map(\.row) }
+  package var sessionRows: [[UInt8]] {
+    let ids = transactions.idsByProcessID
+    return sessions.map { $0.row(transactionID: ids[$0.processID]) }
+  }
 
   /// What each session is doing, oldest session first.
   package var sessionStates: [(processID: Int32, state: SessionActivity.State)] {

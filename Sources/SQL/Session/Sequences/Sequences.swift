@@ -222,22 +222,6 @@ package final class Sequences {
     return try batches.request(count, of: sequence.key, by: sequence.rule, in: epoch(node), node)
   }
 
-  /// Implements `txid_current`. A transaction takes a number from a counter of its database when it first needs one.
-  package static func transactionNumber(_ transaction: SQLTransaction) throws -> Int64 {
-    guard transaction.number == 0 else { return transaction.number }
-    if transaction.node.isStandby { try transaction.checkWritable("txid_current()") }
-    // PostgreSQL reserves the numbers below 3.
-    guard let rule = SequenceRule(first: 3, increment: 1, minimum: 3, maximum: .max, cycles: false) else {
-      preconditionFailure("the rule is valid")
-    }
-    try transaction.confirmCatalog()
-    var values = try send(
-      .take(rule, count: 1), to: transaction.catalogTable().key(.transactionCounter), transaction.node)
-    guard let number = values.removeFirst(following: rule) else { throw SQLError.invalidCatalog }
-    transaction.number = number
-    return number
-  }
-
   /// Sends an operation to the counter's leader. Repeating it at most skips values.
   static func send(_ operation: SequenceOperation, to key: [UInt8], _ node: NodeClient) throws
     -> SequenceValues

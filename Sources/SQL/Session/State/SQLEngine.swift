@@ -123,6 +123,7 @@ package final class SQLEngine: Sendable {
   /// Removes what the engine knows of a session that has trapped, and so will never be closed (Docs/Decisions/0162).
   package func forgetSession(processID: Int32) {
     monitor.unregister(processID: processID)
+    monitor.transactions.forget(processID: processID)
     listeners.forget(processID)
     catalogs.endAllLoads()
   }

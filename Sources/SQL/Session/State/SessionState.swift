@@ -30,6 +30,8 @@ package final class SessionState: CatalogContext {
   package var sequences = Sequences()
   package private(set) lazy var nested = NestedStatements(self)
   package private(set) lazy var routines = RoutineRunner(self)
+  package private(set) lazy var transactionIDs = TransactionIDs(node, notices)
+  private(set) lazy var rowHandles = RowHandles(memory, seed: node.host.random())
   /// Later schema changes may use its rest.
   package var lastReservation: OIDReservation?
   /// The foreign keys that have been checked.
@@ -132,6 +134,14 @@ package final class SessionState: CatalogContext {
     transaction.rollBack()
     currentTransaction = nil
     if transaction.isReusable { spareTransaction = transaction }
+  }
+
+  /// Follows the end of a transaction that `hasIdentifiers`.
+  @inline(never) func endIdentifiers(of storage: StorageTransaction, hasCommitted: Bool) {
+    rowHandles.transactionEnded()
+    guard hasCommitted else { return transactionIDs.transactionEnded(.aborted) }
+    // A transaction of the row API is decided later.
+    transactionIDs.transactionEnded(storage.outer == nil ? .committed(storage.commitTimestamp) : .unknown)
   }
 
   /// The database on which the session is working.

@@ -37,7 +37,7 @@ package final class SQLTransaction {
     let initialSettingsVersion: Int
     /// The number of statements that have run with a snapshot.
     var statementCount = 0
-    var number: Int64 = 0
+    var hasIdentifiers = false
     /// Includes records that were rolled back to a savepoint.
     var auditRecordCount: UInt64 = 0
 
@@ -126,10 +126,10 @@ package final class SQLTransaction {
     set { state.startTime = newValue }
   }
 
-  /// The result of `txid_current`, or 0 until that is called.
-  package internal(set) var number: Int64 {
-    get { state.number }
-    set { state.number = newValue }
+  /// Whether the session's `TransactionIDs` or `RowHandles` have to learn of the transaction's end.
+  var hasIdentifiers: Bool {
+    get { state.hasIdentifiers }
+    set { state.hasIdentifiers = newValue }
   }
 
   /// Whether the directory is known to have all implicit tables of the snapshot. Never set at read committed.
@@ -538,7 +538,10 @@ package final class SQLTransaction {
     if locks.includeDetachedTable, storage.hasWrittenToSeveralGroups(of: node.directory) {
       node.hasCrossedGroups = true
     }
-    try end(storage)
+    do { try end(storage) } catch  where hasIdentifiers && SQLError(error).state == .statementCompletionUnknown {
+      session.transactionIDs.transactionEnded(.unknown)
+      throw error
+    }
     assert(storage.beginTimestamp == nil, "the commit has ended the node's transaction")
     if definitions.isChanged {
       definitions.publishCommitted()
@@ -561,6 +564,7 @@ package final class SQLTransaction {
 
   private func finish(with settings: Settings, hasCommitted: Bool) {
     let session = session
+    if state.hasIdentifiers { session.endIdentifiers(of: storage, hasCommitted: hasCommitted) }
     locks.transactionEnded()
     session.sequences.forgetLocks()
     definitions.transactionEnded()

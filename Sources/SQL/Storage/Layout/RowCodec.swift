@@ -84,7 +84,7 @@ package enum RowCodec {
     case .money: return .int(try integer(cell))
     case .time: return .int(max(0, min(try integer(cell), Microseconds.day)))
     case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole,
-      .regconfig, .regdictionary:
+      .regconfig, .regdictionary, .xid, .cid:
       return .integer(OID(truncatingIfNeeded: try integer(cell)))
     default:
       if type.definition == nil, !type.hasRanges { return try BinaryFormat.parse(untrusted: cell, as: type) }

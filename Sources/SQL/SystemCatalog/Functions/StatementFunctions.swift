@@ -9,14 +9,7 @@ enum StatementFunctions {
     table.add("current_query", [], .text, [.volatile, .acceptsNull]) { call in
       call.session.monitoring.clientStatement.map { Datum.bytes($0.text) } ?? .null
     }
-    table.add("txid_current pg_current_xact_id", [], .int8, .stable) {
-      .int(try Sequences.transactionNumber($0.session.transaction))
-    }
-    table.add("txid_current_if_assigned pg_current_xact_id_if_assigned", [], .int8, .stable) { call in
-      let transaction = call.session.transaction
-      guard transaction.number != 0 || transaction.storage.hasWritten else { return .null }
-      return .int(try Sequences.transactionNumber(call.session.transaction))
-    }
+    TransactionFunctions.add(to: &table)
     table.add("pg_jit_available", [], .bool, .volatile) { _ in .bool(false) }
 
     table.add("pg_sleep", [.float8], .void, .volatile) { try sleep(microseconds: $0[0].float * 1e6, $0) }

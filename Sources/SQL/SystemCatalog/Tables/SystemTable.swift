@@ -191,6 +191,7 @@ package final class SystemTable: Sendable {
   private func missingValue(of type: SQLType) -> Datum {
     guard descriptor.schema == SchemaDescriptor.system.oid else { return .null }
     if type == .bool { return .bool(false) }
+    if type == .xid { return .integer(TransactionTypes.frozenID) }
     return type.isFloat ? .float(0) : type.isInteger || type.isOID ? .int(0) : .null
   }
 

@@ -10,6 +10,7 @@ package enum BinaryFormat {
     case .int(let value) where type == .date: out.appendBigEndian(Int32(clamping: value))
     case .int(let value) where type == .int2: out.appendBigEndian(Int16(value))
     case .int(let value) where type == .int4 || type.isOID: out.appendBigEndian(Int32(truncatingIfNeeded: value))
+    case .int(let value) where type.isUnordered: out.appendBigEndian(UInt32(truncatingIfNeeded: value))
     case .int(let value):
       if let enumeration = type.enumeration {
         out += try enumeration.label(of: value)

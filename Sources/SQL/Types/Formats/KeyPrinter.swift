@@ -24,6 +24,7 @@ package struct KeyPrinter {
     if type.isInteger || type.isOID || type.isEnum || [.date, .time, .timestamp, .timestamptz].contains(type) {
       return integer().flatMap { Self.text($0, as: type) }
     }
+    if type.isUnordered { return integer().map { Array(String($0).utf8) } }
     if type == .money { return integer().map(Money.text) }
     guard byte() == 0x80 else { return nil }
     switch type {

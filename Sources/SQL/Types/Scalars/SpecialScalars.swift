@@ -14,9 +14,10 @@ extension SQLType {
 
   /// Whether `SpecialScalars` has the formats and casts of the type.
   package var isSpecialScalar: Bool {
-    // The most common types have lower OIDs.
-    guard baseOID >= Self.cidr.baseOID else { return false }
+    // The most common types have lower OIDs, as do `tid`, `xid` and `cid`, which are consecutive.
+    guard baseOID >= Self.cidr.baseOID else { return baseOID &- Self.tid.baseOID < 3 }
     switch self {
+    case .xid8, .snapshot, .txidSnapshot: return true
     case .cidr, .macaddr8, .money, .macaddr, .inet, .timetz, .bit, .varbit, .lsn, .jsonpath, .hstore: return true
     case .aclitem: return true
     default: return false
@@ -26,8 +27,8 @@ extension SQLType {
 
 /// The formats and casts of the special-purpose types (Docs/Decisions/0146).
 ///
-/// None has a case of `Datum` to itself. `money` is an integer, and each of the others is a string of bytes that compares as the
-/// values do. Sorting, hashing, keys and spilling therefore need not know these types.
+/// None has a case of `Datum` to itself. `money`, `xid` and `cid` are integers, and each of the others is a string of bytes that
+/// compares as the values do. Sorting, hashing, keys and spilling therefore need not know these types.
 package enum SpecialScalars {
   // MARK: Formats
 
@@ -41,6 +42,7 @@ package enum SpecialScalars {
     case .timetz: return try DateTimeParser.parseZonedTime(text, context).datum
     case .bit, .varbit: return .bytes(try BitString.parse(text))
     case .lsn: return try LogSequenceNumber(text: text).datum
+    case _ where type.isTransactionType: return try TransactionTypes.parse(text, as: type)
     case .hstore: return try HStore(text: text).datum()
     default:
       let canonical = try JSONPath(text: text).text()
@@ -56,6 +58,7 @@ package enum SpecialScalars {
     case .macaddr, .macaddr8: MACAddress.text(value.bytes)
     case .timetz: ZonedTime(value).text()
     case .lsn: Array(LogSequenceNumber(value).text.utf8)
+    case _ where type.isTransactionType: try TransactionTypes.text(value, as: type)
     case .hstore: try HStore(value).text()
     default: value.bytes
     }
@@ -67,7 +70,7 @@ package enum SpecialScalars {
       switch type {
       case .inet, .cidr: IPAddress.isEncoding(bytes)
       case .bit, .varbit: bytes.allSatisfy(\.isDigit)
-      case .macaddr, .macaddr8, .lsn, .timetz: bytes.count == Int(type.length)
+      case .macaddr, .macaddr8, .lsn, .timetz, .tid, .xid8: bytes.count == Int(type.length)
       default: false
       }
     return isWhole ? try? text(.bytes(bytes), as: type) : nil
@@ -90,6 +93,7 @@ package enum SpecialScalars {
     case .aclitem: return .text(try AccessItem(text: reader.readRest().validatedText()).text)
     case .timetz: return try ZonedTime(from: &reader).datum
     case .bit, .varbit: return .bytes(try BitString.read(from: &reader))
+    case _ where type.isTransactionType: return try TransactionTypes.read(type, from: &reader)
     case .hstore: return try HStore(from: &reader).datum()
     case .jsonpath:
       guard try reader.read(UInt8.self) == JSONPath.binaryVersion else { throw BinaryReader.invalid }
@@ -116,7 +120,7 @@ package enum SpecialScalars {
       (.timestamptz, .timetz), (.timetz, .time), (.inet, .text), (.inet, .varchar), (.inet, .bpchar), (.inet, .citext):
       return .assignment
     case (.int4, .bit), (.int8, .bit), (.bit, .int4), (.bit, .int8), (.textArray, .hstore), (.hstore, .json),
-      (.hstore, .jsonb):
+      (.hstore, .jsonb), (.xid8, .xid):
       return .explicit
     default: return nil
     }
@@ -128,6 +132,7 @@ package enum SpecialScalars {
   ) throws -> Datum {
     if source == .aclitem { return value }
     switch target {
+    case .xid: return .integer(UInt32(truncatingIfNeeded: TransactionTypes.number(value)))
     case .cidr: return IPAddress(value).network.datum
     case .macaddr8: return .bytes(MACAddress.widened(value.bytes))
     case .macaddr: return .bytes(try MACAddress.narrowed(value.bytes))

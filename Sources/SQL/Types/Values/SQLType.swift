@@ -107,6 +107,7 @@
   @inlinable package static var regdictionary: SQLType { SQLType(3769) }
   /// Drivers take an OID below 10 000 for that of a type which they must know.
   @inlinable package static var citext: SQLType { SQLType(15_500) }
+  @inlinable package static var byteaArray: SQLType { SQLType(1001) }
   @inlinable package static var textArray: SQLType { SQLType(1009) }
 
   // Pseudo-types, which occur only in the signatures of functions.
@@ -177,6 +178,12 @@
     Info(.regproc, "regproc", nil, 4, .number, array: 1008),
     Info(.text, "text", nil, -1, .string, isPreferred: true, array: 1009),
     Info(.oid, "oid", nil, 4, .number, isPreferred: true, array: 1028),
+    Info(.tid, "tid", nil, 6, .user, array: 1010),
+    Info(.xid, "xid", nil, 4, .user, array: 1011),
+    Info(.cid, "cid", nil, 4, .user, array: 1012),
+    Info(.xid8, "xid8", nil, 8, .user, array: 271),
+    Info(.snapshot, "pg_snapshot", nil, -1, .user, array: 5039),
+    Info(.txidSnapshot, "txid_snapshot", nil, -1, .user, array: 2949),
     Info(.oidvector, "oidvector", nil, -1, .array, element: .oid),
     Info(.json, "json", nil, -1, .user, array: 199),
     Info(.float4, "float4", "real", 4, .number, array: 1021),
@@ -315,7 +322,8 @@
   package var isComparable: Bool {
     if let definition { return definition.isComparable }
     let base = element ?? self
-    return base != .json && base != .jsonpath && base != .refcursor && base != .void
+    return base != .json && base != .jsonpath && base != .refcursor && base != .void && base != .snapshot
+      && base != .txidSnapshot
   }
   package var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
 

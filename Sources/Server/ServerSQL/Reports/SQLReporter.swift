@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
+import FSRing
 import FSSQLSession
 import FSSQLTypes
 import FSSchema
@@ -129,6 +130,9 @@ final class SQLReporter: SQLReports {
     case .statementStatistics: json.add("rows", monitor.statisticsRows)
     case .slowStatements: json.add("rows", monitor.slowStatementRows)
     case .usage: json.add("rows", monitor.usage.rows(for: query.argument))
+    case .transactionIDs:
+      monitor.transactions.report(
+        for: query.argument, now: Int64(FSRing.wallTime() / 1_000), startedAt: monitor.node.startedAt, to: &json)
     case .resetUsage: monitor.usage.reset(query.argument)
     case .resetStatementStatistics: monitor.resetStatistics()
     case .cancelStatement, .terminateSession:

@@ -128,6 +128,8 @@ final class MemoryNode {
     case .slowStatements: json.add("rows", engine.monitor.slowStatementRows)
     case .activity: json.add("sessions", engine.monitor.sessionRows)
     case .usage: json.add("rows", engine.monitor.usage.rows(for: request.argument))
+    case .transactionIDs:
+      engine.monitor.transactions.report(for: request.argument, now: 1 << 60, startedAt: 0, to: &json)
     case .resetUsage: engine.monitor.usage.reset(request.argument)
     case .resetStatementStatistics: engine.monitor.resetStatistics()
     default: break

@@ -71,7 +71,7 @@ final class InsertOperator: ModifyOperator {
   /// Writes that have to stay invisible until the statement ends cannot be sent as runs.
   private func isLarge() -> Bool {
     let settings = context.environment.loadSettings
-    guard policies == nil, !context.holdsWrites, !context.callsVolatileRoutine else {
+    guard policies == nil, writer.log == nil, !context.holdsWrites, !context.callsVolatileRoutine else {
       return false
     }
     for vector in values.vectors { byteCount += vector.byteCount }

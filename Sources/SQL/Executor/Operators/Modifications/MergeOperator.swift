@@ -32,6 +32,9 @@ final class MergeOperator: ModifyOperator {
   private let columns: [Vector]
   private let keys: Vector
   private let storedRows: Vector
+  /// Set if the statement uses `xmin`. `renewed` then has the rows of the batch whose version is new. Never iterated.
+  private let versions: Vector?
+  private var renewed: Set<Int>?
   /// Both are nil unless the table is partitioned.
   private let tableOIDs: Vector?
   private let router: PartitionRouter?
@@ -54,6 +57,7 @@ final class MergeOperator: ModifyOperator {
     columns = scan.columns.map { rows.vector(of: $0) }
     keys = rows.vector(of: scan.keyColumn)
     storedRows = rows.vector(of: scan.rowColumn)
+    versions = rows[scan.versionColumn]
     tableOIDs = scan.partitions.map { rows.vector(of: $0.tableOID) }
     router = try scan.partitions.map { try PartitionRouter($0, modification.rules, plans.context) }
     try super.init(input, modification, output: rows)
@@ -68,6 +72,7 @@ final class MergeOperator: ModifyOperator {
     affected.removeAll()
     let chosen: [Action?] = try (0..<count).map { try action(for: $0, isMatched: !keys.isNull(at: $0)) }
     let outcomes = try lockRows(for: chosen)
+    if let versions { renewed = try renew(versions, of: chosen) }
     try rowWriter.writeBatch(count: count) { row in
       guard let first = chosen[row],
         let action = try first.isMatched ? confirm(first, for: row, outcomes[row] ?? .stayed) : first,
@@ -120,6 +125,13 @@ final class MergeOperator: ModifyOperator {
     return outcomes
   }
 
+  private func renew(_ versions: Vector, of chosen: [Action?]) throws -> Set<Int> {
+    let locked = chosen.indices.filter { chosen[$0] != nil && !keys.isNull(at: $0) }.compactMap { row in
+      context.writes[keys[row].bytes].map { (row: row, key: keys[row].bytes, stored: $0) }
+    }
+    return try versions.renewVersions(of: locked, context.environment.storage)
+  }
+
   /// Brings a locked row up to date, and returns the action that then applies. Throws 21000 or 27000.
   private func confirm(_ first: Action, for row: Int, _ outcome: RowFollower.Outcome) throws -> Action? {
     guard outcome != .superseded else { return try action(for: row, isMatched: false) }
@@ -131,7 +143,7 @@ final class MergeOperator: ModifyOperator {
     let scanned = storedRows[row].bytes
     let latest = try context.writes.lock(key, .noKeyUpdate)
     if outcome == .stayed {
-      guard latest != scanned else { return first }
+      guard latest != scanned || renewed?.contains(row) == true else { return first }
       try checkUnchangedByRoutines(key, scanned: scanned, locked: latest)
     }
     guard let latest else { return try action(for: row, isMatched: false) }

@@ -16,6 +16,8 @@ final class RowRefresher {
   /// The stored key and the stored row of each row of the batch.
   let keys: Vector
   let storedRows: Vector
+  /// Set if the statement uses `xmin`. A row then also counts as changed if only its version is new.
+  private let versions: Vector?
   private let batch: VectorSet
   private let table: TableDescriptor
   /// The table's columns that the batch has, which are in `columnVectors`.
@@ -38,6 +40,7 @@ final class RowRefresher {
     table = scan.table
     keys = batch.vector(of: scan.keyColumn)
     storedRows = batch.vector(of: scan.rowColumn)
+    versions = batch[scan.versionColumn]
     self.positions = positions
     columnVectors = positions.map { batch.vector(of: scan.columns[$0]) }
     self.recheck = try Conjunction(recheck, plans.expressions(for: batch))
@@ -77,7 +80,7 @@ final class RowRefresher {
   /// Returns true if the batch needs no further step. `latest` has the locked version of each row, or nil to drop the row.
   func isCurrent(_ latest: [[UInt8]?]) -> Bool {
     for row in latest.indices where !isScanned(latest[row], at: row) { return false }
-    return !follower.hasFollowed
+    return !follower.hasFollowed && versions == nil
   }
 
   @inline(__always) private func isScanned(_ stored: [UInt8]?, at row: Int) -> Bool {
@@ -115,10 +118,14 @@ final class RowRefresher {
     largeValues.release()
     changed.removeAll()
     kept.removeAll()
+    let renewed = try versions.map { versions in
+      let locked = latest.indices.compactMap { row in latest[row].map { (row: row, key: keys[row].bytes, stored: $0) } }
+      return try versions.renewVersions(of: locked, context.environment.storage)
+    }
     for row in latest.indices {
       guard let stored = latest[row] else { continue }
       kept.append(row)
-      guard !isScanned(stored, at: row) || moved.contains(row) else { continue }
+      guard !isScanned(stored, at: row) || moved.contains(row) || renewed?.contains(row) == true else { continue }
       try replace(row, with: stored, layout(row))
       changed.append(row)
     }

@@ -41,7 +41,7 @@ final class ScanKeys {
   /// Set if the nulls of the bounded column are left out: where the index has them.
   private let excludedNulls: End?
   private let isPoint: Bool
-  /// Whether the only value of `prefix` is an encoded key.
+  /// Whether the only value of `prefix` is an encoded key, or an array of them.
   private let isEncoded: Bool
   private let isBackward: Bool
 
@@ -114,12 +114,17 @@ final class ScanKeys {
 
   /// The second half of `compute`. It can be repeated with other `values`.
   @inline(__always) func encode(for layout: TableLayout, _ environment: any ExecutionEnvironment) {
-    guard !isEncoded else {
-      // A schema change may have moved the rows to another stored table.
-      if StateKey.table(of: values[0].bytes) == layout.stored.id { points.append(values[0].bytes) }
-      return
-    }
+    guard !isEncoded else { return addStoredKeys(layout, environment) }
     if listGroups.isEmpty { add(layout) } else { addLists(layout, environment) }
+  }
+
+  /// A key may belong to another table or partition, or a schema change may have moved the rows to another stored table.
+  @inline(never) private func addStoredKeys(_ layout: TableLayout, _ environment: any ExecutionEnvironment) {
+    var keys = [values[0]]
+    if case .array(let list) = values[0] { keys = list.elements }
+    environment.charge(work: 8 * keys.count)
+    points += keys.map { $0.bytes }.filter { StateKey.table(of: $0) == layout.stored.id }
+    order(&points) { $0.compare($1) }
   }
 
   /// Returns the range of the keys that start with the first `values`, or nil if there can be none.
