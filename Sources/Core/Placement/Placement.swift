@@ -70,8 +70,9 @@ package struct PlacementSettings: Sendable {
 
   package init() {}
 
-  /// How long a group must have been busy before its load overrides the equal numbers of leaders. A burst must not move it there and back.
-  var groupBusyFor: Nanoseconds { Nanoseconds(10 * coolDown.rawValue) }
+  /// How long a shard of an SQL database must have been busy before its load moves its leader. A burst must not move it there and
+  /// back, and by then the `ClientCensus` knows whether the leader is beside its clients.
+  var databaseBusyFor: Nanoseconds { Nanoseconds(10 * coolDown.rawValue) }
 
   /// Lowers the thresholds for load to their minimum, so that a few requests reach the code that runs only under load. For tests.
   package mutating func minimizeLoadThresholds() {

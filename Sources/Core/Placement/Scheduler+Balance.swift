@@ -139,7 +139,8 @@ extension Scheduler {
     let loads = settings.busyLoad...UInt64(from.load - to.load) * 2 / 3
     let busy = shards.indices.filter { i in
       loads.contains(shards[i].load) && hasLastingLoad(i) && mayLead(i, from: from, to: to)
-        && (shards[i].family == nil || shedsGroups && shards[i].busyFor >= settings.groupBusyFor)
+        && (!shards[i].isDatabase || shards[i].busyFor >= settings.databaseBusyFor)
+        && (shards[i].family == nil || shedsGroups)
     }
     guard let i = busy.max(by: { shards[$0].load < shards[$1].load }) else { return false }
     decide(i, .lead(to.member), "\(from.member) gets \(from.load) requests per second, \(to.member) gets \(to.load)")

@@ -139,6 +139,18 @@ private func gap(_ counts: [Int]) -> Int { (counts.max() ?? 0) - (counts.min() ?
     #expect(world.leaders() == [4, 4, 4])
   }
 
+  @Test func aBurstDoesNotTakeADatabaseFromClientsThatAreNotKnownYet() {
+    var world = World(nodes: 3, groups: 12)
+    world.shards[0].load = 1_000
+    for i in world.shards.indices where world.shards[i].family != nil && world.shards[i].leader == NodeID(1) {
+      world.shards[i].load = 450
+    }
+    world.shards[0].busyFor = .seconds(10)
+    #expect(world.decisions.isEmpty)
+    world.shards[0].busyFor = .seconds(60)
+    #expect(world.decisions.first?.shard == world.shards[0].id)
+  }
+
   @Test func largeGroupsAreExchangedForSmallOnes() {
     var world = World(nodes: 6, groups: 12)
     let first = world.nodes[0].member
