@@ -17,6 +17,7 @@
 //
 // - Editors/: one editor for each kind of object, and LOCK TABLE.
 // - Partitions/: attaches and detaches partitions, and keeps the tables of a partition tree alike.
+// - Inheritance/: INHERITS and [NO] INHERIT, and the changes that reach the inheritors of a table.
 // - Access/: roles and privileges.
 // - TypedStorage/: adopts implicit tables, and drops or replaces named storage. At cluster version 2, it converts those tables.
 // - Publications/: publications and their members.

@@ -64,6 +64,8 @@ package struct ColumnDescriptor: Codable, Sendable {
   /// Nil for the default collation.
   package var collation: Collation?
   package var hints: StorageHints?
+  /// True if the column is dropped once no parent of the table has it, and otherwise nil.
+  package var isOnlyInherited: Bool?
   package var comment: String?
 
   package init(
@@ -92,6 +94,8 @@ package struct CheckDescriptor: Codable, Sendable {
   package var isValidated = true
   /// True after NO INHERIT, and otherwise nil.
   package var isNoInherit: Bool?
+  /// See `ColumnDescriptor.isOnlyInherited`.
+  package var isOnlyInherited: Bool?
   package var comment: String?
 
   package init(

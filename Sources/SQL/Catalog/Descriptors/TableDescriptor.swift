@@ -26,6 +26,8 @@ package struct TableDescriptor: Codable, Sendable {
     var publications: [Publication.TableMembership]? = nil
     var partitionKey: PartitionKey? = nil
     var partitionOf: PartitionLink? = nil
+    var parents: [OID]? = nil
+    var children: [OID]? = nil
     var typedStorage: StoredDescription? = nil
     var sharding: Sharding? = nil
     var hints: StorageHints?
@@ -35,7 +37,7 @@ package struct TableDescriptor: Codable, Sendable {
     var temporaryGrants: AccessList?
 
     private enum CodingKeys: CodingKey {
-      case partitionKey, partitionOf, publications, typedStorage, sharding
+      case partitionKey, partitionOf, parents, children, publications, typedStorage, sharding
       case temporaryGrants, expiryColumn
       case triggerList, materialized, ofType, disabledForeignKeys, rowSecurity
       case oid, schema, name, owner, columns, lastColumn, storage, primaryKey, indexes, checks, foreignKeys,
@@ -115,6 +117,18 @@ package struct TableDescriptor: Codable, Sendable {
     get { fields.value.partitionOf }
     set { fields.value.partitionOf = newValue }
   }
+  /// The tables from which this one inherits, in the order in which they were added. A partition has none.
+  package var parents: [OID] {
+    get { fields.value.parents ?? [] }
+    set { fields.value.parents = newValue.isEmpty ? nil : newValue }
+  }
+  /// The tables that have this one among their `parents`, in ascending order.
+  package var children: [OID] {
+    get { fields.value.children ?? [] }
+    set { fields.value.children = newValue.isEmpty ? nil : newValue }
+  }
+  package var hasChildren: Bool { fields.value.children.isSet }
+  package var isInHierarchy: Bool { hasChildren || fields.value.parents.isSet }
   package var rowSecurity: RowSecurity {
     get { fields.value.rowSecurity ?? RowSecurity() }
     set { fields.value.rowSecurity = newValue.isUnused ? nil : newValue }

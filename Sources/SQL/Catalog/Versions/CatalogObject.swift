@@ -102,6 +102,7 @@ final class CatalogObject: Sendable {
 
   private var dependenciesOutsideQuery: [OID] {
     ownDependencies + objectsOfPolicies + triggers.flatMap { $0.usedObjects } + partitioningDependencies
+      + (table?.parents ?? [])
   }
 
   private var partitioningDependencies: [OID] {

@@ -7,6 +7,7 @@ import FSSchema
 /// its partitions, and brings along:
 ///
 /// - the other tables of its partition tree, whose columns and indexes must match,
+/// - its parents and children, if they have changed too,
 /// - the tables at the other end of its foreign keys, if they are new or have other keys, and
 /// - the new or changed types, functions and sequences that it uses.
 ///
@@ -33,6 +34,7 @@ package struct DefinitionAdoption {
       guard fits(object) else { return nil }
       objects.append(object)
       waiting += companions(of: object)
+      if let table = object.table { waiting += table.parents + table.children }
       guard let table = object.table, case let root = latest.ancestors(of: table).last?.oid ?? oid,
         roots.insert(root).inserted
       else { continue }

@@ -28,8 +28,8 @@ extension TableDescriptor {
     let keepsIndexes = old.indexes.allSatisfy { index in
       index.storage.map(storageNames.contains) != true || indexes.contains { $0.storage == index.storage }
     }
-    // Each change of the partitions on any level raises the revision.
-    let keepsPartitions = !isPartitioned || revision == old.revision
+    // Each change of the partitions or the inheritors on any level raises the revision.
+    let keepsPartitions = !isPartitioned && !hasChildren && !old.hasChildren || revision == old.revision
     #if PLANTED_BUGS
       if PlantedBug.replacedTableIgnored.isPlanted, !keepsRows { return true }
       if PlantedBug.replacedIndexIgnored.isPlanted, keepsRows, !keepsIndexes { return true }

@@ -151,6 +151,7 @@ struct ColumnEditor {
     try addDefaults(of: added.map(\.column), to: &table)
     try fillAndSave(&table, from: old)
     try PartitionInheritance(editor).addColumns(last: added.count, of: table)
+    try InheritedParts(editor).addColumns(last: added.count, of: table)
     return added.flatMap { $0.constraints }
   }
 

@@ -16,6 +16,7 @@ struct ConstraintEditor {
   func add(_ constraint: Syntax.Constraint, to oid: OID, isEmpty: Bool) throws {
     var table = try editor.lockTable(oid)
     if isEmpty, try repeatsInheritedCheck(constraint, of: table) { return }
+    if try mergesWithInheritedCheck(constraint, of: &table) { return try editor.save(.table(table)) }
     if let name = constraint.name, (table.checks.map(\.name) + table.foreignKeys.map(\.name)).contains(name) {
       throw Self.exists(name, in: table)
     }
@@ -57,6 +58,19 @@ struct ConstraintEditor {
     _ = try addCheck(inherited.name, syntax, to: &declared, isValidated: true, isNoInherit: false)
     return try DefinitionCopier(fromParent: parent, to: table, editor).isSame(
       inherited.expression, as: declared.checks[0].expression)
+  }
+
+  /// An inheritor may declare a check that it also inherits. Returns false for any other constraint.
+  private func mergesWithInheritedCheck(_ constraint: Syntax.Constraint, of table: inout TableDescriptor) throws -> Bool
+  {
+    guard case .check(let syntax, let isNoInherit) = constraint.kind, let name = constraint.name,
+      table.inheritableCheck(name)?.isOnlyInherited == true
+    else { return false }
+    var declared = table
+    declared.checks = []
+    _ = try addCheck(name, syntax, to: &declared, isValidated: constraint.checksExistingRows, isNoInherit: isNoInherit)
+    let copier = try DefinitionCopier(fromParent: declared, to: table, editor)
+    return try InheritedParts(editor).merge(declared.checks[0], into: &table, copier)
   }
 
   static func exists(_ name: String, in table: TableDescriptor) -> SQLError {

@@ -42,7 +42,9 @@ struct DefinitionCopier {
 
   func addGenerationExpressions(to table: inout TableDescriptor) throws {
     for (column, position) in zip(source.columns, positions) {
-      if let generation = column.generation { table.columns[position].generation = try copy(generation) }
+      guard let generation = column.generation else { continue }
+      table.columns[position].generation = try copy(generation)
+      table.columns[position].defaultValue = nil
     }
   }
 

@@ -8,7 +8,7 @@ struct LikeClause {
   private let editor: SchemaEditor
   private let syntax: Syntax.Like
   private let source: TableDescriptor
-  /// The positions of the source's columns in the new table.
+  /// The positions of the source's columns among those that the statement lists.
   private let positions: Range<Int>
 
   /// `start` is the position of the clause's first column. Throws 42P01, 42809 or 42501.
@@ -60,16 +60,17 @@ struct LikeClause {
 
   private func comment(_ text: String?) -> String? { syntax.includes(.comments) ? text : nil }
 
-  private func copier(to table: TableDescriptor) -> DefinitionCopier {
-    DefinitionCopier(from: source, to: table, positions: Array(positions), editor)
+  /// INHERITS can move the columns, so they are matched by name.
+  private func copier(to table: TableDescriptor) throws -> DefinitionCopier {
+    try DefinitionCopier(fromParent: source, to: table, editor)
   }
 
   /// Adds defaults, generation expressions and identities. A `serial` column shares its sequence, and an identity gets a new one.
   func addDefaults(to table: inout TableDescriptor) throws {
-    let copier = self.copier(to: table)
+    let copier = try self.copier(to: table)
     if syntax.includes(.generated) { try copier.addGenerationExpressions(to: &table) }
-    for (position, column) in zip(positions, source.columns) {
-      guard let value = column.defaultValue else { continue }
+    for (position, column) in zip(copier.positions, source.columns) {
+      guard let value = column.defaultValue, table.columns[position].generation == nil else { continue }
       if column.identity == nil {
         if syntax.includes(.defaults) { table.columns[position].defaultValue = try copier.copy(value) }
       } else if syntax.includes(.identity), let oid = value.objects.first,
@@ -92,15 +93,18 @@ struct LikeClause {
   /// Adds checks, indexes and statistics objects. Foreign keys and triggers are never copied.
   func addConstraints(to oid: OID) throws {
     let table = try editor.lockTable(oid)
-    let copier = self.copier(to: table)
+    let copier = try self.copier(to: table)
     if syntax.includes(.statistics) {
       try StatisticsEditor(editor).copy(
-        from: source, to: table, positions: Array(positions), withComments: syntax.includes(.comments))
+        from: source, to: table, positions: copier.positions, withComments: syntax.includes(.comments))
     }
     for var check in source.checks where syntax.includes(.constraints) {
       check.isValidated = true
       check.comment = comment(check.comment)
-      try editor.updateTable(oid) { try copier.add(check, to: &$0) }
+      check.isOnlyInherited = nil
+      try editor.updateTable(oid) { table in
+        if try !InheritedParts(editor).merge(check, into: &table, copier) { try copier.add(check, to: &table) }
+      }
     }
     for original in source.allIndexes where syntax.includes(.indexes) {
       var index = try copier.copy(original)

@@ -22,7 +22,10 @@ struct ObjectDropper {
   func drop(_ kind: Syntax.ObjectKind, _ list: [Syntax.Name], ifExists: Bool) throws {
     var oids: [OID] = []
     for name in list {
-      if kind == .table { try PartitionEditor(editor).lockAncestors(of: name, for: .drop) }
+      if kind == .table {
+        try PartitionEditor(editor).lockAncestors(of: name, for: .drop)
+        try InheritanceEditor(editor).lockTables(above: name, for: .drop)
+      }
       if kind == .schema {
         try editor.lockSchema(name.name, ifExists: ifExists).map(dropSchema)
       } else if kind.isType {
@@ -86,6 +89,10 @@ struct ObjectDropper {
       where table.isPartitioned(using: oid) && dropped.insert(table.oid).inserted {
         try cascade(to: describe(table.oid), from: describe(oid))
         oids.append(table.oid)
+      }
+      for child in catalog.table(oid)?.children ?? [] where dropped.insert(child).inserted {
+        try cascade(to: describe(child), from: describe(oid))
+        oids.append(child)
       }
       oids += catalog.statisticsObjects(of: oid).map { $0.object.oid }.filter { dropped.insert($0).inserted }
       oids += catalog.members(ofExtension: oid).filter { dropped.insert($0).inserted }
@@ -155,7 +162,9 @@ struct ObjectDropper {
 
   /// A foreign key to a partitioned table depends on each partition, so that no referenced row disappears unnoticed.
   private func removeFromParent(_ oid: OID, outside dropped: Set<OID>) throws {
-    guard let table = catalog.table(oid), let link = table.partitionOf, !dropped.contains(link.parent) else { return }
+    guard let table = catalog.table(oid) else { return }
+    try InheritanceEditor(editor).prepareDrop(of: table, outside: dropped)
+    guard let link = table.partitionOf, !dropped.contains(link.parent) else { return }
     try PartitionEditor(editor).prepareDrop(of: link)
     for (child, key) in catalog.stored.ancestors(of: table).flatMap({ catalog.references(to: $0) })
     where !dropped.contains(child.oid) {
@@ -194,6 +203,9 @@ struct ObjectDropper {
       for column in table.columns
       where column.generation?.objects.contains(oid) == true || column.typeAndCollation.contains(oid) {
         try cascade(to: "column \(column.name) of table \(table.name)", from: object)
+        if !column.typeAndCollation.contains(oid) {
+          try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table)
+        }
         try dropColumn(column.name, of: table.oid, ifExists: true)
       }
       guard let current = catalog.table(table.oid),
@@ -270,6 +282,7 @@ struct ObjectDropper {
     try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
     for column in table.columns where column.generation?.columns.contains(id) == true {
       try cascade(to: "column \(column.name) of table \(table.name)", from: "column \(name) of table \(table.name)")
+      try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table)
       try dropColumn(column.name, of: oid, ifExists: false)
       // That may have removed some of the other dependents.
       table = try editor.lockTable(oid)

@@ -25,9 +25,8 @@ struct ObjectEditor {
       switch kind {
       case .schema: _ = try editor.claimSchema(name)
       case nil:
-        if case .table(let table)? = try editor.names.find(object.name), table.isPartitioned || table.partitionOf != nil
-        {
-          try PartitionRecursion(of: table.oid, isOnly: object.name.isOnly, editor).rename(object.part, to: name)
+        if case .table(let table)? = try editor.names.find(object.name) {
+          try renameCopies(of: object, below: table, to: name)
         }
         if case .column = object.part, try editor.names.find(object.name)?.kind == .table {
           try ColumnEditor.checkName(name)
@@ -48,6 +47,32 @@ struct ObjectEditor {
     else { return }
     try TypedTables(editor).changeTables(of: type, cascades: object.cascades) {
       try rename(Syntax.Object(kind: .table, name: $0, part: object.part), to: name)
+    }
+  }
+
+  /// Renames a column or a check in the partitions or the inheritors of a locked table.
+  private func renameCopies(of object: Syntax.Object, below table: TableDescriptor, to new: String) throws {
+    let isOnly = object.name.isOnly
+    let others =
+      try InheritanceRecursion(of: table, isOnly: isOnly, editor)?.otherTables(renaming: object.part)
+      ?? PartitionRecursion(of: table.oid, isOnly: isOnly, editor).otherTables(renaming: object.part)
+    for oid in others {
+      try editor.updateTable(oid) { other in
+        if case .column(let old) = object.part {
+          guard !other.hasColumn(new) else {
+            throw SQLError(.duplicateColumn, "column \"\(new)\" of relation \"\(other.name)\" already exists")
+          }
+          let position = try other.position(of: Syntax.Name(name: old))
+          try RoutineEditor(editor).checkRenaming(of: other.columns[position], in: oid)
+          other.columns[position].name = new
+        } else if case .constraint(let old) = object.part {
+          guard !other.constraintNames.contains(new) else { throw ConstraintEditor.exists(new, in: other) }
+          for position in other.checks.indices where other.checks[position].name == old {
+            other.checks[position].name = new
+          }
+          other.sortChecks()
+        }
+      }
     }
   }
 

@@ -19,7 +19,7 @@ struct SchemaEditor {
   /// Finds a prepared statement, and evaluates the arguments of EXECUTE. Returns nil unless the statement is a query.
   var preparedQuery: PreparedQueryLookup?
   /// Applies to `lockRelation`, `lockTable` and all writes of descriptors.
-  private var schemaLock = SchemaLock.exclusive
+  private(set) var schemaLock = SchemaLock.exclusive
   /// Set during CREATE UNLOGGED TABLE, which stores that hint only after it has added the foreign keys.
   var createsUnloggedTable = false
   /// The parameters in WITH of the table that is being created. Its sharding is needed before it gets storage.
@@ -85,7 +85,7 @@ struct SchemaEditor {
     // Copied and inherited constraints can be validated, which reads the table.
     if case .createTable(let name, let columns, let likes, let constraints, let partitioning, let ifNotExists) =
       definition,
-      likes.isEmpty, partitioning.parent == nil
+      likes.isEmpty, partitioning.parent == nil, partitioning.inherited.isEmpty
     {
       try beginCreation(definition.tag).batchingStorage { editor in
         try TableEditor(editor).create(name, columns, likes, constraints, partitioning, ifNotExists: ifNotExists)

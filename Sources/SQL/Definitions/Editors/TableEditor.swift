@@ -28,6 +28,7 @@ struct TableEditor {
     let parent: TableDescriptor? = try partitioning.parent.map {
       try PartitionEditor(editor.locking(.againstWriters)).lockParent($0.name)
     }
+    let inherits = try InheritsClause(partitioning.inherited, editor)
     let columns: [Syntax.Column] = parent == nil && type == nil ? listed : []
     var descriptors: [ColumnDescriptor] =
       try parent.map { try PartitionClauses(editor).columns(inheritedFrom: $0, options: listed) } ?? []
@@ -43,13 +44,16 @@ struct TableEditor {
       guard position < columns.count else { break }
       descriptors.append(try columnEditor.descriptor(columns[position], id: UInt16(clamping: descriptors.count + 1)))
     }
+    descriptors = try inherits.columns(mergedWith: descriptors)
     guard let oid = try start(name, descriptors, partitioning, parent: parent, ifNotExists: ifNotExists) else { return }
     try editor.updateTable(oid) { table in
       table.ofType = type?.oid
+      try inherits.addDefaults(to: &table, besides: columns)
       for clause in clauses { try clause.addDefaults(to: &table) }
       try columnEditor.addDefaults(of: columns, to: &table)
     }
     try PartitionEditor(editor).define(partitioning, for: oid, parent: parent)
+    try inherits.link(oid)
     for clause in clauses { try clause.addConstraints(to: oid) }
     for constraint in constraints.sorted(by: { $0.rank < $1.rank }) {
       try ConstraintEditor(editor).add(constraint, to: oid, isEmpty: true)
@@ -166,10 +170,18 @@ struct TableEditor {
     let columns = ColumnEditor(editor)
     let constraints = ConstraintEditor(editor)
     let recursion = try PartitionRecursion(of: oid, isOnly: name.isOnly, editor)
-    func add(_ constraint: Syntax.Constraint) throws {
+    let hierarchy = try InheritanceRecursion(of: table, isOnly: name.isOnly, editor)
+    func propagating(_ change: () throws -> Void) throws {
       try PartitionInheritance(editor).propagatingNewParts(of: oid, isOnly: name.isOnly) {
-        try constraints.add(constraint, to: oid, isEmpty: false)
+        try InheritedParts(editor).propagatingConstraints(of: oid, isOnly: name.isOnly, change)
       }
+    }
+    func add(_ constraint: Syntax.Constraint) throws {
+      try propagating { try constraints.add(constraint, to: oid, isEmpty: false) }
+    }
+    func dropColumn(_ name: String, from targets: [OID], ifExists: Bool, cascades: Bool) throws {
+      for oid in targets { try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists) }
+      try hierarchy?.finishDrop()
     }
     var types = changes.compactMap { change -> (column: String, change: Syntax.TypeChange)? in
       if case .alterColumn(let name, .setType(let type)) = change { (name, type) } else { nil }
@@ -182,22 +194,22 @@ struct TableEditor {
     let stillRead = try columns.columnsRead(by: types.map(\.change), in: table).filter { name in
       !types.contains { $0.column == name }
     }
-    var postponedDrops: [(column: String, ifExists: Bool, cascades: Bool)] = []
+    var postponedDrops: [(column: String, targets: [OID], ifExists: Bool, cascades: Bool)] = []
     for change in changes.sorted(by: { $0.pass < $1.pass }) {
       try TypedTables.check(change, of: table)
-      let targets = try recursion.targets(of: change)
+      let targets = try hierarchy?.targets(of: change) ?? recursion.targets(of: change)
       switch change {
       case .setRowType(let type): try TypedTables(editor).setType(type, of: oid)
+      case .setParent(let parent, isInherited: true): try InheritanceEditor(editor).addParent(parent, to: oid)
+      case .setParent(let parent, isInherited: false): try InheritanceEditor(editor).removeParent(parent, from: oid)
       case .dropColumn(let name, let ifExists, let cascades) where stillRead.contains(name):
         for oid in targets { try ObjectDropper(editor, cascades: cascades).dropDependents(ofColumn: name, of: oid) }
-        postponedDrops.append((name, ifExists, cascades))
+        postponedDrops.append((name, targets, ifExists, cascades))
       case .alterColumn(_, .setType):
         for oid in targets where !types.isEmpty { try columns.setTypes(types, of: oid) }
         types = []
         for drop in exchange(&postponedDrops, with: []) {
-          for oid in targets {
-            try ObjectDropper(editor, cascades: drop.cascades).dropColumn(drop.column, of: oid, ifExists: drop.ifExists)
-          }
+          try dropColumn(drop.column, from: drop.targets, ifExists: drop.ifExists, cascades: drop.cascades)
         }
       case .addColumn:
         guard !additions.isEmpty else { continue }
@@ -205,16 +217,15 @@ struct TableEditor {
           try add(constraint)
         }
       case .dropColumn(let name, let ifExists, let cascades):
-        for oid in targets {
-          try ObjectDropper(editor, cascades: cascades).dropColumn(name, of: oid, ifExists: ifExists)
-        }
+        try dropColumn(name, from: targets, ifExists: ifExists, cascades: cascades)
       case .alterColumn(let name, let change): for oid in targets { try columns.alter(name, of: oid, change) }
       case .addConstraint(let constraint): try add(constraint)
-      case .addIndexConstraint(let constraint): try IndexPromotion(constraint, editor).run(on: oid)
+      case .addIndexConstraint(let constraint): try propagating { try IndexPromotion(constraint, editor).run(on: oid) }
       case .dropConstraint(let name, let ifExists, let cascades):
         for oid in targets {
           try ObjectDropper(editor, cascades: cascades).dropConstraint(name, of: oid, ifExists: ifExists)
         }
+        try hierarchy?.finishDrop()
       case .rowSecurity(let change): try RowPolicyEditor(editor).apply(change, to: oid)
       case .setTriggerMode(let selection, let mode):
         try TriggerEditor(editor).setMode(mode, of: selection, on: oid, isOnly: name.isOnly)
@@ -240,7 +251,10 @@ struct TableEditor {
         throw SQLError(.wrongObjectType, "cannot truncate only a partitioned table", hint: "Omit ONLY.")
       }
       if !table.isImplicit {
-        oids.append(table.oid)
+        // As with partitions, the privilege on the named table suffices.
+        let inheritors = try name.isOnly ? [] : InheritanceEditor(editor).lockInheritors(of: table.oid)
+        let known = Set(oids)
+        oids += ([table] + inheritors).map { $0.oid }.filter { !known.contains($0) }
       } else {
         _ = try run(Syntax.Modification(table: name, action: .delete, returning: []))
       }

@@ -68,10 +68,11 @@ struct TableLocker {
     }
     try editor.lock(
       relations.map { .object($0.identity.oid) }, SessionLock(mode.descriptorLock, waits: waits))
-    // The partitions are looked up only now, and need no privileges of their own.
+    // The partitions and inheritors are looked up only now, and need no privileges of their own.
     let excluded: [OID] = zip(names, named).filter { $0.0.isOnly }.map { $0.1.identity.oid }
-    for case .table(let table) in relations where table.isPartitioned && !excluded.contains(table.oid) {
-      let keys: [CatalogKey] = editor.transaction.stored.descendants(of: table.oid).map { .object($0.oid) }
+    for case .table(let table) in relations where !excluded.contains(table.oid) {
+      let stored = editor.transaction.stored
+      let keys: [CatalogKey] = stored.tables(below: stored.table(table.oid) ?? table).map { .object($0.oid) }
       if !keys.isEmpty { try editor.lock(keys, SessionLock(mode.descriptorLock, waits: waits)) }
     }
   }

@@ -75,8 +75,9 @@ struct HintEditor {
         guard case .columnProperty(_, let property, _) = change, property != .compression, !object.name.isOnly else {
           break
         }
-        for partition in try editor.lockDescendants(of: table.oid) {
-          try editor.updateTable(partition.oid) { try apply(change, to: &$0) }
+        for below in try editor.lockDescendants(of: table.oid) + InheritanceEditor(editor).lockInheritors(of: table.oid)
+        {
+          try editor.updateTable(below.oid) { try apply(change, to: &$0) }
         }
       case (.index(let index, var table), .parameters(let list)):
         try table.updateIndex(index.oid) { try StorageParameters.index(index.method).apply(list, to: &$0.hints) }

@@ -111,39 +111,21 @@ struct PartitionRecursion {
     }
   }
 
-  /// Renames a column or a check in the partitions below the table.
-  func rename(_ part: Syntax.Object.Part, to newName: String) throws {
-    guard let (table, parent) = try currentTables() else { return }
+  /// Returns the partitions in which a column or a check has to be renamed too.
+  func otherTables(renaming part: Syntax.Object.Part) throws -> [OID] {
+    guard let (table, parent) = try currentTables() else { return [] }
     switch part {
     case .column(let name) where table.hasColumn(name):
-      let partitions = try wholeTree("rename column \"\(name)\"", isInherited: parent != nil).dropLast()
-      // The caller reports a name that is taken.
-      for partition in partitions where !table.hasColumn(newName) {
-        try editor.updateTable(partition) { table in
-          let position = try table.position(of: Syntax.Name(name: name))
-          try RoutineEditor(editor).checkRenaming(of: table.columns[position], in: partition)
-          table.columns[position].name = newName
-        }
-      }
+      return try wholeTree("rename column \"\(name)\"", isInherited: parent != nil).dropLast()
     case .constraint(let name) where table.hasCheck(name):
-      for partition in try wholeTree("rename constraint \"\(name)\"", isInherited: parent?.hasCheck(name) == true)
-        .dropLast()
-      {
-        try editor.updateTable(partition) { table in
-          guard !table.constraintNames.contains(newName) else { throw ConstraintEditor.exists(newName, in: table) }
-          for position in table.checks.indices where table.checks[position].name == name {
-            table.checks[position].name = newName
-          }
-          table.sortChecks()
-        }
-      }
-    default: break
+      return try wholeTree("rename constraint \"\(name)\"", isInherited: parent?.hasCheck(name) == true).dropLast()
+    default: return []
     }
   }
 }
 
 extension TableDescriptor {
-  fileprivate func hasColumn(_ name: String) -> Bool { columns.contains { $0.name == name } }
+
   fileprivate func hasCheck(_ name: String) -> Bool { checks.contains { $0.name == name } }
 
   /// Throws 42P16 if the partition key uses the column.

@@ -7,6 +7,10 @@ enum PartitionRequirements {
   /// Throws unless the tables still form a tree if `table` becomes a partition of `parent`.
   static func checkPlace(of table: TableDescriptor, below parent: TableDescriptor, in catalog: StoredCatalog) throws {
     guard table.partitionOf == nil else { throw SQLError(.wrongObjectType, "\"\(table.name)\" is already a partition") }
+    guard !table.isInHierarchy else {
+      throw SQLError(
+        .wrongObjectType, "cannot attach \"\(table.name)\" as a partition, because it has a parent or a child")
+    }
     let above: [TableDescriptor] = [parent] + catalog.ancestors(of: parent)
     guard !above.contains(where: { $0.oid == table.oid }) else {
       throw SQLError(.duplicateTable, "table \"\(table.name)\" cannot be a partition of itself")
@@ -53,7 +57,8 @@ enum PartitionRequirements {
     }
   }
 
-  private static func check(_ column: ColumnDescriptor, existsIn table: TableDescriptor) throws {
+  /// Throws 42804 or 42P21 unless a table has a parent's column.
+  static func check(_ column: ColumnDescriptor, existsIn table: TableDescriptor) throws {
     func difference(_ property: String) -> String {
       "child table \"\(table.name)\" has different \(property) for column \"\(column.name)\""
     }

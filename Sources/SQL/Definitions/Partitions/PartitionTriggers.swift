@@ -12,6 +12,7 @@ struct PartitionTriggers {
 
   /// Copies a new or replaced trigger to all partitions below its table.
   func propagate(_ trigger: TriggerDescriptor, of table: TableDescriptor, replaces: Bool) throws {
+    if table.isInHierarchy { try InheritanceEditor.checkIsSupported(trigger) }
     guard table.isPartitioned || table.partitionOf != nil else { return }
     try PartitionRequirements.checkHasNoTransitionTables(trigger)
     guard trigger.isForEachRow else { return try updateCopies(of: trigger.oid, below: table.oid) { $0 = nil } }

@@ -192,7 +192,7 @@ struct PublicationEditor {
   private func add(_ objects: Syntax.PublishedObjects, to publication: inout Publication) throws {
     for schema in try schemas(objects.schemas) { try add(schema, to: &publication) }
     var added: Set<OID> = []
-    for item in objects.tables {
+    for item in try withInheritors(objects.tables) {
       var table = try lockTable(item.name)
       if let existing = publication.membership(of: table) {
         if added.contains(table.oid), existing.isWholeTable, item.columns.isEmpty, item.filter == nil { continue }
@@ -204,6 +204,14 @@ struct PublicationEditor {
       table.publications.append(membership)
       try tables.save(.table(table))
       added.insert(table.oid)
+    }
+  }
+
+  /// Unless it has ONLY, an item also stands for the present inheritors of its table, with the same columns and filter.
+  private func withInheritors(_ items: [Syntax.PublishedTable]) throws -> [Syntax.PublishedTable] {
+    try items.flatMap { (item: Syntax.PublishedTable) -> [Syntax.PublishedTable] in
+      guard !item.name.isOnly, case .table(let table)? = try editor.names.find(item.name) else { return [item] }
+      return [item] + catalog.stored.inheritors(of: table).map { item.naming(editor.qualifiedName(.table($0))) }
     }
   }
 
@@ -227,7 +235,7 @@ struct PublicationEditor {
       publication.schemas.removeAll { $0.schema == schema.oid }
     }
     var oids: [OID] = []
-    for item in objects.tables {
+    for item in try withInheritors(objects.tables) {
       guard item.columns.isEmpty, item.filter == nil else {
         throw SQLError(.syntaxError, "DROP TABLE of a publication takes neither a column list nor WHERE")
       }

@@ -52,6 +52,7 @@ final class BackedUpCatalog {
     moveListsOfNamedStorage()
     try select(source)
     completePartitionTrees()
+    cutHierarchies()
   }
 
   private func add(_ key: String, _ value: [UInt8]) throws {
@@ -165,6 +166,18 @@ final class BackedUpCatalog {
       }
     }
     selected = oids.compactMap { objects[$0] }
+  }
+
+  /// A restored table keeps only the parents and children that are restored with it.
+  private func cutHierarchies() {
+    let included = Set(selected.map { $0.oid })
+    for var table in tables where table.isInHierarchy {
+      table.parents.removeAll { !included.contains($0) }
+      table.children.removeAll { !included.contains($0) }
+      table.adoptParts(missingFrom: table.parents.compactMap { objects[$0] as? TableDescriptor })
+      objects[table.oid] = table
+    }
+    selected = selected.compactMap { objects[$0.oid] }
   }
 
   /// Moves the selected tables that are in the group of any schema to this one, because they are all restored into one schema.

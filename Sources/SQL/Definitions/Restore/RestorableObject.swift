@@ -107,6 +107,8 @@ extension TableDescriptor: RestorableObject {
       foreignKeys[position].inheritedFrom = key.inheritedFrom.map(map)
     }
     referencedBy = referencedBy.map(map)
+    parents = parents.map(map)
+    children = children.map(map).sorted()
     partitionOf = partitionOf.map { PartitionLink(parent: map($0.parent), bound: $0.bound) }
     partitionKey = partitionKey?.mappingTypes { $0.mappingOIDs(map) }
     for (position, column) in (partitionKey?.columns ?? []).enumerated() {

@@ -53,7 +53,7 @@ struct TypedTables {
       return column.modifier == attribute.modifier && column.collation == attribute.collation
     }
     try editor.updateTable(oid) { table in
-      guard table.partitionOf == nil, type != nil || table.ofType != nil else {
+      guard table.partitionOf == nil, table.parents.isEmpty, type != nil || table.ofType != nil else {
         throw SQLError(.wrongObjectType, "\"\(table.name)\" \(type == nil ? "is not" : "cannot be") a typed table")
       }
       if let type, !table.columns.elementsEqual(type.columns, by: matches) {

@@ -228,7 +228,7 @@ final class PlanCompiler {
     guard let scan = plan.inputs[0].tableScan?.scan, let partial = scan.pushdown?.aggregation else { return plain }
     let rows: any PartialRowSource
     if let tree = scan.partitions {
-      guard hasLeavesInSeveralShards(scan.table) else { return plain }
+      guard hasLeavesInSeveralShards(tree) else { return plain }
       rows = try PartitionScanOperator(scan, tree, .partialRows(partial), within: fanOut, self)
     } else {
       rows = try PartialRowsOperator(partial, of: scan, fanOut: fanOut, self)
@@ -242,9 +242,8 @@ final class PlanCompiler {
     return result
   }
 
-  private func hasLeavesInSeveralShards(_ table: TableDescriptor) -> Bool {
-    let environment = context.environment
-    return table.sharding.groupsPartitions || environment.spansShards(environment.catalog.stored.leaves(of: table))
+  private func hasLeavesInSeveralShards(_ tree: PartitionTree) -> Bool {
+    tree.root.table.sharding.groupsPartitions || context.environment.spansShards(tree.leaves)
   }
 
   private func sort(_ plan: Plan, by keys: [SortColumn]) throws -> Operator {

@@ -40,7 +40,8 @@ package final class PartitionPruner {
 
   private let tree: PartitionTree
   private let conditions: [Expression]
-  private let root: Level
+  /// Nil for a hierarchy, whose tables have no bounds.
+  private let root: Level?
   private let levels: PartitionCache<Level>
   private let context: ExecutionContext
   /// Returns nil for a value that is not known.
@@ -55,12 +56,13 @@ package final class PartitionPruner {
   )
     throws
   {
-    let filter = scan.pruning?.filter ?? PartitionFilter([], on: tree.root, columns: [])
     self.tree = tree
     self.context = context
     self.compile = compile
     conditions = scan.pruning?.conditions ?? []
-    root = (tree.root.map, try Self.compiled(filter, compile))
+    root = try tree.root.level.map { (level: PartitionLevel) -> Level in
+      (level.map, try Self.compiled(scan.pruning?.filter ?? PartitionFilter([], on: level, columns: []), compile))
+    }
     levels = PartitionCache(context)
   }
 
@@ -98,6 +100,7 @@ package final class PartitionPruner {
 
   /// Returns the leaves in the order of their bounds.
   func leaves() throws -> [TableDescriptor] {
+    guard let root else { return tree.leaves }
     let bound = context.leafBinding?.part(of: tree)
     if let leaf = bound?.leaf { return [leaf] }
     var found: [TableDescriptor] = []

@@ -13,9 +13,10 @@ package final class PartitionRouter {
   private let context: ExecutionContext
 
   package init(_ tree: PartitionTree, _ rules: TableRules, _ context: ExecutionContext) throws {
+    guard let level = tree.root.level else { preconditionFailure("only a partitioned table routes rows") }
     self.tree = tree
     self.context = context
-    root = PartitionSelector(tree.root, columns: tree.columns, context)
+    root = PartitionSelector(level, columns: tree.columns, context)
     checker = PartitionChecker(rules, context)
     levels = PartitionCache(context)
   }
@@ -118,19 +119,25 @@ private final class PartitionSelector {
   }
 }
 
-/// Converts rows between a table and one of its partitions, whose columns can be in another order.
+/// Converts rows between a table and one of its partitions, whose columns can be in another order. An inheritor also has further ones.
 package struct PartitionColumns {
-  /// For each column of one side, its position on the other. Both are nil if the order is the same.
-  private let inTable: [Int]?
+  /// For each of the table's columns, its position in the partition. Nil if both have the same columns in the same order.
   private let inPartition: [Int]?
 
   package init(_ partition: TableDescriptor, of table: TableDescriptor) throws {
-    let positions = try table.positions(ofColumnsOf: partition)
-    let isSame = positions.elementsEqual(table.columns.indices)
-    inTable = isSame ? nil : positions
-    inPartition = isSame ? nil : try partition.positions(ofColumnsOf: table)
+    let positions = try partition.positions(ofColumnsOf: table)
+    inPartition = positions.elementsEqual(partition.columns.indices) ? nil : positions
   }
 
-  package func forPartition(_ row: [Datum]) -> [Datum] { inTable?.map { row[$0] } ?? row }
+  /// The partition must have no further columns.
+  package func forPartition(_ row: [Datum]) -> [Datum] { replacing(row, with: row) }
   package func forTable(_ row: [Datum]) -> [Datum] { inPartition?.map { row[$0] } ?? row }
+
+  /// Returns a row of the partition with the values from a row of the table.
+  func replacing(_ old: [Datum], with row: [Datum]) -> [Datum] {
+    guard let inPartition else { return row }
+    var new = old
+    for (position, value) in zip(inPartition, row) { new[position] = value }
+    return new
+  }
 }

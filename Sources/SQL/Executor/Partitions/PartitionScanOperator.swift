@@ -205,9 +205,9 @@ final class PartitionScanOperator: Operator, PartialRowSource {
   /// Whether each leaf has smaller values of the first sort key than the next. A default partition can have any values, and
   /// partitions on lower levels can overlap.
   private func followOneAnother(_ tables: [TableDescriptor]) -> Bool {
-    let map = tree.root.map
-    guard map.key.strategy == .range, tree.root.keys.count == 1, map.key.columns[0].collator == nil,
-      tree.root.keys[0].column == columns[order[0].position]
+    guard let root = tree.root.level, case let map = root.map, map.key.strategy == .range, root.keys.count == 1,
+      map.key.columns[0].collator == nil,
+      root.keys[0].column == columns[order[0].position]
     else { return false }
     let defaultOID = map.defaultPosition.map { map.partitions[$0].oid }
     return tables.allSatisfy { $0.partitionOf?.parent == tree.root.table.oid && $0.oid != defaultOID }

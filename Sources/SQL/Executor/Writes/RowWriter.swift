@@ -11,7 +11,8 @@ import FSTables
 /// These steps keep the order of the rows. The pending changes of each leaf are then written together at the end of the batch, so
 /// that their locks need one request. So are those of all leaves, if they are in several shards. A statement whose functions could notice that has batches of one row.
 ///
-/// All rows that are passed or returned have the columns of the table that the statement names.
+/// All rows that are passed or returned have the columns of the table that the statement names. The further columns of an
+/// inheritor are taken from its locked row.
 final class RowWriter {
   /// A row that the statement has locked.
   struct LockedRow {
@@ -28,6 +29,8 @@ final class RowWriter {
   private final class Target {
     let rules: TableRules
     let columns: PartitionColumns
+    /// Whether the leaf has more columns than the table.
+    let isWider: Bool
     let writer: TableWriter
     let constraints: ConstraintChecker
     let triggers: TriggerRunner?
@@ -42,6 +45,7 @@ final class RowWriter {
     {
       self.rules = rules
       columns = try PartitionColumns(rules.table, of: table)
+      isWider = rules.table.columns.count > table.columns.count
       writer = try TableWriter(unopened: rules, unchanged: [], context)
       constraints = ConstraintChecker(rules, Evaluator(context))
       triggers = try triggerRules.map { try TriggerRunner($0, context) }
@@ -58,14 +62,17 @@ final class RowWriter {
   }
 
   private let modification: Modification
-  /// Both are nil unless the table is partitioned. Its own triggers only collect the rows of their transition tables.
+  /// Nil unless the table is partitioned.
   private let router: PartitionRouter?
+  /// The triggers of a table with leaves. They only collect the rows of their transition tables.
   private let transitions: TriggerRunner?
   private let policies: PolicyChecker?
   private let log: WriteLog?
   private let targets: PartitionCache<Target>
   private let context: ExecutionContext
   private let isRestartable: Bool
+  /// Pays for the further columns of the batch's rows.
+  private let largeValues = LargeValueReader()
   private var hasWritten = false
   private var opened: [Target] = []
   private var unwritten: [Target] = []
@@ -79,7 +86,7 @@ final class RowWriter {
     self.modification = modification
     self.router = router
     self.isRestartable = isRestartable
-    transitions = router == nil ? nil : owner.triggers
+    transitions = modification.partitions == nil ? nil : owner.triggers
     policies = owner.policies
     log = owner.writer.log
     context = owner.context
@@ -96,6 +103,7 @@ final class RowWriter {
     unwritten.recycle()
     movedKeys.recycle()
     hasWritten = false
+    largeValues.release()
   }
 
   // MARK: - Leaves
@@ -124,7 +132,7 @@ final class RowWriter {
       return try Target(rules, triggers, of: modification.table, context)
     }
     guard !target.isOpen else { return target }
-    if router != nil {
+    if modification.partitions != nil {
       try context.lock(partition: target.rules.table, .share, isRestartable: isRestartable && !hasWritten)
     }
     try target.writer.open()
@@ -167,6 +175,7 @@ final class RowWriter {
       }
     }
     try writePending()
+    largeValues.release()
     if !movedKeys.isEmpty { try context.environment.noteMoved(rowKeys: exchange(&movedKeys, with: [])) }
   }
 
@@ -183,22 +192,23 @@ final class RowWriter {
 
   func delete(_ row: LockedRow) throws -> Result? {
     let target = try target(row.leaf)
-    guard try target.intercept(old: target.columns.forPartition(row.values), new: nil) != nil else { return nil }
-    try replace(row, with: nil, in: target)
+    let old = try allValues(of: row, in: target)
+    guard try target.intercept(old: old, new: nil) != nil else { return nil }
+    try replace(row, old, with: nil, in: target)
     try transitions?.record(old: row.values, new: nil)
     return (row.values, row.leaf)
   }
 
   func update(_ row: LockedRow, to values: [Datum]) throws -> Result? {
     let target = try target(row.leaf)
-    let old = target.columns.forPartition(row.values)
-    guard let new = try target.intercept(old: old, new: target.columns.forPartition(values)) else { return nil }
+    let old = try allValues(of: row, in: target)
+    guard let new = try target.intercept(old: old, new: target.columns.replacing(old, with: values)) else { return nil }
     let result = target.columns.forTable(new)
     if let router, try target.constraints.partition?.contains(new) == false {
       return try move(row, from: target, to: result, router)
     }
     try checkPolicies(result, .updated, in: target)
-    try replace(row, with: new, in: target)
+    try replace(row, old, with: new, in: target)
     try transitions?.record(old: row.values, new: result)
     return (result, row.leaf)
   }
@@ -208,10 +218,11 @@ final class RowWriter {
   private func move(_ row: LockedRow, from source: Target, to values: [Datum], _ router: PartitionRouter) throws
     -> Result?
   {
-    guard try source.intercept(old: source.columns.forPartition(row.values), new: nil) != nil else { return nil }
+    let old = source.columns.forPartition(row.values)
+    guard try source.intercept(old: old, new: nil) != nil else { return nil }
     let target = try target(router.leaf(for: values).oid)
     guard let new = try target.intercept(old: nil, new: target.columns.forPartition(values)) else {
-      try replace(row, with: nil, in: source)
+      try replace(row, old, with: nil, in: source)
       return nil
     }
     let result = target.columns.forTable(new)
@@ -219,10 +230,10 @@ final class RowWriter {
     if !row.leaf.isTemporary { movedKeys.append(row.key) }
     let environment = context.environment
     if environment.catalog.stored.ancestors(of: source.rules.table).allSatisfy({ $0.referencedBy.isEmpty }) {
-      try replace(row, with: nil, in: source)
+      try replace(row, old, with: nil, in: source)
     } else {
       try writePending()
-      try replace(row, with: nil, in: source)
+      try replace(row, old, with: nil, in: source)
       try environment.movingRow(to: source.columns.forPartition(result), within: modification.table, writePending)
     }
     try add(TableWriter.Change(new: new), to: target)
@@ -236,8 +247,16 @@ final class RowWriter {
     try policies.check([row], subject)
   }
 
-  private func replace(_ row: LockedRow, with new: [Datum]?, in target: Target) throws {
-    let old = target.columns.forPartition(row.values)
+  /// Returns a value for each column of the row's leaf.
+  private func allValues(of row: LockedRow, in target: Target) throws -> [Datum] {
+    guard target.isWider else { return target.columns.forPartition(row.values) }
+    context.environment.noteValue(bytes: row.stored.count)
+    return try largeValues.decode(
+      key: row.key, row: row.stored, in: target.writer.primary, from: .lockedRow, context.environment)
+  }
+
+  /// `old` and `new` have the columns of the leaf.
+  private func replace(_ row: LockedRow, _ old: [Datum], with new: [Datum]?, in target: Target) throws {
     try add(target.writer.change(key: row.key, stored: row.stored, from: old, to: new, context.writes), to: target)
   }
 

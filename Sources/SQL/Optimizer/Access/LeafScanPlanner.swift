@@ -15,7 +15,7 @@ package struct LeafScanPlanner {
     let conditions = whole.pruning?.conditions ?? []
     var scan = whole
     scan.table = leaf
-    scan.columns = try tree.arranged(tree.columns, for: leaf)
+    scan.columns = try tree.columns(of: leaf)
     scan.positions = whole.positions.map { positions[$0] }.sorted()
     scan.statistics = tree.catalog.statistics(of: leaf.oid)
     scan.partitions = nil

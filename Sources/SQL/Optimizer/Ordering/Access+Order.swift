@@ -114,7 +114,7 @@ private struct RowFacts {
   }
 
   func excludesNulls(_ value: Expression) -> Bool {
-    if let position = value.column.flatMap(scan.columns.firstIndex), scan.table.columns[position].isNotNull {
+    if let position = value.column.flatMap(scan.columns.firstIndex), scan.isNeverNull(at: position) {
       return true
     }
     return conditions.contains { (condition: Expression) -> Bool in

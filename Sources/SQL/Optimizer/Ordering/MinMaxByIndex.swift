@@ -64,6 +64,6 @@ struct MinMaxByIndex {
     guard let scan = plan.tableScan?.scan, let position = value.column.flatMap(scan.columns.firstIndex) else {
       return false
     }
-    return scan.table.columns[position].isNotNull
+    return scan.isNeverNull(at: position)
   }
 }

@@ -98,7 +98,7 @@ extension Binder {
     let (relation, reference) = try relation(name, hasAlias: alias != nil)
     let used = UsedColumns()
     need(.select, on: relation, columns: used)
-    var source = try read(relation, as: alias?.name ?? name.name, at: name.location, in: scope)
+    var source = try read(relation, written: name, as: alias?.name ?? name.name, in: scope)
     security.columns.track(&source, of: relation, in: used)
     try PolicyBinder(source.ranges[0].scan, self)?.restrict(&source.plan, to: [.select])
     return try naming(source, of: relation, reference, name, alias)
@@ -126,10 +126,12 @@ extension Binder {
     return source
   }
 
-  private func read(_ relation: Relation, as name: String, at location: Int, in scope: Scope) throws -> BoundSource {
+  private func read(_ relation: Relation, written: Syntax.Name, as name: String, in scope: Scope) throws -> BoundSource
+  {
     switch relation {
-    case .table(let table): return try scan(table, Syntax.Alias(name: name, columns: []), in: scope)
-    case .index(let index, _): throw SQLError(.wrongObjectType, "\"\(index.name)\" is an index", at: location)
+    case .table(let table):
+      return try scan(table, Syntax.Alias(name: name, columns: []), withInheritors: !written.isOnly, in: scope)
+    case .index(let index, _): throw SQLError(.wrongObjectType, "\"\(index.name)\" is an index", at: written.location)
     case .view(let view):
       if let lock = scope.level.lock(for: name) {
         need(.update, on: relation, columns: UsedColumns())
@@ -155,7 +157,9 @@ extension Binder {
     }
   }
 
-  func scan(_ table: TableDescriptor, _ alias: Syntax.Alias?, in scope: Scope) throws -> BoundSource {
+  func scan(_ table: TableDescriptor, _ alias: Syntax.Alias?, withInheritors: Bool = false, in scope: Scope) throws
+    -> BoundSource
+  {
     referencedTables.append(table.oid)
     let name = alias?.name ?? table.name
     var scan = Scan(
@@ -164,9 +168,15 @@ extension Binder {
       keyColumn: newHiddenColumn("key", type: .bytea, depth: scope.depth),
       rowColumn: newHiddenColumn("row", type: .bytea, depth: scope.depth),
       versionColumn: newHiddenColumn("version", type: .int8, depth: scope.depth))
-    scan.indexes = try table.allIndexes.filter(\.isValid).map { try rule(for: $0, of: table, columns: scan.columns) }
-    scan.addStatistics(self)
-    if table.isPartitioned {
+    let isHierarchy = withInheritors && table.hasChildren
+    if isHierarchy {
+      // The table's indexes say nothing about the rows of its inheritors. Each leaf chooses among its own.
+      scan.addStatistics(ofHierarchyIn: names.catalog.stored)
+    } else {
+      scan.indexes = try table.allIndexes.filter(\.isValid).map { try rule(for: $0, of: table, columns: scan.columns) }
+      scan.addStatistics(self)
+    }
+    if table.isPartitioned || isHierarchy {
       scan.partitions = try PartitionTree(table, columns: scan.columns, alias: name, depth: scope.depth, self)
     }
     try PolicyBinder.select(for: scan, self)

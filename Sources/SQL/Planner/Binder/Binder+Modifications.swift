@@ -17,7 +17,8 @@ extension Binder {
     let relation = try changedRelation(syntax.table)
     references.append(.init(location: syntax.table.location, oid: relation.identity.oid))
     let target = pinningColumns(
-      of: try target(relation, for: syntax.event, alias: syntax.alias, in: scope), at: syntax.table.location)
+      of: try target(relation, isOnly: syntax.table.isOnly, for: syntax.event, alias: syntax.alias, in: scope),
+      at: syntax.table.location)
     let scan = target.scan
     let table = scan.table
     let assignments: [Syntax.Assignment]
@@ -68,7 +69,7 @@ extension Binder {
       change.returnedHiddenColumns = scan.hiddenColumns
     }
     need(reads ? [privileges, .select] : privileges, on: target)
-    change.buffersInput = isReadAgain(table) || table.isPartitioned && syntax.event == .update
+    change.buffersInput = isReadAgain(table) || scan.partitions != nil && syntax.event == .update
     return (BoundQuery(plan: try plan(change, input, assignments: assignments), outputs: outputs), change.verb)
   }
 
@@ -93,7 +94,7 @@ extension Binder {
     if let unpublishable = change.rules.unpublishable, change.viewEvent == nil, security.appliesPolicies {
       try change.events.forEach(unpublishable.check)
     }
-    if !table.triggers.isEmpty || table.isPartitioned {
+    if !table.triggers.isEmpty || change.partitions != nil {
       let assigned: [UInt16] = try assignments.flatMap { $0.columns }.map {
         table.columns[try table.position(of: $0)].id
       }

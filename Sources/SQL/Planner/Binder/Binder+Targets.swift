@@ -102,7 +102,10 @@ struct ModificationTarget {
 
 extension Binder {
   /// With `isChecked`, a view above has a cascaded check option. Throws 55000 for a view that is not updatable.
-  func target(_ relation: Relation, for event: TriggerEvent, alias: String?, in scope: Scope, isChecked: Bool = false)
+  func target(
+    _ relation: Relation, isOnly: Bool, for event: TriggerEvent, alias: String?, in scope: Scope,
+    isChecked: Bool = false
+  )
     throws -> ModificationTarget
   {
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: event) {
@@ -111,7 +114,8 @@ extension Binder {
     guard let table = relation.asTable, table.materialized == nil else {
       throw SQLError.notUpdatable(view?.name ?? relation.identity.name, event)
     }
-    var source = try scan(table, alias.map { Syntax.Alias(name: $0, columns: []) }, in: scope)
+    var source = try scan(
+      table, alias.map { Syntax.Alias(name: $0, columns: []) }, withInheritors: !isOnly && event != .insert, in: scope)
     guard let scan = source.ranges[0].scan else { preconditionFailure("the range of a table has its scan") }
     if case .view(let view) = relation, event != .insert {
       let (plan, ids) = try expand(view, as: scan.alias, depth: scope.depth)
@@ -136,7 +140,7 @@ extension Binder {
     let scope = Scope(level: Scope.Level(depth: outer.depth))
     let (inner, reference) = try relation(name, hasAlias: innerAlias != nil)
     var target = try target(
-      inner, for: event, alias: innerAlias?.name ?? name.name, in: scope,
+      inner, isOnly: name.isOnly, for: event, alias: innerAlias?.name ?? name.name, in: scope,
       isChecked: isChecked || named.checkOption == .cascaded)
     let source = try naming(target.source, of: inner, reference, name, innerAlias)
     scope.add(source.ranges, visible: source.visible)
@@ -191,7 +195,7 @@ extension Binder {
       examined = .view(view)
     }
     do {
-      let target = try target(examined, for: event, alias: nil, in: Scope())
+      let target = try target(examined, isOnly: true, for: event, alias: nil, in: Scope())
       if !countsTriggers, target.isBaseView,
         try updatableColumns(of: target.relations[0], for: event, countsTriggers: false) == nil
       {

@@ -192,17 +192,19 @@ package final class Binder {
     }
   }
 
-  /// The statement's tables, and the partitions that it may write.
+  /// The statement's tables, and the partitions and inheritors that it may write.
   private var tablesInUse: [OID] {
     var tables: [OID] = referencedTables + lockedTables.map { $0.table.oid }
-    for locked in lockedTables where locked.table.isPartitioned {
-      tables += names.catalog.stored.descendants(of: locked.table.oid).map { $0.oid }
+    for locked in lockedTables where locked.table.isPartitioned || locked.table.hasChildren {
+      tables += names.catalog.stored.tables(below: locked.table).map { $0.oid }
     }
     return tables
   }
 
-  /// Whether the statement has several references to a table, or to the tables of its partition tree.
+  /// Whether the statement has several references to a table, or to the tables of its partition tree. All inheritance
+  /// hierarchies count as one tree.
   func isReadAgain(_ table: TableDescriptor) -> Bool {
+    if table.isInHierarchy { return referencedTables.count { names.catalog.table($0)?.isInHierarchy == true } > 1 }
     guard table.isPartitioned || table.partitionOf != nil else { return referencedTables.count { $0 == table.oid } > 1 }
     let catalog = names.catalog
     func root(_ member: TableDescriptor) -> OID { catalog.stored.ancestors(of: member).last?.oid ?? member.oid }
@@ -340,12 +342,14 @@ package final class Binder {
 
   /// Returns one column for each of the table's.
   func newColumns(of table: TableDescriptor, alias: String, depth: Int) -> [ColumnID] {
-    table.columns.map { column in
-      let id = newColumn(column.name, of: alias, type: column.type, modifier: column.modifier, depth: depth)
-      columns[id].origin = (table.oid, column.id)
-      setCollation(of: id, from: column)
-      return id
-    }
+    table.columns.map { newColumn($0, of: table, alias: alias, depth: depth) }
+  }
+
+  func newColumn(_ column: ColumnDescriptor, of table: TableDescriptor, alias: String, depth: Int) -> ColumnID {
+    let id = newColumn(column.name, of: alias, type: column.type, modifier: column.modifier, depth: depth)
+    columns[id].origin = (table.oid, column.id)
+    setCollation(of: id, from: column)
+    return id
   }
 
   package func reference(_ id: ColumnID) -> Expression {

@@ -1,7 +1,7 @@
 import FSSQLCatalog
 import FSSQLTypes
 
-/// The implicit casts between row types: from a typed table to its type, and from a partition to each table above it.
+/// The implicit casts between row types: from a typed table to its type, and from a partition or an inheritor to each table above it.
 struct RowTypeConversion {
   private let binder: Binder
 
@@ -12,7 +12,8 @@ struct RowTypeConversion {
     guard source.isComposite, let oid = source.base.dependency else { return [] }
     let catalog = binder.names.catalog
     guard let table = catalog.table(oid) else { return [] }
-    let definitions: [OID] = table.ofType.map { [$0] } ?? catalog.stored.ancestors(of: table).map { $0.oid }
+    let above = catalog.stored.ancestors(of: table) + catalog.stored.inheritedTables(of: table)
+    let definitions: [OID] = table.ofType.map { [$0] } ?? above.map { $0.oid }
     return definitions.compactMap { catalog.type(definedBy: $0) }
   }
 

@@ -50,4 +50,12 @@ extension Scan {
     guard statistics?.expressions != nil else { return }
     measuredExpressions = MeasuredExpression.all(of: table, columns: columns, includingIndexes: false, binder)
   }
+
+  /// Sets `statistics` to the number of rows in the table and its inheritors. It stays nil if ANALYZE has found none.
+  mutating func addStatistics(ofHierarchyIn catalog: StoredCatalog) {
+    let members = [table] + catalog.inheritors(of: table)
+    let counts: [Double] = members.compactMap { catalog.statistics(of: $0.oid)?.rows }
+    guard counts.contains(where: { $0 > 0 }) else { return }
+    statistics = TableStatistics(table: table.oid, rows: counts.reduce(0, +), columns: [])
+  }
 }

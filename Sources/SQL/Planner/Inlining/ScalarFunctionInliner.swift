@@ -35,7 +35,7 @@ struct ScalarFunctionInliner {
     self.binder = binder
     let catalog = binder.resolver.catalog
     for table in binder.referencedTables.compactMap({ catalog.table($0) }) {
-      for member in [table] + (table.isPartitioned ? catalog.stored.descendants(of: table.oid) : []) {
+      for member in [table] + catalog.stored.tables(below: table) {
         for index in member.indexes { keyFunctions.formUnion(index.usedObjects) }
         for column in member.partitionKey?.columns ?? [] { keyFunctions.formUnion(column.expression?.objects ?? []) }
       }

@@ -30,7 +30,8 @@ struct MergeBinder {
     binder.references.append(.init(location: syntax.table.location, oid: relation.identity.oid))
     let scope = Scope(parent: outer)
     let target = binder.pinningColumns(
-      of: try binder.target(relation, for: .update, alias: syntax.alias, in: scope), at: syntax.table.location)
+      of: try binder.target(relation, isOnly: syntax.table.isOnly, for: .update, alias: syntax.alias, in: scope),
+      at: syntax.table.location)
     if syntax.table.isOnly { target.scan.partitions?.excludesPartitions = true }
     guard let source = try binder.bind(syntax.from, in: scope) else { preconditionFailure("MERGE has a source") }
     guard !source.ranges.contains(where: { $0.alias == target.scan.alias }) else {

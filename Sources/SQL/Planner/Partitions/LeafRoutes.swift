@@ -9,6 +9,7 @@ import FSSQLTypes
 package final class LeafRoutes {
   private struct Route {
     let tree: PartitionTree
+    let map: PartitionMap
     /// The positions of the root's key among its columns.
     let keyPositions: [Int]
     /// For each scan or inserted row, one element for each of the root's columns. All have to lead to the same partition.
@@ -64,15 +65,14 @@ package final class LeafRoutes {
   }
 
   private func add(_ rows: [[FixedValue?]], to tree: PartitionTree) -> Bool {
-    let root = tree.root
-    guard !rows.isEmpty, !tree.excludesPartitions, root.table.partitionOf == nil,
+    guard let root = tree.root.level, !rows.isEmpty, !tree.excludesPartitions, root.table.partitionOf == nil,
       root.map.key.columns.allSatisfy({ $0.expression == nil })
     else { return false }
     if let position = routes.firstIndex(where: { $0.tree === tree }) {
       routes[position].rows += rows
     } else {
       let positions = root.map.key.columns.map { root.table.position(ofColumn: $0.id) }
-      routes.append(Route(tree: tree, keyPositions: positions, rows: rows))
+      routes.append(Route(tree: tree, map: root.map, keyPositions: positions, rows: rows))
     }
     return true
   }
@@ -153,7 +153,7 @@ package final class LeafRoutes {
     throws -> Path?
   {
     let tree = route.tree
-    var map = tree.root.map
+    var map = route.map
     var positions = route.keyPositions
     var path: Path?
     for _ in 0...PartitionLink.depthMax {

@@ -5,15 +5,15 @@ import FSSQLTypes
 package final class PartitionPruning {
   /// The conditions that the rest of the plan applies to the rows. They do not use `tableoid`.
   package let conditions: [Expression]
-  /// The part of them that concerns the root's key.
-  package let filter: PartitionFilter
+  /// The part of them that concerns the root's key. Nil unless the root is partitioned.
+  package let filter: PartitionFilter?
   /// Unless it is empty, the scan merges the rows of its partitions in this order.
   package let order: [SortColumn]
 
   package init(_ tree: PartitionTree, conditions: [Expression], order: [SortColumn]) {
     self.conditions = conditions
     self.order = order
-    filter = PartitionFilter(conditions, on: tree.root, columns: tree.columns)
+    filter = tree.root.level.map { PartitionFilter(conditions, on: $0, columns: tree.columns) }
   }
 }
 

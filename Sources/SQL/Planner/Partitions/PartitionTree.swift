@@ -8,9 +8,19 @@ import FSSQLTypes
 /// partition, so no cost grows with the partitions that are pruned. A partition's plan has the same `ColumnID`s as the table's, in
 /// the partition's own order, so all expressions of the statement apply to it unchanged.
 ///
+/// A table with inheritors has a tree too (Docs/Decisions/0230). Its *leaves* are then the table itself and all its inheritors. They
+/// can have further columns, and no row is routed.
+///
 /// Only the binder changes a tree. Afterwards, sessions share it.
 package final class PartitionTree {
-  package let root: PartitionLevel
+  /// The table that the statement names.
+  package struct Root {
+    package let table: TableDescriptor
+    /// Nil unless the table is partitioned.
+    package let level: PartitionLevel?
+  }
+
+  package let root: Root
   /// One column for each of the root's.
   package let columns: [ColumnID]
   /// The column with the OID of each row's partition.
@@ -25,14 +35,40 @@ package final class PartitionTree {
   package let catalog: StoredCatalog
   /// The statement's columns, at least up to `tableOID`.
   private let statementColumns: [ColumnInfo]
+  /// For each inheritor, one column for each of its own. Never iterated.
+  private var inheritorColumns: [OID: [ColumnID]] = [:]
+  /// The positions of the root's columns that an inheritor lets be null. Never iterated.
+  private(set) var nullablePositions: Set<Int> = []
 
   package init(_ table: TableDescriptor, columns: [ColumnID], alias: String, depth: Int, _ binder: Binder) throws {
     let catalog = binder.names.catalog.stored
     self.catalog = catalog
     self.columns = columns
-    root = try PartitionLevel(table, columns: columns, in: catalog, binder)
+    root = Root(
+      table: table, level: table.isPartitioned ? try PartitionLevel(table, columns: columns, in: catalog, binder) : nil)
     tableOID = binder.newColumn("tableoid", of: alias, type: .oid, depth: depth)
+    for inheritor in catalog.inheritors(of: table) {
+      binder.context.charge(work: 8 * inheritor.columns.count)
+      var ids = [ColumnID?](repeating: nil, count: inheritor.columns.count)
+      for (position, own) in try inheritor.positions(ofColumnsOf: table).enumerated() {
+        ids[own] = columns[position]
+        if !inheritor.columns[own].isNotNull { nullablePositions.insert(position) }
+      }
+      inheritorColumns[inheritor.oid] = zip(ids, inheritor.columns).map {
+        $0 ?? binder.newColumn($1, of: inheritor, alias: alias, depth: depth)
+      }
+    }
     statementColumns = binder.columns
+  }
+
+  /// All tables that can have rows, before any pruning.
+  package var leaves: [TableDescriptor] {
+    root.level == nil ? [root.table] + catalog.inheritors(of: root.table) : catalog.leaves(of: root.table)
+  }
+
+  /// Returns one column for each of a leaf's. Those that the root has too are among `columns`.
+  package func columns(of leaf: TableDescriptor) throws -> [ColumnID] {
+    try inheritorColumns[leaf.oid] ?? arranged(columns, for: leaf)
   }
 
   /// Returns a table of the tree, as of the plan's catalog. Throws XX001.
@@ -63,9 +99,9 @@ package final class PartitionTree {
   func prepareToWrite(_ events: [TriggerEvent], assigning assigned: [UInt16], _ binder: Binder) throws {
     self.assigned = assigned
     // An update can move a row, which deletes and inserts it.
-    let possible: [TriggerEvent] = events.contains(.update) ? [.insert, .update, .delete] : events
+    let possible: [TriggerEvent] = events.contains(.update) && root.level != nil ? [.insert, .update, .delete] : events
     let snapshot = binder.names.catalog
-    for table in catalog.descendants(of: root.table.oid) {
+    for table in root.level == nil ? leaves : catalog.descendants(of: root.table.oid) {
       binder.context.charge(work: 16)
       for trigger in table.triggers where trigger.isForEachRow && trigger.events.contains(where: possible.contains) {
         binder.noteRoutine(isVolatile: trigger.timing == .before)
@@ -82,7 +118,7 @@ package final class PartitionTree {
   /// Returns the constraints, the indexes and the row triggers of one leaf.
   package func rules(of leaf: TableDescriptor, _ context: any PlanningContext) throws -> (TableRules, TriggerRules?) {
     let binder = binder(context)
-    var rules = try binder.rules(for: leaf, columns: arranged(columns, for: leaf))
+    var rules = try binder.rules(for: leaf, columns: columns(of: leaf))
     rules.partition = try PartitionConstraint(rules, in: catalog, binder)
     rules.routedFrom = root.table.oid
     var table = leaf

@@ -34,7 +34,7 @@ package struct Modification {
   package var viewEvent: TriggerEvent?
   /// Set for MERGE, which has no `values`.
   package var merge: [MergeAction]?
-  /// Set for a partitioned table. Then `triggers` has only those for the statement, and the leaves compute the generated columns.
+  /// Set for a partitioned table or a hierarchy. Then `triggers` has only those for the statement, and the leaves compute the generated columns.
   package var partitions: PartitionTree?
   /// The conditions of views that each new row must satisfy.
   package var viewChecks: [(view: String, condition: Expression)] = []

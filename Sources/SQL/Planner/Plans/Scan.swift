@@ -30,11 +30,16 @@ package struct Scan {
   package var locksForClause = false
   /// Set by the optimizer if the shards can do more than return stored rows.
   package var pushdown: Pushdown?
-  /// Set for a partitioned table. The optimizer adds the pruning.
+  /// Set for a partitioned table, and for a table that is read with its inheritors. The optimizer adds the pruning.
   package var partitions: PartitionTree?
   package var pruning: PartitionPruning?
 
   package var hiddenColumns: HiddenColumns { HiddenColumns(key: keyColumn, row: rowColumn, version: versionColumn) }
+
+  /// Whether the column at a position is NOT NULL in all tables that are read.
+  package func isNeverNull(at position: Int) -> Bool {
+    table.columns[position].isNotNull && partitions?.nullablePositions.contains(position) != true
+  }
 
   package var outputColumns: [ColumnID] {
     var read = positions.map { columns[$0] }

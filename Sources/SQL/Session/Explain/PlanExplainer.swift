@@ -112,7 +112,7 @@ struct PlanExplainer {
     switch plan.operation {
     case .scan(let scan) where scan.partitions == nil: return groups.add(scan.table)
     case .modify(let change) where change.viewEvent == nil:
-      guard change.table.isPartitioned else { return groups.add(change.table) }
+      guard change.partitions != nil else { return groups.add(change.table) }
       // The scan of any other statement shows its partitions.
       guard change.source == nil || change.merge != nil else { return [] }
       return groups.add(routingTo: context.catalog.stored.leaves(of: fixedPartition(of: change) ?? change.table))

@@ -387,7 +387,8 @@ package final class Reference {
     source += " k(\(types.indices.map { "v\($0)" }.joined(separator: ", ")))"
     let filter = "WHERE \(compared[0]) = ANY($1)"
     let joined = "\(source) \(filter)" + compared.indices.map { " AND \(compared[$0]) = k.v\($0)" }.joined()
-    let table = session.cachedNames.displayName(.table(child), isQualified: true)
+    // A foreign key does not apply to the tables that inherit from its table.
+    let table = (child.isPartitioned ? "" : "ONLY ") + session.cachedNames.displayName(.table(child), isQualified: true)
     // With one array, the filter alone finds the rows to change.
     let text: String =
       switch purpose {

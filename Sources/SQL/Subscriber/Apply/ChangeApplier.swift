@@ -76,7 +76,7 @@ final class ChangeApplier {
   /// The source lists the tables that its CASCADE has reached, so no others are truncated.
   func truncate(_ relations: [SourceRelation], restartsIdentity: Bool, commitLSN: UInt64) throws {
     try flush()
-    let names: [String] = try relations.filter { try route(of: $0).includes(commitLSN) }.map { $0.name.quoted }
+    let names: [String] = try relations.filter { try route(of: $0).includes(commitLSN) }.map(nameWithoutInheritors)
     guard !names.isEmpty else { return }
     if names.count < relations.count, try relations.contains(where: isReferenced) {
       // The foreign key of a table with a newer copy would make TRUNCATE fail.
@@ -87,6 +87,11 @@ final class ChangeApplier {
     let truncate =
       "TRUNCATE " + (names + parents).joined(separator: ", ") + (restartsIdentity ? " RESTART IDENTITY" : "")
     try target.execute("SET CONSTRAINTS ALL IMMEDIATE; \(truncate); SET CONSTRAINTS ALL DEFERRED")
+  }
+
+  private func nameWithoutInheritors(of relation: SourceRelation) throws -> String {
+    let isPartitioned = try target.statement { try target.lockTable(relation.name).isPartitioned }
+    return (isPartitioned ? "" : "ONLY ") + relation.name.quoted
   }
 
   private func isReferenced(_ relation: SourceRelation) throws -> Bool {

@@ -8,8 +8,11 @@ extension Parser {
     var result = Syntax.Partitioning()
     if let parent = try names(create.n_inh_relations, create.inh_relations).first {
       guard let bound = create.partbound else {
-        guard create.partspec != nil else { throw unsupported("table inheritance") }
-        throw SQLError(.invalidObjectDefinition, "cannot create partitioned table as inheritance child")
+        guard create.partspec == nil else {
+          throw SQLError(.invalidObjectDefinition, "cannot create partitioned table as inheritance child")
+        }
+        result.inherited = try names(create.n_inh_relations, create.inh_relations)
+        return result
       }
       result.parent = (parent, try partitionValues(bound.pointee))
     }

@@ -237,6 +237,10 @@ extension Parser {
       return .addColumn(column, constraints, ifNotExists: isOptional)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AddOf: return .setRowType(try typeName(change.def.pointee.type_name).name)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropOf: return .setRowType(nil)
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_AddInherit, PG_QUERY__ALTER_TABLE_TYPE__AT_DropInherit:
+      return .setParent(
+        try Self.name(change.def.pointee.range_var),
+        isInherited: change.subtype == PG_QUERY__ALTER_TABLE_TYPE__AT_AddInherit)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropColumn: return .dropColumn(name, ifExists: isOptional, cascades: cascades)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_AddConstraint:
       return try addedConstraint(change.def.pointee.constraint.pointee)

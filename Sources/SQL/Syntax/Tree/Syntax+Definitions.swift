@@ -185,6 +185,8 @@ extension Syntax {
     case validateConstraint(String)
     /// OF, or NOT OF for nil.
     case setRowType(Name?)
+    /// INHERIT, or NO INHERIT.
+    case setParent(Name, isInherited: Bool)
     case hint(HintChange)
     case setTriggerMode(TriggerSelection, TriggerMode)
     case rowSecurity(RowSecurityChange)

@@ -4,10 +4,12 @@ package enum PartitionStrategy: String, Codable, Sendable {
 }
 
 extension Syntax {
-  /// The clauses PARTITION BY and PARTITION OF of CREATE TABLE.
+  /// The clauses PARTITION BY, PARTITION OF and INHERITS of CREATE TABLE.
   package struct Partitioning: Sendable {
     package var key: (strategy: PartitionStrategy, columns: [IndexColumn])?
     package var parent: (name: Name, bound: PartitionValues)?
+    /// Empty if there is a `key` or a `parent`.
+    package var inherited: [Name] = []
   }
 
   /// FOR VALUES. In a range, MINVALUE and MAXVALUE look like columns.

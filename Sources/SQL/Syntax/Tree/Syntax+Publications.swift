@@ -6,6 +6,10 @@ extension Syntax {
     /// Empty without a column list.
     package let columns: [Name]
     package let filter: Expression?
+
+    package func naming(_ other: Name) -> PublishedTable {
+      PublishedTable(name: other, columns: columns, filter: filter)
+    }
   }
 
   package struct PublishedObjects: Sendable {

@@ -389,11 +389,13 @@ package enum Syntax {
     /// The WHERE clause of COPY FROM.
     package var condition: Expression?
 
-    /// Returns the query that reads some columns of a table, or for nil all of them.
+    /// Returns the query that reads some columns of a table, or for nil all of them. It leaves out the tables that inherit from it.
     package static func query(of columns: [String]?, from table: Name) -> Statement {
       let values: [Expression.Kind] = columns?.map { .column([$0]) } ?? [.star([])]
       let targets: [Target] = values.map { Target(expression: Expression($0)) }
-      return .query(Query(.select(Select(targets: targets, from: [.table(table, nil)]))))
+      var only = table
+      only.isOnly = true
+      return .query(Query(.select(Select(targets: targets, from: [.table(only, nil)]))))
     }
   }
 

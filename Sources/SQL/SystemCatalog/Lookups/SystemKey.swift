@@ -51,7 +51,9 @@ enum SystemKey {
     case .optionalParent: return oid == 0 ? nil : [oid]
     case .part: return ColumnDefaults.numberedOIDs.contains(oid) ? nil : catalog.sources(ofPart: oid)
     case .referenced: return oid == 0 ? nil : catalog.withReferencingTables(catalog.sources(ofPart: oid))
-    case .partitioned: return catalog.relation(oid).map { catalog.partitions(of: $0).map { $0.identity.oid } } ?? []
+    case .partitioned:
+      if let table = catalog.table(oid), table.hasChildren { return table.children }
+      return catalog.relation(oid).map { catalog.partitions(of: $0).map { $0.identity.oid } } ?? []
     case .dependency: return catalog.sources(dependingOn: oid)
     case .objectClass: return Dependencies.classes.contains(oid) ? nil : []
     case .containingSchema: return catalog.relationOIDs(in: oid)

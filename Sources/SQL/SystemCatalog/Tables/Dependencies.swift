@@ -231,6 +231,7 @@ struct Dependencies {
       for column in Set(key.usedColumns).sorted() { add(.relation(table.oid, column: column), on: whole, .internal) }
       add(whole, onObjects: key.asIndex.usedObjects)
     }
+    for parent in table.parents { add(whole, on: .relation(parent)) }
     guard let link = table.partitionOf else { return }
     add(whole, on: .relation(link.parent), .automatic)
     var copies: [(list: OID, oid: OID, original: OID?)] = table.allIndexes.map {

@@ -129,6 +129,7 @@ extension SystemTable {
     }
     relation.addHints(to: &row, withSharding: view.session.settings.current.dumpsSharding)
     PartitionListing.describe(relation, in: &row, view.catalog)
+    if case .table(let table) = relation, table.hasChildren { row["relhassubclass"] = .bool(true) }
     return row
   }
 
@@ -149,6 +150,7 @@ extension SystemTable {
           row["attislocal"] = .bool(false)
           row["attinhcount"] = .int(1)
         }
+        InheritanceListing.describe(column, of: table, in: &row, view.catalog.stored)
         if let cell = column.missingValue {
           row["atthasmissing"] = .bool(true)
           row["attmissingval"] = try missingValueText(cell, of: column.type, view)
@@ -282,7 +284,8 @@ extension SystemTable {
       ]
       return row(constraint.oid, constraint.name, "t", [], own)
     }
-    let rows: [Row] = keys + checks + references + triggers
+    var rows: [Row] = keys + checks + references + triggers
+    InheritanceListing.describeConstraints(&rows, of: table, view.catalog.stored)
     return PartitionListing.describeConstraints(rows, of: table, view.catalog)
   }
 }

@@ -5,7 +5,7 @@ import FSSQLTypes
 import FSTables
 import FSVectors
 
-/// MERGE (Docs/Decisions/0139). It also runs UPDATE and DELETE on a partitioned table, which are like a single WHEN MATCHED.
+/// MERGE (Docs/Decisions/0139). It also runs UPDATE and DELETE on a partitioned table or a hierarchy, which are like a single WHEN MATCHED.
 ///
 /// 1. For each row of a batch, it chooses the first clause whose condition holds at the snapshot.
 /// 2. It locks the rows that are to be updated or deleted, and follows those with new primary keys. It fails with 40001 if one
@@ -35,8 +35,9 @@ final class MergeOperator: ModifyOperator {
   /// Set if the statement uses `xmin`. `renewed` then has the rows of the batch whose version is new. Never iterated.
   private let versions: Vector?
   private var renewed: Set<Int>?
-  /// Both are nil unless the table is partitioned.
+  /// Nil unless the rows come from several tables.
   private let tableOIDs: Vector?
+  /// Nil unless the table is partitioned.
   private let router: PartitionRouter?
   private lazy var rowWriter = RowWriter(modification, router: router, self)
   private let affected = Selection()
@@ -59,7 +60,9 @@ final class MergeOperator: ModifyOperator {
     storedRows = rows.vector(of: scan.rowColumn)
     versions = rows[scan.versionColumn]
     tableOIDs = scan.partitions.map { rows.vector(of: $0.tableOID) }
-    router = try scan.partitions.map { try PartitionRouter($0, modification.rules, plans.context) }
+    router = try scan.partitions.flatMap {
+      $0.root.level == nil ? nil : try PartitionRouter($0, modification.rules, plans.context)
+    }
     try super.init(input, modification, output: rows)
   }
 

@@ -51,7 +51,7 @@ enum LeftJoinToAntiJoin {
 
   private static func isNeverNull(_ column: ColumnID, in plan: Plan) -> Bool {
     switch plan.operation {
-    case .scan(let scan): return scan.columns.firstIndex(of: column).map { scan.table.columns[$0].isNotNull } ?? false
+    case .scan(let scan): return scan.columns.firstIndex(of: column).map { scan.isNeverNull(at: $0) } ?? false
     case .project(let projections):
       guard let value = projections.first(where: { $0.column == column })?.value else {
         return isNeverNull(column, in: plan.inputs[0])
