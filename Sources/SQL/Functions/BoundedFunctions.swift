@@ -28,6 +28,7 @@ enum BoundedFunctions {
     avg bool_and bool_or count every max min sum dense_rank rank row_number
     current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version
     collation_key collation_pair collation_value
+    icount idx intset ltree2text nlevel subltree subpath text2ltree
     currval lastval nextval pg_notify pg_sleep pg_trigger_depth
     """)
 
@@ -42,7 +43,8 @@ enum BoundedFunctions {
     switch name {
     // The other signatures take a regular expression.
     case "substring": parameters.contains(.int4)
-    case "&&": parameters.first?.isPolymorphicRange == true || parameters.first == .anyArray
+    case "&&":
+      parameters.first?.isPolymorphicRange == true || parameters.first == .anyArray || parameters.first == .int4Array
     // The operator of pg_trgm.
     case "%": !parameters.contains(.text)
     case _ where namesForSmallValues.contains(name):

@@ -46,7 +46,7 @@ package final class Function: Sendable, Equatable {
   package let needsTypedArgument: Bool
   /// Set for a polymorphic signature that is a candidate only if an argument is a range or a multirange.
   package let needsRange: Bool
-  /// Like `needsTypedArgument`, but any argument that `isSpecialScalar` is enough.
+  /// Like `needsTypedArgument`, but any argument that `revealsHiddenSignatures` is enough.
   package let needsSpecialArgument: Bool
   /// Whether the function may run on the event loop. See `BoundedFunctions`.
   package let isBounded: Bool

@@ -11,6 +11,9 @@ package final class ParsedArguments {
   fileprivate let zones = RecentValues<SQLTimeZone>()
   fileprivate let paths = RecentValues<JSONPath>()
   fileprivate let queries = RecentValues<SearchQuery?>()
+  fileprivate let pathPatterns = RecentValues<PathPattern>()
+  fileprivate let labelQueries = RecentValues<BooleanQuery<LabelPattern>>()
+  fileprivate let integerQueries = RecentValues<BooleanQuery<QueryInteger>>()
 
   package init() {}
 }
@@ -65,6 +68,18 @@ extension FunctionContext {
 
   func path(_ text: [UInt8]) throws -> JSONPath {
     try parsedArguments.paths.value(for: text, self) { try JSONPath(text: text) }
+  }
+
+  func pathPattern(_ value: Datum) throws -> PathPattern {
+    try parsedArguments.pathPatterns.value(for: value.bytes, self) { try PathPattern(text: value.bytes) }
+  }
+
+  func labelQuery(_ value: Datum) throws -> BooleanQuery<LabelPattern> {
+    try parsedArguments.labelQueries.value(for: value.bytes, self) { try BooleanQuery(text: value.bytes) }
+  }
+
+  func integerQuery(_ value: Datum) throws -> BooleanQuery<QueryInteger> {
+    try parsedArguments.integerQueries.value(for: value.bytes, self) { try BooleanQuery(text: value.bytes) }
   }
 
   /// Returns nil for an empty query.

@@ -65,6 +65,13 @@ package struct OperatorClass {
     add("range", .spgist, .anyRange)
     add("range_inclusion", .brin, .anyRange)
     add("inet_inclusion", .brin, .inet, isDefault: false)
+    add("ltree", .btree, .ltree)
+    add("hash_ltree", .hash, .ltree)
+    add("gist_ltree", .gist, .ltree)
+    add("gist__ltree", .gist, .ltreeArray)
+    add("gist__int", .gist, .int4Array)
+    add("gist__intbig", .gist, .int4Array, isDefault: false)
+    add("gin__int", .gin, .int4Array, isDefault: false)
     return all
   }()
 
@@ -78,7 +85,7 @@ package struct OperatorClass {
 
   package static func standard(for type: SQLType, _ method: IndexMethod) -> OperatorClass? {
     let indexed = type.indexedType
-    return all.first { $0.isDefault && $0.method == method && $0.type ?? .anyArray == indexed }
+    return all.first { $0.isDefault && $0.method == method && ($0.type ?? .anyArray == indexed || $0.type == type) }
   }
 
   package static func missing(_ name: String, _ method: IndexMethod, hint: String? = nil) -> SQLError {
@@ -96,13 +103,14 @@ package struct OperatorClass {
 
   package var provider: BuiltInExtension? {
     if name.hasSuffix("_trgm_ops") { return .trigrams }
+    if type == .int4Array { return .intarray }
     return type?.provider ?? (name.hasPrefix("gist_") ? .btreeGist : nil)
   }
   package var storedName: String? { isDefault ? nil : name }
 
   /// Throws 42804.
   package func check(accepts other: SQLType) throws {
-    if other.indexedType == type ?? .anyArray || other == .citext && provider == .trigrams { return }
+    if other.indexedType == type ?? .anyArray || other == type || other == .citext && provider == .trigrams { return }
     if other == .name && type == .text { return }
     throw SQLError(.datatypeMismatch, "operator class \"\(name)\" does not accept data type \(other.displayName)")
   }

@@ -4,6 +4,10 @@ import FSSQLTypes
 /// How one column of an inverted index splits its values into terms. `InvertedTerms` computes them.
 package enum TermScheme: Sendable {
   case elements, json, pairs, lexemes, trigrams
+  /// For `ltree`, and arrays of it.
+  case paths
+  /// Like `elements`, for the operator classes of `intarray`. An empty array has a term too.
+  case integers
   /// The value is its only term.
   case scalar
   /// The term of a range or a multirange is its `Extent`.
@@ -16,6 +20,8 @@ package enum TermScheme: Sendable {
     case _ where column.extensionOID == BuiltInExtension.trigrams.oid: self = .trigrams
     case .tsvector: self = .lexemes
     case .hstore: self = .pairs
+    case .ltree where method == .gist, .ltreeArray where method == .gist: self = .paths
+    case .int4Array where column.extensionOID == BuiltInExtension.intarray.oid: self = .integers
     case _ where method != .gin && type.hasRanges: self = .extent
     case _ where method == .spgist && isEncodable,
       _ where column.extensionOID == BuiltInExtension.btreeGist.oid && isEncodable,
@@ -37,14 +43,18 @@ package enum TermScheme: Sendable {
     case .pairs: ["@>", "?", "?|", "?&"]
     case .lexemes: ["@@", "@@@"]
     case .trigrams: ["~~", "~~*", "~", "~*", "=", "%", "%>", "%>>"]
+    case .paths: ["@>", "<@", "=", "~", "?", "@"]
+    case .integers: ["@>", "<@", "&&", "=", "@@"]
     case .scalar: ["="]
     case .extent: ["&&", "@>", "<@", "=", "-|-", "<<", ">>", "&<", "&>"]
     }
   }
 
   /// Returns the operator that has the same result with the operands exchanged, if an index may support it.
-  package static func commuted(_ symbol: String) -> String? {
+  package func commuted(_ symbol: String) -> String? {
     switch symbol {
+    case "~" where self == .paths, "?" where self == .paths, "@" where self == .paths: symbol
+    case "~~" where self == .integers: "@@"
     case "&&", "@@", "@@@", "=", "%", "-|-": symbol
     case "@>": "<@"
     case "<<": ">>"

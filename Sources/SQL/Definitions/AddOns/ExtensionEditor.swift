@@ -20,6 +20,7 @@ struct ExtensionEditor {
         .featureNotSupported, "extension \"\(name)\" is not available",
         hint: "pg_available_extensions lists the available ones.")
     }
+    if provider.isNew { try editor.session.require(.third, for: "the extension \(name)") }
     let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
     guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
     guard Set(options.map(\.name)).count == options.count else {

@@ -92,9 +92,11 @@ struct IndexEditor {
       }
       try named.check(accepts: type)
       column.operatorClass = named.storedName
-      if !named.isDefault || named.provider == .btreeGist { column.extensionOID = named.provider?.oid }
-    } else if method == .gist, OperatorClass.standard(for: type, method)?.provider == .btreeGist {
-      column.extensionOID = catalog.addOn(BuiltInExtension.btreeGist.oid)?.oid
+      if !named.isDefault || named.type?.provider == nil { column.extensionOID = named.provider?.oid }
+    } else if method == .gist, type.base.provider == nil,
+      let provider = OperatorClass.standard(for: type, method)?.provider
+    {
+      column.extensionOID = catalog.addOn(provider.oid)?.oid
     } else if method == .gin, TermScheme(column, of: type, in: method) == nil {
       column.extensionOID = catalog.addOn(BuiltInExtension.btreeGin.oid)?.oid
     }

@@ -11,7 +11,7 @@ enum SpecialScalarFunctions {
   /// Whether a signature is a candidate only for an argument of one of the types. This holds for the names that common types share,
   /// so that resolving their calls costs no more, and a stored view with an untyped literal keeps its meaning.
   static func isHidden(_ name: String, _ parameters: [SQLType]) -> Bool {
-    guard parameters.contains(where: { $0.isSpecialScalar }) else { return false }
+    guard parameters.contains(where: { $0.revealsHiddenSignatures }) else { return false }
     return name == "trunc" || name.utf8.allSatisfy(\.isPunctuation) && !unhidden.contains(name)
   }
 
@@ -46,6 +46,7 @@ enum SpecialScalarFunctions {
     MoneyFunctions.add(to: &table)
     JSONPathFunctions.add(to: &table)
     HStoreFunctions.addOperators(to: &table)
+    LtreeFunctions.addOperators(to: &table)
   }
 
   private static func addLogSequenceNumbers(to table: inout FunctionTable) {
@@ -77,4 +78,9 @@ enum SpecialScalarFunctions {
     table.add("+ timestamptz", [.date, .timetz], .timestamptz) { try combine($0[0], $0[1]) }
     table.add("+", [.timetz, .date], .timestamptz) { try combine($0[1], $0[0]) }
   }
+}
+
+extension SQLType {
+  /// See `SpecialScalarFunctions.isHidden`. The operators of `query_int` are members of its extension, and need not be hidden.
+  package var revealsHiddenSignatures: Bool { isSpecialScalar ? self != .integerQuery : isOfLtree }
 }

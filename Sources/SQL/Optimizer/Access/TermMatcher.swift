@@ -33,14 +33,19 @@ enum TermMatcher {
       }
       return value.withoutCasts == key.withoutCasts
     }
+    /// An array of paths has two sets of operators with the same symbols: those of any array, and those of `ltree`.
+    func isCandidate(_ function: Function) -> Bool {
+      let isOfLtree = function.parameters.contains { $0.isOfLtree }
+      return function.definition == nil && (scheme == .scalar || isOfLtree == (scheme == .paths))
+    }
     let arguments = condition.arguments
     guard arguments.count == 2 else { return nil }
     switch condition.operation {
-    case .arrayComparison(let function, isAll: false) where function.definition == nil:
+    case .arrayComparison(let function, isAll: false) where isCandidate(function):
       return isKey(arguments[0]) ? (function.name, arguments[1]) : nil
-    case .call(let function) where function.definition == nil:
+    case .call(let function) where isCandidate(function):
       if isKey(arguments[0]) { return (function.name, arguments[1]) }
-      return isKey(arguments[1]) ? TermScheme.commuted(function.name).map { ($0, arguments[0]) } : nil
+      return isKey(arguments[1]) ? scheme.commuted(function.name).map { ($0, arguments[0]) } : nil
     default: return nil
     }
   }

@@ -71,7 +71,11 @@ struct ConditionEstimator {
       if let syntax = PatternPrefix.syntax(of: condition) {
         return share(of: arguments[0], matching: arguments[1], syntax)
       }
-      if IndexMethod.invertedOperators.contains(function.name) || function.name == "<@" { return Guess.containment }
+      if IndexMethod.invertedOperators.contains(function.name) || function.name == "<@"
+        || function.comparison == nil && function.parameters.first?.isOfLtree == true
+      {
+        return Guess.containment
+      }
       return function.name.hasPrefix("!~")
         ? 1 - Guess.pattern : function.name.hasPrefix("~") ? Guess.pattern : Guess.other
     case .subquery: return 0.5

@@ -10,6 +10,8 @@ extension Binder {
   func extensionOperator(_ symbol: String, _ operands: [Expression]) throws -> Expression? {
     for provider in BuiltInExtension.allCases {
       guard let members = context.functions.extensions[provider] else { continue }
+      // PostgreSQL has other operators with the same symbols, so two untyped operands stay ambiguous.
+      guard provider != .intarray || operands.contains(where: { $0.type != .unknown }) else { continue }
       var overloads = Overloads(name: symbol, arguments: operands.map(\.type), in: members)
       let candidates = overloads.resolve()
       guard candidates.count == 1, names.catalog.addOn(provider.oid) != nil else { continue }
@@ -22,6 +24,31 @@ extension Binder {
         .call(function), try zip(operands, parameters).map { try coerce($0, to: $1) ?? $0 }, type: result)
     }
     return nil
+  }
+
+  /// Binds an operator of `intarray` that hides a built-in one. Returns nil if the name means the built-in one.
+  ///
+  /// A definition keeps its choice. A stored expression has the extension's OID as the schema, and a view has a reference.
+  func hidingOperator(_ written: String, _ operands: [Expression]) throws -> Expression? {
+    let name = Syntax.Name(operator: written)
+    let oid = BuiltInExtension.intarray.oid
+    guard IntarrayFunctions.hidingOperators.contains(name.name), name.schema != SchemaDescriptor.system.name else {
+      return nil
+    }
+    let isMeant: Bool
+    if isBindingStored {
+      isMeant = name.schema == String(oid)
+    } else if let view {
+      isMeant =
+        name.schema != nil || view.references.contains { $0.oid == oid && $0.location == UserOperators.unqualifiedUse }
+    } else {
+      isMeant = !isInternal && names.reaches(.intarray, by: name)
+    }
+    guard isMeant, let call = try extensionOperator(name.name, operands) else { return nil }
+    if !isInDefinition, name.schema == nil {
+      references.append(.init(location: UserOperators.unqualifiedUse, oid: oid))
+    }
+    return call
   }
 
   /// Whether a qualified name means an aggregate for an extension's type, as `public.max` does for `citext`. A dump has such names.
@@ -87,6 +114,9 @@ extension Deparser {
   /// Returns an operator's symbol, with its schema if PostgreSQL would need that.
   func symbol(of function: Function) -> String {
     if let operation = (function.definition as? BoundRoutine)?.operation { return symbol(of: operation) }
+    if isStored, function.parameters.first == .int4Array, IntarrayFunctions.hidingOperators.contains(function.name) {
+      return "OPERATOR(\"\(BuiltInExtension.intarray.oid)\".\(function.name))"
+    }
     guard !isStored, let provider = context.functions.provider(ofOperator: function) else { return function.name }
     let qualifier = context.cachedNames.qualifier(for: provider)
     return qualifier.isEmpty ? function.name : "OPERATOR(\(qualifier)\(function.name))"
@@ -100,7 +130,7 @@ extension FunctionTable {
   }
 
   func provider(ofOperator function: Function) -> BuiltInExtension? {
-    function.parameters.first?.provider
+    function.parameters.first?.provider ?? function.parameters.last?.provider
       ?? BuiltInExtension.allCases.first { extensions[$0]?.named(function.name).contains(function) == true }
   }
 

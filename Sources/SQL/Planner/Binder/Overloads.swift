@@ -70,7 +70,7 @@ struct Overloads<Target> {
 extension Overloads where Target == Function {
   /// Chooses among the signatures of the function table.
   init(name: String, arguments: [SQLType], in table: FunctionTable) {
-    let hasSpecialArgument = arguments.contains { $0.isSpecialScalar }
+    let hasSpecialArgument = arguments.contains { $0.revealsHiddenSignatures }
     let candidates = table.named(name).compactMap { function -> Candidate? in
       if function.needsSpecialArgument, !hasSpecialArgument { return nil }
       if function.needsTypedArgument, !arguments.contains(function.parameters[0]) { return nil }

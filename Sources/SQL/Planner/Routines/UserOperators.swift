@@ -29,7 +29,7 @@ struct UserOperators {
   /// Binds an operator as it was written, whether it is built in or not.
   func apply(_ written: String, _ operands: [Expression], isCollated: Bool = true) throws -> Expression {
     guard !binder.operatorsAndCasts.isEmpty || written.utf8.contains(UInt8(ascii: ".")) else {
-      return try binder.call(written, operands, isCollated: isCollated)
+      return try builtIn(written, named: written, operands, isCollated: isCollated)
     }
     let name = Syntax.Name(operator: written)
     if name.schema ?? "pg_catalog" != "pg_catalog" { try binder.names.checkQualifiers(of: name) }
@@ -41,9 +41,21 @@ struct UserOperators {
     }
     // A dump qualifies the operators of an extension with its schema.
     if name.schema ?? "pg_catalog" == "pg_catalog" || BuiltInExtension.hasOperator(name.name) {
-      return try binder.call(name.name, operands, isCollated: isCollated)
+      return try builtIn(written, named: name.name, operands, isCollated: isCollated)
     }
     throw binder.names.missingSchema(of: name) ?? SQLError.missingOperator(name, types)
+  }
+
+  /// Binds an operator of FileStore or of one of its extensions.
+  private func builtIn(_ written: String, named symbol: String, _ operands: [Expression], isCollated: Bool) throws
+    -> Expression
+  {
+    if operands.count == 2, operands[0].type == .int4Array || operands[1].type == .int4Array,
+      let call = try binder.hidingOperator(written, operands)
+    {
+      return call
+    }
+    return try binder.call(symbol, operands, isCollated: isCollated)
   }
 
   /// Returns nil unless a user's operator fits best. Of those with the same operands, the one in the earliest schema counts.
@@ -93,7 +105,7 @@ struct UserOperators {
   }
 
   /// The location of a further reference, which records that the search path has found the operator.
-  private static let unqualifiedUse = -2
+  static let unqualifiedUse = -2
 
   private func isUsedWithoutSchema(_ addOn: AddOnDescriptor) -> Bool {
     binder.view?.references.contains { $0.oid == addOn.oid && $0.location == Self.unqualifiedUse } == true

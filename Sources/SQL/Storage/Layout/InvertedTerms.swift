@@ -11,6 +11,7 @@ import FSSQLTypes
 ///     hstore    those of the equivalent JSON object
 ///     text      each trigram
 ///     range     its `Extent`
+///     ltree     its `LabelTerms`
 ///
 /// A key starts with the *code* of a term, which has a fixed length. Codes may collide, so every match is checked against its row.
 package struct InvertedTerms {
@@ -27,6 +28,11 @@ package struct InvertedTerms {
     case atLeast(Int, of: [Search])
 
     package static func every(_ parts: [Search]) -> Search? { parts.isEmpty ? nil : .all(parts) }
+
+    static func anyOf(_ parts: [Search?]) -> Search? {
+      let known = parts.compactMap { $0 }
+      return known.count < parts.count ? nil : known.count == 1 ? known[0] : .atLeast(1, of: known)
+    }
   }
 
   private let scheme: TermScheme
@@ -38,13 +44,15 @@ package struct InvertedTerms {
 
   /// The bytes of a lexeme that an ordered code has before its hash.
   private static let orderedBytes = 8
+  /// The term of an empty array of integers. No number has this encoding.
+  private static let emptyArrayTerm: [UInt8] = []
 
   package init(_ index: IndexDescriptor, column: Int, type: SQLType) throws {
     guard let scheme = TermScheme(index.columns[column], of: type, in: index.method) else {
       throw SQLError.invalidCatalog
     }
     self.scheme = scheme
-    isOrdered = index.columns[column].hasOrderedTerms == true
+    isOrdered = index.columns[column].hasOrderedTerms == true || scheme == .paths
     hasNestedRanges = type.rangeSubtype?.hasRanges == true
     start = index.columns.count > 1 || index.isExclusion ? [UInt8(truncatingIfNeeded: column + 1)] : []
   }
@@ -81,6 +89,9 @@ package struct InvertedTerms {
     switch scheme {
     case .elements: value.array.elements.filter { !$0.isNull }.map(KeyCodec.encode)
     case .json: Self.terms(of: value.jsonb)
+    case .paths: try LabelTerms.terms(of: value, context)
+    case .integers:
+      value.array.elements.isEmpty ? [Self.emptyArrayTerm] : try value.array.elementsWithoutNulls.map(KeyCodec.encode)
     case .pairs: Self.terms(of: try HStore(value).json)
     case .lexemes: TSVector(value).entries.map { $0.lexeme }
     case .trigrams: try Trigrams(value.bytes, context).distinct
@@ -123,6 +134,8 @@ package struct InvertedTerms {
     let nothing = Search.atLeast(1, of: [])
     guard !operand.isNull else { return nothing }
     guard scheme != .extent else { return hasNestedRanges ? nil : searchExtents(symbol, operand) }
+    guard scheme != .paths else { return try labelTerms.search(symbol, operand) }
+    guard scheme != .integers else { return try searchIntegers(symbol, operand) }
     func each(_ terms: [[UInt8]]) -> [Search] { terms.map { .code(code(of: $0)) } }
     func names() -> [[UInt8]] { operand.array.elements.filter { !$0.isNull }.map { Self.term(forName: $0.bytes) } }
     func like(_ pattern: [UInt8]) throws -> Search? {
@@ -149,6 +162,25 @@ package struct InvertedTerms {
       // A similarity is a `real`, which may have been rounded up to the threshold.
       let count = (share * 0.999_999 * Double(wanted.count)).rounded(.up)
       return share > 0 ? .atLeast(max(1, Int(count)), of: wanted) : nil
+    }
+  }
+
+  private var labelTerms: LabelTerms {
+    LabelTerms { term, isPrefix in isPrefix ? .prefix(start + term.prefix(Self.orderedBytes)) : .code(code(of: term)) }
+  }
+
+  private func searchIntegers(_ symbol: String, _ operand: Datum) throws -> Search? {
+    func element(_ value: Datum) -> Search { .code(code(of: KeyCodec.encode(value))) }
+    guard symbol != "@@" else {
+      return try BooleanQuery<QueryInteger>(text: operand.bytes).search { element(.int($0.value)) }
+    }
+    let elements = operand.array.elements.filter { !$0.isNull }.map(element)
+    let empty = Search.code(code(of: Self.emptyArrayTerm))
+    switch symbol {
+    case "&&": return .atLeast(1, of: elements)
+    case "<@": return .atLeast(1, of: elements + [empty])
+    case "=": return .every(elements) ?? empty
+    default: return .every(elements)
     }
   }
 

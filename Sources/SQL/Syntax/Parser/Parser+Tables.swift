@@ -288,7 +288,7 @@ extension Parser {
       // These only tune PostgreSQL's GiST and BRIN.
       let limits: [String: ClosedRange<Double>] = [
         "siglen": 1...2_024, "values_per_range": 8...256, "false_positive_rate": 0.0001...0.25,
-        "n_distinct_per_range": -1...2e9,
+        "n_distinct_per_range": -1...2e9, "numranges": 1...252,
       ]
       let given = try options(element.n_opclassopts, element.opclassopts)
       for (position, option) in given.enumerated()

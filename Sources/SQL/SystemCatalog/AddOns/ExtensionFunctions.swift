@@ -8,6 +8,8 @@ extension FunctionTable {
   mutating func addExtensions() {
     extensions = [.trigrams: .trigrams, .citext: .citext, .uuid: .uuid, .unaccent: .unaccent, .pgcrypto: .pgcrypto]
     extensions[.hstore] = HStoreFunctions.members
+    extensions[.ltree] = LtreeFunctions.members
+    extensions[.intarray] = IntarrayFunctions.members
     extensions[.statementStatistics] = StatementStatisticsExtension.functions
   }
 

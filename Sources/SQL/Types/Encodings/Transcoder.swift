@@ -128,10 +128,10 @@ package final class Transcoder {
     return isText(type) || type.isRow || type.element != nil || type == .tsvector || type == .tsquery || type == .hstore
   }
 
-  /// The version byte of `jsonb` is the same in all encodings.
+  /// The version byte of `jsonb` and similar types is the same in all encodings.
   private static func isText(_ type: SQLType) -> Bool {
     type.category == .string && type != .byte || type.isEnum || type == .json || type == .jsonb || type == .jsonpath
-      || type == .unknown
+      || type == .unknown || type.isExtensionScalar
   }
 
   /// Converts the text within a value's binary form, which may be untrusted. Also throws 22P03 and 0A000.

@@ -13,6 +13,8 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   case statementStatistics = "pg_stat_statements"
   case btreeGist = "btree_gist"
   case hstore
+  case ltree
+  case intarray
 
   package init?(oid: OID) {
     guard let found = Self.allCases.first(where: { $0.oid == oid }) else { return nil }
@@ -34,6 +36,8 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
     case .btreeGist: ["1.2", "1.3", "1.4", "1.5", "1.6", "1.7"]
     case .hstore: ["1.4", "1.5", "1.6", "1.7", "1.8"]
     case .pgcrypto: ["1.3"]
+    case .ltree: ["1.1", "1.2"]
+    case .intarray: ["1.2", "1.3", "1.4", "1.5"]
     }
   }
 
@@ -41,12 +45,15 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   /// Whether a role other than a superuser may install it.
   package var isTrusted: Bool { self != .statementStatistics }
   package var isRelocatable: Bool { self != .plpgsql }
+  /// Whether release 1.1 lacks it.
+  package var isNew: Bool { self == .ltree || self == .intarray }
 
   /// Whether any extension has an operator with this symbol, which a dump qualifies with the extension's schema.
   package static func hasOperator(_ symbol: String) -> Bool {
     """
     = <> < <= > >= ~ ~* !~ !~* ~~ ~~* !~~ !~~* % <% %> <<% %>> <-> <<-> <->> <<<-> <->>>
     -> - || ? ?| ?& @> <@ #= %% %# #<# #<=# #># #>=#
+      @ ^@> ^<@ ^~ ^? ^@ ?@> ?<@ ?~ ?@ && @@ # + | &
     """.split(whereSeparator: \.isWhitespace).contains(symbol[...])
   }
 
@@ -62,6 +69,8 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
     case .btreeGist: "scalar columns in GiST indexes and exclusion constraints"
     case .hstore: "a type for sets of keys with values"
     case .pgcrypto: "hashes, password hashes and random bytes"
+    case .ltree: "a type for paths in a tree"
+    case .intarray: "functions, operators and indexes for arrays of integers"
     }
   }
 }
@@ -70,6 +79,7 @@ extension SQLType {
   /// The extension that has to be installed before a statement can name this type.
   package var provider: BuiltInExtension? {
     guard definition == nil, baseOID >= Self.citext.baseOID else { return nil }
+    if baseOID >= Self.ltree.baseOID { return isOfLtree ? .ltree : .intarray }
     return baseOID < Self.hstore.baseOID ? .citext : .hstore
   }
 }

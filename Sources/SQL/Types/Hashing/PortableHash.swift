@@ -32,6 +32,9 @@ package struct PortableHash {
     case .int(let integer): return hash(integer: type == .date ? Int64(Int32(clamping: integer)) : integer)
     case .float(let number):
       return number == 0 ? seed : hash(bytes: Self.littleEndian((number.isNaN ? Double.nan : number).bitPattern))
+    case .bytes where type == .ltree:
+      let labels = LabelPath(value).labels
+      return labels.isEmpty ? 1 &+ seed : labels.reduce(1) { $0 &* 31 &+ hash(bytes: Array($1)) }
     case .bytes(let bytes): return type.category == .string ? hash(bytes: bytes) : hash(encoded: value, of: type)
     case .padded(let bytes): return hash(bytes: Array(bytes.withoutPadding))
     case .caseless(let bytes): return hash(bytes: bytes.lowercasedText)

@@ -20,7 +20,7 @@ extension SQLType {
     case .xid8, .snapshot, .txidSnapshot: return true
     case .cidr, .macaddr8, .money, .macaddr, .inet, .timetz, .bit, .varbit, .lsn, .jsonpath, .hstore: return true
     case .aclitem: return true
-    default: return false
+    default: return baseOID >= Self.ltree.baseOID && isExtensionScalar
     }
   }
 }
@@ -44,6 +44,7 @@ package enum SpecialScalars {
     case .lsn: return try LogSequenceNumber(text: text).datum
     case _ where type.isTransactionType: return try TransactionTypes.parse(text, as: type)
     case .hstore: return try HStore(text: text).datum()
+    case _ where type.isExtensionScalar: return try ExtensionScalars.parse(text, as: type)
     default:
       let canonical = try JSONPath(text: text).text()
       context.noteValue(bytes: canonical.count)
@@ -60,6 +61,7 @@ package enum SpecialScalars {
     case .lsn: Array(LogSequenceNumber(value).text.utf8)
     case _ where type.isTransactionType: try TransactionTypes.text(value, as: type)
     case .hstore: try HStore(value).text()
+    case .ltree: ExtensionScalars.text(value, as: type)
     default: value.bytes
     }
   }
@@ -82,6 +84,7 @@ package enum SpecialScalars {
     case .timetz: ZonedTime(value).appendBinary(to: &out)
     case .bit, .varbit: BitString.appendBinary(value.bytes, to: &out)
     case .jsonpath: out += [JSONPath.binaryVersion] + value.bytes
+    case _ where type.isExtensionScalar: ExtensionScalars.appendBinary(value, as: type, to: &out)
     default: out += value.bytes
     }
   }
@@ -95,6 +98,7 @@ package enum SpecialScalars {
     case .bit, .varbit: return .bytes(try BitString.read(from: &reader))
     case _ where type.isTransactionType: return try TransactionTypes.read(type, from: &reader)
     case .hstore: return try HStore(from: &reader).datum()
+    case _ where type.isExtensionScalar: return try ExtensionScalars.read(type, from: &reader)
     case .jsonpath:
       guard try reader.read(UInt8.self) == JSONPath.binaryVersion else { throw BinaryReader.invalid }
       return .bytes(try JSONPath(text: reader.readRest().validatedText()).text())

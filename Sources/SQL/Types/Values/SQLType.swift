@@ -258,9 +258,17 @@
     Info(SQLType(15_501), "_citext", "citext[]", -1, .array, element: .citext),
     Info(.hstore, "hstore", nil, -1, .user, array: 15_503),
     Info(SQLType(15_503), "_hstore", "hstore[]", -1, .array, element: .hstore),
+    Info(.ltree, "ltree", nil, -1, .user, array: 15_505),
+    Info(.ltreeArray, "_ltree", "ltree[]", -1, .array, element: .ltree),
+    Info(.lquery, "lquery", nil, -1, .user, array: 15_507),
+    Info(.lqueryArray, "_lquery", "lquery[]", -1, .array, element: .lquery),
+    Info(.ltxtquery, "ltxtquery", nil, -1, .user, array: 15_509),
+    Info(SQLType(15_509), "_ltxtquery", "ltxtquery[]", -1, .array, element: .ltxtquery),
+    Info(.integerQuery, "query_int", nil, -1, .user, array: 15_511),
+    Info(SQLType(15_511), "_query_int", "query_int[]", -1, .array, element: .integerQuery),
   ]
 
-  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_504)) {
+  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_512)) {
     $0[Int($1.type.oid)] = $1
   }
 
@@ -323,7 +331,7 @@
     if let definition { return definition.isComparable }
     let base = element ?? self
     return base != .json && base != .jsonpath && base != .refcursor && base != .void && base != .snapshot
-      && base != .txidSnapshot
+      && base != .txidSnapshot && !base.isExtensionQuery
   }
   package var isTextSearch: Bool { self == .tsvector || self == .tsquery || self == .regconfig }
 
