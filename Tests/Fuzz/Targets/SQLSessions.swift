@@ -56,9 +56,11 @@ extension FuzzTarget {
       ("int4range", [18, 0, 0, 0, 4, 0, 0, 0, 7]),
       ("datemultirange", [0, 0, 0, 1, 0, 0, 0, 9, 12, 0, 0, 0, 4, 0, 0, 0, 7]),
       ("hstore", [0, 0, 0, 1, 0, 0, 0, 1, 0x61, 0, 0, 0, 1, 0x62]),
+      ("ltree", utf8("\u{1}a.b")), ("lquery", utf8("\u{1}a.*{1,2}.!b@")), ("ltxtquery", utf8("\u{1}a & !b*")),
     ]
+    let providers = ["hstore": "hstore", "ltree": "ltree", "lquery": "ltree", "ltxtquery": "ltree"]
     return values.map { (type: String, bytes: [UInt8]) -> [Message] in
-      let setup: [Message] = type == "hstore" ? [.query("create extension hstore")] : []
+      let setup: [Message] = providers[type].map { [.query("create extension \($0)")] } ?? []
       return setup + [.parse("select $1::\(type)::text::\(type)"), .bind([bytes], isBinary: true), .execute(), .sync]
     }
   }

@@ -379,7 +379,8 @@ class UpgradeFromPreviousRelease(Case):
                     self.assertRaises(psycopg.Error, new.execute, f"create table probe (a {name})")
         new.execute("create type pair as (a smallint, b text); create table t of pair")
         for statement in ("create policy n on t using ((a, a) > (select 1, 2))", "create view n as select t::pair from t",
-                          "create function n() returns pg_lsn return pg_lsn('0/1')"):
+                          "create function n() returns pg_lsn return pg_lsn('0/1')", "create extension ltree", "create extension intarray",
+                          "create table n () inherits (t)", "create table n (like t); alter table n inherit t"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
 
 

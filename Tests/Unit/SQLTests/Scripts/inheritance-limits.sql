@@ -1,0 +1,11 @@
+-- FileStore only.
+create table parent (a int, b int)
+> CREATE TABLE
+create temp table child () inherits (parent)
+> ERROR 0A000
+create table child (b int generated always as (a + 1) stored) inherits (parent)
+> CREATE TABLE
+create trigger t after insert on parent referencing new table as fresh for each row execute function suppress_redundant_updates_trigger()
+> ERROR 0A000
+alter table parent drop a cascade
+> ERROR 0A000
