@@ -83,6 +83,11 @@ components:
       in: header
       description: Locks the rows that are read until the transaction ends. Requires `fs-transaction`.
       schema: {type: string, enum: [update, share]}
+    lease:
+      name: fs-lease
+      in: header
+      description: Attaches the rows that are put or patched to this lease, so that they are deleted when it ends.
+      schema: &leaseID {type: string, pattern: "^[1-9][0-9]{0,17}$"}
     transaction: {name: transaction, in: path, required: true, schema: *transactionID}
     savepoint:
       {name: savepoint, in: path, required: true, description: 1 to 63 bytes of UTF-8., schema: {type: string, minLength: 1, maxLength: 63}, example: first}
@@ -134,7 +139,7 @@ components:
                  internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded,
                  serialization-failure, deadlock, transaction-expired, transaction-not-found, transaction-finished, transaction-busy,
                  read-only-transaction, savepoint-not-found, cursor-too-old, subscription-not-found, subscription-exists,
-                 standby]
+                 standby, lease-not-found]
         retry:
           type: string
           enum: [never, later, elsewhere, unknown]
@@ -197,6 +202,17 @@ components:
       type: object
       required: [snapshot, owner, age_seconds, expires_in_seconds]
       properties: {snapshot: *digits, owner: *text, age_seconds: *count, expires_in_seconds: *count}
+    Lease:
+      type: object
+      required: [id, owner, state, ttl_ms, remaining_ms, epoch]
+      properties:
+        id: *digits
+        owner: *text
+        state: {type: string, enum: [active, ended], description: An ended lease is listed until its rows are deleted.}
+        ttl_ms: *count
+        remaining_ms: *count
+        epoch: {type: integer, format: int64, minimum: 0, description: The first part of a fencing token.}
+        waits_for: {type: string, description: Why the last attempt to delete the rows has failed.}
     TransactionStatus:
       type: object
       required: [state]
@@ -497,11 +513,12 @@ paths:
       operationId: putRow
       summary: Create or replace a row
       parameters: &write
-        - {$ref: "#/components/parameters/ifMatch"}
-        - {$ref: "#/components/parameters/ifNoneMatch"}
+        - &ifMatch {$ref: "#/components/parameters/ifMatch"}
+        - &ifNoneMatch {$ref: "#/components/parameters/ifNoneMatch"}
         - &once {$ref: "#/components/parameters/idempotencyKey"}
         - &sequence {$ref: "#/components/parameters/sequence"}
         - *inTransaction
+        - &attach {$ref: "#/components/parameters/lease"}
       requestBody: &row {required: true, content: {application/json: {schema: *Row, example: {size: 7}}}}
       responses:
         <<: &writeErrors {<<: *readErrors, "412": *problem, "415": *problem, "422": *problem}
@@ -524,7 +541,7 @@ paths:
     delete: &deleteRow
       operationId: deleteRow
       summary: Delete a row
-      parameters: *write
+      parameters: [*ifMatch, *ifNoneMatch, *once, *sequence, *inTransaction]
       responses: {<<: *writeErrors, "204": {description: Deleted., headers: {fs-replayed: *replayed}}}
 
   /v1/tables/{table}/rows/{key}:
@@ -575,7 +592,7 @@ paths:
     post:
       operationId: batch
       summary: Execute operations on any tables atomically
-      parameters: [*once, *sequence, *inTransaction]
+      parameters: [*once, *sequence, *inTransaction, *attach]
       requestBody:
         required: true
         content:
@@ -715,6 +732,58 @@ paths:
       operationId: releaseSnapshot
       summary: Release a pinned snapshot
       responses: {<<: *errors, "204": *done, "404": *problem}
+
+  /v1/leases:
+    parameters: *common
+    post:
+      operationId: grantLease
+      summary: Grant a lease
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [ttl], properties: {ttl: {type: string, description: 1s to 168h.}}}
+            example: {ttl: 5m}
+      responses:
+        <<: *adminErrors
+        "201": {description: Granted., content: {application/json: {schema: &Lease {$ref: "#/components/schemas/Lease"}}}}
+    get:
+      operationId: listLeases
+      summary: List leases in the order of their IDs
+      parameters:
+        - {name: after, in: query, description: The `next` of the previous page., schema: {type: string, pattern: "^[0-9]{1,18}$"}}
+        - &allOwners
+          {name: all, in: query, allowEmptyValue: true, description: Includes the leases of other roles., schema: {type: boolean, default: false}}
+      responses:
+        <<: &leaseErrors {<<: *errors, "404": *problem, "409": *problem}
+        "200":
+          description: Up to 1 000 leases.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [leases, next]
+                properties: {leases: {type: array, items: *Lease}, next: {type: [string, "null"]}}
+
+  /v1/leases/{lease}:
+    parameters: &aboutLease [{name: lease, in: path, required: true, schema: *leaseID}, *timeout, *route]
+    get:
+      operationId: getLease
+      summary: Describe a lease
+      parameters: [*allOwners]
+      responses: &leaseResponses {<<: *leaseErrors, "200": {description: The lease., content: {application/json: {schema: *Lease}}}}
+    delete:
+      operationId: revokeLease
+      summary: End a lease, and wait until its rows are deleted
+      parameters: [*allOwners]
+      responses: {<<: *leaseErrors, "204": *done}
+
+  /v1/leases/{lease}/renew:
+    parameters: *aboutLease
+    post:
+      operationId: renewLease
+      summary: Make a lease last for its whole time from now
+      responses: *leaseResponses
 
   /v1/changes:
     parameters: *common

@@ -12,7 +12,7 @@ LAYERS = [
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
     ["Transactions", "LockReclaim", "TableFences", "CachedTables"],
-    ["Sessions", "TableLocks", "Changes", "ReplicaReads", "RemoteLocks"],
+    ["Sessions", "TableLocks", "Changes", "ReplicaReads", "RemoteLocks", "ClientLeases"],
     ["Datacenters", "Failover", "Upgrades"],
     ["Settings"],
     ["Storage", "Repair", "Cluster", "Startup"],

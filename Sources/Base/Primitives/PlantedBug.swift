@@ -195,6 +195,16 @@
     case localSnapshotAfterSplit = "local-snapshot-after-split"
     /// The cluster expires a lane's lease while the lane still relies on it.
     case advisoryLeaseExpiresEarly = "advisory-lease-expires-early"
+    /// The renewal of a client's lease leaves its silence in the log, so the next leader expires it early.
+    case clientLeaseRenewalNotLogged = "client-lease-renewal-not-logged"
+    /// Every new leader gives a client's lease its whole time again.
+    case clientLeaseSilenceNotLogged = "client-lease-silence-not-logged"
+    /// The rows of an ended lease are deleted in one transaction for each table.
+    case clientLeaseRowsDeletedApart = "client-lease-rows-deleted-apart"
+    /// The end of a lease deletes a row that has since been attached to another one.
+    case clientLeaseDeletesReplacedRow = "client-lease-deletes-replaced-row"
+    /// A write under a lease reports the ID of its transaction as the etag, and so as the fencing token.
+    case clientLeaseTokenFromBegin = "client-lease-token-from-begin"
     /// A session continues and commits after the lease of its advisory locks has ended.
     case advisoryLossIgnored = "advisory-loss-ignored"
     /// A transaction's advisory lock does not conflict with those of sessions.

@@ -79,6 +79,7 @@ extension Catalog {
     case .lookup(let body): body.withBytes { table(ofLookup: $0) }
     case .batch(let body): body.withBytes { table(ofBatch: $0) }
     case .shard(let request): table(request.table)
+    case .clientLease: table(named: ClientLeaseTable.name)
     case .changes(let request): request.span.tables.first.flatMap(table)
     default: nil
     }

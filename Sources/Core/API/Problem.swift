@@ -25,6 +25,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case readOnlyTransaction, savepointNotFound
   case cursorTooOld, subscriptionNotFound, subscriptionExists
   case standby
+  case leaseNotFound
 
   package var name: String {
     switch self {
@@ -72,6 +73,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .subscriptionNotFound: "subscription-not-found"
     case .subscriptionExists: "subscription-exists"
     case .standby: "standby"
+    case .leaseNotFound: "lease-not-found"
     }
   }
 
@@ -121,6 +123,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .subscriptionNotFound: "Subscription not found"
     case .subscriptionExists: "The subscription already exists"
     case .standby: "The cluster is not the primary"
+    case .leaseNotFound: "Lease not found"
     }
   }
 

@@ -82,6 +82,9 @@ extension Operation {
     case .lease(let call):
       writer.write(UInt8(50))
       call.encode(into: &writer)
+    case .clientLease(let call):
+      writer.write(UInt8(140))
+      call.encode(into: &writer)
     case .latestVersion: writer.write(UInt8(21))
     case .readIndex(let request):
       writer.write(UInt8(96))
@@ -154,7 +157,8 @@ extension Operation {
       writer.write(UInt8(111))
       read.encode(into: &writer)
     case .scoped(let scope, let operation):
-      writer.write(UInt8(40))
+      writer.write(UInt8(scope.lease == nil ? 40 : 141))
+      if let lease = scope.lease { writer.write(lease.rawValue) }
       writer.writeOptional(scope.database)
       writer.writeOptional(scope.schema)
       writer.writeOptional(scope.user)
@@ -214,6 +218,7 @@ extension Operation {
     case 21: self = .latestVersion
     case 96: self = .readIndex(try ReadIndexRequest(from: &reader))
     case 39: self = .linkActivity
+    case 140 where !isInner: self = .clientLease(try ClientLeaseCall(from: &reader))
     case 50: self = .lease(try LeaseCall(from: &reader))
     case 22:
       let count = try reader.readNumber()
@@ -255,9 +260,11 @@ extension Operation {
     case 38:
       let term = try reader.readTerm()
       self = .linkCommand(try LinkCommand(from: &reader), term == .zero ? nil : term)
-    case 40 where !isInner:
+    case 40 where !isInner, 141 where !isInner:
+      let lease = kind == 141 ? ClientLeaseID(try reader.read()) : nil
       var scope = TableScope(database: try reader.readOptionalText(), schema: try reader.readOptionalText())
       scope.user = try reader.readOptionalText()
+      scope.lease = lease
       guard try reader.read(UInt8.self) == 30 else { throw .invalid("a scope is forwarded only with a transaction") }
       self = .scoped(scope, .transaction(try TransactionCall(from: &reader)))
     default: throw .invalid("unknown operation")

@@ -76,6 +76,8 @@ package enum Operation: Equatable, Sendable {
   case linkActivity
   /// A request about the primary's lease.
   indirect case lease(LeaseCall)
+  /// A call about the leases of clients.
+  indirect case clientLease(ClientLeaseCall)
   /// A call about the cluster version.
   indirect case upgrade(UpgradeCall)
   indirect case upgradeCommand(UpgradeCommand)
@@ -150,6 +152,7 @@ package enum Operation: Equatable, Sendable {
     case .shard(let request): request.isWrite
     case .changes(let request): request.isWrite
     case .link(let call): call.isWrite
+    case .clientLease(let call): call.isWrite
     case .upgrade(let call): call != .status
     case .settings(let change): change != nil
     case .feed(let call): call.isWrite
@@ -179,7 +182,7 @@ package enum Operation: Equatable, Sendable {
   /// Whether only a primary accepts the operation.
   package var needsPrimary: Bool {
     switch self {
-    case .idempotent, .createTable, .alterTable, .dropTable: true
+    case .idempotent, .createTable, .alterTable, .dropTable, .clientLease: true
     case .transaction(let call):
       if case .on(_, .execute(let statement, let lock)) = call.action {
         statement.isWrite || lock != nil
@@ -203,7 +206,7 @@ package enum Operation: Equatable, Sendable {
     switch self {
     case .get: true
     case .transaction, .scoped, .lookups, .feed, .link, .linkActivity, .lease: false
-    case .upgrade, .settings: false
+    case .upgrade, .settings, .clientLease: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): request.isPlainRead
     default: !isWrite && !isNodeLevel

@@ -9,6 +9,8 @@ package struct TableScope: Equatable, Sendable {
   package var schema: String?
   /// The user whose privileges have yet to be checked. Nil if the server has authorized the request.
   package var user: String?
+  /// The lease to which the rows of a write are attached. Like any scope, it makes a session serve the call.
+  package var lease: ClientLeaseID?
 
   package init(database: String? = nil, schema: String? = nil) { (self.database, self.schema) = (database, schema) }
 
@@ -38,6 +40,8 @@ package struct SQLTableRequest: Sendable {
   package var isDirect = false
   /// Whether the node has tried the call, and a shard has refused it.
   package var wasRejected = false
+  /// Set only for a call that attaches rows to a lease, or deletes them.
+  package var clusterID: String?
   package var timeout: Nanoseconds
   /// See `Request.responseBytesMax`.
   package var responseBytesMax = Int.max

@@ -19,6 +19,7 @@
 //     Datacenters, Failover, Upgrades      the link to a primary or a standby, the primary's lease, the cluster version
 //     Sessions, TableLocks, Changes        the requests of SQL sessions, change feeds
 //     ReplicaReads                         linearizable reads on followers
+//     ClientLeases                         in the same layer: the leases of clients, their renewals and their expiry
 //     RemoteLocks                          in the same layer: fewer and cheaper lock requests to other lanes
 //     Transactions, TableFences            coordinators, row locks, the resolution of intents, sequences, the fences of tables
 //     LockReclaim                          in the same layer: row locks after a change of leader
@@ -104,6 +105,7 @@ package final class Node {
   let transactions: Transactions
   let readIndexes: ReadIndexClient
   let sessions: SessionService
+  let clientLeases: ClientLeaseService
   let feeds: ChangeFeeds
   let changeRetention: ChangeRetention
   let linkRunner: LinkRunner
@@ -202,6 +204,9 @@ package final class Node {
       leases: transactions.leaseHolder, freshness: transactions.freshnessExpiry,
       participant: transactions.participant, spaceBudget: spaceBudget, advisoryLocks: transactions.advisoryLocks,
       replicaGets: ReplicaGets(lane: lane, replicaSet: replicaSet, activity: activity, readIndexes: readIndexes))
+    clientLeases = ClientLeaseService(
+      lane: lane, replicaSet: replicaSet, router: router, writePath: writePath, client: transactions.client,
+      sqlTables: transactions.sqlTables)
     feeds = ChangeFeeds(
       lane: lane, router: router, client: transactions.client, renderer: renderer.subscriptions,
       survey: ChangeSurvey(lane: lane, replicaSet: replicaSet, peerSet: peerSet))
@@ -299,7 +304,8 @@ package final class Node {
       failover: failover,
       resharding: ReshardingAdmission(
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
-        participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier))
+        participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier),
+      clientLeases: clientLeases)
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay, fencing: fencing,
       router: router,
@@ -320,7 +326,7 @@ package final class Node {
       replicaReader: ReplicaReader(
         lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router,
         readPath: readPath, client: transactions.client, coordinator: transactions.coordinator, readIndexes: readIndexes
-      ))
+      ), clientLeases: clientLeases)
     turns = TurnScheduler(
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, fencing: fencing, liveness: liveness, router: router,
       terminator: terminator, raftDriver: raftDriver, leadership: leadership, timestamps: timestamps,
@@ -332,7 +338,7 @@ package final class Node {
       repair: repair, scrubber: scrubber, jobRunner: jobRunner, sharedShards: sharedShards, lifecycle: lifecycle,
       tableDropper: tableDropper, reporter: reporter, membership: membership, laneRegistration: laneRegistration,
       quorumRecovery: quorumRecovery, statusCollector: statusCollector, diagnostics: diagnostics,
-      peerDispatcher: peerDispatcher)
+      peerDispatcher: peerDispatcher, clientLeases: clientLeases)
     lane.connect(hooks)
   }
 

@@ -100,4 +100,11 @@ package struct NodeStatistics: Sendable {
   package var scrubPasses: UInt64 = 0
   package var scrubDamage: UInt64 = 0
   package var scrubRewritten: UInt64 = 0
+  package var clientLeasesGranted: UInt64 = 0
+  package var clientLeaseRenewals: UInt64 = 0
+  /// The renewals that had to wait for a write to the log.
+  package var clientLeaseRenewalsLogged: UInt64 = 0
+  package var clientLeasesExpired: UInt64 = 0
+  package var clientLeasesRevoked: UInt64 = 0
+  package var clientLeaseDeletionsFailed: UInt64 = 0
 }

@@ -19,6 +19,7 @@ extension Server {
     nodeMetrics.addNode(&page)
     sql.reports.addLaneMetrics(to: &page)
     nodeMetrics.addTransactions(&page)
+    nodeMetrics.addClientLeases(&page)
     nodeMetrics.addDatacenters(&page)
     let replicas = node.ownStatus().replicas.filter { lanes.isFirst || $0.shard != Node.systemShard }
     healthMetrics.addHealth(&page, replicas: replicas)

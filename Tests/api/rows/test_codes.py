@@ -11,10 +11,11 @@ table-not-found row-not-found node-not-found job-not-found transaction-not-found
 unsupported-type idempotency-mismatch table-exists node-in-use conflict serialization-failure deadlock transaction-expired
 transaction-finished transaction-busy read-only-transaction savepoint-not-found cursor-too-old subscription-not-found subscription-exists
 condition-failed wrong-node stale-route overloaded internal not-supported no-quorum not-ready disk-full draining outcome-unknown
-deadline-exceeded standby""".split()
+deadline-exceeded standby lease-not-found""".split()
 NOT_MET = {
     "internal": "always a bug",
     **dict.fromkeys(("cursor-too-old", "subscription-not-found", "subscription-exists"), "test_changes.py has them"),
+    "lease-not-found": "test_leases.py has it",
     "stale-route": "nodes route again by themselves",
 }
 

@@ -69,6 +69,7 @@ class Client:
         self.rows, self.tables = services.RowsStub(self.channel), services.TablesStub(self.channel)
         self.cluster, self.health = services.ClusterStub(self.channel), health_services.HealthStub(self.channel)
         self.transactions, self.changes = services.TransactionsStub(self.channel), services.ChangesStub(self.channel)
+        self.leases = services.LeasesStub(self.channel)
 
 
 def value(kind, content):
@@ -232,6 +233,20 @@ class Rows(Case):
     def test_a_lookup_is_limited_by_its_encoded_keys(self):
         lookup = fs.LookupRequest(table="t", keys=[key("\0" * 2000)] * 5000, columns=["int64"])
         self.fails("RESOURCE_EXHAUSTED", "too-large", self.rows.Lookup, lookup)
+
+    def test_a_lease_and_its_rows(self):
+        leases = nodes[2].leases
+        self.tables.Create(described("leased", int64="int64"))
+        lease = leases.Grant(fs.GrantLeaseRequest(ttl_ms=90_500))
+        self.assertEqual((lease.owner, lease.state, lease.ttl_ms), ("admin", "active", 90_500))
+        self.rows.Put(write("a", table="leased", int64=1), metadata=[("fs-lease", str(lease.id))])
+        self.assertEqual(leases.Renew(fs.RenewLeaseRequest(id=lease.id)).remaining_ms, 90_500)
+        self.assertEqual(leases.Get(fs.LeaseRequest(id=lease.id)).id, lease.id)
+        self.assertEqual([one.id for one in leases.List(fs.ListLeasesRequest(all=True)).leases], [lease.id])
+        leases.Revoke(fs.LeaseRequest(id=lease.id))
+        self.fails("NOT_FOUND", "row-not-found", self.rows.Get, fs.GetRequest(table="leased", key=key("a")))
+        self.fails("NOT_FOUND", "lease-not-found", leases.Renew, fs.RenewLeaseRequest(id=lease.id))
+        self.fails("INVALID_ARGUMENT", "invalid-argument", leases.Grant, fs.GrantLeaseRequest())
 
     def test_a_change_feed_and_its_subscription(self):
         changes, name = nodes[2].changes, fs.SubscriptionName(name="copy")

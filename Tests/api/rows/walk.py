@@ -14,6 +14,7 @@ ORDER = """createTable listTables getTable putRow updateRow getRow scan lookup b
 putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listTransactions setSavepoint rollbackToSavepoint
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot createSubscription listSubscriptions getSubscription readChanges watchKeys acknowledgeChanges dropSubscription
+grantLease listLeases getLease renewLease revokeLease
 transferLeadership listShards splitShard mergeShard moveShard changeTable dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
@@ -72,6 +73,8 @@ for name in ORDER:
     assert response.status_code < 300 or response.status_code == EXPECTED_FAILURES.get(name), (name, response.text)
     if name == "beginTransaction":
         segments["transaction"] = response.json()["id"]
+    if name == "grantLease":
+        segments["lease"] = response.json()["id"]
     if name == "issueToken":
         segments["serial"] = response.json()["serial"]
     if name == "pinSnapshot":

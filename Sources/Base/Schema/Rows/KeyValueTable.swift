@@ -7,6 +7,8 @@ import FSEncoding
   /// The start of the names of SQL's stored tables, and the catalog that exists once SQL has created anything.
   package static let namePrefix = "sql."
   package static let catalogName = "sql.catalog"
+  /// The table with the leases of clients.
+  package static let leasesName = "sql.leases"
   /// The value of `fs-schema` that shows these tables instead of SQL's.
   package static let storageSchema = "fs_storage"
   /// Ends an encoded key.

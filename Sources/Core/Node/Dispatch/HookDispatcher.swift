@@ -28,6 +28,7 @@ final class HookDispatcher: NodeHooks {
   private let historyGC: HistoryGC
   private let transactions: Transactions
   private let sessions: SessionService
+  private let clientLeases: ClientLeaseService
   private let checkpointer: Checkpointer
   private let salvager: Salvager
   private let consistencyChecker: ConsistencyChecker
@@ -49,7 +50,7 @@ final class HookDispatcher: NodeHooks {
     placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, sharedShards: SharedShards, lifecycle: ShardLifecycle,
     tableDropper: TableDropper, membership: Membership, statusCollector: StatusCollector,
     requestDispatcher: RequestDispatcher,
-    replicaReader: ReplicaReader
+    replicaReader: ReplicaReader, clientLeases: ClientLeaseService
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -70,6 +71,7 @@ final class HookDispatcher: NodeHooks {
     self.historyGC = historyGC
     self.transactions = transactions
     self.sessions = sessions
+    self.clientLeases = clientLeases
     self.checkpointer = checkpointer
     self.salvager = salvager
     self.consistencyChecker = consistencyChecker
@@ -243,6 +245,7 @@ final class HookDispatcher: NodeHooks {
       router.tableGotLeader(replica)
       router.routeWaiting(replica)
       leadership.becameLeader(replica)
+      clientLeases.reviewSoon()
     case .leaderKnown(let leader, let term):
       // A follower's local snapshots must not be newer than its leader's, which `HistoryGC` compares with the oldest one.
       if !replica.isLeader { replica.forgetClosing() }
@@ -275,6 +278,7 @@ final class HookDispatcher: NodeHooks {
     lockDrain.cancel(replica)
     proposer.rerouteBatched(of: replica)
     rerouter.rerouteStuck(at: replica)
+    clientLeases.reviewSoon()
   }
 
   /// Handles the outcome of an internal command.

@@ -26,6 +26,7 @@ final class RequestDispatcher {
   private let linkService: LinkService
   private let failover: Failover
   private let resharding: ReshardingAdmission
+  private let clientLeases: ClientLeaseService
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
@@ -33,7 +34,8 @@ final class RequestDispatcher {
     placementAdvisor: PlacementAdvisor,
     jobRunner: JobRunner,
     membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
-    feeds: ChangeFeeds, linkService: LinkService, failover: Failover, resharding: ReshardingAdmission
+    feeds: ChangeFeeds, linkService: LinkService, failover: Failover, resharding: ReshardingAdmission,
+    clientLeases: ClientLeaseService
   ) {
     self.lane = lane
     self.router = router
@@ -54,6 +56,7 @@ final class RequestDispatcher {
     self.linkService = linkService
     self.failover = failover
     self.resharding = resharding
+    self.clientLeases = clientLeases
   }
 
   /// Executes a request on this node, which leads the shard unless any node can serve the operation.
@@ -77,6 +80,7 @@ final class RequestDispatcher {
     case .feed(let call): return feeds.handle(handle, call)
     case .link(let call): return linkService.handle(handle, call)
     case .lease(let call): return failover.handle(handle, call)
+    case .clientLease(let call): return clientLeases.handle(handle, request, call, at: replica)
     case .linkActivity: return linkService.reportActivity(handle)
     case .changes(let request):
       guard case .start(let created) = request.action,
@@ -136,6 +140,7 @@ final class RequestDispatcher {
       }
       record.isRemoved = true
       try lane.commands.setNode(record)
+    case .clientLease(let call): try clientLeases.encode(call, for: replica)
     case .subscription(let command): lane.commands.subscription(command)
     case .replicaRule(let command):
       try catalog.require(.third, for: "Changing the number of replicas")

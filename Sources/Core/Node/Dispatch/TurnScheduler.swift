@@ -27,6 +27,7 @@ final class TurnScheduler {
   private let applier: Applier
   private let historyGC: HistoryGC
   private let transactions: Transactions
+  private let clientLeases: ClientLeaseService
   private let changeRetention: ChangeRetention
   private let linkRunner: LinkRunner
   private let failover: Failover
@@ -68,7 +69,7 @@ final class TurnScheduler {
     scrubber: Scrubber, jobRunner: JobRunner, sharedShards: SharedShards, lifecycle: ShardLifecycle,
     tableDropper: TableDropper, reporter: ShardReporter, membership: Membership, laneRegistration: LaneRegistration,
     quorumRecovery: QuorumRecovery, statusCollector: StatusCollector, diagnostics: DiagnosticRelay,
-    peerDispatcher: PeerDispatcher
+    peerDispatcher: PeerDispatcher, clientLeases: ClientLeaseService
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -84,6 +85,7 @@ final class TurnScheduler {
     self.applier = applier
     self.historyGC = historyGC
     self.transactions = transactions
+    self.clientLeases = clientLeases
     self.changeRetention = changeRetention
     self.linkRunner = linkRunner
     self.failover = failover
@@ -195,6 +197,7 @@ final class TurnScheduler {
     if lane.fault == nil {
       peerDispatcher.followCatalog()
       if lane.catalog.generation != settingsFollower.catalogSeen { settingsFollower.followCatalog() }
+      if lane.catalog.generation != clientLeases.catalogSeen { clientLeases.reviewSoon() }
       if lane.catalog.clusterVersion != versionGuard.finalized { versionGuard.reconcile() }
       if !lane.isClosing, lane.fault == nil { work() }
       replicaSet.forEachTouched {

@@ -28,6 +28,7 @@ final class SQLTableRequests {
     switch operation {
     case .scoped(let scope, let inner): return scope != .storage && !inner.isTransactionCall
     case .alterTable: return true
+    case .clientLease: return lane.catalog.table(named: ClientLeaseTable.name) == nil
     case _ where operation.scansIndex: return true
     case .snapshot(_, let read), .follower(let read): return concernsSQL(read)
     case .listTables: return hasSQLTables
@@ -122,7 +123,7 @@ final class SQLTableRequests {
   }
 
   /// Like `admit`, for a request that has already been routed.
-  private func run(_ handle: RequestHandle) {
+  func run(_ handle: RequestHandle) {
     guard let request = router.detach(handle) else { return }
     var operation = request.operation.unscoped
     // A timestamp that this node has chosen may be older than the table's conversion.
@@ -151,6 +152,12 @@ final class SQLTableRequests {
     passed.wasRejected = wasRejected
     passed.transaction = transaction
     passed.isDirect = request.isDirect && transaction == nil
+    if case .clientLease = operation {
+      passed.isDirect = false
+      passed.clusterID = lane.settings.clusterID
+    } else if passed.scope.lease != nil {
+      passed.clusterID = lane.settings.clusterID
+    }
     passed.responseBytesMax = request.responseBytesMax
     // The server may have authorized the call only for a table of the row API that had this name.
     if case .transaction(let call) = request.operation.unscoped { passed.scope.user = call.user }

@@ -112,6 +112,8 @@ extension Catalog {
       return Rejection(
         .invalidArgument,
         "Shard \(job.shard.rawValue) is shared by colocated tables and is not divided by key: detach the table first.")
+    case .split where table(record.table)?.name == KeyValueTable.leasesName:
+      return Rejection(.invalidArgument, "The table of leases cannot be split, because one leader keeps them all.")
     case .split where !record.span.canSplit(at: job.key):
       return Rejection(
         .invalidArgument,

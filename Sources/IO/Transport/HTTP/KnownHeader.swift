@@ -4,7 +4,7 @@ import Glibc
 @usableFromInline package enum KnownHeader: Int, CaseIterable, Sendable {
   case te, accept, expect, fsRead, ifMatch, fsRoute, userAgent, traceparent, contentType, requestID, grpcTimeout,
     authorization, ifNoneMatch, fsTimeout, grpcEncoding, contentLength, fsTransaction, idempotencyKey, acceptEncoding,
-    grpcAcceptEncoding, fsSequence, fsLock, fsDatabase, fsSchema, secFetchSite
+    grpcAcceptEncoding, fsSequence, fsLock, fsDatabase, fsSchema, secFetchSite, fsLease
 
   package var name: StaticString {
     switch self {
@@ -30,6 +30,7 @@ import Glibc
     case .fsLock: "fs-lock"
     case .fsDatabase: "fs-database"
     case .fsSchema: "fs-schema"
+    case .fsLease: "fs-lease"
     case .secFetchSite: "sec-fetch-site"
     case .acceptEncoding: "accept-encoding"
     case .grpcAcceptEncoding: "grpc-accept-encoding"
@@ -50,7 +51,7 @@ import Glibc
       case 2: first(.te)
       case 6: first(.accept, .expect)
       case 7: first(.fsRead, .fsLock)
-      case 8: first(.ifMatch, .fsRoute)
+      case 8: first(.ifMatch, .fsRoute, .fsLease)
       case 9: first(.fsSchema)
       case 10: first(.userAgent)
       case 11: first(.traceparent, .fsSequence, .fsDatabase)

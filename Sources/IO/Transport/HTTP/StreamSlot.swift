@@ -55,7 +55,7 @@ struct StreamSlot: SlabSlot {
   var authority = HeaderRange()
   var unknownFS = HeaderRange()
   /// One element for each `KnownHeader`.
-  var known = InlineArray<25, HeaderRange>(repeating: HeaderRange())
+  var known = InlineArray<26, HeaderRange>(repeating: HeaderRange())
   /// The header size as HTTP/2 counts it: the name, the value and 32 bytes for each field.
   var headerBytes = 0
   var contentLength: UInt64?

@@ -50,6 +50,17 @@ final class RowCall {
     return found
   }
 
+  /// Returns this call in another database, and makes the session act as `user` there.
+  func moved(to database: DatabaseDescriptor, as user: String) throws -> RowCall {
+    var moved = request
+    moved.scope.database = database.name
+    let call = try RowCall(moved, session, tables)
+    guard call.database.oid == database.oid else { throw StaleCatalog() }
+    session.identity.database = call.database
+    session.identity.loginUser = user
+    return call
+  }
+
   var schemaName: String { request.scope.schema ?? SchemaDescriptor.standard.name }
   /// Whether the scope is the one in which a name can be that of typed storage.
   var isInDefaultSchema: Bool { database == .standard && schemaName == SchemaDescriptor.standard.name }
@@ -149,7 +160,8 @@ final class RowCall {
 
   /// Throws `NoSQLTable` if the node can serve a call about these tables.
   func requireSQL(among names: [String]) throws {
-    guard request.transaction == nil, restrictions == nil, names.allSatisfy(mayPassToNode) else { return }
+    guard request.transaction == nil, request.scope.lease == nil, restrictions == nil, names.allSatisfy(mayPassToNode)
+    else { return }
     throw NoSQLTable()
   }
 

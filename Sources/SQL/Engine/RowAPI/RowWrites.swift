@@ -75,6 +75,21 @@ struct RowWrites {
       }
   }
 
+  /// Deletes rows by their state keys, without a check of privileges. The table's descriptor must be locked.
+  static func delete(_ keys: [[UInt8]], from table: RowTable, _ call: RowCall) throws {
+    let writes = try RowWrites(call, .delete(RowPath(table: table.descriptor.name, key: []), .none))
+    let writer = try table.writer()
+    var rest = keys.map { Step(kind: .delete, condition: .none, table: table, key: $0, assignments: []) }[...]
+    while !rest.isEmpty {
+      let run = firstRun(of: rest)
+      rest = rest.dropFirst(run.count)
+      var outcomes: [RowOutcome] = []
+      try writer.run { try writes.apply(run, with: writer, adding: &outcomes) { _ in } }
+      // A missing row keeps its whole run from being written. A new transaction finds the rows that are left.
+      guard outcomes.last?.isSuccess != false || run.count == 1 else { throw StaleCatalog() }
+    }
+  }
+
   func run(once key: IdempotencyKey?) throws -> Reply {
     var write: IdempotentWrite?
     do {
@@ -91,7 +106,15 @@ struct RowWrites {
             return earlier
           }
           if let write { try transaction.storage.addDeferred(.setAnchor(write.anchor)) }
-          return try finish(apply(steps), write, transaction)
+          guard let lease = call.request.scope.lease else { return try finish(apply(steps), write, transaction) }
+          #if PLANTED_BUGS
+            if PlantedBug.clientLeaseTokenFromBegin.isPlanted, case let begin = transaction.storage.beginTimestamp {
+              let result = try finish(apply(steps, attachingTo: lease), write, transaction)
+              guard case .batch(let outcomes) = result else { return result }
+              return .batch(outcomes.map { $0.committed(at: begin ?? .zero) })
+            }
+          #endif
+          return try finish(apply(steps, attachingTo: lease), write, transaction)
         })
     } catch let error where write != nil && error is OperationError && error.sqlError?.cause == nil {
       // The effects of an earlier attempt may be why this one has failed.
@@ -106,12 +129,13 @@ struct RowWrites {
   private var fingerprint: UInt64 {
     var writer = ByteWriter()
     operation.encode(into: &writer)
+    if let lease = call.request.scope.lease { writer.write(lease.rawValue) }
     return writer.bytes.withBytes { stableHash($0) }
   }
 
   /// Returns the write that the node would execute for this request without a fence, if it could.
   private func equivalentWrite(_ steps: [Step]) -> TypedWrite? {
-    guard call.node.directory.clusterVersion >= .third else { return nil }
+    guard call.node.directory.clusterVersion >= .third, call.request.scope.lease == nil else { return nil }
     var changes: [TypedWrite.Change] = []
     for step in steps {
       let hasRow = step.kind == .put || step.kind == .patch
@@ -220,6 +244,25 @@ struct RowWrites {
       if let last = outcomes.last, !last.isSuccess { return .batchFailed(operation: outcomes.count - 1, last) }
     }
     return .batch(outcomes)
+  }
+
+  /// Like `apply`, and attaches the rows that are put or patched to a lease.
+  @inline(never) private func apply(_ steps: [Step], attachingTo lease: ClientLeaseID) throws -> CommandResult {
+    /// An earlier attempt may have succeeded before the lease has ended. `run` looks for its record after such an error.
+    func attributed<Result>(_ body: () throws -> Result) throws -> Result {
+      do { return try body() } catch let problem as Problem {
+        throw OperationError(cause: problem, table: items.first?.table ?? "", position: nil)
+      }
+    }
+    let written = steps.filter { $0.kind == .put || $0.kind == .patch }
+    let attacher = try attributed { try LeaseAttacher(lease, call) }
+    var checked: Set<OID> = []
+    for step in written where checked.insert(step.table.descriptor.oid).inserted {
+      try attacher.check(step.table.descriptor)
+    }
+    let result = try apply(steps)
+    if case .batch = result { try attributed { try attacher.attach(written.map { ($0.table, $0.key) }) } }
+    return result
   }
 
   /// Returns the first steps that concern different rows of one table.

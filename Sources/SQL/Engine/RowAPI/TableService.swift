@@ -107,6 +107,7 @@ package final class TableService {
     switch call.request.operation {
     case .listTables, .describeTable, .createTable, .alterTable, .dropTable:
       return try TableDefinitions(call).run()
+    case .clientLease(let request): return try LeaseCalls(call: call).run(request)
     case .feed(let feed):
       session.leaveLane()
       return try FeedTranslator(call).run(feed)

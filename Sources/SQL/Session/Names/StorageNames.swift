@@ -94,8 +94,11 @@ package final class StorageNames {
     if FenceMarker.isName(storage) { return name(of: database.catalogName) }
     let parts = storage.utf8.split(separator: UInt8(ascii: "."), maxSplits: 4)
     let last = parts.last.map { String(utf8: $0) } ?? ""
-    let services = [AccessPolicy.tableName, AuditLog.tableName, SubscriptionStore.tableName, ExpiryRegistry.tableName]
-    if storage == database.catalogName || services.contains(storage) {
+    let serviceTables = [
+      AccessPolicy.tableName, AuditLog.tableName, SubscriptionStore.tableName, ExpiryRegistry.tableName,
+      KeyValueTable.leasesName,
+    ]
+    if storage == database.catalogName || serviceTables.contains(storage) {
       return RelationName(last, schema: Self.ownSchema, in: database).text
     }
     // Release 1.0 let a superuser give other names with the prefix to tables of the row API.

@@ -53,7 +53,7 @@ package struct ServiceTable {
   }
 
   /// Locks and writes rows. A nil value is a deletion.
-  func write(_ rows: [(key: String, value: [UInt8]?)], in storage: StorageTransaction) throws {
+  package func write(_ rows: [(key: String, value: [UInt8]?)], in storage: StorageTransaction) throws {
     try lock(rows.map(\.key), in: storage)
     try storage.write(rows.map { (key($0.key), $0.value.map(KeyValueTable.row)) })
   }

@@ -76,6 +76,13 @@ extension Operation {
     case .transaction(let call):
       if call.action == .list { return .monitoring }
       return call.statement == nil ? .login : scope == .storage ? .superuser : .tables
+    case .clientLease(let call):
+      switch call.action {
+      case .grant, .renew: return .login
+      case .describe, .list: return call.owner == nil ? .monitoring : .login
+      case .revoke: return call.owner == nil ? .administration : .login
+      case .delete, .log: return .superuser
+      }
     case .listShards(let table): return .shards(of: table)
     case .clusterStatus, .nodesStatus: return .roles([.monitor, .backup])
     case .listJobs, .link(.status), .upgrade(.status), .settings(change: nil): return .monitoring

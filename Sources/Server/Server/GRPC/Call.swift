@@ -37,12 +37,14 @@ struct Call {
       case .getJob, .cancelJob, .drain: return MessageShape.job.message(json)
       case .subscribe, .getSubscription, .acknowledge: return MessageShape.subscription.message(json)
       case .listSubscriptions: return MessageShape.subscriptionList.message(json)
+      case .grantLease, .renewLease, .getLease: return MessageShape.lease.message(json)
+      case .listLeases: return MessageShape.leaseList.message(json)
       case .watch, .watchKeys: preconditionFailure("the events of a feed are translated one by one")
       case .execute: preconditionFailure("a statement's session encodes its result")
       case .begin: return transaction(json)
       case .commit, .rollback, .transactionStatus: return MessageShape.transactionStatus.message(json)
       case .delete, .dropTable, .transferLeadership, .savepoint, .rollbackToSavepoint, .releaseSavepoint,
-        .dropSubscription:
+        .dropSubscription, .revokeLease:
         return ProtoWriter()
       }
     }

@@ -18,6 +18,11 @@ enum CallMethod: String, CaseIterable {
   case listSubscriptions = "/filestore.v1.Changes/ListSubscriptions"
   case acknowledge = "/filestore.v1.Changes/Acknowledge"
   case dropSubscription = "/filestore.v1.Changes/DropSubscription"
+  case grantLease = "/filestore.v1.Leases/Grant"
+  case renewLease = "/filestore.v1.Leases/Renew"
+  case getLease = "/filestore.v1.Leases/Get"
+  case listLeases = "/filestore.v1.Leases/List"
+  case revokeLease = "/filestore.v1.Leases/Revoke"
   case createTable = "/filestore.v1.Tables/Create"
   case getTable = "/filestore.v1.Tables/Get"
   case listTables = "/filestore.v1.Tables/List"
@@ -57,6 +62,8 @@ enum CallMethod: String, CaseIterable {
     case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint, .subscribe,
       .acknowledge:
       2
+    case .grantLease, .renewLease: 1
+    case .getLease, .listLeases, .revokeLease: 2
     case .get, .lookup, .execute: 3
     case .delete: 4
     case .put, .update, .watch: 5

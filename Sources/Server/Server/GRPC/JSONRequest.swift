@@ -36,6 +36,16 @@ struct JSONRequest {
       json.add("cursor", "\(try message.unsigned(2))")
       (method, target, body) = (.patch, URLText.subscriptionPath(try message.string(1)), json.finish())
     case .dropSubscription: (method, target) = (.delete, URLText.subscriptionPath(try message.string(1)))
+    case .grantLease:
+      var json = JSONObjectWriter()
+      let milliseconds = try message.unsigned(1)
+      json.add("ttl", milliseconds.isMultiple(of: 1_000) ? "\(milliseconds / 1_000)s" : "\(milliseconds)ms")
+      post("/v1/leases", json.finish())
+    case .renewLease: post("/v1/leases/\(try message.unsigned(1))/renew", [])
+    case .getLease, .revokeLease:
+      method = call == .getLease ? .get : .delete
+      target = "/v1/leases/\(try message.unsigned(1))?all=\(try message.bool(2))"
+    case .listLeases: target = "/v1/leases?after=\(try message.unsigned(1))&all=\(try message.bool(2))"
     case .createTable: post("/v1/tables", try Self.table(message))
     case .getTable: target = try Self.tablePath(message)
     case .listTables: target = "/v1/tables"

@@ -45,6 +45,12 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   static let subscription: Self = ["name": .string, "table": .string, "cursor": .unsigned, "owner": .string]
   static let subscriptionList: Self = ["subscriptions": .message(subscription), "retained_bytes": .unsigned]
 
+  static let lease: Self = [
+    "id": .unsigned, "owner": .string, "state": .string, "ttl_ms": .unsigned, "remaining_ms": .unsigned,
+    "epoch": .unsigned, "waits_for": .string,
+  ]
+  static let leaseList: Self = ["leases": .message(lease), "next": .unsigned]
+
   static let transactionStatus: Self = ["state": .string, "timestamp": .unsigned]
 
   static let clusterStatus: Self = [

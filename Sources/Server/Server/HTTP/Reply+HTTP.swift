@@ -13,7 +13,7 @@ extension ErrorCode {
     case .unauthenticated: 401
     case .forbidden: 403
     case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound, .jobNotFound, .transactionNotFound, .savepointNotFound,
-      .subscriptionNotFound:
+      .subscriptionNotFound, .leaseNotFound:
       404
     case .methodNotAllowed: 405
     case .tableExists, .conflict, .nodeInUse, .serializationFailure, .deadlock, .transactionExpired,

@@ -4,9 +4,9 @@ import FSSchema
 import FSTransport
 
 extension RequestView {
-  /// The scope that `fs-database` and `fs-schema` name, or nil for the default. Names may be percent-encoded.
+  /// The scope that `fs-database`, `fs-schema` and `fs-lease` name, or nil for the default. Names may be percent-encoded.
   @inline(__always) var scope: TableScope? {
-    header(.fsDatabase) == nil && header(.fsSchema) == nil ? nil : namedScope
+    header(.fsDatabase) == nil && header(.fsSchema) == nil && header(.fsLease) == nil ? nil : namedScope
   }
 
   @inline(never) private var namedScope: TableScope? {
@@ -16,7 +16,9 @@ extension RequestView {
       let name = String(decoding: bytes.prefix(TableLimits.nameBytesMax + 1), as: UTF8.self)
       return name == standard ? nil : name
     }
-    let scope = TableScope(database: name(.fsDatabase, unless: "filestore"), schema: name(.fsSchema, unless: "public"))
+    var scope = TableScope(database: name(.fsDatabase, unless: "filestore"), schema: name(.fsSchema, unless: "public"))
+    // `ClientLeaseRoutes` rejects the ID zero.
+    scope.lease = header(.fsLease).map { ClientLeaseID($0.decimal ?? 0) }
     return scope == TableScope() ? nil : scope
   }
 }

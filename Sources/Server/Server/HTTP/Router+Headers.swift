@@ -42,7 +42,7 @@ extension Router {
   private static func isMeaningful(_ name: KnownHeader) -> Bool {
     switch name {
     case .ifMatch, .ifNoneMatch, .fsTimeout, .fsRead, .fsRoute, .fsTransaction, .idempotencyKey, .authorization,
-      .contentType, .fsSequence, .fsLock, .fsDatabase, .fsSchema:
+      .contentType, .fsSequence, .fsLock, .fsDatabase, .fsSchema, .fsLease:
       true
     default: false
     }

@@ -220,7 +220,7 @@ extension Router {
   }
 
   /// Calls `body` with each decoded name and its raw value. Only `columns` may be repeated.
-  private static func eachParameter(
+  static func eachParameter(
     _ target: Target, _ body: (String, UnsafeRawBufferPointer) throws(Problem) -> Void
   ) throws(Problem) {
     var problem: Problem?
@@ -240,7 +240,7 @@ extension Router {
     if let problem { throw problem }
   }
 
-  private static func unknownParameter(_ name: String, _ known: String) -> Problem {
+  static func unknownParameter(_ name: String, _ known: String) -> Problem {
     let shown = String(decoding: name.utf8.prefix(128), as: UTF8.self)
     return Problem(.invalidArgument, "Unknown parameter `\(shown)`; this call takes \(known).")
   }
@@ -262,7 +262,7 @@ extension Router {
     return text
   }
 
-  private static func flag(_ value: UnsafeRawBufferPointer, name: String) throws(Problem) -> Bool {
+  static func flag(_ value: UnsafeRawBufferPointer, name: String) throws(Problem) -> Bool {
     guard let flag = ["": true, "true": true, "false": false][try text(value)] else {
       throw Problem(.invalidArgument, "`\(name)` must be `true` or `false`.")
     }

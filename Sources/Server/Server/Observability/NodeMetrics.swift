@@ -133,6 +133,24 @@ struct NodeMetrics {
     page.counter("deadlocks_total", "Deadlocks that this node ended.", statistics.deadlocks)
   }
 
+  func addClientLeases(_ page: inout Exposition) {
+    let statistics = node.statistics
+    let gauges = node.clientLeaseGauges
+    page.gauge("client_leases", "Leases of clients, on the node that keeps them.", UInt64(gauges.leases))
+    page.gauge(
+      "client_leases_ended", "Those that have ended, and whose rows are not deleted yet.", UInt64(gauges.ended))
+    page.counter("client_leases_granted_total", "Leases granted to clients.", statistics.clientLeasesGranted)
+    page.counter("client_leases_expired_total", "Leases that were not renewed in time.", statistics.clientLeasesExpired)
+    page.counter("client_leases_revoked_total", "Leases that clients revoked.", statistics.clientLeasesRevoked)
+    page.counter("client_lease_renewals_total", "Renewals of clients' leases.", statistics.clientLeaseRenewals)
+    page.counter(
+      "client_lease_logged_renewals_total", "Renewals that waited for a write to the log.",
+      statistics.clientLeaseRenewalsLogged)
+    page.counter(
+      "client_lease_deletion_failures_total", "Failed attempts to delete the rows of an ended lease.",
+      statistics.clientLeaseDeletionsFailed)
+  }
+
   func addAudit(_ page: inout Exposition) {
     let queue = auditQueue.statistics
     page.gauge("audit_queued_records", "Audit records of this node that are not in the log yet.", UInt64(queue.waiting))

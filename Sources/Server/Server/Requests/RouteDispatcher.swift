@@ -126,9 +126,18 @@ final class RouteDispatcher {
     _ connection: Connection, _ session: ServerSession
   ) -> Bool {
     var scope = view.scope
+    if let lease = scope?.lease, rejects(route, attachingTo: lease, handle, session) { return false }
     guard authorizer.authorize(route, typed: typed, &scope, view, handle, connection, session) else { return false }
     if head.method != .get, rejectsChangeOfStorage(route, view, handle, session) { return false }
     start(route, typed: typed, in: scope, head, view, handle, connection, session)
+    return true
+  }
+
+  @inline(never) private func rejects(
+    _ route: Route, attachingTo lease: ClientLeaseID, _ handle: StreamHandle, _ session: ServerSession
+  ) -> Bool {
+    guard let problem = ClientLeaseRoutes.rejection(of: route, attachingTo: lease) else { return false }
+    replies.respond(problem, to: handle, session)
     return true
   }
 
@@ -177,6 +186,9 @@ final class RouteDispatcher {
       submitter.submit(
         Operation.feed(.subscribe(name: name, table: table, owner: owner)).scoped(scope), head, view.startedAt,
         handle, connection, session)
+    case .operation(.clientLease(var call)):
+      if call.owner != nil { call.owner = identities.user(view, connection) }
+      submitter.submit(.clientLease(call), head, view.startedAt, handle, connection, session)
     case .operation(.listSubscriptions(nil)):
       submitter.submit(
         authorizer.subscriptionListing(view, connection), head, view.startedAt, handle, connection, session)

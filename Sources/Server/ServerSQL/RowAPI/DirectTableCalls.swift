@@ -58,7 +58,7 @@ final class DirectTableCalls: @unchecked Sendable {
   /// The request must have a scope, or be the administrator's. Returns false if the caller must pass it to the node.
   func take(_ request: Request, isAdministrator: Bool) -> Bool {
     if case .scoped(let scope, let operation) = request.operation {
-      guard scope.database == nil, scope != .storage, scope.user != nil || isAdministrator,
+      guard scope.database == nil, scope.lease == nil, scope != .storage, scope.user != nil || isAdministrator,
         DirectTableService.table(of: operation) != nil
       else { return false }
     } else {

@@ -83,6 +83,7 @@ struct ClusterRestore {
       return "already has \(first.kind) \(Pretty.printable(first.name.text))" + more
     }
     if stored.contains(Name(SQLMetadata.auditName)) { return "already has an audit log" }
+    if stored.contains(Name(KeyValueTable.leasesName)) { return "has already granted leases" }
     guard stored.allSatisfy({ [KeyValueTable.catalogName, SQLMetadata.policyName].contains($0.text) }) else {
       return "still has the storage of dropped or unfinished tables"
     }

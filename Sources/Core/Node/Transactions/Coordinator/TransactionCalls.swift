@@ -33,6 +33,10 @@ final class TransactionCalls {
   }
 
   func handle(_ handle: RequestHandle, _ request: PendingRequest, _ call: TransactionCall) {
+    // A coordinator of release 1.1 could not decode the call.
+    if lane.catalog.clusterVersion < .third, request.operation.scope?.lease != nil {
+      return router.finish(handle, Reply(.leasesNeedVersion3))
+    }
     if case .on(let id, _) = call.action, case .client = request.origin, canForward(to: id.coordinator) {
       return router.forward(handle, request, to: id.coordinator)
     }

@@ -1,0 +1,239 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// The rows that are attached to one lease, within the transaction of a call (Docs/Decisions/0223).
+///
+///     count/ID       database 4 | count 4     the number of entries in the list. Its lock orders attaching and deleting
+///     list/ID/ROW    table 4 | key as JSON    a row that has been attached, and may still be. ROW is a hash of this value
+///     row/ROW        a `Claim`                the lease to which the row was last attached
+///
+/// A claim is written in the same transaction as its row, so both have the same etag. Any later write of the row thus detaches it,
+/// and no other writer has to know about leases.
+///
+/// Locks are taken in this order: count, claims, list. A writer has locked its own rows before.
+struct LeaseAttachments {
+  /// An entry of the list.
+  struct Entry {
+    let table: OID
+    let key: [UInt8]
+    /// The part of the keys that identifies the row.
+    let name: String
+
+    var claimKey: String { "row/" + name }
+    var value: [UInt8] { LeaseAttachments.bytes(of: table) + key }
+  }
+
+  struct Count {
+    var database: OID
+    var entries: Int
+  }
+
+  /// A listed row whose table exists.
+  struct Row {
+    let entry: Entry
+    let table: RowTable
+    /// The state key.
+    let key: [UInt8]
+  }
+
+  /// A restore and a rewrite of the table give a row a new etag. Its values then show whether it has been written since.
+  ///
+  ///     lease 8 | place 8 | last column 2 | digest 8
+  private struct Claim {
+    let lease: ClientLeaseID
+    /// A hash of the cluster's ID and of the name of the table's storage.
+    let place: UInt64
+    /// A hash of the values of the columns whose IDs are at most `lastColumn`.
+    let lastColumn: UInt16
+    let digest: UInt64
+
+    var value: [UInt8] {
+      var writer = ByteWriter()
+      writer.write(lease.rawValue)
+      writer.write(place)
+      writer.write(lastColumn)
+      writer.write(digest)
+      return writer.bytes
+    }
+
+    static func of(_ state: RowState) -> Claim? {
+      guard let row = state.row else { return nil }
+      return try? decode(Array(KeyValueTable.value(in: row))) { (reader) throws(DecodeError) in
+        Claim(
+          lease: ClientLeaseID(try reader.read()), place: try reader.read(), lastColumn: try reader.read(),
+          digest: try reader.read())
+      }
+    }
+  }
+
+  let id: ClientLeaseID
+  private let call: RowCall
+  private let leases: ServiceTable
+
+  /// The work that is counted for each row (`WorkCounter`).
+  private static let rowWork = 512
+
+  /// Returns nil if no lease has ever been granted.
+  init?(of id: ClientLeaseID, _ call: RowCall) throws {
+    if ServiceTable(ClientLeaseTable.name, call.node) == nil { try call.node.perform(.refreshDirectory) }
+    guard let leases = ServiceTable(ClientLeaseTable.name, call.node) else { return nil }
+    self.id = id
+    self.call = call
+    self.leases = leases
+  }
+
+  private var storage: StorageTransaction { call.currentTransaction.storage }
+  private var countKey: String { "count/\(id)" }
+  private var listPrefix: String { "list/\(id)/" }
+
+  private static func bytes(of number: UInt32) -> [UInt8] { withUnsafeBytes(of: number.littleEndian) { Array($0) } }
+
+  // MARK: - The lease and its count
+
+  /// Reads the latest state of the lease and of its count, outside the transaction.
+  func readLatest() throws -> (record: ClientLeaseRecord?, count: Count?) {
+    let keys = [ClientLeaseTable.key(of: id), countKey].map(leases.key)
+    let values = try call.node.perform(.getLatest(keys)).rows.map { row in
+      row.map { Array(KeyValueTable.value(in: $0)) }
+    }
+    return (values[0].flatMap(ClientLeaseRecord.init(value:)), Self.count(in: values[1]))
+  }
+
+  /// Returns nil if no row has been attached.
+  func lockCount(timeoutMilliseconds: UInt16? = nil) throws -> Count? {
+    var lock = SessionLock(.update, ignoresSnapshot: true)
+    lock.timeoutMilliseconds = timeoutMilliseconds
+    return Self.count(in: try storage.lock([leases.key(countKey)], lock)[0].map { Array(KeyValueTable.value(in: $0)) })
+  }
+
+  private static func count(in value: [UInt8]?) -> Count? {
+    guard let value else { return nil }
+    return try? decode(value) { (reader) throws(DecodeError) in
+      Count(database: try reader.read(), entries: Int(try reader.read(UInt32.self)))
+    }
+  }
+
+  func write(_ count: Count) throws {
+    try leases.write([(countKey, Self.bytes(of: count.database) + Self.bytes(of: UInt32(count.entries)))], in: storage)
+  }
+
+  /// Deletes the lease itself, whose list must be empty.
+  func deleteLease() throws { try leases.write([(countKey, nil), (ClientLeaseTable.key(of: id), nil)], in: storage) }
+
+  // MARK: - Attaching
+
+  /// Attaches rows that the transaction has just written. Returns the number of entries that the list has gained.
+  func attach(_ rows: [(table: RowTable, row: KeyedRow)]) throws -> Int {
+    var claims: [(key: String, value: [UInt8]?)] = []
+    var listed: [(key: String, value: [UInt8]?)] = []
+    for (table, row) in rows {
+      call.node.charge(work: Self.rowWork)
+      let values = try table.layout().decodeInline(key: row.key, row: row.row)
+      let entry = entry(table: table.descriptor.oid, key: try json(of: values, at: table.keyPositions, table))
+      guard stateKey(of: entry, in: table) == row.key else {
+        throw Problem(
+          .notSupported, "A row with this key cannot be attached to a lease, because JSON cannot express it.")
+      }
+      let last = table.descriptor.lastColumn
+      let claim = Claim(
+        lease: id, place: place(of: table), lastColumn: last, digest: try digest(of: values, through: last, table))
+      claims.append((entry.claimKey, claim.value))
+      listed.append((listPrefix + entry.name, entry.value))
+    }
+    try leases.write(claims, in: storage)
+    let added = zip(listed, try leases.lock(listed.map(\.key), in: storage)).filter { $0.1 == nil }.map { $0.0 }
+    try leases.write(added, in: storage)
+    return added.count
+  }
+
+  private func entry(table: OID, key: [UInt8]) -> Entry {
+    let hash = Digest.sha256(Self.bytes(of: call.database.oid) + Self.bytes(of: table) + key)
+    return Entry(table: table, key: key, name: Hex.encode(hash.prefix(16)))
+  }
+
+  private func json(of values: [Datum], at positions: [Int], _ table: RowTable) throws -> [UInt8] {
+    var json = [UInt8(ascii: "[")]
+    for position in positions {
+      if json.count > 1 { json.append(UInt8(ascii: ",")) }
+      try table.value(values[position], at: position).appendJSON(to: &json)
+    }
+    return json + [UInt8(ascii: "]")]
+  }
+
+  /// Returns nil if the table's key has changed so that no row can have this one.
+  private func stateKey(of entry: Entry, in table: RowTable) -> [UInt8]? {
+    try? table.layout().key(table.key(json: entry.key[...]))
+  }
+
+  private func place(of table: RowTable) -> UInt64 {
+    Array("\(call.request.clusterID ?? "")/\(table.descriptor.storage)".utf8).withBytes { stableHash($0) }
+  }
+
+  private func digest(of values: [Datum], through lastColumn: UInt16, _ table: RowTable) throws -> UInt64 {
+    let positions = table.allPositions.filter { table.descriptor.columns[$0].id <= lastColumn }
+    return try json(of: values, at: positions, table).withBytes { stableHash($0) }
+  }
+
+  // MARK: - Finding the attached rows
+
+  /// Reads the list at the transaction's snapshot.
+  func entries() throws -> [Entry] {
+    var entries: [Entry] = []
+    try storage.scan(leases.range(listPrefix), .never) { rows in
+      for (key, value) in rows.map(leases.decode) where value.count > 4 {
+        let table = value.withBytes { $0.littleEndian(0, as: UInt32.self) }
+        entries.append(Entry(table: table, key: Array(value[4...]), name: String(key.dropFirst(listPrefix.count))))
+      }
+    }
+    return entries
+  }
+
+  /// Looks up the tables of entries in the transaction's catalog, and leaves out those of dropped tables.
+  func rows(of entries: [Entry]) throws -> [Row] {
+    // Never iterated.
+    var tables: [OID: RowTable] = [:]
+    return try entries.compactMap { entry in
+      call.node.charge(work: Self.rowWork)
+      guard let descriptor = call.catalog.stored.table(entry.table) else { return nil }
+      let table = try tables[entry.table] ?? RowTable(descriptor, call.statement)
+      tables[entry.table] = table
+      // Unlike an invalid key, storage that this node does not know yet must be an error.
+      _ = try table.layout()
+      return stateKey(of: entry, in: table).map { Row(entry: entry, table: table, key: $0) }
+    }
+  }
+
+  /// Returns those of the rows that are still attached. Any other stays detached until it is attached to this lease again.
+  func attached(among rows: [Row]) throws -> [Row] {
+    let states = try storage.inspect(rows.map(\.key), .latest)
+    let claims = try storage.inspect(rows.map { leases.key($0.entry.claimKey) }, .latest)
+    return try rows.indices.filter { try isAttached(rows[$0], states[$0], claim: claims[$0]) }.map { rows[$0] }
+  }
+
+  private func isAttached(_ row: Row, _ state: RowState, claim claimState: RowState) throws -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.clientLeaseDeletesReplacedRow.isPlanted { return state.row != nil }
+    #endif
+    guard let stored = state.row, let claim = Claim.of(claimState), claim.lease == id else { return false }
+    if state.visibleVersion == claimState.visibleVersion { return true }
+    guard claim.place != place(of: row.table) else { return false }
+    let values = try row.table.layout().decodeInline(key: row.key, row: stored)
+    return try digest(of: values, through: claim.lastColumn, row.table) == claim.digest
+  }
+
+  /// Removes entries from the list, and those of their claims that no other lease has taken over.
+  func remove(_ entries: [Entry]) throws {
+    let keys = entries.map(\.claimKey)
+    try leases.lock(keys, in: storage)
+    let claims = try storage.inspect(keys.map(leases.key), .latest)
+    let own = zip(keys, claims).filter { Claim.of($0.1)?.lease == id }.map { $0.0 }
+    try leases.write((own + entries.map { listPrefix + $0.name }).map { ($0, nil) }, in: storage)
+  }
+}

@@ -1,0 +1,101 @@
+import FSAPI
+import FSEncoding
+import FSPrimitives
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLStorage
+import FSSQLSyntax
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// Deletes a lease that has ended, and its attached rows, in one transaction.
+///
+/// These are ordinary deletes by the lease's owner, whose right to make them was checked when the rows were attached. The node's keeper
+/// repeats the call until it succeeds.
+struct LeaseDeleter {
+  private let id: ClientLeaseID
+  /// It is in the default database.
+  private let call: RowCall
+
+  /// A deletion that waited longer for a client's transaction would keep the other leases from their turn.
+  private static let lockTimeoutMilliseconds: UInt16 = 250
+
+  init(_ id: ClientLeaseID, _ call: RowCall) {
+    self.id = id
+    self.call = call
+  }
+
+  func run() throws {
+    guard let attachments = try LeaseAttachments(of: id, call), case let latest = try attachments.readLatest(),
+      let record = latest.record
+    else { return }
+    guard record.state == .ended else { throw Problem(.conflict, "Lease \(id) has not ended.") }
+    let oid = latest.count?.database ?? DatabaseDescriptor.standard.oid
+    let database = try database(oid)
+    let inner = try call.moved(to: database ?? .standard, as: record.owner)
+    guard let own = try LeaseAttachments(of: id, inner) else { return }
+    do {
+      try inner.transaction { try delete(own, in: oid, exists: database != nil, inner, $0) }
+    } catch let error where error.sqlError?.state == .lockNotAvailable {
+      throw Problem(.conflict, "A transaction has locked one of the lease's rows. `fscluster transactions` shows it.")
+    }
+  }
+
+  /// Returns nil if the database has been dropped.
+  private func database(_ oid: OID) throws -> DatabaseDescriptor? {
+    guard oid != DatabaseDescriptor.standard.oid else { return .standard }
+    try call.node.perform(.refreshDirectory)
+    return try call.node.databases().first { $0.oid == oid }
+  }
+
+  private func delete(
+    _ attachments: LeaseAttachments, in database: OID, exists: Bool, _ call: RowCall, _ transaction: SQLTransaction
+  ) throws {
+    if let count = try attachments.lockCount(timeoutMilliseconds: Self.lockTimeoutMilliseconds) {
+      guard count.database == database else { throw Problem(.conflict, "The lease has just got its first row.") }
+      // The lock has waited for the last writers, and the snapshot must include them.
+      try transaction.renewSnapshot()
+      try transaction.confirmCatalog()
+      let entries = try attachments.entries()
+      if exists { try transaction.lockDescriptors(Set(entries.map(\.table)).sorted().filter(isTable(call))) }
+      let rows = exists ? try attachments.rows(of: entries) : []
+      // A whole restore writes the catalogs after the leases.
+      if rows.count < entries.count, call.node.directory.table(named: StorageName.restoreMarker) != nil {
+        throw Problem(.notReady, "A restore is in progress.")
+      }
+      try deleteAttached(among: rows, attachments, call, transaction)
+      try attachments.remove(entries)
+    }
+    try attachments.deleteLease()
+    try transaction.commit()
+  }
+
+  private func isTable(_ call: RowCall) -> (OID) -> Bool { { call.catalog.stored.table($0) != nil } }
+
+  private func deleteAttached(
+    among listed: [LeaseAttachments.Row], _ attachments: LeaseAttachments, _ call: RowCall,
+    _ transaction: SQLTransaction
+  ) throws {
+    // A row that is no longer attached may be locked by somebody who has nothing to do with the lease.
+    let candidates = try attachments.attached(among: listed)
+    var lock = SessionLock(.update)
+    lock.timeoutMilliseconds = Self.lockTimeoutMilliseconds
+    _ = try transaction.storage.lock(candidates.map(\.key), lock)
+    let rows = try attachments.attached(among: candidates).sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    var rest = rows[...]
+    while let table = rest.first?.table {
+      let run = rest.prefix { $0.table === table }
+      rest = rest.dropFirst(run.count)
+      let requirement = Requirement(object: call.access.securable(.table(table.descriptor)), privileges: .delete)
+      try call.access.recordAccess([requirement], statement: "end of lease \(id)")
+      try RowWrites.delete(run.map(\.key), from: table, call)
+      #if PLANTED_BUGS
+        if PlantedBug.clientLeaseRowsDeletedApart.isPlanted, !rest.isEmpty {
+          try transaction.commit()
+          throw Problem(.conflict, "The other tables follow.")
+        }
+      #endif
+    }
+  }
+}
