@@ -35,6 +35,7 @@
 // - In a third, a client rebuilds the tables from a change feed (Changes/).
 //
 // `simulate --sql` adds clients that run SQL (SQL/). Most of these runs are short, and have an `SQLFocus`.
+// `simulate --leases` has clients that hold leases and locks (ClientLeases/).
 // `simulate --standby` runs two linked clusters with a workload of their own (Datacenters/).
 // `simulate --witness` runs them with a third cluster and automatic failover (Failover/).
 //

@@ -61,7 +61,8 @@ package enum SimulatorProgram {
         hasSQL: options.sql,
         hasLanes: options.lanes != 1,
         hasElectionTimeouts: options.electionTimeouts == true && options.focus != .planned,
-        hasSpreadSessions: options.sql && options.spreadsSessions == true && options.lanes != 1),
+        hasSpreadSessions: options.sql && options.spreadsSessions == true && options.lanes != 1,
+        hasClientLeases: options.focus == .clientLeases),
       name.map { "\($0): " } ?? ""
     )
     if needsCoverage, count >= options.scenario?.seeds ?? seedsForCoverage, !missing.isEmpty {

@@ -48,6 +48,7 @@ struct Simulate: ParsableCommand {
   @Option(help: "Concentrate --sql on one workload, or on all with 'mixed' (default: by seed).") var focus: String?
   @Flag(inversion: .prefixedNo, help: "Let planned changes wait for locks in every seed or in none (default: in most).")
   var lockDrain: Bool?
+  @Flag(help: "Run clients that hold leases and locks. It is short for --sql --focus client-leases.") var leases = false
   @Flag(help: "Run two linked clusters, with switchovers and promotions.") var standby = false
   @Flag(help: "Run two linked clusters and a witness, with automatic failover.") var witness = false
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
@@ -89,7 +90,8 @@ struct Simulate: ParsableCommand {
       return
     }
     let passed = SimulatorProgram.run(
-      options, count: seed == nil ? seeds : 1, needsCoverage: bug == nil && (options.focus ?? .mixed) == .mixed,
+      options, count: seed == nil ? seeds : 1,
+      needsCoverage: bug == nil && [.mixed, .clientLeases].contains(options.focus ?? .mixed),
       starting: starting)
     if !passed { throw ExitCode(1) }
   }
@@ -128,6 +130,11 @@ struct Simulate: ParsableCommand {
     options.focus = focus.flatMap { SQLFocus(rawValue: $0) }
     if focus != nil, options.focus == nil || !sql {
       throw usageError("--focus requires --sql and one of \(SQLFocus.allCases.map(\.rawValue).joined(separator: ", "))")
+    }
+    if leases, focus != nil { throw usageError("--leases cannot be combined with --focus") }
+    if leases { (options.sql, options.focus) = (true, .clientLeases) }
+    if options.focus == .clientLeases, options.standby || scenario != nil {
+      throw usageError("--leases cannot be combined with --standby, --witness or --scenario")
     }
     if options.focus == .planned, standby { throw usageError("--focus planned cannot be combined with --standby") }
     options.drainsLocks = lockDrain

@@ -45,6 +45,7 @@ enum InterestingState: Int, CaseIterable {
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
   case runCommitted, chunksChecked, largeValueInFeed, sqlQuery, advisoryLockHeld
   case unfencedWrite, unfencedRead, fencedWrite, fencedRead, fenceLowered, fenceRuleChecked, cutOffFollowerChecked
+  case clientLeaseExpired, clientLeaseCheckedAcrossLeaders, fencingTokenChecked
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case failedOver, promotedThroughWitness, standbyLost, witnessLost
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
@@ -59,6 +60,11 @@ enum InterestingState: Int, CaseIterable {
 
   /// States that only seeds with a change feed reach.
   static let ofChanges: [InterestingState] = [.feedResumed, .cursorTooOld, .dropInFeed]
+
+  /// States that runs with `--leases` must reach, and that no others do.
+  static let ofClientLeases: [InterestingState] = [
+    .clientLeaseExpired, .clientLeaseCheckedAcrossLeaders, .fencingTokenChecked,
+  ]
 
   /// States that only runs with SQL reach.
   static let ofSQL: [InterestingState] = [
@@ -132,6 +138,9 @@ enum InterestingState: Int, CaseIterable {
     case .witnessLost: "all writes accepted without the witness"
     case .dropInFeed: "dropped table in a change feed"
     case .transactionAbandoned: "intents of a silent coordinator discarded"
+    case .clientLeaseExpired: "client's lease expired"
+    case .clientLeaseCheckedAcrossLeaders: "life of a client's lease checked across leaders"
+    case .fencingTokenChecked: "fencing token compared"
     case .cachedRead: "read of a cached table"
     case .cachedReference: "foreign key checked in a cached table"
     case .cacheRevoked: "cached table revoked"
@@ -276,8 +285,12 @@ extension SimulationCounters {
     in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
     hasStandby: Bool = false, hasWitness: Bool = false, hasSQL: Bool = false, hasLanes: Bool = true,
     hasElectionTimeouts: Bool = false,
-    hasSpreadSessions: Bool = false
+    hasSpreadSessions: Bool = false, hasClientLeases: Bool = false
   ) -> [String] {
+    if hasClientLeases {
+      let required = InterestingState.ofClientLeases + [.tableDetached, .shardSplit, .staleLeaderResumed]
+      return required.filter { states[$0.rawValue] == 0 }.map(\.name)
+    }
     var linked = InterestingState.ofStandby + (hasSQL ? InterestingState.ofSQL + [.sqlStandbyChecked] : [])
     linked += [.parallelCommit, .parallelCommitRecovered, .parallelCommitPrevented]
     if let required = hasWitness ? InterestingState.ofWitness : hasStandby ? linked : scenario?.shows {
@@ -294,7 +307,8 @@ extension SimulationCounters {
       .cutOffFollowerChecked, .cachedRead, .cachedReference, .cacheRevoked, .lateCommit, .deferredLock, .predictedLock,
     ]
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
-    let excused = (InterestingState.ofScenarios + ofLinks + excluded + ofOneFocus).map {
+    let excused = (InterestingState.ofScenarios + ofLinks + excluded + ofOneFocus + InterestingState.ofClientLeases).map
+    {
       "state: \($0.name)"
     }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)

@@ -22,6 +22,7 @@ final class SQLClients: ScriptedClient {
   private var lastSession: UInt64 = 0
   private lazy var workload = SQLWorkload(self, log: log)
   private lazy var access = AccessWorkload(self, log: log)
+  private lazy var leases = LeaseWorkload(self)
   private lazy var shards = SQLShards(self)
   private(set) lazy var workers = TableWorkers(self)
   /// Nil if all tables start in the database's group.
@@ -60,6 +61,7 @@ final class SQLClients: ScriptedClient {
         sleep(.milliseconds(200), coroutine)
       }
       hasSchema = true
+      guard focus != .clientLeases else { return leases.start() }
       for number in 0..<Self.clients { spawn(after: .zero) { [self] in runClient(number, $0) } }
       if focus == .mixed || focus == .access { callRowAPI() }
       workload.fences?.callRowAPI()
@@ -68,6 +70,7 @@ final class SQLClients: ScriptedClient {
   }
 
   private func createSchema(_ connection: SQLConnection) throws(SQLError) {
+    guard focus != .clientLeases else { return try leases.createSchema(connection) }
     // This stores an access policy. After a pause, a statement would renew its lease on that policy before it reads anything.
     if focus != .pauses || !isActive { try access.enableAuditing(connection) }
     try workload.createSchema(connection)
@@ -92,9 +95,13 @@ final class SQLClients: ScriptedClient {
     waitForClients()
     spawn(after: .zero) { [self] coroutine in
       while !isStopped, !connected(coroutine, createSchema) { sleep(.milliseconds(200), coroutine) }
+      guard focus != .clientLeases else { return leases.checkAtTheEnd(coroutine) }
       while !isStopped, !sweep(coroutine, while: { false }) {}
       while !isStopped, !connected(coroutine, workload.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
       while !isStopped, !connected(coroutine, access.checkAtTheEnd) { sleep(.milliseconds(200), coroutine) }
+    }
+    guard focus != .clientLeases else {
+      return wait(for: "all leases have expired", within: .seconds(20)) { coroutines.allSatisfy(\.isFinished) }
     }
     // The sweeper waits 60 seconds for an abandoned index build, and 95 for the pin of a standby's copy whose release was lost.
     wait(for: "unused storage is removed and the SQL tables are read", within: .seconds(180)) {

@@ -46,13 +46,15 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case lists
   /// Rows that expire while others extend them. No seed chooses it.
   case expiry
+  /// The leases of clients, with locks on top. Only `--leases` chooses it, and no other workload of SQL runs.
+  case clientLeases = "client-leases"
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
   /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    let others: [Self] = [.mixed, .paths, .reclaims, .cached, .lists, .expiry, .planned]
+    let others: [Self] = [.mixed, .paths, .reclaims, .cached, .lists, .expiry, .clientLeases, .planned]
     let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
       switch position {
@@ -83,6 +85,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .lists: ListWorkload.tables
     case .expiry: ExpiryWorkload.tables
     case .fences: FencedTable.names
+    case .clientLeases: LeaseWorkload.tables
     case .planned: PlannedChangeWorkload.tables
     case .mixed, .tables, .schema, .sequences, .advisory, .access, .reclaims: []
     }
@@ -118,6 +121,13 @@ extension Traits {
       hasPlacement = options.placement ?? true
     }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
+    if focus == .clientLeases {
+      duration = Nanoseconds(options.duration.rawValue / 2)
+      finalizedAt = .zero
+      hasPlacement = options.placement ?? true
+      // Without its read lease, a leader confirms each renewal with a quorum.
+      hasLeases = options.seed % 4 != 3
+    }
     guard focus == .planned else { return }
     // A replica needs a spare node and a spare lane to move to.
     initialVoters = 4

@@ -17,8 +17,10 @@ final class SQLShards {
 
   func start() {
     if world.traits.hasPlacement { splitTables() }
-    // `SnapshotWorkload` and `ReclaimWorkload` disturb the leaders themselves.
-    if focus != .mixed, focus != .pauses, focus != .reclaims { clients.after(.seconds(3), disturb) }
+    // `SnapshotWorkload`, `ReclaimWorkload` and `LeaseWorkload` disturb the leaders themselves.
+    if focus != .mixed, focus != .pauses, focus != .reclaims, focus != .clientLeases {
+      clients.after(.seconds(3), disturb)
+    }
   }
 
   /// Returns the leader of the first shard of one of the tables.

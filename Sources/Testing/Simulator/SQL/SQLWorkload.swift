@@ -130,6 +130,7 @@ final class SQLWorkload {
     case .fences: try fences?.act(connection)
     case .reclaims: try reclaims.act(connection)
     case .planned: planned.act(connection)
+    case .clientLeases: preconditionFailure("`LeaseWorkload` has clients of its own")
     }
   }
 
