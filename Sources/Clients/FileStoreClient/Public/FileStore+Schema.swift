@@ -61,7 +61,7 @@ extension FileStore {
 
   /// Creates a table. With `ifAbsent`, an existing table of the same name is not an error, even if its columns differ.
   public func createTable(_ schema: Schema, ifAbsent: Bool = false) async throws(FileStoreError) {
-    let request = ClientRequest(.post, "/v1/tables", body: try schema.json().bytes)
+    let request = ClientRequest(.post, "/v1/tables", body: try schema.body(statingReplicas: true))
     do { _ = try await send("createTable", request) } catch {
       guard ifAbsent, error.problem?.code == "table-exists" else { throw error }
     }
@@ -115,7 +115,13 @@ extension FileStore.Schema {
     }
   }
 
-  fileprivate func json() throws(FileStoreError) -> JSONValue {
+  /// Without a number of replicas, the table gets that of its database.
+  func body(statingReplicas: Bool) throws(FileStoreError) -> [UInt8] {
+    guard !statingReplicas, case .object(let members) = try json() else { return try json().bytes }
+    return JSONValue.object(members.filter { $0.name != "replicas" }).bytes
+  }
+
+  private func json() throws(FileStoreError) -> JSONValue {
     let columns = try columns.map { column throws(FileStoreError) in try column.json() }
     var members: [JSONValue.Member] = [
       .init(name: "name", value: .string(name)), .init(name: "columns", value: .array(columns)),

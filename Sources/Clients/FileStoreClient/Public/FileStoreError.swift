@@ -59,7 +59,8 @@ extension FileStoreError {
     let text = "\(problem.code): \(problem.detail)"
     // An outcome that the shard determined under the idempotency key applies to all attempts. Other errors, such as an
     // expired token, say nothing about earlier attempts.
-    let isDecided = response.isReplayed || problem.code == "condition-failed" || problem.code == "row-not-found"
+    let isDecided =
+      response.isReplayed || ["condition-failed", "row-not-found", "lease-not-found"].contains(problem.code)
     if problem.isRollback {
       self = .aborted(problem)
     } else if !request.isRead, problem.retry == .unknown || (response.mayHaveExecutedBefore && !isDecided) {

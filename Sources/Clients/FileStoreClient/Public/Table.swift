@@ -31,6 +31,8 @@ extension FileStore {
     /// The transaction that the calls take part in, and the lock that its reads take.
     var session: TransactionSession?
     var lock: LockMode?
+    /// The lease to which puts, patches and batches attach their rows.
+    var lease: UInt64?
 
     /// Returns a copy of this handle that overrides the configured timeout for each call.
     public func withTimeout(_ timeout: Duration) -> Table {
@@ -142,6 +144,9 @@ extension FileStore.Table {
     }
     if let snapshot { request.headers.append(Header("fs-read", "snapshot=\(snapshot.number)")) }
     if let lock { request.headers.append(Header("fs-lock", lock.rawValue)) }
+    if let lease, ["put", "patch", "batch"].contains(operation) {
+      request.headers.append(Header("fs-lease", "\(lease)"))
+    }
     if let session { return try await session.execute(operation, request, timeout: timeout) }
     return try await store.send(operation, request, timeout: timeout)
   }
