@@ -429,5 +429,8 @@ class Calls(ClusterCase):
     def test_the_cache_example(self):
         self.assertEqual(self.run_python(EXAMPLES / "cache.py"), ["bolt: 0.25", "bolt: 0.3, nut: 0.1", "nut: 0.1"])
 
+    def test_the_election_example(self):
+        self.assertEqual(self.run_python(EXAMPLES / "election.py"), ["6 entries, 2 changes of leader", "the first leader can still write: False"])
+
     def test_the_job_queue_example(self):
         self.assertEqual(self.run_python(EXAMPLES / "job_queue.py"), ["20 results, whose sum is 2470", "0 jobs are left"])

@@ -12,6 +12,7 @@ The modules, from the application down to the network:
     _blocking, _portal        `Client` and its tables, and the thread on which their calls run
     _client, _tables          `AsyncClient` and its tables
     _transactions, _watches   the calls that consist of several requests
+    _leases, _locks           leases and their renewal, locks and elections
     _calls, _coding           builds each request and parses its response; pure
     _dispatcher               sends one request until it has a final result
     _router                   chooses the node for an attempt, and fetches shard maps
@@ -22,7 +23,7 @@ To add a call, describe it in `_calls`, and give it a method in the asyncio clas
 work is a task on the client's event loop, which also runs while a blocking application is busy.
 """
 
-from ._blocking import Client, Table, Transaction, TransactionTable
+from ._blocking import Client, Election, HeldLock, Lease, Table, Transaction, TransactionTable
 from ._calls import Check, Column, ColumnType, Delete, Operation, Page, Patch, Put, ScanOptions, SQLResult, Versioned
 from ._client import AsyncClient, AsyncTransaction
 from ._coding import Key, KeyValue
@@ -34,11 +35,14 @@ from ._errors import (
     ConditionFailed,
     ConfigurationError,
     FileStoreError,
+    LockTaken,
     OutcomeUnknown,
     Problem,
     Rejected,
     Unavailable,
 )
+from ._leases import AsyncLease
+from ._locks import AsyncElection, AsyncHeldLock, FencingToken, Leader
 from ._tables import AsyncTable, AsyncTransactionTable
 from ._watches import Change, Checkpoint, Dropped, Event, WatchOptions
 
@@ -48,4 +52,5 @@ __all__ = [
     "Configuration", "ConfigurationError", "Delete", "Dropped", "Event", "FileStoreError", "Key", "KeyValue", "Operation",
     "OutcomeUnknown", "Page", "Password", "Patch", "Problem", "Put", "Rejected", "SQLResult", "ScanOptions", "Table",
     "Token", "Transaction", "TransactionTable", "Unavailable", "Versioned", "WatchOptions",
+    "AsyncElection", "AsyncHeldLock", "AsyncLease", "Election", "FencingToken", "HeldLock", "Leader", "Lease", "LockTaken",
 ]

@@ -1,13 +1,16 @@
 """The blocking client. Each method only passes its arguments to the asyncio method of the same name, which documents it."""
 
 import contextlib
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar, Unpack, overload
 
 from ._calls import Column, Lock, Operation, Page, ScanOptions, SQLResult, Versioned
 from ._client import AsyncClient, AsyncTransaction
 from ._coding import Key
 from ._configuration import Configuration
+from ._leases import AsyncLease
+from ._locks import AsyncElection, AsyncHeldLock, FencingToken, Leader
 from ._portal import Portal
 from ._tables import AsyncTable, AsyncTransactionTable
 from ._transactions import Isolation
@@ -30,11 +33,11 @@ class Table(Generic[Row]):
     def lookup(self, keys: Sequence[Key]) -> list[Row | None]:
         return self._portal.run(self._table.lookup(keys))
 
-    def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False) -> int:
-        return self._portal.run(self._table.put(key, row, if_version=if_version, if_absent=if_absent))
+    def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False, lease: int | None = None) -> int:
+        return self._portal.run(self._table.put(key, row, if_version=if_version, if_absent=if_absent, lease=lease))
 
-    def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None) -> int:
-        return self._portal.run(self._table.patch(key, columns, if_version=if_version))
+    def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None, lease: int | None = None) -> int:
+        return self._portal.run(self._table.patch(key, columns, if_version=if_version, lease=lease))
 
     def delete(self, key: Key, *, if_version: int | None = None) -> bool:
         return self._portal.run(self._table.delete(key, if_version=if_version))
@@ -62,11 +65,11 @@ class TransactionTable(Generic[Row]):
     def lookup(self, keys: Sequence[Key], *, lock: Lock | None = None) -> list[Row | None]:
         return self._portal.run(self._table.lookup(keys, lock=lock))
 
-    def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False) -> None:
-        return self._portal.run(self._table.put(key, row, if_version=if_version, if_absent=if_absent))
+    def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False, lease: int | None = None) -> None:
+        return self._portal.run(self._table.put(key, row, if_version=if_version, if_absent=if_absent, lease=lease))
 
-    def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None) -> None:
-        return self._portal.run(self._table.patch(key, columns, if_version=if_version))
+    def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None, lease: int | None = None) -> None:
+        return self._portal.run(self._table.patch(key, columns, if_version=if_version, lease=lease))
 
     def delete(self, key: Key, *, if_version: int | None = None) -> bool:
         return self._portal.run(self._table.delete(key, if_version=if_version))
@@ -93,11 +96,65 @@ class Transaction:
     def table(self, name: str, row_type: type[Any] = dict) -> TransactionTable[Any]:
         return TransactionTable(self._portal, self._transaction.table(name, row_type))
 
-    def batch(self, operations: Sequence[Operation]) -> None:
-        return self._portal.run(self._transaction.batch(operations))
+    def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> None:
+        return self._portal.run(self._transaction.batch(operations, lease=lease))
 
     def savepoint(self) -> contextlib.AbstractContextManager[None]:
         return self._portal.enter(self._transaction.savepoint())
+
+
+class Lease:
+    """A lease that this client has been granted. See `AsyncLease`."""
+
+    def __init__(self, portal: Portal, lease: AsyncLease) -> None:
+        self._portal = portal
+        self._lease = lease
+        self.id = lease.id
+        self.ttl = lease.ttl
+
+    @property
+    def is_alive(self) -> bool:
+        return self._lease.is_alive
+
+    def renew(self, *, timeout: float | None = None) -> None:
+        return self._portal.run(self._lease.renew(timeout=timeout))
+
+    def revoke(self, *, timeout: float | None = None) -> None:
+        return self._portal.run(self._lease.revoke(timeout=timeout))
+
+    def wait_until_lost(self, timeout: float | None = None) -> bool:
+        return self._portal.run(self._lease.wait_until_lost(timeout))
+
+
+@dataclass(frozen=True)
+class HeldLock:
+    """See `AsyncHeldLock`."""
+
+    token: FencingToken
+    lease: Lease
+
+
+@contextlib.contextmanager
+def _hold(portal: Portal, manager: contextlib.AbstractAsyncContextManager[AsyncHeldLock]) -> Iterator[HeldLock]:
+    with portal.enter(manager) as held:
+        yield HeldLock(held.token, Lease(portal, held.lease))
+
+
+class Election:
+    """A named election. See `AsyncElection`."""
+
+    def __init__(self, portal: Portal, election: AsyncElection) -> None:
+        self._portal = portal
+        self._election = election
+
+    def campaign(self, value: str, *, ttl: float = 10.0, wait: float | None = None) -> contextlib.AbstractContextManager[HeldLock]:
+        return _hold(self._portal, self._election.campaign(value, ttl=ttl, wait=wait))
+
+    def leader(self) -> Leader | None:
+        return self._portal.run(self._election.leader())
+
+    def observe(self) -> Generator[Leader | None, None, None]:
+        return self._portal.iterate(self._election.observe())
 
 
 class Client:
@@ -126,8 +183,8 @@ class Client:
     def table(self, name: str, row_type: type[Any] = dict, *, timeout: float | None = None) -> Table[Any]:
         return Table(self._portal, self._client.table(name, row_type, timeout=timeout))
 
-    def batch(self, operations: Sequence[Operation]) -> int | None:
-        return self._portal.run(self._client.batch(operations))
+    def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> int | None:
+        return self._portal.run(self._client.batch(operations, lease=lease))
 
     def transaction(
         self, body: Callable[[Transaction], T], *, isolation: Isolation = "serializable", read_only: bool = False,
@@ -142,6 +199,22 @@ class Client:
 
     def sql(self, statement: str, *parameters: object, timeout: float | None = None) -> SQLResult:
         return self._portal.run(self._client.sql(statement, *parameters, timeout=timeout))
+
+    def grant_lease(self, ttl: float) -> Lease:
+        return Lease(self._portal, self._portal.run(self._client.grant_lease(ttl)))
+
+    @contextlib.contextmanager
+    def lease(self, ttl: float) -> Iterator[Lease]:
+        with self._portal.enter(self._client.lease(ttl)) as lease:
+            yield Lease(self._portal, lease)
+
+    def lock(
+        self, name: str, *, ttl: float = 10.0, wait: float | None = None, table: str = "locks"
+    ) -> contextlib.AbstractContextManager[HeldLock]:
+        return _hold(self._portal, self._client.lock(name, ttl=ttl, wait=wait, table=table))
+
+    def election(self, name: str, *, table: str = "locks") -> Election:
+        return Election(self._portal, self._client.election(name, table=table))
 
     def create_table(
         self, name: str, columns: Sequence[Column], primary_key: Sequence[str], *, if_absent: bool = False, **options: object

@@ -1,7 +1,7 @@
 """The calls that take one request: how each is written, and how its response is read. Nothing here does I/O."""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, Literal, TypedDict, TypeVar
 
 from . import _coding
@@ -109,6 +109,14 @@ class SQLResult:
         return [_coding.convert(dict(zip(self.columns, row)), row_type) for row in self.rows]
 
 
+@dataclass(frozen=True)
+class LeaseState:
+    id: int
+    ttl: float
+    """In seconds."""
+    epoch: int
+
+
 def version(response: Response) -> int:
     return int(response.headers["etag"].strip('"'))
 
@@ -186,6 +194,11 @@ class RowCalls(Generic[Row]):
         return Request(operation, method, target, safety, body, headers, self.table, plain)
 
 
+def attaching(request: Request, lease: int | None) -> Request:
+    """Makes a put, a patch or a batch attach its rows to a lease."""
+    return request if lease is None else replace(request, headers={**request.headers, "fs-lease": f"{lease:d}"})
+
+
 def check_options(options: Mapping[str, object], known: type) -> None:
     """Rejects a misspelled keyword argument, which would otherwise widen a scan or a watch."""
     for name in options.keys() - known.__annotations__.keys():
@@ -247,8 +260,30 @@ def set_expiry_column(table: str, column: str | None) -> Request:
     return Request("set_expiry_column", "PATCH", f"/v1/tables/{quote(table)}", Safety.UNSAFE, body, is_long=True)
 
 
+def describe_table(name: str) -> Request:
+    return Request("describe_table", "GET", f"/v1/tables/{quote(name)}", Safety.READ)
+
+
 def drop_table(name: str) -> Request:
     return Request("drop_table", "DELETE", f"/v1/tables/{quote(name)}?confirm={quote(name)}", Safety.UNSAFE, is_long=True)
+
+
+def grant_lease(ttl: float) -> Request:
+    # If an attempt's response is lost, its lease expires unused.
+    return Request("grant_lease", "POST", "/v1/leases", Safety.READ, _coding.encode({"ttl": f"{round(ttl * 1000)}ms"}))
+
+
+def renew_lease(lease: int) -> Request:
+    return Request("renew_lease", "POST", f"/v1/leases/{lease}/renew", Safety.READ)
+
+
+def revoke_lease(lease: int) -> Request:
+    return Request("revoke_lease", "DELETE", f"/v1/leases/{lease}", Safety.REPEATABLE)
+
+
+def read_lease(response: Response) -> LeaseState:
+    lease = _coding.decode(response.body)
+    return LeaseState(int(lease["id"]), lease["ttl_ms"] / 1000, lease["epoch"])
 
 
 def sql(statement: str, parameters: Sequence[object], database: str | None) -> Request:

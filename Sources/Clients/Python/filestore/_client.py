@@ -8,6 +8,8 @@ from . import _calls, _transactions
 from ._calls import Column, Operation, RowCalls, SQLResult
 from ._configuration import Configuration, check_timeout
 from ._dispatcher import Dispatcher
+from ._leases import AsyncLease, Leases
+from ._locks import AsyncElection, AsyncHeldLock
 from ._tables import AsyncTable, AsyncTransactionTable
 from ._transactions import Isolation, Session
 
@@ -31,10 +33,10 @@ class AsyncTransaction:
         """Returns a table whose calls take part in this transaction."""
         return AsyncTransactionTable(self._session.execute, RowCalls(name, row_type))
 
-    async def batch(self, operations: Sequence[Operation]) -> None:
+    async def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> None:
         """Applies all operations or none, in one request. Raises `ConditionFailed`."""
         if operations:
-            await self._session.execute(_calls.batch(operations))
+            await self._session.execute(_calls.attaching(_calls.batch(operations), lease))
 
     @contextlib.asynccontextmanager
     async def savepoint(self) -> AsyncIterator[None]:
@@ -59,6 +61,7 @@ class AsyncClient:
 
     def __init__(self, configuration: Configuration) -> None:
         self._dispatcher = Dispatcher(configuration)
+        self._leases = Leases(self._dispatcher)
 
     async def __aenter__(self) -> Self:
         return self
@@ -68,6 +71,7 @@ class AsyncClient:
 
     async def close(self) -> None:
         """Closes the connections. Calls in progress raise `Closed`, or `OutcomeUnknown` if they may have written."""
+        await self._leases.close()
         await self._dispatcher.close()
 
     @overload
@@ -82,12 +86,14 @@ class AsyncClient:
         """
         return AsyncTable(self._dispatcher, RowCalls(name, row_type), self._timeout(timeout))
 
-    async def batch(self, operations: Sequence[Operation]) -> int | None:
+    async def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> int | None:
         """Applies up to 10,000 operations in any tables, all or none, and exactly once. Raises `ConditionFailed`.
 
-        Returns the version of the rows that were put or patched, or None if there are none.
+        Returns the version of the rows that were put or patched, or None if there are none. `lease` attaches those rows.
         """
-        return _calls.read_batch(operations, await self._dispatcher.send(_calls.batch(operations))) if operations else None
+        if not operations:
+            return None
+        return _calls.read_batch(operations, await self._dispatcher.send(_calls.attaching(_calls.batch(operations), lease)))
 
     async def transaction(
         self, body: Callable[[AsyncTransaction], Awaitable[T]], *, isolation: Isolation = "serializable", read_only: bool = False,
@@ -111,6 +117,24 @@ class AsyncClient:
         """
         request = _calls.sql(statement, parameters, self._dispatcher.configuration.database)
         return _calls.read_sql(await self._dispatcher.send(request, self._timeout(timeout)))
+
+    async def grant_lease(self, ttl: float) -> AsyncLease:
+        """Grants a lease for `ttl` seconds, from 1 to a week. The caller renews it, or lets it expire."""
+        return await self._leases.grant(ttl)
+
+    def lease(self, ttl: float) -> contextlib.AbstractAsyncContextManager[AsyncLease]:
+        """Grants a lease, renews it in the background while the block runs, and revokes it afterwards."""
+        return self._leases.hold(ttl)
+
+    def lock(
+        self, name: str, *, ttl: float = 10.0, wait: float | None = None, table: str = "locks"
+    ) -> contextlib.AbstractAsyncContextManager[AsyncHeldLock]:
+        """Waits for a lock, and holds it while the block runs. The table is created if necessary. See `AsyncElection.campaign`."""
+        return self.election(name, table=table).campaign("", ttl=ttl, wait=wait)
+
+    def election(self, name: str, *, table: str = "locks") -> AsyncElection:
+        """Returns an election without contacting the cluster."""
+        return AsyncElection(self._dispatcher, self._leases, name, table)
 
     async def create_table(
         self, name: str, columns: Sequence[Column], primary_key: Sequence[str], *, if_absent: bool = False, **options: object

@@ -94,6 +94,10 @@ class OutcomeUnknown(FileStoreError):
     """A write or a commit was sent, but its result did not arrive in time. It may have been executed, or may still be."""
 
 
+class LockTaken(FileStoreError):
+    """Another client has held a lock for as long as this one was willing to wait."""
+
+
 class CodingError(FileStoreError):
     """A value cannot be written as JSON, or a row does not fit its Python type."""
 

@@ -73,10 +73,10 @@ class Portal:
             yield items[0]
 
     @contextlib.contextmanager
-    def enter(self, manager: contextlib.AbstractAsyncContextManager[None]) -> Iterator[None]:
-        self.run(manager.__aenter__())
+    def enter(self, manager: contextlib.AbstractAsyncContextManager[T]) -> Iterator[T]:
+        value = self.run(manager.__aenter__())
         try:
-            yield
+            yield value
         except BaseException as error:
             carrier = _carrier(error)
             self.run(manager.__aexit__(type(carrier), carrier, None))

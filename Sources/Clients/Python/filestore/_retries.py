@@ -72,7 +72,7 @@ def final_error(request: Request, outcome: Outcome, is_in_doubt: bool) -> FileSt
         return Aborted(problem)
     # An outcome that the shard has determined under the idempotency key applies to all attempts. Other errors, such as
     # an expired token, say nothing about the earlier ones.
-    is_decided = outcome.is_replayed or problem.code in ("condition-failed", "row-not-found", "transaction-finished")
+    is_decided = outcome.is_replayed or problem.code in ("condition-failed", "row-not-found", "lease-not-found", "transaction-finished")
     if is_in_doubt and not is_decided:
         return OutcomeUnknown(f"{unknown}{problem}")
     if problem.retry != "never" and problem.code != "standby":

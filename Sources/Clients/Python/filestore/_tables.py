@@ -17,6 +17,8 @@ class AsyncTable(Generic[Row]):
     """The rows of one table. Each call is linearizable, and a write takes effect once however often it is retried.
 
     Every call can raise a `FileStoreError`. A write that is cancelled may still be executed.
+
+    A write with the ID of a `lease` attaches its row, which is deleted when that lease ends. Any other write detaches it.
     """
 
     def __init__(self, dispatcher: Dispatcher, calls: RowCalls[Row], timeout: float) -> None:
@@ -33,13 +35,13 @@ class AsyncTable(Generic[Row]):
         """Returns up to 10,000 rows as of one timestamp, in the order of their keys, with None for a missing row."""
         return self._calls.read_lookup(await self._send(self._calls.lookup(keys))) if keys else []
 
-    async def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False) -> int:
+    async def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False, lease: int | None = None) -> int:
         """Inserts or replaces a row, and returns its version. Raises `ConditionFailed`."""
-        return _calls.version(await self._send(self._calls.put(key, row, if_version, if_absent)))
+        return _calls.version(await self._send(_calls.attaching(self._calls.put(key, row, if_version, if_absent), lease)))
 
-    async def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None) -> int:
+    async def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None, lease: int | None = None) -> int:
         """Changes some columns, and returns the row's version. Raises `ConditionFailed`, or `Rejected` if there is no row."""
-        return _calls.version(await self._send(self._calls.patch(key, columns, if_version)))
+        return _calls.version(await self._send(_calls.attaching(self._calls.patch(key, columns, if_version), lease)))
 
     async def delete(self, key: Key, *, if_version: int | None = None) -> bool:
         """Deletes a row, and returns whether it existed. Raises `ConditionFailed`."""
@@ -81,13 +83,13 @@ class AsyncTransactionTable(Generic[Row]):
         """Returns up to 10,000 rows in the order of their keys, with None for a missing row."""
         return self._calls.read_lookup(await self._send(self._calls.lookup(keys, lock))) if keys else []
 
-    async def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False) -> None:
+    async def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False, lease: int | None = None) -> None:
         """Inserts or replaces a row. Raises `ConditionFailed`, after which the transaction can continue."""
-        await self._send(self._calls.put(key, row, if_version, if_absent))
+        await self._send(_calls.attaching(self._calls.put(key, row, if_version, if_absent), lease))
 
-    async def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None) -> None:
+    async def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None, lease: int | None = None) -> None:
         """Changes some columns. Raises `ConditionFailed`, or `Rejected` if there is no row."""
-        await self._send(self._calls.patch(key, columns, if_version))
+        await self._send(_calls.attaching(self._calls.patch(key, columns, if_version), lease))
 
     async def delete(self, key: Key, *, if_version: int | None = None) -> bool:
         """Deletes a row, and returns whether it existed. Raises `ConditionFailed`."""
