@@ -16,6 +16,7 @@ import FSPrimitives
 /// - Access/, Audit/, Certificates/, Compliance/ and Keys/: the parts of the security commands.
 /// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
 /// - Status/ and Diagnostics/: the status report, and the commands `doctor`, `top`, `profile` and `debug-bundle`.
+/// - Locks/: the command `lock`.
 /// - Settings/: the commands for the cluster settings.
 /// - Datacenters/ and Upgrades/: the commands for a standby, a witness and a rolling upgrade.
 ///
@@ -40,7 +41,7 @@ struct Fscluster: ParsableCommand {
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, SQLCommand.self,
       Import.self, Migrate.self,
-      Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self,
+      Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self, LockCommand.self,
       Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,
       Subscriptions.self, DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,
       Shards.self, Replicas.self, Split.self, Detach.self,
