@@ -8,5 +8,6 @@
 // This target also has their binary encodings, with which nodes forward requests to each other (Docs/Internals/Formats.md). It
 // does not depend on Node.
 //
+// - ClientLeases/: the calls about the leases of clients, and the keys and records of their table.
 // - Health/: the conditions that lower a cluster's health, and the rules by which a node and `fscluster` find them.
 // - Tracing/: the identity of a span, which a request carries, and the spans that a node records.

@@ -49,6 +49,7 @@
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 // - Changes/: the routes and the output of change feeds.
 // - Watches/: watches of keys, which share the feeds of their tables.
+// - ClientLeases/: the routes of the leases of clients.
 // - Console/: serves the files of the web console.
 // - Failover/: the requests of automatic failover.
 // - Restore/: the routes that `fscluster restore` calls.
