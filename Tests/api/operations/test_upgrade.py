@@ -305,6 +305,15 @@ class UpgradeFromPreviousRelease(Case):
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
 
+    def test_leases_wait_for_the_finalization(self):
+        with self.previous_release():
+            site = self.site()
+        self.restart(site, OLD)
+        grant = ("POST", "/v1/leases", {"ttl": "1h"})
+        self.assertIn("not-supported: Leases require cluster version 3", self.rejection(site, *grant))
+        self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
+        self.assertEqual(retrying(site.client.call, *grant).json["state"], "active")
+
     def test_an_advisory_lock_from_before_the_finalization_excludes_later_ones(self):
         with self.previous_release():
             site = self.site()

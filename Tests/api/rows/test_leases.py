@@ -1,5 +1,7 @@
 """Tests the leases of clients, and `fscluster lock`."""
 
+import concurrent.futures
+import json
 import re
 import signal
 import subprocess
@@ -7,6 +9,8 @@ import time
 
 import marks
 import postgres
+import test_restore
+import test_standby
 from client import A, B, C, CUTS, NODES, Database, Problem, TransactionCase, retrying
 from cluster import FSCLUSTER
 
@@ -223,6 +227,21 @@ class Leases(Case):
         table.call("DELETE", f"{lease.path}?all=true")
         self.assertEqual(table.scan(), [])
 
+    def test_the_deletion_is_audited_under_the_name_of_the_owner(self):
+        table = self.sql_table(f"create role kim login; grant all on {self.name} to kim; grant delete on {self.name} to fs_audited")
+        self.sql("alter system set audit_log = on")
+        self.addCleanup(self.sql, "alter system set audit_log = off")
+        kim = self.user("kim")
+        lease = Lease(kim)
+        lease.attaching(kim).put(1, 1)
+        table.call("DELETE", f"{lease.path}?all=true")
+
+        def recorded():
+            records = [json.loads(one["record"]) for one in self.client.call("GET", "/v1/audit").json["records"]]
+            return {(one["event"], one["user"]) for one in records if lease.id in one.get("statement", "") + one["action"] + one.get("object", "")}
+
+        self.cluster.wait(lambda: recorded() == {("table-access", "kim"), ("cluster-operation", "admin")}, "both are recorded")
+
     def test_tables_whose_deletes_can_fail_are_refused(self):
         table = self.sql_table("""create function refuse() returns trigger language plpgsql as $$ begin raise 'kept for %', current_user; end $$""")
         self.sql(f"create role eve login; grant all on {self.name} to eve")
@@ -356,3 +375,53 @@ class Failures(Case):
         else:
             self.fail("the lease is still active")
         self.assertGreaterEqual(time.monotonic() - began, 4)
+
+
+@marks.full
+class Standby(test_standby.Case):
+    def test_a_lease_continues_after_a_switchover_and_a_promotion(self):
+        kept, abandoned = Lease(self.east.client), Lease(self.east.client)
+        kept.attaching(self.table).put(A, 4)
+        self.passes(self.west, *self.link_options(self.east))
+        abandoned.attaching(self.table).put(B, 5)
+        kept.attaching(self.table).put(C, 6)
+        self.table.put(C, 7)
+        self.wait_for(self.copy, {A: 4, B: 5, C: 7})
+        for method, path in (("POST", f"{kept.path}/renew"), ("GET", kept.path), ("DELETE", kept.path)):
+            self.fails("standby", self.west.client.call, method, path)
+
+        self.passes(self.west, "switchover", "--yes")
+        self.fails("standby", kept.renew)
+        kept.client = abandoned.client = self.west.client
+        self.assertEqual(retrying(kept.renew)["epoch"], 1)
+        abandoned.revoke()
+        self.wait_for(self.table, {A: 4, C: 7})
+
+        short = Lease(self.west.client, "5s")
+        short.attaching(self.copy).put(B, 8)
+        self.west.cluster.wait(lambda: short.renew() and self.table.get(B) == 8, "the standby has the row")
+        self.west.cluster.kill_all()
+        self.passes(self.east, "promote", "--yes")
+        kept.client = self.east.client
+        self.assertEqual(retrying(kept.renew)["epoch"], 2)
+        self.east.cluster.wait(lambda: retrying(self.table.get, B) is None, "the short lease expires")
+        kept.revoke()
+        self.assertEqual(self.table.scan(), [(C, 7)])
+
+
+@marks.full
+class Restore(test_restore.RestoreCase):
+    def test_only_a_whole_restore_brings_the_leases_back(self):
+        table = self.database.create("workers")
+        lease = Lease(self.client, "20s")
+        lease.attaching(table).write({1: 1, 2: 2})
+        table.put(2, 3)
+        with concurrent.futures.ThreadPoolExecutor(1) as threads:
+            backup = threads.submit(self.create)
+            self.database.cluster.wait(lambda: lease.renew() and backup.done(), "the backup ends", 300)
+            backup.result()
+        self.restore("--table workers --as copy")
+        self.restore("", into=self.target)
+        self.assertEqual(self.values(self.target, "workers"), {1: 1, 2: 3})
+        self.database.cluster.wait(lambda: self.values(self.target, "workers") == {2: 3}, "the restored lease expires", pause=1)
+        self.assertEqual((table.scan(), table.on("copy").scan()), ([(2, 3)], [(1, 1), (2, 3)]))

@@ -70,6 +70,8 @@ ROUTES = {
     "GET /v1/subscriptions": (SUBSCRIBERS | MONITORS,), "GET /v1/subscriptions/{subscription}": (SUBSCRIBERS | MONITORS,),
     "PATCH /v1/subscriptions/{subscription}": (SUBSCRIBERS | OPERATORS, {"cursor": "1"}),
     "DELETE /v1/subscriptions/{subscription}": (SUBSCRIBERS | OPERATORS,),
+    "POST /v1/leases": (EVERYONE, {"ttl": "1s"}), "POST /v1/leases/{lease}/renew": (EVERYONE,), "GET /v1/leases": (MONITORS, "all=true"),
+    "GET /v1/leases/{lease}": (MONITORS, "all=true"), "DELETE /v1/leases/{lease}": (OPERATORS, "all=true"),
     "GET /v1/cluster": (OBSERVERS,), "GET /v1/nodes": (OBSERVERS,), "GET /v1/shards": (OBSERVERS,),
     "GET /v1/events": (MONITORS,), "GET /v1/jobs": (MONITORS,), "GET /v1/jobs/{job}": (MONITORS,), "DELETE /v1/jobs/{job}": (OPERATORS,),
     "POST /v1/shards/{shard}/leader": (OPERATORS, {"to": "n1"}), "POST /v1/shards/{shard}/split": (OPERATORS, {"at": "1"}),
@@ -95,7 +97,7 @@ ROUTES = {
     **{f"POST /v1/join/{step}": NO_USER for step in ("certificate", "member", "jobs")},
 }
 PLACEHOLDERS = {"key": "9", "shard": "9999", "job": "9999", "node": "n9", "snapshot": "1", "subscription": "missing", "serial": "00",
-                "savepoint": "s", "setting": "dead-after", "database": "filestore"}
+                "savepoint": "s", "setting": "dead-after", "database": "filestore", "lease": "1"}
 
 KEY, ROW = {"values": [{"int64Value": 9}]}, {"columns": {"v": {"int64Value": 1}}}
 METHODS = {
@@ -119,6 +121,8 @@ METHODS = {
     "Changes.GetSubscription": (SUBSCRIBERS | MONITORS, {"name": "missing"}), "Changes.ListSubscriptions": (SUBSCRIBERS | MONITORS, {}),
     "Changes.Acknowledge": (SUBSCRIBERS | OPERATORS, {"name": "missing", "cursor": 1}),
     "Changes.DropSubscription": (SUBSCRIBERS | OPERATORS, {"name": "missing"}),
+    "Leases.Grant": (EVERYONE, {"ttlMs": 1000}), "Leases.Renew": (EVERYONE, {"id": 1}), "Leases.List": (MONITORS, {"all": True}),
+    "Leases.Get": (MONITORS, {"id": 1, "all": True}), "Leases.Revoke": (OPERATORS, {"id": 1, "all": True}),
     "SQL.Execute": (READERS, {"statement": "select * from {table}"}),
 }
 
