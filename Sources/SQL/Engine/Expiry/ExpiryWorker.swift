@@ -64,7 +64,7 @@ package final class ExpiryWorker {
   package func run() -> Result {
     let deadline = now + Self.turnTime
     do {
-      try InitialSettings(session.access, session.settings, session.notices, session.timer).apply(
+      try InitialSettings(session.access, session.settings, session.notices, session.node).apply(
         node: [], client: Self.settings)
       session.access.checksSearchPath = true
       repeat { result.hasMore = try session.memory.payingForTransients(step) } while result.hasMore && now < deadline
