@@ -17,7 +17,7 @@ LAYERS = [
     ["Settings"],
     ["Storage", "Repair", "Cluster", "Startup"],
     ["Status", "Diagnostics"],
-    ["Dispatch"],
+    ["Dispatch", "Watches"],
 ]
 LAYER_OF = {folder: number for number, folders in enumerate(LAYERS) for folder in folders}
 

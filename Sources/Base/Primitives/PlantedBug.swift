@@ -311,6 +311,8 @@
     case exclusionNotLocked = "exclusion-not-locked"
     /// The check of an exclusion constraint reads at its statement's snapshot.
     case exclusionReadsOldSnapshot = "exclusion-reads-old-snapshot"
+    /// A watcher moves to the shared reader although that has already returned changes which it needs.
+    case watcherJoinsEarly = "watcher-joins-early"
     /// An expired row is deleted without a second look at its time under the lock.
     case expiryNotRechecked = "expiry-not-rechecked"
     /// A commit does not repeat the checks of deferred unique and exclusion constraints.

@@ -13,6 +13,7 @@
 // (Docs/Decisions/0042-node-components.md).
 //
 //     Dispatch                             picks the component for a request, a peer message or a hook; turns
+//     Watches                              no part of `Node`: serves watchers from feeds, for the driver
 //     Status, Diagnostics                  reports about this node and its peers
 //     Cluster, Repair, Storage, Startup    background work, recovery
 //     Settings                             cluster settings, the election timeout, the encryption of joining nodes

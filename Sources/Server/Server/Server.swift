@@ -48,8 +48,8 @@
 // - Tracing/: the sampling of requests, and the export of their spans.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 // - Changes/: the routes and the output of change feeds.
-// - Watches/: watches of keys, which share the feeds of their tables.
 // - ClientLeases/: the routes of the leases of clients.
+// - Watches/: connects the watches of keys to their clients and to the other lanes. `WatchHub`, in Node, serves them.
 // - Console/: serves the files of the web console.
 // - Failover/: the requests of automatic failover.
 // - Restore/: the routes that `fscluster restore` calls.

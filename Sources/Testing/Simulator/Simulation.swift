@@ -36,6 +36,7 @@
 //
 // `simulate --sql` adds clients that run SQL (SQL/). Most of these runs are short, and have an `SQLFocus`.
 // `simulate --leases` has clients that hold leases and locks (ClientLeases/).
+// `simulate --watches` adds clients that watch keys (Changes/).
 // `simulate --standby` runs two linked clusters with a workload of their own (Datacenters/).
 // `simulate --witness` runs them with a third cluster and automatic failover (Failover/).
 //
@@ -82,6 +83,8 @@ package struct SimulationOptions: Sendable {
   package var groups: Bool?
   /// Whether a client follows a change feed. If nil, one does in a third of the seeds.
   package var changes: Bool?
+  /// Whether clients watch keys.
+  package var watches = false
   /// The lanes of each node. If nil, there are 2 in a quarter of the seeds, 4 in another quarter, and otherwise 1.
   package var lanes: Int?
   /// Whether SQL sessions behave as with `session-lanes: spread`. If nil, they do in half of the seeds that have several lanes.
@@ -127,6 +130,7 @@ final class Simulation {
   var history = History()
   var transactions: TransactionClients?
   var consumer: FeedConsumer?
+  var watchers: WatchClients?
   var timeoutOperator: ElectionTimeoutOperator?
   var sql: SQLClients?
   var clusterID = "00"
@@ -258,6 +262,9 @@ final class Simulation {
     if traits.hasFeed { consumer = FeedConsumer(self) }
     consumer?.start()
     defer { consumer?.stop() }
+    if options.watches { watchers = WatchClients(self) }
+    watchers?.start()
+    defer { watchers?.stop() }
     if traits.changesElectionTimeout { timeoutOperator = ElectionTimeoutOperator(self) }
     timeoutOperator?.start()
     defer { timeoutOperator?.stop() }
@@ -272,6 +279,7 @@ final class Simulation {
     if violation == nil { transactions?.finish() }
     if violation == nil { sql?.finish() }
     if violation == nil { consumer?.finish() }
+    if violation == nil { watchers?.finish() }
     if violation == nil { timeoutOperator?.finish() }
     if violation == nil { checkAtTheEnd() }
   }
@@ -300,6 +308,7 @@ final class Simulation {
   func resumeScripts(_ number: UInt64, _ reply: NodeReply?) {
     transactions?.resume(number, reply)
     consumer?.resume(number, reply)
+    watchers?.resume(number, reply)
     timeoutOperator?.resume(number, reply)
     sql?.resume(number, reply)
     site?.resume(number, reply)

@@ -40,6 +40,7 @@ struct Simulate: ParsableCommand {
   var spreadSessions: Bool?
   @Flag(inversion: .prefixedNo, help: "Follow a change feed in every seed or in none (default: in a third).")
   var changes: Bool?
+  @Flag(help: "Add clients that watch keys and ranges.") var watches = false
   @Flag(
     inversion: .prefixedNo, help: "Keep changing the election timeout in every seed or in none (default: in a quarter)."
   )
@@ -137,6 +138,10 @@ struct Simulate: ParsableCommand {
       throw usageError("--leases cannot be combined with --standby, --witness or --scenario")
     }
     if options.focus == .planned, standby { throw usageError("--focus planned cannot be combined with --standby") }
+    if watches, options.standby || scenario != nil {
+      throw usageError("--watches cannot be combined with --standby, --witness or --scenario")
+    }
+    options.watches = watches
     options.drainsLocks = lockDrain
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {

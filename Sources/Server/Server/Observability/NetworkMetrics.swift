@@ -1,3 +1,4 @@
+import FSNode
 import FSRing
 import FSTransport
 

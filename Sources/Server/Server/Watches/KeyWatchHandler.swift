@@ -23,7 +23,7 @@ final class KeyWatchHandler {
     inbox: Inbox, lanes: Lanes, clock: TurnClock, limits: WatchLimits, availability: Availability,
     access: AccessControl, identities: CredentialChecker, streams: WatchStreams
   ) {
-    hub = WatchHub(limits: limits)
+    hub = WatchHub(limits: limits, seed: .random(in: .min ... .max))
     self.inbox = inbox
     self.lanes = lanes
     self.clock = clock

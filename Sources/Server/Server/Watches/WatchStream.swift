@@ -1,4 +1,5 @@
 import FSAPI
+import FSNode
 import FSPrimitives
 import FSTransport
 
@@ -55,6 +56,10 @@ final class WatchStream: WatchOutput {
   // MARK: - Output
 
   var takesMessages: Bool { call != nil }
+
+  func encode(_ event: FeedEvent) throws(Problem) -> [UInt8] {
+    try FeedEvent.encode([event], asMessages: takesMessages)
+  }
 
   func begin() {
     hasBegun = true

@@ -200,29 +200,4 @@ final class FeedConsumer: ScriptedClient {
       Set(copies.filter { $0.table.name == name }.flatMap(lines)) != rows
     }.map { "table \($0.0)" }
   }
-
-  private func scan(_ table: String) -> [[UInt8]] {
-    var (query, rows) = (ScanQuery(table: table), [[UInt8]]())
-    query.lines = true
-    repeat {
-      guard let reply = ask(.scan(query)) else { break }
-      rows += reply.body.split(separator: UInt8(ascii: "\n")).map { Array($0) }
-      query.cursor = reply.cursor
-    } while query.cursor != nil
-    return rows
-  }
-
-  /// Repeats a read until it has a result or a final error. Returns nil if the run has failed.
-  private func ask(_ operation: ClientOperation) -> NodeReply? {
-    var result: NodeReply?
-    func attempt() {
-      call(operation, at: pick(world.members).index) { [self] reply in
-        if let reply, reply.problem?.retry ?? .never == .never { return result = reply }
-        after(.milliseconds(200), attempt)
-      }
-    }
-    attempt()
-    wait(for: "the tables of the feed can be read") { result != nil }
-    return result
-  }
 }

@@ -41,7 +41,7 @@ enum InterestingState: Int, CaseIterable {
   case logDiscarded, payloadRelayed
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
-  case feedResumed, cursorTooOld, dropInFeed
+  case feedResumed, cursorTooOld, dropInFeed, watchedChange
   case sqlCommitted, indexChecked, cacheChecked, revocationChecked, sqlTableSplit, sqlStandbyChecked, tableConverted
   case runCommitted, chunksChecked, largeValueInFeed, sqlQuery, advisoryLockHeld
   case unfencedWrite, unfencedRead, fencedWrite, fencedRead, fenceLowered, fenceRuleChecked, cutOffFollowerChecked
@@ -125,6 +125,7 @@ enum InterestingState: Int, CaseIterable {
     case .serializationFailure: "serialization failure"
     case .deadlock: "deadlock"
     case .feedResumed: "change feed resumed from a checkpoint"
+    case .watchedChange: "change delivered to a watcher"
     case .cursorTooOld: "change feed restarted from a snapshot"
     case .linkedBatch: "batch over two tables of a linked cluster"
     case .standbyRead: "standby compared with its primary"
@@ -305,6 +306,7 @@ extension SimulationCounters {
     if !hasElectionTimeouts { excluded += [.electionTimeoutChanged, .longLeaseChecked] }
     let ofOneFocus: [InterestingState] = [
       .cutOffFollowerChecked, .cachedRead, .cachedReference, .cacheRevoked, .lateCommit, .deferredLock, .predictedLock,
+      .watchedChange,
     ]
     let ofLinks = InterestingState.ofStandby + InterestingState.ofWitness + [.sqlStandbyChecked]
     let excused = (InterestingState.ofScenarios + ofLinks + excluded + ofOneFocus + InterestingState.ofClientLeases).map

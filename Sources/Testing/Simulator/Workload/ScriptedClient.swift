@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSTables
 
 /// A client whose behaviour is a chain of requests and pauses, each with a continuation.
 class ScriptedClient {
@@ -74,5 +75,31 @@ class ScriptedClient {
     world.queue.add(.clientActs(-1), at: deadline)
     world.runWhile { !isDone() && world.now < deadline }
     if !isDone() { world.fail("liveness", "after healing, waited in vain until \(what())") }
+  }
+
+  /// Returns the rows of a table as JSON, once the world has been healed.
+  func scan(_ table: String) -> [[UInt8]] {
+    var (query, rows) = (ScanQuery(table: table), [[UInt8]]())
+    query.lines = true
+    repeat {
+      guard let reply = ask(.scan(query)) else { break }
+      rows += reply.body.split(separator: UInt8(ascii: "\n")).map { Array($0) }
+      query.cursor = reply.cursor
+    } while query.cursor != nil
+    return rows
+  }
+
+  /// Repeats a read until it has a result or a final error. Returns nil if the run has failed.
+  func ask(_ operation: ClientOperation) -> NodeReply? {
+    var result: NodeReply?
+    func attempt() {
+      call(operation, at: pick(world.members).index) { [self] reply in
+        if let reply, reply.problem?.retry ?? .never == .never { return result = reply }
+        after(.milliseconds(200), attempt)
+      }
+    }
+    attempt()
+    wait(for: "the tables can be read") { result != nil }
+    return result
   }
 }

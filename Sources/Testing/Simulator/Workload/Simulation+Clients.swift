@@ -84,6 +84,7 @@ extension Simulation {
     outstanding.removeAll { $0.number == number }
     trace.feed(now.nanoseconds, number << 16 | UInt64(reply.outcome.rawValue))
     consumer?.note(reply)
+    if reply.etag != nil { watchers?.noteReply() }
     trace.feed(reply.body, at: reply.etag?.rawValue ?? 0)
     if let problem = reply.problem { trace.feed(Array(problem.detail.utf8), at: UInt64(problem.code.rawValue)) }
     let response = ClientReply(number: number, client: request.client, reply: reply, repliedAt: machine.turnBeganAt)

@@ -13,13 +13,14 @@ struct RangeIndex<Element> {
     /// Orders entries with the same lower bound.
     fileprivate let number: UInt64
     /// Random, so that no choice of ranges makes the tree deep.
-    fileprivate let priority = UInt64.random(in: .min ... .max)
+    fileprivate let priority: UInt64
     fileprivate var left: Entry?
     fileprivate var right: Entry?
     /// The greatest upper bound in the subtree.
     fileprivate var reach: [UInt8]
 
-    fileprivate init(_ element: Element, _ range: KeyRange, number: UInt64) {
+    fileprivate init(_ element: Element, _ range: KeyRange, number: UInt64, priority: UInt64) {
+      self.priority = priority
       self.element = element
       self.range = range
       self.number = number
@@ -40,12 +41,15 @@ struct RangeIndex<Element> {
 
   private var root: Entry?
   private var lastNumber: UInt64 = 0
+  private var random: SeededRandom
   private(set) var count = 0
+
+  init(seed: UInt64) { random = SeededRandom(seed: seed) }
 
   mutating func insert(_ element: Element, for range: KeyRange) -> Entry {
     lastNumber += 1
     count += 1
-    let entry = Entry(element, range, number: lastNumber)
+    let entry = Entry(element, range, number: lastNumber, priority: random.next())
     let (before, after) = Self.split(root, at: entry)
     root = Self.join(Self.join(before, entry), after)
     return entry

@@ -4,12 +4,12 @@ import FSSchema
 import FSTables
 import Testing
 
-@testable import FSServer
+@testable import FSNode
 
 @Suite struct RangeIndexTests {
   @Test func findsWhatAListOfRangesFinds() {
     var random = SeededRandom(seed: 1)
-    var index = RangeIndex<Int>()
+    var index = RangeIndex<Int>(seed: 2)
     var model: [(number: Int, range: KeyRange, entry: RangeIndex<Int>.Entry)] = []
     for number in 0..<600 {
       let lower = UInt8.random(in: 0..<60, using: &random)
@@ -54,10 +54,17 @@ private final class WatchModel {
     func isReady() -> Bool { credit > 0 }
     func end(_ problem: Problem?, checkpoint: Timestamp?) { failure = (problem, checkpoint) }
 
+    func encode(_ event: FeedEvent) -> [UInt8] {
+      switch event {
+      case .checkpoint(let mark): Array("c\(mark.timestamp.rawValue)".utf8)
+      case .sql(let change): Array("r\(change.mark.timestamp.rawValue)".utf8)
+      default: []
+      }
+    }
+
     func write(_ bytes: [UInt8]) -> Bool {
-      let parts = bytes.split(separator: UInt8(ascii: "\""))
-      let timestamp = UInt64(String(decoding: parts[parts.count - 6], as: UTF8.self)) ?? 0
-      if bytes.starts(with: #"{"resolved""#.utf8) {
+      let timestamp = UInt64(String(decoding: bytes.dropFirst(), as: UTF8.self)) ?? 0
+      if bytes.first == UInt8(ascii: "c") {
         checkpoints.append((timestamp, changes.count))
       } else {
         changes.append(timestamp)
@@ -78,7 +85,7 @@ private final class WatchModel {
   static let table = TableID(100)
   private static let pageChanges = 3
 
-  init(limits: WatchLimits = WatchLimits()) { hub = WatchHub(limits: limits) }
+  init(limits: WatchLimits = WatchLimits()) { hub = WatchHub(limits: limits, seed: 1) }
 
   func write(_ key: UInt8) {
     latest += 1

@@ -5,14 +5,21 @@ import FSTables
 /// What a client asks to watch.
 package struct WatchRequest: Equatable {
   /// It names a table, and no subscription.
-  var options: FeedOptions
-  var selection: KeySelection
+  package var options: FeedOptions
+  package var selection: KeySelection
+
+  package init(options: FeedOptions, selection: KeySelection) {
+    self.options = options
+    self.selection = selection
+  }
 }
 
 /// The response to a watch. No method may call the hub.
-protocol WatchOutput: AnyObject {
+package protocol WatchOutput: AnyObject {
   /// Whether events are gRPC messages instead of lines.
   var takesMessages: Bool { get }
+  /// Returns the bytes of an event. They also serve the other outputs with the same `takesMessages`.
+  func encode(_ event: FeedEvent) throws(Problem) -> [UInt8]
   /// Starts a successful response.
   func begin()
   /// Returns whether events may be written now. Throws if the watch must end.
@@ -24,7 +31,7 @@ protocol WatchOutput: AnyObject {
 }
 
 /// One open watch: its keys, its position, and the part of a batch that it has yet to send.
-final class Watcher {
+package final class Watcher {
   enum State {
     /// It has nothing to send.
     case idle
@@ -42,7 +49,7 @@ final class Watcher {
 
   let selection: KeySelection
   /// Nil once the watch has ended.
-  var output: (any WatchOutput)?
+  package var output: (any WatchOutput)?
   /// Set while it has a reader.
   var membership: (reader: WatchReader, entry: RangeIndex<Watcher>.Entry, range: KeyRange)?
   /// Only its reader changes this.
@@ -60,7 +67,7 @@ final class Watcher {
   /// The cost of a delivery apart from its events, in bytes.
   private static let deliveryCost = 1 << 10
 
-  init(_ request: WatchRequest) {
+  package init(_ request: WatchRequest) {
     selection = request.selection
     checkpoint = request.options.after
   }
@@ -80,7 +87,7 @@ final class Watcher {
     guard try output.isReady() else { return .blocked }
     blockedSince = nil
     for position in rows where batch.timestamp(at: position) > skipsThrough {
-      let bytes = try batch.encoded(at: position, asMessage: output.takesMessages)
+      let bytes = try batch.encoded(at: position, for: output)
       budgetBytes -= bytes.count
       let hasSpace = output.write(bytes)
       guard position + 1 < rows.upperBound, !hasSpace || budgetBytes <= 0 else { continue }
@@ -90,7 +97,7 @@ final class Watcher {
     // The ending is small and needs no space, so a client that gets the rows also gets their checkpoint.
     if batch.isLast || batch.checkpoint?.timestamp ?? .zero > skipsThrough {
       for position in batch.ending {
-        _ = output.write(try batch.encoded(at: position, asMessage: output.takesMessages))
+        _ = output.write(try batch.encoded(at: position, for: output))
       }
       checkpoint = batch.checkpoint?.timestamp ?? checkpoint
     }

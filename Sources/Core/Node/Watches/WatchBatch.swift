@@ -46,8 +46,9 @@ final class WatchBatch {
 
   func timestamp(at position: Int) -> Timestamp { events[position].timestamp }
 
-  /// Returns an event as a line, or as a framed gRPC message. Throws `too-large`.
-  func encoded(at position: Int, asMessage: Bool) throws(Problem) -> [UInt8] {
+  /// Returns an event in the form of an output. Throws `too-large`.
+  func encoded(at position: Int, for output: any WatchOutput) throws(Problem) -> [UInt8] {
+    let asMessage = output.takesMessages
     if let known = asMessage ? messages[position] : lines[position] { return known }
     guard events[position].largeValueBytes <= Self.changeBytesMax else {
       throw Problem(
@@ -55,7 +56,7 @@ final class WatchBatch {
         "A change has more than \(Self.changeBytesMax) bytes, which is the limit for a watch. Read it with "
           + "GET /v1/changes, or start again with `snapshot=true`.")
     }
-    let bytes = try FeedEvent.encode([events[position]], asMessages: asMessage)
+    let bytes = try output.encode(events[position])
     if asMessage { messages[position] = bytes } else { lines[position] = bytes }
     return bytes
   }

@@ -57,7 +57,7 @@ final class WatchReader {
   var roundBegunAt = Instant.zero
   var isSignalled = false
 
-  private var index = RangeIndex<Watcher>()
+  private var index: RangeIndex<Watcher>
   /// The watchers of the last batch, and those that need the next checkpoint. Both lists may have some that have left.
   private var recipients: [Watcher] = []
   private var awaitingCheckpoint: [Watcher] = []
@@ -68,7 +68,8 @@ final class WatchReader {
   /// How often the watchers without changes get a checkpoint. Each costs about as much as a change.
   static let idleCheckpointInterval = Nanoseconds.seconds(10)
 
-  init(of table: TableID, in scope: TableScope, at now: Instant) {
+  init(of table: TableID, in scope: TableScope, seed: UInt64, at now: Instant) {
+    index = RangeIndex(seed: seed)
     source = Source(table: table, scope: WatchScope(scope))
     self.scope = scope
     idleCheckpointAt = now + Self.idleCheckpointInterval
@@ -113,8 +114,8 @@ final class WatchReader {
   }
 
   /// Moves the blocked watchers to a new reader at the same position.
-  func splitOffBlocked(at now: Instant) -> WatchReader {
-    let reader = WatchReader(of: source.table, in: scope, at: now)
+  func splitOffBlocked(seed: UInt64, at now: Instant) -> WatchReader {
+    let reader = WatchReader(of: source.table, in: scope, seed: seed, at: now)
     reader.position = position
     for watcher in blockedWatchers { reader.add(watcher, for: remove(watcher)) }
     return reader
@@ -123,9 +124,13 @@ final class WatchReader {
   /// Moves all watchers to a reader of the same source, unless that has already returned a change which they still need. They must
   /// be idle.
   func merge(into other: WatchReader) {
-    guard position.isAtCheckpoint, let through = position.checkpoint?.timestamp,
-      through >= other.position.horizon
-    else { return }
+    var horizon: Timestamp {
+      #if PLANTED_BUGS
+        if PlantedBug.watcherJoinsEarly.isPlanted { return .zero }
+      #endif
+      return other.position.horizon
+    }
+    guard position.isAtCheckpoint, let through = position.checkpoint?.timestamp, through >= horizon else { return }
     for watcher in watchers {
       watcher.skipsThrough = max(watcher.skipsThrough, through)
       other.add(watcher, for: remove(watcher))

@@ -22,25 +22,30 @@ import FSTables
 
 /// The limits of watches in one lane.
 package struct WatchLimits: Sendable {
-  var watchersMax = 20_000
+  package var watchersMax = 20_000
   /// The feeds that serve them: one for each table and user, and those of the watchers that are starting or behind.
-  var readersMax = 256
+  package var readersMax = 256
   /// The feeds that are being opened at the same time.
   var openingMax = 16
   /// A watcher is ended if its client reads nothing for this long while events are waiting.
-  var stallTime = Nanoseconds.seconds(10)
+  package var stallTime = Nanoseconds.seconds(10)
   /// The output of one turn.
-  var turnBytes = 1 << 20
+  package var turnBytes = 1 << 20
+  /// The time that the node has for a page. It covers a failover.
+  var pageTime = Nanoseconds.seconds(30)
+
+  package init() {}
 }
 
 /// Serves the watchers of one lane from as few feeds as possible. It does no I/O: the caller passes its requests to the node.
-final class WatchHub {
+package final class WatchHub {
   private enum Call {
     case open(WatchQueue.Group)
     case next(WatchReader)
   }
 
   private let limits: WatchLimits
+  private var random: SeededRandom
   private var queue = WatchQueue()
   private var readers: [WatchReader] = []
   /// Never iterated.
@@ -53,14 +58,17 @@ final class WatchHub {
   /// The watchers that can send. Some may have ended.
   private var ready: Deque<Watcher> = []
   private var nextCheck = Instant.zero
-  private(set) var watcherCount = 0
+  package private(set) var watcherCount = 0
   /// The watchers that were ended because they had fallen behind.
-  private(set) var evictedCount: UInt64 = 0
+  package private(set) var evictedCount: UInt64 = 0
   /// When `advance` has work to do.
-  private(set) var nextDeadline = Instant.never
+  package private(set) var nextDeadline = Instant.never
 
   /// The slot of all request IDs. The table of pending requests never has it.
   private static let requestSlot: UInt64 = 0xFFFF_FFFE
+  private static let tooManyReaders = Problem(
+    .overloaded,
+    "The node is overloaded: too many watches are starting or behind. Retry after the time given in retry-after.")
   private static let checkInterval = Nanoseconds.milliseconds(100)
   /// The least time between two rounds of a reader, for each reader that competes with it.
   private static let roundSpacing = Nanoseconds.milliseconds(1)
@@ -69,27 +77,33 @@ final class WatchHub {
   /// A shared reader whose checkpoint is this much older than another's is replaced by that one.
   private static let lagMicrosecondsMax: Int64 = 2_000_000
 
-  init(limits: WatchLimits) { self.limits = limits }
+  /// The seed must be random, so that no client can choose ranges that make an index slow.
+  package init(limits: WatchLimits, seed: UInt64) {
+    self.limits = limits
+    random = SeededRandom(seed: seed)
+  }
 
-  var readerCount: Int { readers.count + openingCount }
-  var awaitsReplies: Bool { !calls.isEmpty }
+  package var readerCount: Int { readers.count + openingCount }
+  package var awaitsReplies: Bool { !calls.isEmpty }
   /// The tables whose changes `noteChange` should report, in order.
-  var tables: [TableID] { Set(readers.map(\.source.table)).sorted() }
+  package var tables: [TableID] { Set(readers.map(\.source.table)).sorted() }
 
-  static func isOwn(_ id: RequestID) -> Bool { id.rawValue & 0xFFFF_FFFF == requestSlot }
+  package static func isOwn(_ id: RequestID) -> Bool { id.rawValue & 0xFFFF_FFFF == requestSlot }
 
   // MARK: - Events
 
   /// Accepts a watcher that has an output. `scope.user` must be set unless its privileges need no check. `timeout` applies until the
   /// response begins.
-  func add(_ watcher: Watcher, _ options: FeedOptions, in scope: TableScope, timeout: Nanoseconds, at now: Instant) {
+  package func add(
+    _ watcher: Watcher, _ options: FeedOptions, in scope: TableScope, timeout: Nanoseconds, at now: Instant
+  ) {
     watcherCount += 1
     queue.add(watcher, options, in: scope, timeout: timeout, at: now)
     nextDeadline = .zero
   }
 
   /// Forgets a watcher whose client has gone.
-  func remove(_ watcher: Watcher) {
+  package func remove(_ watcher: Watcher) {
     guard watcher.output.take() != nil else { return }
     watcherCount -= 1
     watcher.membership?.reader.remove(watcher)
@@ -98,7 +112,7 @@ final class WatchHub {
   }
 
   /// Continues a watcher whose client has read its events.
-  func resume(_ watcher: Watcher) {
+  package func resume(_ watcher: Watcher) {
     guard watcher.state == .blocked, let reader = watcher.membership?.reader else { return }
     reader.setState(.queued, of: watcher)
     ready.append(watcher)
@@ -106,7 +120,7 @@ final class WatchHub {
   }
 
   /// Has the readers of a table start a round soon. Without this call, they poll.
-  func noteChange(of table: TableID) {
+  package func noteChange(of table: TableID) {
     for reader in readers where reader.source.table == table && !reader.isSignalled {
       reader.isSignalled = true
       nextDeadline = .zero
@@ -114,7 +128,7 @@ final class WatchHub {
   }
 
   /// Handles the node's reply to a request of `advance`.
-  func received(_ reply: Reply, to id: RequestID, at now: Instant) {
+  package func received(_ reply: Reply, to id: RequestID, at now: Instant) {
     nextDeadline = .zero
     switch calls.removeValue(forKey: id) {
     case .open(let group)?:
@@ -126,7 +140,7 @@ final class WatchHub {
   }
 
   /// Ends the watchers that are queued or have a reader.
-  func endAll(_ problem: Problem) {
+  package func endAll(_ problem: Problem) {
     for watcher in queue.removeExpired(at: .never) + readers.flatMap(\.watchers) { end(watcher, problem) }
   }
 
@@ -151,7 +165,7 @@ final class WatchHub {
       for watcher in group.watchers { end(watcher, reply.problem ?? Self.unexpectedReply) }
       return
     }
-    let reader = WatchReader(of: table, in: group.scope, at: now)
+    let reader = WatchReader(of: table, in: group.scope, seed: random.next(), at: now)
     for (watcher, range) in zip(group.watchers, page.ranges) where watcher.output != nil {
       switch range {
       case .failure(let problem): end(watcher, problem)
@@ -184,7 +198,7 @@ final class WatchHub {
   // MARK: - Work
 
   /// Does the work that is due, and returns the requests for the node.
-  func advance(at now: Instant) -> [Request] {
+  package func advance(at now: Instant) -> [Request] {
     if now >= nextCheck { check(at: now) }
     send(at: now)
     // No watcher may move to a shared reader that has stopped for lack of watchers.
@@ -206,7 +220,7 @@ final class WatchHub {
   /// Ends the watchers that have waited too long. The other blocked ones try again, because not every cause is reported when it ends.
   private func check(at now: Instant) {
     nextCheck = now + Self.checkInterval
-    for watcher in queue.removeExpired(at: now) { end(watcher, .overloaded("too many watches are starting or behind")) }
+    for watcher in queue.removeExpired(at: now) { end(watcher, Self.tooManyReaders) }
     for reader in readers where reader.blockedCount > 0 {
       for watcher in reader.blockedWatchers {
         if now - (watcher.blockedSince ?? now) >= limits.stallTime {
@@ -275,7 +289,7 @@ final class WatchHub {
       reader.roundBegunAt = now
       reader.isSignalled = false
     }
-    fetch(reader, from: cursor, until: now + FeedStream.pageTime)
+    fetch(reader, from: cursor, until: now + limits.pageTime)
     return .never
   }
 
@@ -295,7 +309,7 @@ final class WatchHub {
     }
     guard isShared(reader) || now >= reader.position.receivedAt + Self.slowWatcherWait else { return false }
     if readerCount < limits.readersMax {
-      readers.append(reader.splitOffBlocked(at: now))
+      readers.append(reader.splitOffBlocked(seed: random.next(), at: now))
     } else {
       for watcher in reader.blockedWatchers { evict(watcher, because: "too many clients are behind") }
     }
