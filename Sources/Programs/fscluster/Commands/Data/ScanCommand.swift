@@ -21,13 +21,7 @@ struct ScanCommand: ParsableCommand {
   private static let pageRows = 1000
 
   @OptionGroup var table: TableName
-  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Only keys with this prefix.", valueName: "key"))
-  var prefix: [String] = []
-  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The lower bound, inclusive.", valueName: "key"))
-  var start: [String] = []
-  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The upper bound, exclusive.", valueName: "key"))
-  var end: [String] = []
-  @OptionGroup var syntax: KeySyntax
+  @OptionGroup var bounds: KeyBounds
   @Flag(help: "Print the rows in descending order.") var reverse = false
   @Option(help: ArgumentHelp("The maximum number of rows (default: all).", valueName: "number")) var limit: Int?
   @OptionGroup var format: RowOutputOptions
@@ -39,7 +33,8 @@ struct ScanCommand: ParsableCommand {
   }
 
   func run() throws(CommandError) {
-    let (range, columns) = (try rangeParameters(), try format.parameters())
+    let range = try bounds.parameters() + (reverse ? ["order=desc"] : [])
+    let columns = try format.parameters()
     let cluster = try Cluster(scope.applied(to: connection.clientConfiguration()))
     var output = RowOutput(isJSON: format.json)
     let wanted = limit ?? Int.max
@@ -59,14 +54,5 @@ struct ScanCommand: ParsableCommand {
         }
       } catch { throw error.occurring(after: count, "printed") }
     } while cursor != nil && count < wanted
-  }
-
-  private func rangeParameters() throws(CommandError) -> [String] {
-    var parameters: [String] = []
-    for (name, values) in [("prefix_key", prefix), ("start_key", start), ("end_key", end)] where !values.isEmpty {
-      parameters.append("\(name)=\(try syntax.key(values).inQuery)")
-    }
-    if reverse { parameters.append("order=desc") }
-    return parameters
   }
 }

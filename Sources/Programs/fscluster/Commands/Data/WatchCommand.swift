@@ -18,13 +18,7 @@ struct WatchCommand: ParsableCommand {
   @Argument(help: "The table (default: all tables).") var table: String?
   @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Only the row with this key.", valueName: "key"))
   var key: [String] = []
-  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Only keys with this prefix.", valueName: "key"))
-  var prefix: [String] = []
-  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The lower bound, inclusive.", valueName: "key"))
-  var start: [String] = []
-  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The upper bound, exclusive.", valueName: "key"))
-  var end: [String] = []
-  @OptionGroup var syntax: KeySyntax
+  @OptionGroup var bounds: KeyBounds
   @Option(help: ArgumentHelp("Start after this checkpoint (default: now).", valueName: "timestamp")) var after: UInt64?
   @Flag(help: "Start with the current rows.") var snapshot = false
   @Flag(inversion: .prefixedNo, help: "Wait for further changes after the present ones.") var follow = true
@@ -38,13 +32,10 @@ struct WatchCommand: ParsableCommand {
   func validate() throws {
     if table != nil, subscription != nil { throw ValidationError("A subscription has its own table: omit the table.") }
     if after != nil, snapshot { throw ValidationError("--after and --snapshot cannot be combined.") }
-    if table == nil, !selection.isEmpty { throw ValidationError("--key, --prefix, --start and --end need a table.") }
-    if !key.isEmpty, selection.count > 1 { throw ValidationError("Give either --key, or the bounds of a range.") }
-  }
-
-  /// The parameters that select keys, with their values.
-  private var selection: [(String, [String])] {
-    [("key", key), ("prefix_key", prefix), ("start_key", start), ("end_key", end)].filter { !$0.1.isEmpty }
+    if table == nil, !key.isEmpty || !bounds.isEmpty {
+      throw ValidationError("--key, --prefix, --start and --end need a table.")
+    }
+    if !key.isEmpty, !bounds.isEmpty { throw ValidationError("Give either --key, or the bounds of a range.") }
   }
 
   func run() throws(CommandError) {
@@ -53,8 +44,7 @@ struct WatchCommand: ParsableCommand {
       table, subscription, after, snapshot
     )
     options.follows = follow
-    var parameters: [String] = []
-    for (name, values) in selection { parameters.append("\(name)=\(try syntax.key(values).inQuery)") }
+    let parameters = try key.isEmpty ? bounds.parameters() : ["key=\(bounds.syntax.key(key).inQuery)"]
     if !parameters.isEmpty { options.selection = parameters }
     let configuration = try scope.applied(to: connection.clientConfiguration())
     let (cluster, stream) = (

@@ -1,0 +1,24 @@
+import ArgumentParser
+import FSAdmin
+
+/// The options that select a range of primary keys.
+struct KeyBounds: ParsableArguments {
+  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Only keys with this prefix.", valueName: "key"))
+  var prefix: [String] = []
+  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The lower bound, inclusive.", valueName: "key"))
+  var start: [String] = []
+  @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("The upper bound, exclusive.", valueName: "key"))
+  var end: [String] = []
+  @OptionGroup var syntax: KeySyntax
+
+  var isEmpty: Bool { prefix.isEmpty && start.isEmpty && end.isEmpty }
+
+  /// Returns the parameters of a scan or a watch, each as `name=value`.
+  func parameters() throws(CommandError) -> [String] {
+    var parameters: [String] = []
+    for (name, values) in [("prefix_key", prefix), ("start_key", start), ("end_key", end)] where !values.isEmpty {
+      parameters.append("\(name)=\(try syntax.key(values).inQuery)")
+    }
+    return parameters
+  }
+}
