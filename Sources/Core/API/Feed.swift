@@ -21,6 +21,14 @@ package enum FeedCall: Equatable, Sendable {
     case .open, .next, .listSubscriptions: false
     }
   }
+
+  package var isForWatchers: Bool {
+    switch self {
+    case .open(let options): !options.selections.isEmpty
+    case .next(let cursor): cursor.isForWatchers
+    case .subscribe, .resubscribe, .listSubscriptions: false
+    }
+  }
 }
 
 /// The rows that a watcher asks for, not yet checked against the table (Docs/Decisions/0218).
@@ -85,6 +93,8 @@ package struct FeedCursor: Equatable, Sendable {
   package var subscription: String?
   /// A standby's feed has idempotency records, and a round ends at each new table.
   package var isForLink = false
+  /// Whether the feed serves watches, which apply row-level security where other feeds are refused.
+  package var isForWatchers = false
   /// A feed that does not follow ends at the first checkpoint from `end` on.
   package var follows = true
   package var end: Timestamp?

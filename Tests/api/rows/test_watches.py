@@ -186,15 +186,51 @@ class KeyWatches(TransactionCase):
         unrestricted, of_ann, of_bob = (self.watch(client, key=1) for client in (None, ann, bob))
         self.fails("forbidden", eve.call, "GET", f"/v1/watch?table={self.name}&key=1")
 
-        def assert_ends_before(watch, value):
+        def assert_ends_before(watch, value, code):
             written = etag(table.put(1, value))
-            self.assert_aborted(watch, "forbidden")
+            self.assert_aborted(watch, code)
             return written
 
         self.admin.execute(f"revoke select on {self.name} from ann")
-        self.assertEqual(len(of_bob.through(assert_ends_before(of_ann, 1))[0]), 1)
+        self.assertEqual(len(of_bob.through(assert_ends_before(of_ann, 1, "forbidden"))[0]), 1)
         self.admin.execute(f"alter table {self.name} enable row level security")
-        self.assertEqual(len(unrestricted.through(assert_ends_before(of_bob, 2))[0]), 2)
+        self.assertEqual(len(unrestricted.through(assert_ends_before(of_bob, 2, "cursor-too-old"))[0]), 2)
+
+    def test_a_watch_has_only_the_rows_that_policies_show(self):
+        self.admin.execute("create role tenant login in role fs_changes; create table hidden (v int); grant select on hidden to tenant")
+        self.admin.execute("insert into hidden values (9)")
+        tenant = self.client.via(2).using({"authorization": f"Bearer {self.cluster.make_token('tenant')}"})
+        for self.name, options in (("typed_policies", {}), ("sql_policies", {"sql": True})):
+            table = self.database.create(self.name, **options)
+            table.write({1: 1, 2: -1})
+            self.admin.execute(f"""grant select on {self.name} to tenant; alter table {self.name} enable row level security;
+                                   create policy shown on {self.name} using (v > 0 and v not in (table hidden) and padding is distinct from 'x')""")
+            watch, unrestricted = self.watch(tenant, snapshot="true"), self.watch()
+            rows, start = watch.through(0)
+            self.assertEqual(brief(rows), [("r", 1, None, 1)])
+            # Another change of the table ends no watch.
+            self.admin.execute(f"comment on table {self.name} is 'watched'")
+            for key, value in ((1, 2), (2, -2), (2, 3), (1, 9), (1, None), (3, -1), (2, None)):
+                table.write({key: value})
+            last = etag(table.put(4, 4))
+            expected = [("u", 1, 1, 2), ("c", 2, None, 3), ("d", 1, 2, None), ("d", 2, 3, None), ("c", 4, None, 4)]
+            self.assertCountEqual(brief(watch.through(last)[0]), expected)
+            self.assertEqual(len(unrestricted.through(last)[0]), 8)
+            self.assertCountEqual(brief(self.watch(tenant, after=start).through(last)[0]), expected)
+            self.fails("forbidden", tenant.call, "GET", f"/v1/changes?table={self.name}&follow=false")
+            self.admin.execute(f"alter policy shown on {self.name} using (true)")
+            self.assert_aborted(watch, "cursor-too-old")
+            self.fails("cursor-too-old", tenant.call, "GET", f"/v1/watch?table={self.name}&after={start}&follow=false")
+
+    def test_small_changes_of_sql_need_no_worker_thread(self):
+        self.admin.execute(f"""create table {self.name} (k bigint primary key, v bigint); create role reader login in role fs_changes;
+                               grant select on {self.name} to reader""")
+        # Only n3 serves the watch.
+        watch = self.watch(self.client.via(3).using({"authorization": f"Bearer {self.cluster.make_token('reader')}"}), key=1)
+        before = self.cluster.metric(3, "filestore_sql_worker_moves_total")
+        for value in range(40):
+            self.assertEqual(len(watch.through(etag(self.client.put(1, value)))[0]), 1)
+        self.assertLess(self.cluster.metric(3, "filestore_sql_worker_moves_total") - before, 20)
 
     def test_a_slow_watcher_delays_nobody_and_catches_up(self):
         table = self.database.create(self.name)

@@ -12,7 +12,7 @@
 //
 // 1. A watcher is sent each change of its keys once, and a checkpoint only after all changes up to it and before any later one.
 // 2. A shared reader waits for no client while it has other watchers.
-// 3. A reader holds at most one page, and `WatchLimits` bounds the readers.
+// 3. A reader holds at most one page, and `WatchLimits` bounds the readers. No role can take all readers or all watchers.
 
 import DequeModule
 import FSAPI
@@ -35,6 +35,10 @@ package struct WatchLimits: Sendable {
   var pageTime = Nanoseconds.seconds(30)
 
   package init() {}
+
+  /// Whether a role that holds some of a limit may take one more. It may hold three times as much as is free, so the first role can
+  /// have three quarters, the next one three quarters of the rest, and so on.
+  static func allowsMore(held: Int, free: Int) -> Bool { held < 3 * free }
 }
 
 /// Serves the watchers of one lane from as few feeds as possible. It does no I/O: the caller passes its requests to the node.
@@ -50,9 +54,11 @@ package final class WatchHub {
   private var readers: [WatchReader] = []
   /// Never iterated.
   private var shared: [WatchReader.Source: WatchReader] = [:]
-  /// The calls that have no reply yet. Never iterated.
+  /// The calls that have no reply yet. Iterated only where the order does not matter.
   private var calls: [RequestID: Call] = [:]
   private var openingCount = 0
+  /// By `Watcher.role`. Never iterated.
+  private var watcherCounts: [Name?: Int] = [:]
   private var lastCall: UInt32 = 0
   private var requests: [Request] = []
   /// The watchers that can send. Some may have ended.
@@ -90,6 +96,20 @@ package final class WatchHub {
 
   package static func isOwn(_ id: RequestID) -> Bool { id.rawValue & 0xFFFF_FFFF == requestSlot }
 
+  /// Returns why another watcher of this scope's user cannot be accepted, or nil if it can.
+  package func obstacle(toWatcherIn scope: TableScope) -> String? {
+    let free = limits.watchersMax - watcherCount
+    guard free > 0 else { return "the limit of \(limits.watchersMax) watchers is reached" }
+    let held = watcherCounts[scope.role] ?? 0
+    return WatchLimits.allowsMore(held: held, free: free) ? nil : "your role has its share of \(held) watchers"
+  }
+
+  private func allowsReader(for role: Name?) -> Bool {
+    var held = readers.count { $0.scope.role == role }
+    for case .open(let group) in calls.values where group.scope.role == role { held += 1 }
+    return WatchLimits.allowsMore(held: held, free: limits.readersMax - readerCount)
+  }
+
   // MARK: - Events
 
   /// Accepts a watcher that has an output. `scope.user` must be set unless its privileges need no check. `timeout` applies until the
@@ -98,6 +118,8 @@ package final class WatchHub {
     _ watcher: Watcher, _ options: FeedOptions, in scope: TableScope, timeout: Nanoseconds, at now: Instant
   ) {
     watcherCount += 1
+    watcher.role = scope.role
+    watcherCounts[watcher.role, default: 0] += 1
     queue.add(watcher, options, in: scope, timeout: timeout, at: now)
     nextDeadline = .zero
   }
@@ -106,6 +128,7 @@ package final class WatchHub {
   package func remove(_ watcher: Watcher) {
     guard watcher.output.take() != nil else { return }
     watcherCount -= 1
+    watcherCounts[watcher.role] = watcherCounts[watcher.role].flatMap { $0 > 1 ? $0 - 1 : nil }
     watcher.membership?.reader.remove(watcher)
     watcher.dropDelivery()
     nextDeadline = .zero
@@ -209,12 +232,16 @@ package final class WatchHub {
     let ordered = readers.filter(isShared) + readers.filter { !isShared($0) }
     for reader in ordered { deadline = min(deadline, advance(reader, signalledCount: signalledCount, at: now)) }
     removeUnusedReaders()
-    while openingCount < limits.openingMax, readerCount < limits.readersMax, let group = queue.popFirst() {
+    while openingCount < limits.openingMax, let group = nextGroup() {
       open(group)
     }
     if !queue.isEmpty || readers.contains(where: { $0.blockedCount > 0 }) { deadline = min(deadline, nextCheck) }
     nextDeadline = ready.isEmpty ? deadline : .zero
     return exchange(&requests, with: [])
+  }
+
+  private func nextGroup() -> WatchQueue.Group? {
+    readerCount < limits.readersMax ? queue.popFirst(ofRoleWhere: allowsReader) : nil
   }
 
   /// Ends the watchers that have waited too long. The other blocked ones try again, because not every cause is reported when it ends.
@@ -308,7 +335,7 @@ package final class WatchHub {
       return false
     }
     guard isShared(reader) || now >= reader.position.receivedAt + Self.slowWatcherWait else { return false }
-    if readerCount < limits.readersMax {
+    if allowsReader(for: reader.scope.role) {
       readers.append(reader.splitOffBlocked(seed: random.next(), at: now))
     } else {
       for watcher in reader.blockedWatchers { evict(watcher, because: "too many clients are behind") }
@@ -328,6 +355,7 @@ package final class WatchHub {
 
   private func fetch(_ reader: WatchReader, from position: FeedCursor, until deadline: Instant) {
     var cursor = position
+    cursor.isForWatchers = true
     if cursor.follows {
       // The node then runs one round at once, and returns its checkpoint even if nothing has changed.
       cursor.pollAt = .zero

@@ -16,6 +16,11 @@ struct WatchScope: Hashable {
   }
 }
 
+extension TableScope {
+  /// Nil for the administrator.
+  var role: Name? { user.map { Name($0) } }
+}
+
 /// One feed of a table, and the watchers that get their changes from it.
 ///
 /// Invariants:

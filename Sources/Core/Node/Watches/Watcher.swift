@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSSchema
 import FSTables
 
 /// What a client asks to watch.
@@ -48,6 +49,8 @@ package final class Watcher {
   }
 
   let selection: KeySelection
+  /// Whose share it counts against.
+  var role: Name?
   /// Nil once the watch has ended.
   package var output: (any WatchOutput)?
   /// Set while it has a reader.

@@ -27,7 +27,11 @@ struct FeedAccess {
       guard StorageName.isStored(table.name) else { return try authorize(implicit: table, isAudited: isAudited) }
       return try access.require(.readAllData, to: "read the changes of a stored table")
     }
-    try check(source.requirements, isAudited: isAudited)
+    var requirements = source.requirements
+    if WatchedRows.applies(to: source, call) {
+      for position in requirements.indices { requirements[position].unfilteredTable = nil }
+    }
+    try check(requirements, isAudited: isAudited)
     // An access list under the storage's name may have been a successor's, unless the table is still current.
     guard source.table.descriptor.hasNamedStorage, source.end == nil, try !readsAllRows(),
       try !call.node.readRetention().isCurrent(table.id)

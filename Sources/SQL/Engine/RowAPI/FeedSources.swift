@@ -81,6 +81,8 @@ final class FeedSources {
 
   func database(of storage: String) throws -> Database {
     guard let token = StorageName.parse(storage)?.token else { return .existing(.standard) }
+    // The default database is never dropped, so even an old catalog shows that without a request.
+    if call.node.engine.catalog(of: .standard).table(storedIn: storage) != nil { return .existing(.standard) }
     let database = try databases[token] ?? findDatabase(token)
     databases[token] = database
     return database
@@ -114,9 +116,12 @@ final class FeedSources {
   }
 
   private func namedSource(_ stored: Table) throws -> FeedSource? {
-    if namedSources.isEmpty { try call.node.perform(.refreshDirectory) }
-    let directory = call.node.engine.directory
-    guard directory.clusterVersion >= .third, CatalogTable(.standard, in: directory) != nil else { return nil }
+    var mayHaveDescriptor: Bool {
+      let directory = call.node.engine.directory
+      return directory.clusterVersion >= .third && CatalogTable(.standard, in: directory) != nil
+    }
+    if namedSources.isEmpty, !mayHaveDescriptor { try call.node.perform(.refreshDirectory) }
+    guard mayHaveDescriptor else { return nil }
     let current = try reading(.standard) { transaction in
       try transaction.stored.table(storedIn: stored.name).map { table in
         FeedSource(
@@ -137,7 +142,8 @@ final class FeedSources {
   }
 
   private func retiredSource(_ storage: String, lineage: Timestamp) throws -> FeedSource? {
-    try reading(.standard) { transaction in
+    call.node.leaveLane()
+    return try reading(.standard) { transaction in
       if retiredOIDs[lineage.rawValue] == nil {
         try transaction.storage.scan(transaction.catalogTable().retired, .never) { rows in
           for row in rows {
@@ -176,6 +182,7 @@ final class FeedSources {
   private func retiredSource(_ storage: String, id: OID, _ transaction: SQLTransaction) throws -> FeedSource? {
     let state = try transaction.storage.inspect([transaction.catalogTable().key(.retired(id))], .snapshot)[0]
     guard let row = state.row, let retiredAt = state.version else { return nil }
+    call.node.leaveLane()
     let retired = try RetiredTable(json: Array(KeyValueTable.value(in: row)))
     guard retired.table.storage == storage, !retired.table.columns.isEmpty else { return nil }
     let table = retired.resolvedTable

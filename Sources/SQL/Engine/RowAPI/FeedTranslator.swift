@@ -26,6 +26,9 @@ final class FeedTranslator {
   private var jsonBytes: Int { RowTable.jsonBytes(forBytes: values.byteCount) }
   private var isUnscoped: Bool { call.request.scope.database == nil && call.request.scope.schema == nil }
 
+  /// The work that is counted for an event, apart from its rows (`WorkCounter`).
+  private static let eventWork = 16
+
   init(_ call: RowCall) {
     self.call = call
     sources = FeedSources(call)
@@ -33,6 +36,9 @@ final class FeedTranslator {
   }
 
   func run(_ feed: FeedCall) throws -> Reply {
+    // A watch's pages are small and urgent. On a busy node, a worker thread would wait for the CPU after each of their requests.
+    let staysOnLane = if case .next = feed { feed.isForWatchers } else { false }
+    if !staysOnLane { call.node.leaveLane() }
     var reply =
       switch feed {
       case .subscribe(let name, let table, let owner): try FeedOpener(call).subscribe(name, to: table, owner: owner)
@@ -45,7 +51,14 @@ final class FeedTranslator {
     }
     guard let stored = reply.page else { return reply }
     let cursor = FeedCursor(skippingChunksAfter: stored)
-    let page = try translate(FeedPage(stored.events, cursor: cursor, isLast: stored.isLast))
+    let start: Timestamp? =
+      switch feed {
+      case .open(let options): options.after
+      case .next(let previous): (previous.backlog?.cursor ?? previous).after
+      case .subscribe, .resubscribe, .listSubscriptions: nil
+      }
+    let page = try translate(
+      FeedPage(stored.events, cursor: cursor, isLast: stored.isLast), after: start ?? cursor.after)
     reply.page = FeedPage(page.events, cursor: page.cursor, isLast: page.isLast, ranges: stored.ranges)
     guard jsonBytes > 0, let encode = call.request.encodeEvents else { return reply }
     try SQLLimits.checkMemory(jsonBytes)
@@ -61,26 +74,31 @@ final class FeedTranslator {
     throw Problem.replaced(source.table.descriptor)
   }
 
-  private func translate(_ page: FeedPage) throws -> FeedPage {
+  /// `checkpoint` is the one that precedes the page.
+  private func translate(_ page: FeedPage, after checkpoint: Timestamp) throws -> FeedPage {
     let followed = try page.cursor.table.map { try FeedOpener.storedTable($0, call.node) }
     var seen: Set<TableID> = []
     let tables = page.events.compactMap(\.tableWithRow).filter { seen.insert($0.id).inserted }
     // The page may have changes that are later than a revocation, so it is checked once it has been read.
     let access = FeedAccess(call, sources)
-    if !call.access.isAdministrator { try access.authorize(followed) }
+    if !call.access.isAdministrator, followed == nil || tables.isEmpty { try access.authorize(followed) }
     for table in tables { try access.authorize(table, isAudited: true) }
     var events: [FeedEvent] = []
     var rest = page.events[...]
+    if !call.access.isAdministrator, let followed, let source = try sources.source(followed),
+      let rows = WatchedRows(of: followed, source, call)
+    {
+      rest = try rows.filter(page.events, after: checkpoint, sources)[...]
+    }
     while jsonBytes < LargeValueReader.batchBytes, let event = rest.popFirst() {
       events += try translate(event, in: page.cursor)
     }
     try checkSkipped(tables)
     guard rest.isEmpty else { return FeedPage(events, cursor: Self.cursor(postponing: rest, of: page), isLast: false) }
-    guard case .checkpoint(let checkpoint)? = events.last, let followed,
-      let drop = try drop(of: followed, by: checkpoint)
+    guard case .checkpoint(let last)? = events.last, let followed, let drop = try drop(of: followed, by: last)
     else { return FeedPage(events, cursor: page.cursor, isLast: page.isLast) }
     // A consumer that resumes by name at the drop gets all changes of the next table with that name.
-    let end = page.cursor.subscription == nil ? drop.mark : checkpoint
+    let end = page.cursor.subscription == nil ? drop.mark : last
     if page.cursor.subscription != nil {
       call.node.engine.sweeps.requestSurvey()
       call.node.host.requestSweep()
@@ -116,6 +134,7 @@ final class FeedTranslator {
       throw Problem.cursorTooOld(because: "the definition of its table is gone")
     }
     guard let end = source.end, end.timestamp <= checkpoint.timestamp else { return nil }
+    call.node.leaveLane()
     let table = source.table.descriptor
     guard case .dropped = end else { throw Problem.replaced(table) }
     return SQLChange(
@@ -141,6 +160,7 @@ final class FeedTranslator {
       if cursor.table != nil { try checkNotReplaced(table) }
       return try inScope([schemaChange(.drop, of: source, at: mark)])
     case .change(let change, let table, let time), .row(let change, let table, let time):
+      call.node.charge(work: Self.eventWork)
       let isNamed = !StorageName.isStored(table.name)
       if isNamed, try sources.source(table) == nil { return unchanged(event) }
       let isSnapshot = if case .row = event { true } else { false }
@@ -171,6 +191,7 @@ final class FeedTranslator {
   private func schemaChange(_ action: SQLChange.SchemaAction, of source: FeedSource, at mark: TimeMark) throws
     -> SQLChange
   {
+    call.node.leaveLane()
     let table = source.table.descriptor
     let json = try sources.reading(source.database) { _ in TableDefinitions.describe(table, call) }
     return SQLChange(table: table.name, scope: source.scope, .schema(action, description: json), at: mark)
@@ -200,6 +221,7 @@ final class FeedTranslator {
   {
     guard let source = try sources.source(stored), source.table.typed != nil || !TableLayout.isChunk(key: change.key)
     else { return [] }
+    call.node.charge(work: change.translationWork)
     let table = source.table
     let layout = layouts[stored.id] ?? TableLayout(table.descriptor, index: table.descriptor.primaryKey, in: stored)
     layouts[stored.id] = layout
@@ -272,6 +294,11 @@ final class FeedTranslator {
       }
     }
   }
+}
+
+extension RowChange {
+  /// The work of decoding and converting its rows (`WorkCounter`).
+  var translationWork: Int { 32 + ((before?.count ?? 0) + (after?.count ?? 0)) / 2 }
 }
 
 extension Problem {

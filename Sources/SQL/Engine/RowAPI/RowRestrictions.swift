@@ -63,6 +63,12 @@ final class RowRestrictions {
       test, reader.decode(key: row.key, row: row.row, with: test.decoder, in: layout, from: source, statement))
   }
 
+  /// Whether the policies for SELECT show a row, which must have all its large values.
+  func shows(_ row: [Datum], of table: TableDescriptor) throws -> Bool {
+    guard let test = try test(.existing, for: [.select], of: table) else { return true }
+    return try run(test, test.decoder.positions.map { row[$0] }) == nil
+  }
+
   /// Throws 42501 unless the policies allow the new row of a change, which must have all its large values.
   func check(_ change: @autoclosure () throws -> TableWriter.Change, isInsertion: Bool, of table: TableDescriptor)
     throws

@@ -108,9 +108,7 @@ package final class TableService {
     case .listTables, .describeTable, .createTable, .alterTable, .dropTable:
       return try TableDefinitions(call).run()
     case .clientLease(let request): return try LeaseCalls(call: call).run(request)
-    case .feed(let feed):
-      session.leaveLane()
-      return try FeedTranslator(call).run(feed)
+    case .feed(let feed): return try FeedTranslator(call).run(feed)
     case .idempotent(let key, let write): return try RowWrites(call, write).run(once: key)
     case let operation where operation.isRowWrite: return try RowWrites(call, operation).run(once: nil)
     default: return try RowReads(call).run()

@@ -38,6 +38,7 @@ package final class FeedValues {
     for side in large.indices {
       for pointer in large[side] {
         guard let position = layout.decoder.index(ofColumn: pointer.column) else { continue }
+        node.leaveLane()
         byteCount += pointer.byteCount
         let isKept = large[1 - side].contains(pointer)
         if side == 1, isKept, let value = rows[0]?[position] {

@@ -15,7 +15,6 @@ final class KeyWatchHandler {
   private let identities: CredentialChecker
   private let streams: WatchStreams
   private let clock: TurnClock
-  private let limits: WatchLimits
   /// The tables for which the lanes send signals.
   private var announced: [TableID] = []
 
@@ -27,7 +26,6 @@ final class KeyWatchHandler {
     self.inbox = inbox
     self.lanes = lanes
     self.clock = clock
-    self.limits = limits
     self.availability = availability
     self.access = access
     self.identities = identities
@@ -39,13 +37,15 @@ final class KeyWatchHandler {
     _ request: WatchRequest, in scope: TableScope?, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle,
     _ connection: Connection, _ session: ServerSession
   ) {
-    if let problem = rejection(in: scope) { return streams.replies.respond(problem, to: handle, session) }
     let caller = identities.caller(view, connection)
     var options = request.options
     options.user = caller.user
     // A reader's calls belong to no connection, so they must name their user.
     var checked = scope ?? TableScope()
     if !caller.isAdministrator { checked.user = caller.user }
+    if let problem = rejection(in: checked, isStorage: scope == .storage) {
+      return streams.replies.respond(problem, to: handle, session)
+    }
     let watcher = Watcher(request)
     let stream = WatchStream(watcher, of: hub, handle, connection, session, streams)
     watcher.output = stream
@@ -54,10 +54,9 @@ final class KeyWatchHandler {
     hub.add(watcher, options, in: checked, timeout: timeout, at: clock.now)
   }
 
-  private func rejection(in scope: TableScope?) -> Problem? {
-    if scope == .storage { return Problem(.invalidArgument, "Stored tables cannot be watched. Use GET /v1/changes.") }
-    guard hub.watcherCount >= limits.watchersMax else { return availability.endOfService }
-    return .overloaded("the limit of \(limits.watchersMax) watchers is reached")
+  private func rejection(in scope: TableScope, isStorage: Bool) -> Problem? {
+    if isStorage { return Problem(.invalidArgument, "Stored tables cannot be watched. Use GET /v1/changes.") }
+    return hub.obstacle(toWatcherIn: scope).map(Problem.overloaded) ?? availability.endOfService
   }
 
   /// Removes the replies to the hub's requests, and passes them to the hub. Returns whether there were any.

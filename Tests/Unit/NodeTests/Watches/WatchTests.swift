@@ -240,6 +240,34 @@ private final class WatchModel {
     #expect(other.changes.isEmpty && other.checkpoints.count == 2)
   }
 
+  @Test func noRoleTakesAllWatchers() {
+    var limits = WatchLimits()
+    limits.watchersMax = 16
+    let model = WatchModel(limits: limits)
+    let counts = ["first", "second", "third", "fourth"].map { user in
+      var scope = TableScope()
+      scope.user = user
+      let before = model.hub.watcherCount
+      while model.hub.obstacle(toWatcherIn: scope) == nil { model.watch(0..<1, user: user) }
+      return model.hub.watcherCount - before
+    }
+    #expect(counts == [12, 3, 1, 0])
+  }
+
+  @Test func noRoleTakesAllReaders() {
+    var limits = WatchLimits()
+    limits.readersMax = 4
+    let model = WatchModel(limits: limits)
+    for _ in 0..<6 { model.write(0) }
+    // Each has a start of its own, and never catches up.
+    for start in 1...6 as ClosedRange<UInt64> { model.watch(0..<1, after: start, user: "greedy").credit = 0 }
+    model.run(milliseconds: 100)
+    #expect(model.hub.readerCount == 3)
+    let other = model.watch(0..<1, user: "other")
+    model.run(milliseconds: 100)
+    #expect(other.checkpoints.count == 1)
+  }
+
   @Test func eachUserNeedsAReaderAndTheReadersAreLimited() {
     var limits = WatchLimits()
     limits.readersMax = 2
