@@ -67,6 +67,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "URL of an OTLP/HTTP receiver for traces, such as http://localhost:4318.") var otlpEndpoint: String?
   @Option(help: "File with the CA certificates of an https receiver for traces.") var otlpCa: String?
   @Option(help: "Directory with the files that a subscription may name.") var subscriptionFiles: String?
+  @Option(help: "Directory with the control files and scripts of extensions.") var extensionDirectory: String?
   @Option(help: "Fraction of the requests without a traceparent that are traced, from 0 to 1.") var traceSample: String?
   @Option(help: "Fault injection, for tests: on or off.") var faults: String?
   @Option(help: "Disable TLS (loopback addresses only): on or off.") var insecure: String?
@@ -98,7 +99,8 @@ struct Filestored: ParsableCommand {
       (.advertise, advertise),
       (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
       (.otlpEndpoint, otlpEndpoint), (.otlpCA, otlpCa), (.traceSample, traceSample),
-      (.subscriptionFiles, subscriptionFiles), (.databaseShardSize, databaseShardSize),
+      (.subscriptionFiles, subscriptionFiles), (.extensionDirectory, extensionDirectory),
+      (.databaseShardSize, databaseShardSize),
       (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize), (.slowStatement, slowStatement),
       (.autoAnalyze, autoAnalyze), (.idleInTransactionSessionTimeout, idleInTransactionSessionTimeout),
       (.idleSessionTimeout, idleSessionTimeout), (.allowPlaintext, allowPlaintext),

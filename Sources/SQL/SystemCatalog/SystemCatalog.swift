@@ -57,6 +57,7 @@ extension FunctionTable {
     StatementFunctions.add(to: &table)
     CollationListing.addFunctions(to: &table)
     table.addNew(ToolFunctions.add)
+    table.addNew(ExtensionListing.addFunctions)
     return table
   }()
 }

@@ -15,6 +15,8 @@ package struct AddOnDescriptor: Codable, Sendable {
   /// The extension of which this is a member.
   package var extensionOID: OID?
   package var version: String?
+  /// Set for an extension that is not built in.
+  package var contents: ExtensionContents?
   /// For each token type in the order of their numbers, the OIDs of its dictionaries.
   package var mappings: [[OID]]?
   package var dictionary: DictionaryDefinition?
@@ -41,6 +43,7 @@ package struct AddOnDescriptor: Codable, Sendable {
 
   /// The distinct OIDs of the objects that this one uses, without the built-in ones.
   package var dependencies: [OID] {
+    if let contents { return contents.required }
     if let operation { return operation.dependencies }
     if let statistics { return [statistics.table] + statistics.usedObjects }
     if let provider = dictionary?.template.provider { return [provider.oid] }

@@ -7,10 +7,16 @@ extension CatalogSnapshot {
   package func addOn(_ oid: OID) -> AddOnDescriptor? { BuiltInAddOns.find(oid) ?? stored.index[oid]?.addOn }
 
   package func addOn(_ kind: AddOnKind, named name: String, in schema: OID) -> AddOnDescriptor? {
-    guard kind != .extension else { return BuiltInExtension(rawValue: name).flatMap { addOn($0.oid) } }
+    guard kind != .extension else { return installedExtension(named: name) }
     if schema == SchemaDescriptor.system.oid, let builtIn = BuiltInAddOns.find(kind, named: name) { return builtIn }
     let candidates = stored.index.candidates(for: AddOnDescriptor.objectName(name, kind, in: schema))
     return candidates.compactMap { $0.addOn }.first { $0.kind == kind && $0.schema == schema && $0.uniqueName == name }
+  }
+
+  package func installedExtension(named name: String) -> AddOnDescriptor? {
+    if let builtIn = BuiltInExtension(rawValue: name).flatMap({ addOn($0.oid) }) { return builtIn }
+    let candidates = stored.index.candidates(for: AddOnDescriptor.objectName(name, .extension, in: 0))
+    return candidates.compactMap { $0.addOn }.first { $0.kind == .extension && $0.name == name }
   }
 
   package func addOns(in schema: OID) -> [AddOnDescriptor] {
@@ -21,13 +27,20 @@ extension CatalogSnapshot {
     stored.index.members(of: .dependents(of: oid)).compactMap { $0.addOn }
   }
 
-  /// Returns the OIDs of the functions, views and dictionaries that an extension has created.
+  /// Returns the OIDs of an extension's members.
   package func members(ofExtension oid: OID) -> [OID] {
-    stored.index.members(of: .dependents(of: oid)).map { $0.oid }.filter { owningExtension(of: $0) == oid }
+    if let contents = addOn(oid)?.contents { return contents.members }
+    return stored.index.members(of: .dependents(of: oid)).map { $0.oid }.filter { owningExtension(of: $0) == oid }
   }
 
   package func owningExtension(of member: OID) -> OID? {
-    routine(member)?.extensionOID ?? addOn(member)?.extensionOID ?? stored.index[member]?.view?.extensionOID
+    let builtIn: OID? = routine(member)?.extensionOID ?? addOn(member)?.extensionOID
+    return builtIn ?? stored.index[member]?.view?.extensionOID ?? scriptExtension(owning: member)?.oid
+  }
+
+  /// Like `owningExtension`, but only for those that are not built in.
+  package func scriptExtension(owning member: OID) -> AddOnDescriptor? {
+    addOns(using: member).first { $0.contents?.members.contains(member) == true }
   }
 
   /// Returns the schema of an extension's members, or nil unless it is installed. Without an extension, it is `pg_catalog`.

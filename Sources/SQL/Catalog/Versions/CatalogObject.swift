@@ -119,7 +119,7 @@ final class CatalogObject: Sendable {
     case .view(let view): return view.objectsOfDefaults + (view.extensionOID.map { [$0] } ?? [])
     case .type(let type): return type.dependencies
     case .routine(let routine): return routine.dependencies
-    case .addOn(let addOn): return addOn.dependencies
+    case .addOn(let addOn): return addOn.dependencies + (addOn.contents?.members ?? [])
     case .publication(let publication): return publication.schemas.map { $0.schema }
     case .sequence(let sequence): return sequence.column.map { [$0.table] } ?? []
     default: return []

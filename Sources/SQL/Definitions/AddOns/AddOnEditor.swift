@@ -100,7 +100,7 @@ struct AddOnEditor {
   }
 
   /// Requires ownership of the object, or for dropping one of text search also that of its schema.
-  private func lock(_ kind: AddOnKind, _ name: Syntax.Name, isDropping: Bool = false) throws -> AddOnDescriptor {
+  func lock(_ kind: AddOnKind, _ name: Syntax.Name, isDropping: Bool = false) throws -> AddOnDescriptor {
     var locked: OID?
     while true {
       let addOn = try editor.names.addOn(kind, name)
@@ -121,6 +121,7 @@ struct AddOnEditor {
     var addOn = old
     switch change {
     case .comment(let text): addOn.comment = text
+    case .member(let member, let isAdded): try ExtensionMembers(editor).change(member, isAdded: isAdded, of: &addOn)
     case .setLanguageOwner: preconditionFailure("a language is not stored")
     case .refreshVersion: try CollationEditor(editor).refreshVersion(of: &addOn)
     case .statisticsTarget(let target, _): try StatisticsEditor(editor).setTarget(target, of: &addOn)
@@ -152,11 +153,12 @@ struct AddOnEditor {
 extension AddOnDescriptor: RestorableObject {
   var entry: CatalogEntry { .addOn(self) }
   var noun: String { kind.rawValue }
-  var asDependency: AddOnDescriptor? { self }
+  var asDependency: AddOnDescriptor? { contents == nil ? self : nil }
   var owningTable: OID? { statistics?.table }
 
   mutating func mapOIDs(_ map: (OID) -> OID) {
     oid = map(oid)
+    contents?.mapOIDs(map)
     mappings = mappings?.map { $0.map(map) }
     if let old = statistics {
       statistics?.table = map(old.table)

@@ -21,6 +21,9 @@ struct CollationEditor {
     do { try AddOnEditor(editor).claimName(of: addOn) } catch let error as SQLError
       where error.state == .duplicateObject
     {
+      if ifNotExists, let existing = editor.names.catalog.addOn(.collation, named: addOn.name, in: addOn.schema) {
+        try editor.transaction.runningScript?.checkIsMember(existing.oid, "collation \(addOn.name)")
+      }
       return try editor.skip(error, if: ifNotExists)
     }
     try editor.save(.addOn(addOn))

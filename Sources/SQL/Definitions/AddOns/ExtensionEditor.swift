@@ -4,7 +4,7 @@ import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
 
-/// Installs, moves and updates extensions.
+/// Installs, moves and updates the built-in extensions, and passes the others to `ScriptExtensionEditor`.
 ///
 /// Functions and dictionaries become ordinary objects of the catalog. They belong to the administrator, so that a role that installs an
 /// extension cannot replace what others call. Types, operators and operator classes are built in, and only become visible.
@@ -14,18 +14,19 @@ struct ExtensionEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  func create(_ name: String, _ options: [Syntax.Option], ifNotExists: Bool) throws {
+  func create(_ name: String, _ options: [Syntax.Option], ifNotExists: Bool, requiredBy dependents: [String] = [])
+    throws
+  {
+    guard Set(options.map(\.name)).count == options.count else {
+      throw SQLError(.syntaxError, "conflicting or redundant options")
+    }
+    if catalog.installedExtension(named: name) == nil { try checkIsOutsideScript("CREATE EXTENSION") }
     guard let provider = BuiltInExtension(rawValue: name) else {
-      throw SQLError(
-        .featureNotSupported, "extension \"\(name)\" is not available",
-        hint: "pg_available_extensions lists the available ones.")
+      return try ScriptExtensionEditor(editor, requiredBy: dependents).create(name, options, ifNotExists: ifNotExists)
     }
     if provider.isNew { try editor.session.require(.third, for: "the extension \(name)") }
     let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
     guard catalog.addOn(provider.oid) == nil else { return try editor.skip(exists, if: ifNotExists) }
-    guard Set(options.map(\.name)).count == options.count else {
-      throw SQLError(.syntaxError, "conflicting or redundant options")
-    }
     try editor.access.require(anyOf: .create, on: Securable(editor.transaction.database))
     try editor.access.require("permission denied to create extension \"\(name)\"") {
       provider.isTrusted || $0.isSuperuser
@@ -49,6 +50,11 @@ struct ExtensionEditor {
     dictionary.dictionary = DictionaryDefinition(.unaccent, [.init("rules", name)])
     try AddOnEditor(editor).claimName(of: dictionary)
     try editor.save(.addOn(dictionary))
+  }
+
+  private func checkIsOutsideScript(_ command: String) throws {
+    guard editor.transaction.runningScript != nil else { return }
+    throw SQLError.unsupported("\(command) in the script of an extension", hint: "Use requires in its control file.")
   }
 
   private func create(_ function: Function, of installed: AddOnDescriptor) throws {
@@ -91,9 +97,17 @@ struct ExtensionEditor {
     installed.schema = try schema(named: name)
     guard installed.schema != old else { return }
     try AddOnEditor(editor).lock(installed.nameKey, in: installed.schema)
+    for other in catalog.addOns(using: installed.oid) where other.contents?.unmovable.contains(installed.oid) == true {
+      throw SQLError(
+        .featureNotSupported, "extension \"\(other.name)\" needs extension \"\(installed.name)\" to stay in its schema")
+    }
     try claimTypeNames(of: installed)
     let members = catalog.members(ofExtension: installed.oid)
     try editor.lock(members.map { .object($0) })
+    if let contents = installed.contents, let source = catalog.schema(old) {
+      try ExtensionMembers(editor).checkCanMove(installed, contents)
+      return try ExtensionMembers(editor).move(members, from: source, to: name)
+    }
     for oid in members {
       if var routine = catalog.routine(oid), routine.schema == old {
         routine.schema = installed.schema
@@ -112,6 +126,8 @@ struct ExtensionEditor {
   }
 
   func update(_ installed: inout AddOnDescriptor, to wanted: String?) throws {
+    try checkIsOutsideScript("ALTER EXTENSION … UPDATE")
+    guard installed.contents == nil else { return try ScriptExtensionEditor(editor).update(&installed, to: wanted) }
     let old = installed.version
     let new = try version(wanted, among: BuiltInExtension(oid: installed.oid)?.versions.drop { $0 != old } ?? [])
     if new == old { editor.notices.add("version \"\(new)\" of extension \"\(installed.name)\" is already installed") }
@@ -126,7 +142,7 @@ struct ExtensionEditor {
       hint: "Use one of \(versions.joined(separator: ", ")).")
   }
 
-  private func schema(named name: String?) throws -> OID {
+  func schema(named name: String?) throws -> OID {
     if name == SchemaDescriptor.system.name, try editor.access.allows(\.isSuperuser) {
       return SchemaDescriptor.system.oid
     }

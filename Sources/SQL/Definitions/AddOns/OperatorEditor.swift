@@ -30,6 +30,7 @@ struct OperatorEditor {
           try editor.skip(error, if: ifExists)
         }
       }
+      for oid in oids.sorted() { try AddOnEditor(editor).checkIsNoMember(oid) }
       try ObjectDropper(editor, cascades: cascades).remove(oids.sorted())
     }
   }
@@ -39,7 +40,7 @@ struct OperatorEditor {
   }
 
   /// Requires ownership of an operator, or of one of the types of a cast.
-  private func lock(_ name: Syntax.OperatorName) throws -> AddOnDescriptor {
+  func lock(_ name: Syntax.OperatorName) throws -> AddOnDescriptor {
     var locked: OID?
     while true {
       let types = try resolve(name.types)

@@ -27,7 +27,9 @@ struct ObjectDropper {
         try InheritanceEditor(editor).lockTables(above: name, for: .drop)
       }
       if kind == .schema {
-        try editor.lockSchema(name.name, ifExists: ifExists).map(dropSchema)
+        guard let schema = try editor.lockSchema(name.name, ifExists: ifExists) else { continue }
+        try AddOnEditor(editor).checkIsNoMember(schema.oid)
+        try dropSchema(schema)
       } else if kind.isType {
         if let type = try TypeEditor(editor).lock(name, kind: kind, toDrop: true, ifExists: ifExists) {
           oids.append(type.oid)
@@ -46,6 +48,7 @@ struct ObjectDropper {
         try editor.skip(editor.names.missingSchema(of: name) ?? error, if: ifExists)
       }
     }
+    for oid in oids { try AddOnEditor(editor).checkIsNoMember(oid) }
     try remove(oids)
   }
 
@@ -60,7 +63,7 @@ struct ObjectDropper {
     if !isSilent { editor.notices.add("drop cascades to \(dependent)") }
   }
 
-  private func describe(_ oid: OID) -> String {
+  func describe(_ oid: OID) -> String {
     if let schema = catalog.schema(oid) { return "schema \(schema.name)" }
     if let addOn = catalog.addOn(oid) { return "\(addOn.kind.rawValue) \(editor.names.displayName(addOn))" }
     return catalog.relation(oid).map { "\($0.kind.rawValue) \(editor.names.displayName($0))" }
@@ -74,6 +77,7 @@ struct ObjectDropper {
     var dropped = Set(roots)
     // A part of one root can depend on another root, as a multirange's constructor does on its range type.
     oids += roots.flatMap { catalog.parts(ofType: $0) }.filter { dropped.insert($0).inserted }
+    var memberSchemas: [SchemaDescriptor] = []
     var position = 0
     while position < oids.count {
       let oid = oids[position]
@@ -95,7 +99,14 @@ struct ObjectDropper {
         oids.append(child)
       }
       oids += catalog.statisticsObjects(of: oid).map { $0.object.oid }.filter { dropped.insert($0).inserted }
-      oids += catalog.members(ofExtension: oid).filter { dropped.insert($0).inserted }
+      for member in catalog.members(ofExtension: oid) where !dropped.contains(member) {
+        if let schema = catalog.schema(member) {
+          memberSchemas.append(schema)
+        } else {
+          dropped.insert(member)
+          oids.append(member)
+        }
+      }
       oids += catalog.parts(ofType: oid).filter { dropped.insert($0).inserted }
       if let whole = catalog.owningType(of: oid), dropped.insert(whole).inserted {
         try cascade(to: describe(whole), from: describe(oid))
@@ -150,6 +161,10 @@ struct ObjectDropper {
       if oid < TableDescriptor.firstImplicitOID { try editor.write(.object(oid), nil) }
     }
     try editor.refresh()
+    for schema in memberSchemas {
+      try editor.lock([.name(schema: 0, schema.name), .object(schema.oid)])
+      try catalog.schema(schema.oid).map(dropSchema)
+    }
   }
 
   /// Returns the new OID of an implicit table that was adopted while the drop waited for its lock.

@@ -16,7 +16,8 @@ extension SchemaEditor {
     }
     try access.require(anyOf: .create, on: Securable(transaction.database))
     try lock([.name(schema: 0, name)])
-    guard names.catalog.schema(named: name) != nil else { return true }
+    guard let existing = names.catalog.schema(named: name) else { return true }
+    if ifNotExists { try transaction.runningScript?.checkIsMember(existing.oid, "schema \(name)") }
     try skip(SQLError(.duplicateSchema, "schema \"\(name)\" already exists"), if: ifNotExists)
     return false
   }

@@ -395,6 +395,9 @@ struct SchemaEditor {
       throw SQLError(.duplicateObject, "type \"\(name.name)\" already exists")
     }
     guard type != nil || names.catalog.relation(named: name.name, in: schema.oid) != nil else { return schema }
+    if ifNotExists, let oid = type?.oid ?? names.catalog.relation(named: name.name, in: schema.oid)?.owningOID {
+      try transaction.runningScript?.checkIsMember(oid, "relation \(name.name)")
+    }
     try skip(SQLError(.duplicateTable, "relation \"\(name.name)\" already exists"), if: ifNotExists)
     return nil
   }

@@ -34,6 +34,7 @@ struct ViewEditor {
     try setOptions(syntax.parameters, of: &view)
     if replaces, let existing = try editor.lockRelation(target) {
       guard case .view(var old) = existing else { throw SQLError.wrongKind(name, .view) }
+      try editor.transaction.runningScript?.checkIsMember(old.oid, "view \(old.name)")
       try checkReplacement(of: old.columns, by: view.columns)
       old.columns += view.columns.dropFirst(old.columns.count)
       old.text = view.text

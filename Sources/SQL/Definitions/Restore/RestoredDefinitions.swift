@@ -53,7 +53,7 @@ final class RestoredDefinitions {
     self.destination = destination
     try placeSchemas()
     // A database has an extension at most once, so one that is installed takes the place of the backup's.
-    let selected = backup.selected.filter { installedExtension(of: $0) == nil }
+    let selected = backup.selected.filter { installedExtension(of: $0) == nil && !omitsExtension($0) }
     for object in selected { try allocateOIDs(of: object) }
     var objects: [any RestorableObject] = []
     for object in selected { objects.append((object as? TableDescriptor).map(detached) ?? object) }
@@ -73,6 +73,19 @@ final class RestoredDefinitions {
 
   private func installedExtension(of object: any RestorableObject) -> AddOnDescriptor? {
     BuiltInExtension(oid: object.extensionOID ?? object.oid).flatMap { live.addOn($0.oid) }
+  }
+
+  /// An extension that is not built in is restored only with all its members. Otherwise those become ordinary objects.
+  private func omitsExtension(_ object: any RestorableObject) -> Bool {
+    guard let addOn = object as? AddOnDescriptor, let contents = addOn.contents else { return false }
+    let selected = Set(backup.selected.map { $0.oid })
+    let isInstalled = live.installedExtension(named: addOn.name) != nil
+    guard isInstalled || !contents.members.allSatisfy({ selected.contains($0) || created[$0] != nil }) else {
+      return false
+    }
+    let reason = isInstalled ? "it is installed" : "it has members in other schemas"
+    warnings.append("the members of extension \(addOn.name) were restored as ordinary objects, because \(reason)")
+    return true
   }
 
   private func newOID(_ oid: OID) -> OID? { created[oid] ?? bound[oid] }

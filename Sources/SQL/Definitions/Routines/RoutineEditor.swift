@@ -53,6 +53,7 @@ struct RoutineEditor {
     if let old = catalog.routine(like: routine) {
       guard replaces else { throw exists(old) }
       try session.access.requireOwnership(of: securable(old))
+      try editor.transaction.runningScript?.checkIsMember(old.oid, "function \(old.signature)")
       try checkReplacement(of: old, by: routine)
       routine.oid = old.oid
       routine.owner = old.owner
@@ -125,7 +126,7 @@ struct RoutineEditor {
     }
   }
 
-  private func alter(_ old: RoutineDescriptor, _ change: Syntax.RoutineChange) throws {
+  func alter(_ old: RoutineDescriptor, _ change: Syntax.RoutineChange) throws {
     var routine = old
     switch change {
     case .attributes(let attributes):
@@ -173,7 +174,7 @@ struct RoutineEditor {
   // MARK: - Names
 
   /// Requires ownership of the routine, or for dropping it also that of its schema.
-  private func lock(_ name: Syntax.RoutineName, isDropping: Bool) throws -> RoutineDescriptor {
+  func lock(_ name: Syntax.RoutineName, isDropping: Bool) throws -> RoutineDescriptor {
     var locked: OID?
     while true {
       let routine = try find(name)

@@ -25,6 +25,7 @@ package struct DefinitionWriter {
     }
     if case .object(let oid) = key {
       try session.nested.checkIsUnused(oid)
+      changes.runningScript?.noteWrite(of: oid, in: transaction.stored)
       guard definitions.adopted == nil || oid.isTemporary else { throw SQLError.concurrentSchemaChange }
     }
     try session.temporary.schema?.noteWrite(of: key, value, in: transaction.catalog)

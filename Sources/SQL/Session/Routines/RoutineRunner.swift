@@ -133,6 +133,15 @@ package final class RoutineRunner {
     }
   }
 
+  /// Runs the statements of an extension's script, and discards their rows.
+  package func run(script: [UInt8]) throws {
+    try inFrame(.volatile) { _ in
+      for statement in try nested.parse(script) where statement.kind != .empty {
+        try nested.run(statement, PositionalArguments([], types: [])) { _, _ in true }
+      }
+    }
+  }
+
   /// Runs a query for a built-in function, with the snapshot and the restrictions of a stable routine.
   package func query(_ text: [UInt8], row: ([Datum], [ResultColumn]) throws -> Bool) throws -> NestedResult {
     try inFrame(.stable) { _ in

@@ -82,6 +82,7 @@ package final class SQLEngine: Sendable {
   package let monitor: StatementMonitor
   /// Nil where no connection to another server is possible, as in the simulator.
   package let subscriptions: (any SubscriptionCommands)?
+  let extensionDirectory: ExtensionDirectory?
   /// Distinguishes the row ids of different nodes.
   private let nonce: Int64
   private let state = SessionMutex(State())
@@ -96,8 +97,10 @@ package final class SQLEngine: Sendable {
     spillDirectory: String? = nil,
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
-    loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil
+    loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil,
+    extensionDirectory: String? = nil
   ) {
+    self.extensionDirectory = extensionDirectory.map(ExtensionDirectory.init)
     self.largeValues = largeValues
     self.loads = loads
     self.subscriptions = subscriptions

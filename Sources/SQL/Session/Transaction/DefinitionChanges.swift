@@ -26,6 +26,7 @@ package final class DefinitionChanges {
   package var expiry = ExpiryChanges()
   /// The OIDs that have been reserved for new objects. They outlast a rollback to a savepoint.
   package var reserved: OIDReservation?
+  package var runningScript: RunningScript?
 
   var hidesStorage: Bool { !droppedStorage.isEmpty || !sealedStorage.isEmpty }
   /// The named storage that the transaction no longer sees.

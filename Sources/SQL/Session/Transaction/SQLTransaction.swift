@@ -176,6 +176,7 @@ package final class SQLTransaction {
   package var stored: StoredCatalog { definitions.stored }
   /// Created when first needed. Code that only reads the changes uses `definitions.changes`.
   package var changes: DefinitionChanges { definitions.openChanges() }
+  package var runningScript: RunningScript? { definitions.changes?.runningScript }
   var changesPolicy: Bool { definitions.changes?.policy.edited != nil }
   /// Whether `catalog` may have changes that other sessions do not see.
   package var hasPrivateCatalog: Bool { definitions.isChanged || definitions.hidesStorage }

@@ -32,7 +32,6 @@ enum FeatureNames {
     "alter_database_refresh_coll_stmt": "ALTER DATABASE … REFRESH COLLATION VERSION",
     "alter_database_set_stmt": "ALTER DATABASE … SET",
     "alter_event_trig_stmt": "ALTER EVENT TRIGGER",
-    "alter_extension_contents_stmt": "ALTER EXTENSION",
     "alter_fdw_stmt": "ALTER FOREIGN DATA WRAPPER",
     "alter_foreign_server_stmt": "ALTER SERVER",
     "alter_object_depends_stmt": "ALTER … DEPENDS ON EXTENSION",

@@ -80,7 +80,7 @@ enum OperatorParser {
     return .createCast(try [Parser.typeName(create.sourcetype), Parser.typeName(create.targettype)], method, context)
   }
 
-  private static func name(_ type: PgQuery__ObjectType, _ object: Parser.Node?) throws -> Syntax.OperatorName? {
+  static func name(_ type: PgQuery__ObjectType, _ object: Parser.Node?) throws -> Syntax.OperatorName? {
     if type == PG_QUERY__OBJECT_TYPE__OBJECT_OPERATOR, let object {
       return try name(object.pointee.object_with_args.pointee)
     }

@@ -15,6 +15,11 @@ extension Parser {
       let alter = node.alter_extension_stmt.pointee
       let list = try options(alter.n_options, alter.options)
       return .init(kind: .extension, action: .alter(Syntax.Name(name: string(alter.extname) ?? ""), .options(list)))
+    case PG_QUERY__NODE__NODE_ALTER_EXTENSION_CONTENTS_STMT:
+      let alter = node.alter_extension_contents_stmt.pointee
+      let change = Syntax.AddOnChange.member(
+        try extensionMember(alter.objtype, alter.object), isAdded: alter.action > 0)
+      return .init(kind: .extension, action: .alter(Syntax.Name(name: string(alter.extname) ?? ""), change))
     case PG_QUERY__NODE__NODE_DEFINE_STMT:
       let create = node.define_stmt.pointee
       guard let kind = addOnKind(create.kind) else { return nil }
@@ -47,6 +52,13 @@ extension Parser {
       return .init(kind: kind, action: .drop(names, ifExists: drop.missing_ok != 0, cascades: cascades))
     default: return try alterAddOn(node)
     }
+  }
+
+  private static func extensionMember(_ type: PgQuery__ObjectType, _ node: Node?) throws -> Syntax.ExtensionMember {
+    if let name = try OperatorParser.name(type, node) { return .operatorOrCast(name) }
+    if let kind = addOnKind(type) { return .addOn(kind, try addOnName(node)) }
+    if isRoutine(type), let node { return .routine(try routineName(node.pointee.object_with_args.pointee, type)) }
+    return .object(Syntax.Object(kind: try kind(type, in: "ALTER EXTENSION with"), name: try name(parts(node))))
   }
 
   private static func statistics(_ create: PgQuery__CreateStatsStmt) throws -> Syntax.Statistics {

@@ -134,7 +134,7 @@ extension Parser {
     return .alterTable(try name(alter.relation), try changes.map(tableChange), ifExists: alter.missing_ok != 0)
   }
 
-  private static func kind(_ type: PgQuery__ObjectType, in command: String) throws -> Syntax.ObjectKind {
+  static func kind(_ type: PgQuery__ObjectType, in command: String) throws -> Syntax.ObjectKind {
     let keywords = FeatureNames.name(of: type)
     guard let kind = Syntax.ObjectKind(rawValue: keywords.asciiLowercased) else {
       throw unsupported("\(command) \(keywords)")
@@ -143,7 +143,7 @@ extension Parser {
   }
 
   /// Returns the parts of a name that is a list, a word or a type's name.
-  private static func parts(_ node: Node?) throws -> [String] {
+  static func parts(_ node: Node?) throws -> [String] {
     guard let node, node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_NAME else { return try items(node).map(word) }
     let type = node.pointee.type_name.pointee
     guard type.n_array_bounds == 0 else { throw unsupported("changing an array type", type.location) }

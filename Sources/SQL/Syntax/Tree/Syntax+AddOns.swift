@@ -43,7 +43,16 @@ extension Syntax {
     package let ifNotExists: Bool
   }
 
+  /// The object of ALTER EXTENSION … ADD or DROP.
+  package enum ExtensionMember: Sendable {
+    case object(Object)
+    case routine(RoutineName)
+    case operatorOrCast(OperatorName)
+    case addOn(AddOnKind, Name)
+  }
+
   package enum AddOnChange: Sendable {
+    case member(ExtensionMember, isAdded: Bool)
     case rename(String)
     case setSchema(String)
     case setOwner(RoleName)

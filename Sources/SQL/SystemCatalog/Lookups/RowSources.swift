@@ -17,6 +17,13 @@ struct RowSources {
 
   var builtInAddOns: [AddOnDescriptor] { oids?.compactMap { BuiltInAddOns.find($0) } ?? BuiltInAddOns.all }
   var addOns: [AddOnDescriptor] { oids?.compactMap { $0 < 16_384 ? nil : catalog.addOn($0) } ?? catalog.stored.addOns }
+  /// The sources that are members of an extension that is not built in.
+  var extensionMembers: [(member: OID, owner: OID)] {
+    guard let oids else {
+      return catalog.stored.addOns.flatMap { addOn in (addOn.contents?.members ?? []).map { ($0, addOn.oid) } }
+    }
+    return oids.compactMap { oid in catalog.scriptExtension(owning: oid).map { (oid, $0.oid) } }
+  }
   var publications: [Publication] { oids?.compactMap { catalog.stored.publication($0) } ?? catalog.stored.publications }
   var schemas: [SchemaDescriptor] { oids?.compactMap { catalog.schema($0) } ?? catalog.stored.schemas }
   /// The enum types, composite types and domains.

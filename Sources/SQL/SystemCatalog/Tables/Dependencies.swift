@@ -67,6 +67,9 @@ struct Dependencies {
     for (trigger, relation) in view.triggers { add(trigger, of: relation.identity.oid) }
     for routine in view.sources.routines { add(routine) }
     for addOn in view.sources.addOns { add(addOn) }
+    for (oid, owner) in view.sources.extensionMembers {
+      add(member: Address(list: catalog.list(ofMember: oid), oid: oid), of: owner)
+    }
     for publication in view.sources.publications { add(publication) }
     for entry in view.defaults {
       let address = Address(list: SystemOID.defaultValue, oid: entry.oid)

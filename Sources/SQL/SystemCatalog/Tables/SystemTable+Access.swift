@@ -40,7 +40,7 @@ extension SystemTable {
         ]
       }
     },
-    SystemTable("pg_init_privs", rows: initialPrivileges),
+    SystemTable("pg_init_privs") { initialPrivileges($0) + ExtensionListing(view: $0).initialPrivileges },
   ]
 
   private static let hiddenPassword = "********"
@@ -147,5 +147,5 @@ extension AccessPolicy {
 
 extension AccessList {
   fileprivate var datum: Datum { datum(on: nil) }
-  fileprivate func datum(on column: UInt16?) -> Datum { .list(items(on: column).map { .text($0.text) }, of: .text) }
+  func datum(on column: UInt16?) -> Datum { .list(items(on: column).map { .text($0.text) }, of: .text) }
 }

@@ -6,16 +6,11 @@ import FSSQLTypes
 
 extension SystemTable {
   static let addOnTables: [SystemTable] = [
-    SystemTable("pg_extension") { view in
-      rows(of: .extension, prefix: "ext", view) {
-        [
-          "extversion": .text($0.version ?? ""),
-          "extrelocatable": .bool(BuiltInExtension(oid: $0.oid)?.isRelocatable ?? false),
-        ]
-      }
+    SystemTable("pg_extension") { rows(of: .extension, prefix: "ext", $0, ExtensionListing.properties) },
+    SystemTable("pg_available_extensions") { try availableExtensions($0) + ExtensionListing(view: $0).available() },
+    SystemTable("pg_available_extension_versions") {
+      try availableVersions($0) + ExtensionListing(view: $0).versions()
     },
-    SystemTable("pg_available_extensions", rows: availableExtensions),
-    SystemTable("pg_available_extension_versions", rows: availableVersions),
     SystemTable("pg_ts_config") { view in
       rows(of: .configuration, prefix: "cfg", view) { _ in ["cfgparser": .integer(BuiltInAddOns.parser)] }
     },

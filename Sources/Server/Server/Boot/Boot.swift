@@ -175,6 +175,7 @@ package enum Boot {
       limits: edge, catalogBytes: Int(budget.catalogs), systemIdentifier: systemIdentifier,
       sessionLanes: configuration.sessionLanes,
       autoAnalyze: configuration.autoAnalyze, subscriptionFiles: configuration.subscriptionFiles,
+      extensionDirectory: configuration.extensionDirectory,
       slowStatement: configuration.slowStatement, faults: configuration.faults)
     let auditQueue = AuditQueue(directory: configuration.data)
     let sql = provider.init(settings, auditQueue: auditQueue)

@@ -59,6 +59,7 @@ package struct ServerConfiguration: Sendable {
   /// Whether the node refreshes the statistics of the tables that its SQL sessions have changed.
   package var autoAnalyze = true
   package var subscriptionFiles: String?
+  package var extensionDirectory: String?
   /// The defaults of the SQL parameters with these names. Nil means no limit.
   package var idleInTransactionSessionTimeout: Nanoseconds?
   package var idleSessionTimeout: Nanoseconds?
@@ -211,6 +212,7 @@ package struct ServerConfiguration: Sendable {
     case .idleSessionTimeout:
       idleSessionTimeout = try parseOptional(text, as: .idleSessionTimeout).map { Nanoseconds($0) }
     case .subscriptionFiles: subscriptionFiles = text == "none" ? nil : text
+    case .extensionDirectory: extensionDirectory = text == "none" ? nil : text
     case .autoAnalyze: autoAnalyze = try parseSwitch(text)
     case .logLimit: logLimit = text == "auto" ? nil : try parseLogLimit(text)
     case .catchUpRate: catchUpRate = try ClusterSetting.catchUpRate.parse(text)
@@ -448,6 +450,7 @@ extension ServerConfiguration {
     case .idleInTransactionSessionTimeout: idleInTransactionSessionTimeout.map(formatTime) ?? "off"
     case .idleSessionTimeout: idleSessionTimeout.map(formatTime) ?? "off"
     case .subscriptionFiles: subscriptionFiles.map(formatText) ?? "none"
+    case .extensionDirectory: extensionDirectory.map(formatText) ?? "none"
     case .autoAnalyze: autoAnalyze ? "on" : "off"
     case .otlpEndpoint: tracing.endpoint.map(formatText) ?? "none"
     case .otlpCA: tracing.authorityFile.map(formatText) ?? "none"

@@ -35,6 +35,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case idleSessionTimeout = "idle-session-timeout"
   case autoAnalyze = "auto-analyze"
   case subscriptionFiles = "subscription-files"
+  case extensionDirectory = "extension-directory"
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.
   package var environmentName: String {
@@ -54,7 +55,8 @@ package enum Setting: String, CaseIterable, Sendable {
   /// Whether the value is a path. A relative path is resolved against the file that contains it.
   var isPath: Bool {
     switch self {
-    case .data, .device, .ca, .certificate, .key, .encryptionKeyFile, .otlpCA, .subscriptionFiles: true
+    case .data, .device, .ca, .certificate, .key, .encryptionKeyFile, .otlpCA, .subscriptionFiles, .extensionDirectory:
+      true
     default: false
     }
   }

@@ -44,6 +44,7 @@ package struct SQLSettings {
   package var sessionLanes = SessionLanes.auto
   package var autoAnalyze = true
   package var subscriptionFiles: String?
+  package var extensionDirectory: String?
   package var slowStatement: Nanoseconds?
   package var faults = false
 }

@@ -123,7 +123,7 @@ final class SQLSessions: SessionRunner {
       planCacheBytes: shared.planCacheBytes / limits.laneCount,
       catalogBudget: shared.catalogBudget, nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory,
       audit: audit, monitor: shared.monitor,
-      autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions)
+      autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory)
   }
 
   func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {

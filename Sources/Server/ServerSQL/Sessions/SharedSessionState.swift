@@ -35,12 +35,15 @@ package final class SharedSessionState: SQLProvider {
   let autoAnalyze: Bool
   /// The setting `subscription-files`.
   let subscriptionFiles: String?
+  /// The setting `extension-directory`.
+  let extensionDirectory: String?
 
   package static func containTraps() { ContainedTrap.enable() }
 
   package init(_ settings: SQLSettings, auditQueue: AuditQueue) {
     limits = settings.limits
     subscriptionFiles = settings.subscriptionFiles
+    extensionDirectory = settings.extensionDirectory
     sessionLanes = settings.sessionLanes
     autoAnalyze = settings.autoAnalyze
     catalogBudget =
