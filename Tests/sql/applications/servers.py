@@ -4,16 +4,21 @@ import base64
 import json
 import re
 import urllib.parse
+from pathlib import Path
 
 SQLALCHEMY = "sqlalchemy==2.1.10 psycopg2-binary==2.9.13"
 PSYCOPG = "psycopg[binary]==3.3.11"
+TOOLS = Path(__file__).with_name("tools")
+# The nodes' extension-directory, within the directory of the installations.
+EXTENSIONS = "pgtap/usr/share/postgresql/15/extension"
 APPLICATIONS = {}
 
 
 def application(packages, database=""):
     """Registers a generator that migrates, yields, and then does a job and checks its result.
 
-    `packages` are from PyPI, unless they begin with `conda:` or `debian:`. `database` has clauses for CREATE DATABASE.
+    `packages` are from PyPI, unless they begin with `conda:`, `debian:`, or `unpacked:` for Debian's packages that are
+    only unpacked. `database` has clauses for CREATE DATABASE.
     """
     def register(steps):
         APPLICATIONS[steps.__name__] = (packages, database, steps)
@@ -282,3 +287,57 @@ def dbt(run):
     run.sh("dbt run")
     assert run.query("select id, amount from latest order by id").split() == ["1|10", "2|25", "3|30"]
     assert run.query("select amount from total") == "65"
+
+
+def load_objects(run):
+    """Creates one object of each kind."""
+    run.query("do $$ begin create role keeper; exception when duplicate_object then null; end $$")
+    run.sh(f"psql -Xq --set=ON_ERROR_STOP=1 -f {TOOLS}/objects.sql")
+    run.query("""
+        create table visit (day date primary key, pet integer) partition by range (day);
+        create table visit_2020 partition of visit for values from ('2020-01-01') to ('2021-01-01');
+        create materialized view weights as select owner, sum(weight) from pet group by owner;
+        alter table history enable row level security; create policy recent on history using (event <> '')""")
+
+
+@application("pgadmin4==9.18")
+def pgadmin(run):
+    load_objects(run)
+    yield
+    settings = {"DATA_DIR": str(run.folder / "data"), "SERVER_MODE": False, "MASTER_PASSWORD_REQUIRED": False,
+                "USE_OS_SECRET_STORAGE": False, "UPGRADE_CHECK_ENABLED": False}
+    run.write("config_local.py", "".join(f"{name} = {value!r}\n" for name, value in settings.items()))
+    run.sh(f"python {TOOLS}/pgadmin_session.py")
+
+
+@application("unpacked:postgresql-15-pgtap")
+def pgtap(run):
+    load_objects(run)
+    run.query("create schema tap; create extension pgtap schema tap")
+    yield
+    script = (TOOLS / "pgtap.sql").read_text()
+    run.sh(f"psql -XAtq --set=ON_ERROR_STOP=1 -f {TOOLS}/pgtap.sql > results")
+    results = re.findall(r"(?m)^ *(ok|not ok) \d+(?: - (.*))?$", (run.folder / "results").read_text())
+    assert len(results) >= script.count("\nselect ") - 3, results
+    assert [name for outcome, name in results if outcome != "ok"] == ["must fail"] * 2, results
+    run.sh("pg_dump --schema-only > dump; grep -q 'CREATE EXTENSION IF NOT EXISTS pgtap' dump")
+    assert not re.search(r"(FUNCTION|VIEW|TABLE|TYPE) tap\.", (run.folder / "dump").read_text()), "the dump has members"
+    run.query("drop extension pgtap; drop schema tap")
+
+
+@application("unpacked:prometheus-postgres-exporter")
+def postgres_exporter(run):
+    run.query("create table item (id integer primary key); insert into item values (1), (2)")
+    run.env["DATA_SOURCE_NAME"] = run.url + "?sslmode=" + run.env.get("PGSSLMODE", "disable")
+    program = f"{run.installation}/usr/bin/prometheus-postgres-exporter"
+    with run.server(f"{program} --web.listen-address=127.0.0.1:{run.http_port}", "/"):
+        yield
+        text = run.http("/metrics")
+    values = dict(line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#"))
+    assert (values["pg_up"], values["pg_exporter_last_scrape_error"]) == ("1", "0"), values
+    assert all(value == "1" for name, value in values.items() if name.startswith("pg_scrape_collector_success")), values
+    assert not re.search("level=(error|warn)", run.log.read_text()), "the exporter has logged an error"
+    for family in "stat_bgwriter", "stat_archiver", "stat_database_conflicts", "locks_count", "stat_activity_count", "database_size_bytes":
+        assert any(name.startswith("pg_" + family) for name in values), family
+    commits = [float(value) for name, value in values.items() if name.startswith("pg_stat_database_xact_commit") and run.database in name]
+    assert commits[0] > 0, commits
