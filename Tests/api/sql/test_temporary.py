@@ -54,8 +54,16 @@ class TemporaryObjects(unittest.TestCase):
 
     def test_nothing_shared_refers_to_a_temporary_object(self):
         self.a.execute("create temp sequence s; create temp table t (a int)")
-        for statement in "create table p (a int default nextval('s'))", "create table p (a t)", "grant select on t to public":
+        for statement in "create table p (a int default nextval('s'))", "create table p (a t)":
             self.assertEqual(self.state(self.a, statement), "0A000", statement)
+
+    def test_a_grant_applies_only_to_the_table_of_its_session(self):
+        self.a.execute("create role visitor")
+        for connection in self.a, self.b:
+            connection.execute("create temp table same ()")
+        self.a.execute("grant select on same to visitor; set role visitor; table same")
+        self.b.execute("set role visitor")
+        self.assertEqual(self.state(self.b, "table same"), "42501")
 
     def test_creating_needs_the_privilege(self):
         self.a.execute("create role guest; create temp table private ()")

@@ -5,14 +5,20 @@ import os
 import shutil
 import subprocess
 import tempfile
+from pathlib import Path
 
 
-def start(add_cleanup, port=None, options=""):
+def programs_of(version):
+    """Returns the directory with the programs of a version, which may have to be installed first."""
+    return subprocess.check_output([Path(__file__).with_name("postgres-programs"), str(version)], text=True).strip()
+
+
+def start(add_cleanup, port=None, options="", programs=None):
     """Starts a server that listens only on a Unix socket, or on a port of the loopback interface, and returns its connection string.
 
     Its superuser has the same name as FileStore's, because results contain that name.
     """
-    programs = os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
+    programs = programs or os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
     directory = tempfile.mkdtemp(prefix="filestore-postgres-")
     add_cleanup(shutil.rmtree, directory)
     # PostgreSQL refuses to run as root.
