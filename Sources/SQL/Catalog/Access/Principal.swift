@@ -52,6 +52,9 @@ package final class Principal {
 
   package func owns(_ object: Securable) -> Bool { inherits(policy.owner(of: object), in: object.database) }
 
+  /// Whether it may analyze, reindex, refresh and lock a relation.
+  package func maintains(_ object: Securable) -> Bool { owns(object) || privileges(on: object).contains(.maintain) }
+
   /// Returns the privileges that it has on an object, by any means.
   package func privileges(on object: Securable) -> Privileges { privileges(on: object) { _ in false } }
 
@@ -75,7 +78,7 @@ package final class Principal {
     let implied: Privileges = object.kind == .schema ? .usage : []
     if has(.readAllData) { held.formUnion([implied, .select]) }
     if has(.writeAllData) { held.formUnion([implied, .insert, .update, .delete]) }
-    return held.intersection(object.kind.privileges)
+    return held.intersection(object.kind.laterPrivileges)
   }
 
   package func meets(_ requirement: Requirement) -> Bool {

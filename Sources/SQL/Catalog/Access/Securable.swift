@@ -191,6 +191,19 @@ package struct AccessList: Codable, Equatable, Sendable {
   /// Returns the grants on one column, or for nil those on the whole object.
   package func items(on column: UInt16?) -> [Item] { items.filter { $0.column == column } }
 
+  /// Like `items(on:)`, as a version shows them. Only 17 has MAINTAIN, which an owner has without a grant.
+  package func shownItems(on column: UInt16?, in version: PostgresVersion) -> [Item] {
+    items(on: column).compactMap { stored in
+      var item = stored
+      if version < .v17 {
+        item.privileges.remove(.maintain)
+      } else if item.grantee == owner, item.privileges == kind.privileges {
+        item.privileges = kind.laterPrivileges
+      }
+      return item.privileges.isEmpty ? nil : item
+    }
+  }
+
   private func position(like item: Item) -> Int? {
     items.firstIndex { $0.column == item.column && $0.grantee == item.grantee && $0.grantor == item.grantor }
   }
@@ -225,7 +238,7 @@ package struct AccessList: Codable, Equatable, Sendable {
 
   /// Returns what each role can grant. An option on the whole object includes its columns.
   private func grantOptions(on column: UInt16?) -> [String: Privileges] {
-    var options = [owner: kind.privileges]
+    var options = [owner: kind.laterPrivileges]
     var hasGrown = true
     while exchange(&hasGrown, with: false) {
       for item in items where item.column == nil || item.column == column {

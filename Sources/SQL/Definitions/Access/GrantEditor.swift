@@ -43,8 +43,10 @@ struct GrantEditor {
       guard let invalid = privileges.subtracting(valid).names.first else { return }
       throw SQLError(.invalidGrantOperation, "invalid privilege type \(invalid) for \(kind)")
     }
-    let whole = grant.privileges ?? object.kind.privileges
-    try check(whole, areAmong: object.kind.privileges, for: object.kind.rawValue)
+    let all = grant.isGrant && session.postgresVersion < .v17 ? object.kind.privileges : object.kind.laterPrivileges
+    let whole = grant.privileges ?? all
+    try check(whole, areAmong: object.kind.laterPrivileges, for: object.kind.rawValue)
+    if grant.isGrant, whole.contains(.maintain) { try session.require(.third, for: "The privilege MAINTAIN") }
     var parts: [Part] = whole.isEmpty ? [] : [(nil, whole)]
     for (name, privileges) in grant.columns {
       guard object.defaultsSchema == nil, let oid, let table = names.catalog.relation(oid)?.asTable else {
@@ -82,6 +84,10 @@ struct GrantEditor {
     func change(_ list: inout AccessList) throws {
       for item in items {
         try session.checkInterrupt()
+        // In version 17, an owner who gives up another privilege keeps MAINTAIN, which the list has only implied.
+        if !grant.isGrant, item.grantee == list.owner {
+          for shown in list.shownItems(on: nil, in: session.postgresVersion) { list.add(shown) }
+        }
         if grant.isGrant { list.add(item) } else { list.remove(item, onlyOption: grant.concernsOption) }
       }
       if !grant.isGrant, list.removeAbandoned(), !grant.cascades {

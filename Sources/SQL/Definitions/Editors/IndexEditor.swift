@@ -198,7 +198,7 @@ struct IndexEditor {
   /// Locks the table of REINDEX. A primary key has no entries besides the rows, so only secondary indexes are returned.
   private func lockIndexes(of object: Syntax.Object) throws -> (table: OID, indexes: [IndexDescriptor]) {
     if case .system? = try editor.names.find(object.name) { throw SQLError.unsupported("REINDEX of a system table") }
-    switch (try editor.lockRelation(object.name), object.kind) {
+    switch (try editor.lockRelation(object.name, for: .maintenance), object.kind) {
     case (.table(let table)?, .table): return (table.oid, table.indexes.filter(\.isValid))
     case (.index(let index, let table)?, .index): return (table.oid, index.storage == nil ? [] : [index])
     case (nil, _): throw editor.names.missingRelation(object.name)

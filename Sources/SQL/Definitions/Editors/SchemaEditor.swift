@@ -220,6 +220,8 @@ struct SchemaEditor {
     case ownership
     /// Ownership of the relation or of its schema.
     case drop
+    /// Ownership or MAINTAIN.
+    case maintenance
     case privilege(Privileges)
     /// REFERENCES on these columns, or on the primary key if there are none.
     case references([Syntax.Name])
@@ -238,7 +240,8 @@ struct SchemaEditor {
       if names.isEmpty { used.referenced = Set(relation.asTable?.primaryKey?.columns.map { $0.id } ?? []) }
       try access.authorize([Requirement(object: object, privileges: .references, columns: used)])
     case .drop where try access.allows({ schema.map($0.owns) ?? false }): break
-    case .ownership, .drop: try access.requireOwnership(of: object)
+    case .maintenance where try access.allows({ $0.maintains(object) }): break
+    case .ownership, .drop, .maintenance: try access.requireOwnership(of: object)
     }
   }
 

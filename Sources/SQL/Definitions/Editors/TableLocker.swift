@@ -23,9 +23,9 @@ extension TableLockMode {
   /// Any one of these privileges allows the mode.
   fileprivate var privileges: Privileges {
     switch self {
-    case .accessShare: .select
-    case .rowExclusive: [.insert, .update, .delete, .truncate]
-    default: [.update, .delete, .truncate]
+    case .accessShare: [.select, .maintain]
+    case .rowExclusive: [.insert, .update, .delete, .truncate, .maintain]
+    default: [.update, .delete, .truncate, .maintain]
     }
   }
 }

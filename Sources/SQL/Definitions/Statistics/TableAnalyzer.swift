@@ -26,7 +26,7 @@ struct TableAnalyzer {
       ? editor.names.catalog.tables.map(Relation.table) : try targets.map(resolve).flatMap(withPartitions)
     for case .table(let table) in relations {
       let objects = [editor.access.securable(.table(table)), Securable(editor.transaction.database)]
-      if try editor.access.allows({ objects.contains(where: $0.owns) }) {
+      if try editor.access.allows({ objects.contains(where: $0.maintains) }) {
         try analyze(table.oid)
       } else {
         editor.notices.add(

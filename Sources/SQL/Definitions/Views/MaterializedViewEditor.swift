@@ -34,7 +34,9 @@ struct MaterializedViewEditor {
   }
 
   func refresh(_ name: Syntax.Name, hasData: Bool, isConcurrent: Bool) throws {
-    guard let relation = try editor.lockRelation(name) else { throw editor.names.missingRelation(name) }
+    guard let relation = try editor.lockRelation(name, for: .maintenance) else {
+      throw editor.names.missingRelation(name)
+    }
     guard case .table(let table) = relation else { throw SQLError.wrongKind(name, .materializedView) }
     guard table.materialized != nil else {
       throw SQLError(.featureNotSupported, "\"\(table.name)\" is not a materialized view")

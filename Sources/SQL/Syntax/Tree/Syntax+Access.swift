@@ -149,6 +149,8 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
   package static let temporary = Privileges(rawValue: 1 << 9)
   package static let connect = Privileges(rawValue: 1 << 10)
   package static let execute = Privileges(rawValue: 1 << 11)
+  /// Needs cluster version 3. `SecurableKind.privileges` leaves it out, as PostgreSQL 15 lacks it.
+  package static let maintain = Privileges(rawValue: 1 << 12)
   /// Those that can be granted on single columns.
   package static let ofColumns: Privileges = [.insert, .select, .update, .references]
 
@@ -157,7 +159,7 @@ package struct Privileges: OptionSet, Hashable, Codable, Sendable {
     (.insert, "INSERT", "a"), (.select, "SELECT", "r"), (.update, "UPDATE", "w"), (.delete, "DELETE", "d"),
     (.truncate, "TRUNCATE", "D"), (.references, "REFERENCES", "x"), (.trigger, "TRIGGER", "t"),
     (.execute, "EXECUTE", "X"), (.usage, "USAGE", "U"),
-    (.create, "CREATE", "C"), (.temporary, "TEMPORARY", "T"), (.connect, "CONNECT", "c"),
+    (.create, "CREATE", "C"), (.temporary, "TEMPORARY", "T"), (.connect, "CONNECT", "c"), (.maintain, "MAINTAIN", "m"),
   ]
 
   /// Returns nil if the keyword, in any case, is not a privilege.
@@ -176,7 +178,10 @@ package enum SecurableKind: String, Codable, Sendable {
   /// Any routine.
   case function
 
-  /// The privileges that exist for this kind.
+  /// Those of PostgreSQL 17.
+  package var laterPrivileges: Privileges { self == .table || self == .view ? privileges.union(.maintain) : privileges }
+
+  /// The privileges that PostgreSQL 15 has for this kind.
   package var privileges: Privileges {
     switch self {
     case .database: [.create, .temporary, .connect]

@@ -69,7 +69,8 @@ struct ExtensionListing {
       for column in [nil] + columns {
         rows.append([
           "objoid": .integer(initial.member), "classoid": .integer(view.catalog.list(ofMember: initial.member)),
-          "objsubid": .integer(column ?? 0), "privtype": .text("e"), "initprivs": initial.list.datum(on: column),
+          "objsubid": .integer(column ?? 0), "privtype": .text("e"),
+          "initprivs": view.datum(of: initial.list, on: column),
         ])
       }
     }

@@ -17,7 +17,7 @@ extension FunctionTable {
         guard let object = try Securable.find(kind, values[0], type, session) else { return nil }
         // PostgreSQL still accepts this former privilege, which nobody has.
         guard kind != .table || request != "rule" && request != "rule" + Self.grantOption else { return false }
-        return try Self.holds(request, among: kind.privileges, principal, on: object, column: nil)
+        return try Self.holds(request, among: kind.laterPrivileges, principal, on: object, column: nil)
       }
     }
     addColumnInquiries()
@@ -122,6 +122,7 @@ extension FunctionTable {
         $0.grantee == principal.name && $0.privileges.contains(privilege)
       }
     }
+    if privilege == .maintain { return principal.maintains(object) }
     let held: Privileges =
       column.map { principal.privileges(on: object, column: $0) } ?? principal.privileges(on: object)
     return held.contains(privilege)

@@ -88,7 +88,10 @@ extension FunctionTable {
     }
     add("acldefault", [.byte, .oid], .textArray, .stable) { call in
       let privileges =
-        ["r": "arwdDxt", "s": "rwU", "n": "UC", "d": "CTc", "t": "C", "L": "rw", "f": "X"][call[0].string] ?? "U"
+        [
+          "r": call.session.postgresVersion < .v17 ? "arwdDxt" : "arwdDxtm", "s": "rwU", "n": "UC", "d": "CTc",
+          "t": "C", "L": "rw", "f": "X",
+        ][call[0].string] ?? "U"
       let owner = try call.view().roleName(call[1]) ?? String(call[1].int)
       let held = Privileges(Privileges.all.filter { privileges.contains($0.letter) }.map(\.privilege))
       var items = [AccessList.Item(grantee: owner, grantor: owner, privileges: held)]

@@ -36,7 +36,7 @@ extension SystemTable {
           "defaclobjtype": .text(
             list.kind == .table
               ? "r" : list.kind == .function ? "f" : list.kind == .type ? "T" : list.kind == .sequence ? "S" : "n"),
-          "defaclacl": list.datum,
+          "defaclacl": view.datum(of: list),
         ]
       }
     },
@@ -85,7 +85,7 @@ extension SystemTable {
   /// Lists the privileges that the built-in schemas and tables start with. pg_dump writes only the changes from them.
   @Sendable private static func initialPrivileges(_ view: SystemView) -> [Row] {
     func row(_ oid: OID, in list: OID, _ object: Securable) -> Row? {
-      guard let privileges = SystemView.initialAccessList(of: object) else { return nil }
+      guard let privileges = view.initialAccessList(of: object) else { return nil }
       return ["objoid": .integer(oid), "classoid": .integer(list), "privtype": .text("i"), "initprivs": privileges]
     }
     let schemas = [SchemaDescriptor.system, .standard, .information].filter { view.catalog.schema($0.oid) != nil }
@@ -108,11 +108,11 @@ extension SystemView {
 
   /// Returns the object's access list. Null stands for the default privileges of its kind.
   func accessList(of object: Securable) throws -> Datum {
-    guard let list = try policy.storedList(of: object) else { return Self.initialAccessList(of: object) ?? .null }
+    guard let list = try policy.storedList(of: object) else { return initialAccessList(of: object) ?? .null }
     // Policies and grants on columns also create a list.
     let hasOtherUse = list.securityRevision != nil || list.items.contains { $0.column != nil }
     let isInitial = hasOtherUse && list.items(on: nil) == AccessList(initialFor: object, owner: list.owner).items
-    return isInitial ? .null : list.datum
+    return isInitial ? .null : datum(of: list)
   }
 
   /// Adds `attacl` to a relation's rows of `pg_attribute`.
@@ -123,17 +123,22 @@ extension SystemView {
     return rows.map { original in
       var row = original
       if let id = row["attnum"].flatMap({ UInt16(exactly: $0.int) }), !list.items(on: id).isEmpty {
-        row["attacl"] = list.datum(on: id)
+        row["attacl"] = datum(of: list, on: id)
       }
       return row
     }
   }
 
   /// Returns nil unless this is a built-in object that starts with more than the default privileges of its kind.
-  static func initialAccessList(of object: Securable) -> Datum? {
+  func initialAccessList(of object: Securable) -> Datum? {
     guard !object.publicPrivileges.isEmpty, object.kind != .function, object.kind != .type, let owner = object.owner
     else { return nil }
-    return AccessList(initialFor: object, owner: owner).datum
+    return datum(of: AccessList(initialFor: object, owner: owner))
+  }
+
+  /// Returns the grants on one column, or for nil those on the whole object.
+  func datum(of list: AccessList, on column: UInt16? = nil) -> Datum {
+    .list(list.shownItems(on: column, in: version).map { .text($0.text) }, of: .text)
   }
 }
 
@@ -143,9 +148,4 @@ extension AccessPolicy {
     let found: [AccessList] = lists.map { $0.value }.filter { $0.database == database.oid && $0.defaultsSchema != nil }
     return found.enumerated().map { (0x5000_0000 + OID($0.offset), $0.element) }
   }
-}
-
-extension AccessList {
-  fileprivate var datum: Datum { datum(on: nil) }
-  func datum(on column: UInt16?) -> Datum { .list(items(on: column).map { .text($0.text) }, of: .text) }
 }
