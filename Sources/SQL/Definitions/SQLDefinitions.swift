@@ -22,6 +22,7 @@
 // - TypedStorage/: adopts implicit tables, and drops or replaces named storage. At cluster version 2, it converts those tables.
 // - Publications/: publications and their members.
 // - AddOns/: extensions, and the configurations and dictionaries of text search.
+// - Extensions/: the scripts and the members of extensions that are not built in.
 // - Statistics/: ANALYZE.
 // - Routines/, Triggers/, Types/ and Views/: the editors of routines, triggers, types and materialized views.
 // - Hints/: storage parameters, which are checked and stored but have no effect.

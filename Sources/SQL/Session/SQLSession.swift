@@ -63,6 +63,7 @@
 // - Partitions/: the marks of rows that have moved to another partition.
 // - TableFences/: stops the node's own path to a table while a lock or a definition requires that.
 // - TableLocks/: the locks on descriptors and other rows of the catalog.
+// - Extensions/: the files of the extensions that are not built in, and the state of a running script.
 // - Temporary/: a session's temporary objects.
 // - Triggers/: fires triggers, and has the built-in trigger functions.
 //

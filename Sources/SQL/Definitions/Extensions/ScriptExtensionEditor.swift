@@ -10,7 +10,6 @@ struct ScriptExtensionEditor {
   private let editor: SchemaEditor
   /// The extensions whose installation has cascaded to this one.
   private let dependents: [String]
-  private var session: SessionState { editor.session }
   private var catalog: CatalogSnapshot { editor.names.catalog }
 
   init(_ editor: SchemaEditor, requiredBy dependents: [String] = []) {
@@ -22,7 +21,7 @@ struct ScriptExtensionEditor {
     let exists = SQLError(.duplicateObject, "extension \"\(name)\" already exists")
     guard catalog.installedExtension(named: name) == nil else { return try editor.skip(exists, if: ifNotExists) }
     let files = try files(of: name)
-    try session.require(.third, for: "An extension that is not built in")
+    try editor.session.require(.third, for: "An extension that is not built in")
     let version = try version(options.first { $0.name == "new_version" }?.values.first, of: files)
     guard let path = files.installationPath(to: version) else {
       throw SQLError.invalidParameter(
@@ -57,7 +56,7 @@ struct ScriptExtensionEditor {
 
   private func files(of name: String) throws -> ExtensionFiles {
     try checkName(name, of: "extension")
-    guard let files = try editor.node.extensionFiles().first(where: { $0.name == name }) else {
+    guard let files = try ExtensionDirectory.extensions(on: editor.node).first(where: { $0.name == name }) else {
       throw SQLError(
         .featureNotSupported, "extension \"\(name)\" is not available",
         detail: "It is not built in, and the extension-directory of this node has no file \(name).control.",
@@ -185,24 +184,24 @@ struct ScriptExtensionEditor {
   private func run(_ text: [UInt8], as script: RunningScript, searching schemas: [OID]) throws {
     let changes = editor.transaction.changes
     let statement = editor.statement
-    let settings = session.settings.values
+    let settings = editor.settings.values
     let routineAccess = exchange(&statement.routineAccess, with: .everything)
     changes.runningScript = script
     defer {
       changes.runningScript = nil
       statement.routineAccess = routineAccess
-      session.settings.values = settings
-      session.settings.version += 1
+      editor.settings.values = settings
+      editor.settings.version += 1
     }
     let path: [String] = schemas.compactMap { catalog.schema($0)?.name }.map(Quoting.identifier)
-    try session.set(
+    try editor.session.set(
       "search_path", to: (path + [SchemaDescriptor.temporaryAlias]).joined(separator: ", "), isLocal: true)
-    try session.set("check_function_bodies", to: "off", isLocal: true)
-    try session.set("standard_conforming_strings", to: "on", isLocal: true)
-    if try session.show("client_min_messages").value != "error" {
-      try session.set("client_min_messages", to: "warning", isLocal: true)
+    try editor.session.set("check_function_bodies", to: "off", isLocal: true)
+    try editor.session.set("standard_conforming_strings", to: "on", isLocal: true)
+    if try editor.session.show("client_min_messages").value != "error" {
+      try editor.session.set("client_min_messages", to: "warning", isLocal: true)
     }
-    try session.routines.run(script: text)
+    try editor.session.routines.run(script: text)
   }
 
   /// Removes the lines with psql's `\echo`, and replaces the placeholders in one pass, so that no name is taken for one.

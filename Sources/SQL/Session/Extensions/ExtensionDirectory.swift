@@ -13,12 +13,14 @@ package struct ExtensionDirectory: Sendable {
   package init(path: String) { self.path = path }
 
   /// Returns the extensions in the order of their names. Built-in extensions take precedence over files. Throws 58030.
-  package func extensions() throws -> [ExtensionFiles] {
-    let files = try fileNames()
+  package static func extensions(on node: NodeClient) throws -> [ExtensionFiles] {
+    guard let directory = node.engine.extensionDirectory else { return [] }
+    node.leaveLane()
+    let files = try directory.fileNames()
     let suffix = ".control"
     return files.filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) }
       .filter { ExtensionFiles.isValidName($0) && BuiltInExtension(rawValue: $0) == nil }
-      .map { name in ExtensionFiles(name: name, files: files.filter { $0.hasPrefix(name + "--") }, in: self) }
+      .map { name in ExtensionFiles(name: name, files: files.filter { $0.hasPrefix(name + "--") }, in: directory) }
   }
 
   private func fileNames() throws -> [String] {
@@ -55,14 +57,5 @@ package struct ExtensionDirectory: Sendable {
   private static func failure(_ object: String) -> SQLError {
     let reason = String(cString: strerror(errno))
     return SQLError(.ioError, "could not read \(object): \(reason)", hint: "Check the extension's files on this node.")
-  }
-}
-
-extension NodeClient {
-  /// Returns the extensions that this node has as files. Throws 58030.
-  package func extensionFiles() throws -> [ExtensionFiles] {
-    guard let directory = engine.extensionDirectory else { return [] }
-    leaveLane()
-    return try directory.extensions()
   }
 }

@@ -55,7 +55,8 @@ struct ExtensionListing {
         return []
       }
     }
-    return try warning(view.node.extensionFiles).flatMap { (files: ExtensionFiles) -> [Row] in
+    return try warning({ try ExtensionDirectory.extensions(on: view.node) }).flatMap {
+      (files: ExtensionFiles) -> [Row] in
       try view.node.checkInterrupt()
       return try warning { try describe(files) }
     }
@@ -96,17 +97,17 @@ struct ExtensionListing {
     }
     let fields = [Field("source", .text), Field("target", .text), Field("path", .text)]
     let paths = Function.Body.rows(fields: fields) { call in
-      var rows = try updatePaths(of: call[0].string, call.session).makeIterator()
+      var rows = try updatePaths(of: call[0].string, call.session.node).makeIterator()
       return { rows.next() }
     }
     table.add("pg_extension_update_paths", [.name], .record, .stable, body: paths)
   }
 
   /// A built-in extension can be updated to each later version.
-  private static func updatePaths(of name: String, _ session: SessionState) throws -> [[Datum]] {
+  private static func updatePaths(of name: String, _ node: NodeClient) throws -> [[Datum]] {
     func rows(_ versions: [String], path: (String, String) -> [String]?) throws -> [[Datum]] {
       try versions.flatMap { (source: String) -> [[Datum]] in
-        try session.checkInterrupt()
+        try node.checkInterrupt()
         return versions.filter { $0 != source }.map { target -> [Datum] in
           [.text(source), .text(target), path(source, target).map { Datum.text($0.joined(separator: "--")) } ?? .null]
         }
@@ -121,7 +122,7 @@ struct ExtensionListing {
         return Array(versions[first...last])
       }
     }
-    guard let files = try session.node.extensionFiles().first(where: { $0.name == name }) else {
+    guard let files = try ExtensionDirectory.extensions(on: node).first(where: { $0.name == name }) else {
       throw SQLError(.featureNotSupported, "extension \"\(name)\" is not available")
     }
     return try rows(files.versions, path: files.path)
