@@ -104,18 +104,18 @@ package struct ExpiryPoll {
   {
     if table.storedTable(of: index, in: node.directory) == nil { try node.perform(.refreshDirectory) }
     guard let stored = table.storedTable(of: index, in: node.directory),
-      let range = progress.unread(of: TableLayout(table, index: index, in: stored).entries(dueAt: node.clockTime))
+      let range = progress.unread(of: KeyRange(of: TableLayout(table, index: index, in: stored), dueAt: node.clockTime))
     else { return false }
     let page = try node.autonomously { try $0.execute([.scan(range, limit: 1, .never)])[0].page }
     return !page.rows.isEmpty || page.rest != nil
   }
 }
 
-extension TableLayout {
-  /// Returns the entries of an expiry index whose time is not after `time`, in microseconds since 2000.
-  func entries(dueAt time: Int64) -> KeyRange {
-    guard var upper = keyPrefix([.int(time)]) else { preconditionFailure("a timestamp fits in a key") }
-    moveToEnd(ofPrefix: &upper)
-    return KeyRange(lower: wholeRange.lower, upper: upper)
+extension KeyRange {
+  /// Creates the range of the entries of an expiry index whose time is not after `time`, in microseconds since 2000.
+  init(of index: TableLayout, dueAt time: Int64) {
+    guard var upper = index.keyPrefix([.int(time)]) else { preconditionFailure("a timestamp fits in a key") }
+    index.moveToEnd(ofPrefix: &upper)
+    self.init(lower: index.wholeRange.lower, upper: upper)
   }
 }

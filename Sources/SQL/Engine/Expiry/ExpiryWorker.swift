@@ -135,7 +135,7 @@ package final class ExpiryWorker {
   private func readBatch(of table: TableDescriptor, _ index: IndexDescriptor, dueAt time: Int64) throws -> Batch? {
     let transaction = session.transaction
     let entries = try transaction.layout(of: table, index: index)
-    guard let range = result.progress.unread(of: entries.entries(dueAt: time)) else { return nil }
+    guard let range = result.progress.unread(of: KeyRange(of: entries, dueAt: time)) else { return nil }
     let page = try transaction.storage.execute([.scan(range, limit: result.progress.batchRows, .never)])[0].page
     let rows = try transaction.layout(of: table)
     return Batch(
