@@ -34,3 +34,11 @@ async def asynchronous(client: filestore.AsyncClient) -> None:
     async for person in people.scan():
         assert_type(person, Person)
     await people.get("ada", lock="update")  # type: ignore[call-arg]
+
+
+def locks(client: filestore.Client) -> None:
+    with client.lock("payroll", wait=1) as held:
+        assert_type(held.token, filestore.FencingToken)
+        client.table("people").put("ada", {}, lease=held.lease.id)
+        client.table("people").put("ada", {}, lease=held.lease)  # type: ignore[arg-type]
+    assert_type(next(client.election("scheduler").observe()), filestore.Leader | None)
