@@ -211,9 +211,10 @@ final class LeaseWorkload {
   private func rows(where condition: String, _ connection: SQLConnection) throws(SQLError) -> [(
     lease: ClientLeaseID, name: String
   )] {
-    let selects = Self.rowTables.map { "select '\($0)', slot, lease from \($0) where \(condition)" }
+    let selects = Self.rowTables.enumerated().map { "select \($0), slot, lease from \($1) where \(condition)" }
     return try connection.query(selects.joined(separator: " union all ")).map { row in
-      (ClientLeaseID(UInt64(row[2]) ?? 0), row.joined(separator: " "))
+      let lease = ClientLeaseID(UInt64(row[2]) ?? 0)
+      return (lease, Self.name(Self.rowTables[Int(row[0]) ?? 0], UInt64(row[1]) ?? 0, lease))
     }
   }
 

@@ -136,7 +136,7 @@ struct LeaseAttachments {
     for (table, row) in rows {
       call.node.charge(work: Self.rowWork)
       let values = try table.layout().decodeInline(key: row.key, row: row.row)
-      let entry = entry(table: table.descriptor.oid, key: try json(of: values, at: table.keyPositions, table))
+      let entry = entry(table: table.descriptor.oid, key: try keyJSON(of: values, table))
       guard stateKey(of: entry, in: table) == row.key else {
         throw Problem(
           .notSupported, "A row with this key cannot be attached to a lease, because JSON cannot express it.")
@@ -165,6 +165,12 @@ struct LeaseAttachments {
       try table.value(values[position], at: position).appendJSON(to: &json)
     }
     return json + [UInt8(ascii: "]")]
+  }
+
+  /// As in a batch, only a composite key is an array.
+  private func keyJSON(of values: [Datum], _ table: RowTable) throws -> [UInt8] {
+    let list = try json(of: values, at: table.keyPositions, table)
+    return table.keyPositions.count == 1 ? Array(list.dropFirst().dropLast()) : list
   }
 
   /// Returns nil if the table's key has changed so that no row can have this one.
