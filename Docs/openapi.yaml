@@ -76,8 +76,13 @@ components:
     inTransaction:
       name: fs-transaction
       in: header
-      description: The transaction in which the call runs. Cannot be combined with `idempotency-key`, or with a snapshot or follower read.
-      schema: &transactionID {type: string, pattern: "^[0-9a-f]{32}$"}
+      description: >-
+        The ID of the transaction in which the call runs. With `; commit` after it, the transaction is committed if the call succeeds.
+        `begin` starts a transaction, whose ID is in the response header of the same name. A stream takes only an ID. Cannot be
+        combined with `idempotency-key`, or with a snapshot or follower read.
+      schema:
+        type: string
+        pattern: "^([0-9a-f]{32}(; *commit)?|begin(; *isolation=(serializable|repeatable-read|read-committed))?(; *read-only)?)$"
     lock:
       name: fs-lock
       in: header
@@ -86,9 +91,11 @@ components:
     lease:
       name: fs-lease
       in: header
-      description: Attaches the rows that are put or patched to this lease, so that they are deleted when it ends.
+      description: Attaches the rows that are written to this lease, so that they are deleted when it ends.
       schema: &leaseID {type: string, pattern: "^[1-9][0-9]{0,17}$"}
-    transaction: {name: transaction, in: path, required: true, schema: *transactionID}
+    transaction: {name: transaction, in: path, required: true, schema: &transactionID {type: string, pattern: "^[0-9a-f]{32}$"}}
+    create:
+      {name: create, in: query, description: Creates a missing row with the amounts as its values., schema: {type: boolean, default: false}}
     savepoint:
       {name: savepoint, in: path, required: true, description: 1 to 63 bytes of UTF-8., schema: {type: string, minLength: 1, maxLength: 63}, example: first}
 
@@ -100,6 +107,8 @@ components:
     replayed: {description: This response is replayed from an earlier request with the same idempotency key., schema: {type: string, enum: ["true"]}}
     snapshot: {description: The read timestamp. Absent in a transaction., schema: &digits {type: string, pattern: "^[0-9]+$"}}
     staleness: {description: The maximum staleness of a follower read., schema: &count {type: integer, format: int64, minimum: 0}}
+    began: {description: "The transaction that `fs-transaction: begin` has started. It is open even if the call has failed.", schema: *transactionID}
+    committed: {description: "The commit timestamp after `fs-transaction: ID; commit`. It is the etag of all written rows.", schema: *digits}
 
   responses:
     Problem:
@@ -107,6 +116,7 @@ components:
       headers:
         retry-after: {description: "Seconds, with `retry: later`.", schema: *count}
         fs-replayed: &replayed {$ref: "#/components/headers/replayed"}
+        fs-transaction: &began {$ref: "#/components/headers/began"}
       content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
 
   schemas:
@@ -188,16 +198,25 @@ components:
         sql_default: {type: string, description: "The default in SQL, as an expression."}
     Operation:
       type: object
-      description: Only put and patch have a `row`. At most one condition is allowed.
+      description: >-
+        All but insert and delete_range have a `key`, and at most one condition. Put, patch and insert have a `row`. An increment has
+        `by`, and optionally `create` and `if_match`. The bounds, `all` and `limit` belong to delete_range.
       additionalProperties: false
-      required: [op, table, key]
+      required: [op, table]
       properties:
-        op: {type: string, enum: [put, patch, delete, check]}
+        op: {type: string, enum: [put, patch, delete, check, increment, insert, delete_range]}
         table: *Name
         key: &Key {$ref: "#/components/schemas/Key"}
         row: &Row {$ref: "#/components/schemas/Row"}
         if_match: &version {type: string, pattern: '^([0-9]{1,20}|"[0-9]{1,20}")$'}
         if_none_match: {type: boolean}
+        by: *Row
+        create: {type: boolean}
+        start_key: *Key
+        end_key: *Key
+        prefix_key: *Key
+        all: {type: boolean}
+        limit: {type: integer, format: int64, minimum: 1}
     Snapshot:
       type: object
       required: [snapshot, owner, age_seconds, expires_in_seconds]
@@ -468,23 +487,26 @@ paths:
       operationId: scan
       summary: Scan rows in key order
       parameters:
-        - name: start_key
+        - &startKey
+          name: start_key
           in: query
           description: 'Inclusive lower bound. A key or its leading values as JSON text: `"m"`, `["eu"]` or `["eu",17]`.'
           schema: *jsonKey
-        - {name: end_key, in: query, description: "Exclusive upper bound, written like `start_key`.", schema: *jsonKey}
-        - name: prefix_key
+        - &endKey {name: end_key, in: query, description: "Exclusive upper bound, written like `start_key`.", schema: *jsonKey}
+        - &prefixKey
+          name: prefix_key
           in: query
           description: Written like `start_key`. If its last value is text or bytes, it matches every value that starts with it.
           schema: *jsonKey
-        - name: start
+        - &start
+          name: start
           in: query
           description: >-
             Like `start_key`, but plain text: the value of a single-column key, or the first value of a composite key if it has
             no comma. `start`, `end` and `prefix` cannot be combined with the parameters that take JSON.
           schema: *text
-        - {name: end, in: query, description: "Like `end_key`, but plain text. See `start`.", schema: *text}
-        - {name: prefix, in: query, description: "Like `prefix_key`, but plain text. See `start`.", schema: *text}
+        - &end {name: end, in: query, description: "Like `end_key`, but plain text. See `start`.", schema: *text}
+        - &prefix {name: prefix, in: query, description: "Like `prefix_key`, but plain text. See `start`.", schema: *text}
         - {name: limit, in: query, description: "The maximum number of rows. For a page, the default is 1000 and the maximum 10000.", schema: {type: integer, minimum: 1}}
         - {name: order, in: query, schema: {type: string, enum: [asc, desc]}}
         - {name: cursor, in: query, description: The cursor from the previous page., schema: *text}
@@ -501,11 +523,51 @@ paths:
             With `accept: application/x-ndjson` a stream, one row per line, with the trailer
             `fs-cursor` if there are more rows. A stream that fails after it has begun is aborted.
           headers: &readHeaders
+            <<: &transactionHeaders {fs-transaction: *began, fs-committed: {$ref: "#/components/headers/committed"}}
             fs-snapshot: {$ref: "#/components/headers/snapshot"}
             fs-staleness-ms: &staleness {$ref: "#/components/headers/staleness"}
           content:
             application/json: {schema: {type: object, required: [rows], properties: {rows: {type: array, items: *Row}, cursor: *text}}}
             application/x-ndjson: {}
+    post:
+      operationId: insertRow
+      summary: Insert a row with a generated key
+      description: >-
+        A key column that the row omits gets its default or identity. Without one, the last key column is generated if its type is
+        `int64`, `uuid` or `text`.
+      parameters:
+        - &once {$ref: "#/components/parameters/idempotencyKey"}
+        - &sequence {$ref: "#/components/parameters/sequence"}
+        - *inTransaction
+        - &attach {$ref: "#/components/parameters/lease"}
+      requestBody: &row {required: true, content: {application/json: {schema: *Row, example: {size: 7}}}}
+      responses:
+        <<: &writeErrors {<<: *readErrors, "412": *problem, "415": *problem, "422": *problem}
+        "201":
+          description: The key columns of the new row.
+          headers: &createdHeaders {<<: *transactionHeaders, etag: &etag {$ref: "#/components/headers/etag"}, location: *location, fs-replayed: *replayed}
+          content: &rowContent {application/json: {schema: *Row}}
+    delete:
+      operationId: deleteRange
+      summary: Delete the rows in a range of keys atomically
+      parameters:
+        - *startKey
+        - *endKey
+        - *prefixKey
+        - *start
+        - *end
+        - *prefix
+        - {name: all, in: query, description: Deletes all rows. It is required unless there is a bound that is not empty., schema: {type: boolean}}
+        - {name: limit, in: query, description: Deletes only the first rows in key order., schema: {type: integer, minimum: 1}}
+        - *once
+        - *sequence
+        - *inTransaction
+      responses:
+        <<: *writeErrors
+        "200":
+          description: The number of deleted rows, and whether `limit` has left rows in the range.
+          headers: &doneHeaders {<<: *transactionHeaders, fs-replayed: *replayed}
+          content: {application/json: {schema: {type: object, required: [deleted, more], properties: {deleted: *count, more: {type: boolean}}}}}
 
   /v1/tables/{table}/row:
     parameters: [*table, {$ref: "#/components/parameters/key"}, *timeout, *route]
@@ -515,23 +577,23 @@ paths:
       parameters: &write
         - &ifMatch {$ref: "#/components/parameters/ifMatch"}
         - &ifNoneMatch {$ref: "#/components/parameters/ifNoneMatch"}
-        - &once {$ref: "#/components/parameters/idempotencyKey"}
-        - &sequence {$ref: "#/components/parameters/sequence"}
+        - *once
+        - *sequence
         - *inTransaction
-        - &attach {$ref: "#/components/parameters/lease"}
-      requestBody: &row {required: true, content: {application/json: {schema: *Row, example: {size: 7}}}}
+        - *attach
+      requestBody: *row
       responses:
-        <<: &writeErrors {<<: *readErrors, "412": *problem, "415": *problem, "422": *problem}
-        "200": &written {description: Written., headers: {etag: &etag {$ref: "#/components/headers/etag"}, fs-replayed: *replayed}}
-        "201": {description: Created., headers: {etag: *etag, location: *location, fs-replayed: *replayed}}
+        <<: *writeErrors
+        "200": &written {description: Written., headers: &writtenHeaders {<<: *doneHeaders, etag: *etag}}
+        "201": {description: Created., headers: *createdHeaders}
     get: &getRow
       operationId: getRow
       summary: Read a row
       parameters: [*columns, *read, *inTransaction, *lock, {$ref: "#/components/parameters/cachedVersions"}]
       responses:
         <<: *readErrors
-        "200": {description: The row., headers: {etag: *etag, fs-staleness-ms: *staleness}, content: {application/json: {schema: *Row}}}
-        "304": {description: The row has an etag that `if-none-match` lists., headers: {etag: *etag, fs-staleness-ms: *staleness}}
+        "200": {description: The row., headers: {<<: *transactionHeaders, etag: *etag, fs-staleness-ms: *staleness}, content: {application/json: {schema: *Row}}}
+        "304": {description: The row has an etag that `if-none-match` lists., headers: {<<: *transactionHeaders, etag: *etag, fs-staleness-ms: *staleness}}
     patch: &updateRow
       operationId: updateRow
       summary: Change the named columns of a row
@@ -542,7 +604,7 @@ paths:
       operationId: deleteRow
       summary: Delete a row
       parameters: [*ifMatch, *ifNoneMatch, *once, *sequence, *inTransaction]
-      responses: {<<: *writeErrors, "204": {description: Deleted., headers: {fs-replayed: *replayed}}}
+      responses: {<<: *writeErrors, "204": {description: Deleted., headers: *doneHeaders}}
 
   /v1/tables/{table}/rows/{key}:
     description: A shorthand for /v1/tables/{table}/row with simple keys. Programs that handle arbitrary keys should not use it.
@@ -551,6 +613,25 @@ paths:
     get: {<<: *getRow, operationId: getRowByPath, summary: Read a row that has a simple key}
     patch: {<<: *updateRow, operationId: updateRowByPath, summary: Change the named columns of a row that has a simple key}
     delete: {<<: *deleteRow, operationId: deleteRowByPath, summary: Delete a row that has a simple key}
+
+  /v1/tables/{table}/row/increment:
+    parameters: [*table, {$ref: "#/components/parameters/key"}, *timeout, *route]
+    post: &incrementRow
+      operationId: incrementRow
+      summary: Add amounts to numeric columns of a row
+      parameters: [{$ref: "#/components/parameters/create"}, *ifMatch, *once, *sequence, *inTransaction, *attach]
+      requestBody:
+        description: The amount for each column. A null in the row counts as zero.
+        required: true
+        content: {application/json: {schema: *Row, example: {size: 1}}}
+      responses:
+        <<: *writeErrors
+        "200": {description: The new values of those columns., headers: *writtenHeaders, content: *rowContent}
+        "201": {description: The row was created with these values., headers: *writtenHeaders, content: *rowContent}
+
+  /v1/tables/{table}/rows/{key}/increment:
+    parameters: [*table, {$ref: "#/components/parameters/pathKey"}, *timeout, *route]
+    post: {<<: *incrementRow, operationId: incrementRowByPath, summary: Add amounts to numeric columns of a row that has a simple key}
 
   /v1/lookup:
     parameters: *common
@@ -607,13 +688,19 @@ paths:
         <<: *writeErrors
         "200":
           description: A result for each operation. Uncommitted writes of a transaction have no etag.
-          headers: {fs-replayed: *replayed}
+          headers: *doneHeaders
           content:
             application/json:
               schema:
                 type: object
                 required: [results]
-                properties: {results: {type: array, items: {type: object, required: [status], properties: {status: *count, etag: *digits}}}}
+                properties:
+                  results:
+                    type: array
+                    items:
+                      type: object
+                      required: [status]
+                      properties: {status: *count, etag: *digits, row: *Row, deleted: *count, more: {type: boolean}}
 
   /v1/transactions:
     parameters: *common
@@ -835,6 +922,7 @@ paths:
     post:
       operationId: executeSQL
       summary: Run one SQL statement as a transaction of its own
+      parameters: [*once, *sequence]
       requestBody:
         required: true
         content:
@@ -852,6 +940,7 @@ paths:
         <<: *adminErrors
         "200":
           description: "The result. With `accept: application/x-ndjson`, the columns, each row and the count are separate lines."
+          headers: {fs-replayed: *replayed}
           content:
             application/json:
               schema:
@@ -863,6 +952,7 @@ paths:
                   affected: *count
             application/x-ndjson: {schema: *text}
         "410": *problem
+        "422": *problem
 
   /v1/subscriptions:
     parameters: *common

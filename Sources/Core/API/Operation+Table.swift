@@ -20,6 +20,7 @@ extension Operation {
     case .scan(let query): query.table
     case .read(let read): read.table.name
     case .write(let write): write.isBatch ? nil : write.first.table.name
+    case .compute(let write): write.isBatch ? nil : write.steps[0].table
     case .snapshot(_, let read), .follower(let read): read.table
     case .idempotent(_, let write): write.table
     case .describeTable(let name), .alterTable(let name, _), .dropTable(let name): name
@@ -52,6 +53,12 @@ extension Operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _):
       String(decoding: path.key, as: UTF8.self)
     case .snapshot(_, let read), .follower(let read): read.keyText
+    case .compute(let write) where !write.isBatch:
+      if case .increment(.path(let key), _) = write.steps[0].action {
+        String(decoding: key, as: UTF8.self)
+      } else {
+        nil
+      }
     default: nil
     }
   }

@@ -44,6 +44,13 @@ package struct Reply: Equatable, Sendable {
     case subscription(String)
   }
 
+  /// What a call about rows has done to its transaction besides running in it.
+  package enum TransactionChange: Equatable, Sendable {
+    /// The call has begun this transaction, which is open even if the call has failed. Such a reply never leaves its node.
+    case began(TransactionID)
+    case committed(Timestamp)
+  }
+
   package var outcome: Outcome
   /// Whether this is the stored reply to an earlier request with the same idempotency key.
   package var isReplayed = false
@@ -64,6 +71,7 @@ package struct Reply: Equatable, Sendable {
   package var page: FeedPage?
   /// Set if the read exceeded `Request.responseBytesMax`: the limit in bytes to try next.
   package var responseBytesNeeded: Int?
+  package var transactionChange: TransactionChange?
 
   package init(outcome: Outcome, etag: Timestamp? = nil, body: [UInt8] = []) {
     self.outcome = outcome

@@ -127,6 +127,9 @@ extension Operation {
     case .write(let write):
       writer.write(UInt8(33))
       write.encode(into: &writer)
+    case .compute(let write):
+      writer.write(UInt8(124))
+      write.encode(into: &writer)
     case .lookups(let lookups):
       writer.write(UInt8(34))
       writer.writeVarint(UInt64(lookups.count))
@@ -250,6 +253,7 @@ extension Operation {
     case 111 where !isInner: self = .scoped(.storage, try Self.readTableRead(&reader))
     case 32: self = .read(try TypedRead(from: &reader))
     case 33: self = .write(try TypedWrite(from: &reader))
+    case 124: self = .compute(try ComputedWrite(from: &reader))
     case 34: self = .lookups(try reader.readList(1...Operation.lookupsMax, Self.readLookup))
     case 35: self = .changes(try ChangeRequest(from: &reader))
     case 36: self = .subscription(try SubscriptionCommand(from: &reader))
@@ -421,9 +425,12 @@ extension Reply {
     // Zero cannot stand for nil: it is the timestamp of a table that was never written.
     writer.write(snapshot?.rawValue ?? .max)
     writer.writeSized(body)
-    writer.write(UInt8((problem == nil ? 0 : 1) | (isReplayed ? 2 : 0) | (responseBytesNeeded == nil ? 0 : 4)))
+    var flags = UInt8((problem == nil ? 0 : 1) | (isReplayed ? 2 : 0) | (responseBytesNeeded == nil ? 0 : 4))
+    if case .committed? = transactionChange { flags |= 8 }
+    writer.write(flags)
     problem?.encode(into: &writer)
     if let responseBytesNeeded { writer.write(UInt32(clamping: responseBytesNeeded)) }
+    if case .committed(let timestamp)? = transactionChange { writer.write(timestamp.rawValue) }
   }
   package init(from reader: inout ByteReader) throws(DecodeError) {
     guard let outcome = Outcome(rawValue: try reader.read()) else { throw .invalid("unknown outcome") }
@@ -435,10 +442,11 @@ extension Reply {
     snapshot = timestamp == .max ? nil : Timestamp(timestamp)
     body = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
     let flags: UInt8 = try reader.read()
-    guard flags <= 7 else { throw .invalid("unknown flags in reply") }
+    guard flags <= 15 else { throw .invalid("unknown flags in reply") }
     isReplayed = flags & 2 != 0
     problem = flags & 1 != 0 ? try Problem(from: &reader) : nil
     responseBytesNeeded = flags & 4 != 0 ? Int(try reader.read(UInt32.self)) : nil
+    if flags & 8 != 0 { transactionChange = .committed(Timestamp(try reader.read())) }
   }
 }
 

@@ -48,6 +48,8 @@ package enum Operation: Equatable, Sendable {
   /// A get, lookup or scan, and a row write or batch, with encoded keys and rows instead of JSON.
   indirect case read(TypedRead)
   indirect case write(TypedWrite)
+  /// An increment, an insert with a generated key, the deletion of a range, or a batch with one of them.
+  indirect case compute(ComputedWrite)
   /// Lookups in several tables at one timestamp: 1 to `lookupsMax` JSON lookups, or as many typed ones. The reply is
   /// `{"results":[…]}` for the former, and all rows in order for the latter.
   case lookups([Operation])
@@ -55,7 +57,7 @@ package enum Operation: Equatable, Sendable {
   indirect case snapshot(Timestamp, Operation)
   /// A get, scan or lookup served from the receiving node's own replica. The reply includes a bound on staleness.
   indirect case follower(Operation)
-  /// A put, patch, delete or batch that takes effect once, no matter how often it is sent.
+  /// A write of rows that takes effect once, no matter how often it is sent.
   indirect case idempotent(IdempotencyKey, Operation)
   /// An operation whose tables are in another database or schema. It is always the outermost one.
   indirect case scoped(TableScope, Operation)
@@ -183,12 +185,7 @@ package enum Operation: Equatable, Sendable {
   package var needsPrimary: Bool {
     switch self {
     case .idempotent, .createTable, .alterTable, .dropTable, .clientLease: true
-    case .transaction(let call):
-      if case .on(_, .execute(let statement, let lock)) = call.action {
-        statement.isWrite || lock != nil
-      } else {
-        false
-      }
+    case .transaction(let call): call.statement?.isWrite == true || call.lock != nil
     default: isRowWrite
     }
   }
@@ -241,7 +238,7 @@ package enum Operation: Equatable, Sendable {
   /// Whether the operation writes rows, and so can have an idempotency key.
   package var isRowWrite: Bool {
     switch self {
-    case .put, .patch, .delete, .batch, .write: true
+    case .put, .patch, .delete, .batch, .write, .compute: true
     default: false
     }
   }
@@ -255,6 +252,7 @@ package enum Operation: Equatable, Sendable {
     case .scan(let query): (query.start?.count ?? 0) + (query.end?.count ?? 0) + (query.cursor?.count ?? 0) + 128
     case .read(let read): read.byteCount
     case .write(let write): write.byteCount
+    case .compute(let write): write.byteCount
     case .lookups(let lookups): lookups.reduce(0) { $0 + $1.byteCount }
     case .snapshot(_, let read), .follower(let read), .scoped(_, let read): read.byteCount
     case .idempotent(let key, let write): write.byteCount + key.key.count + 64

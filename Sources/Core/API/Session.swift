@@ -260,7 +260,8 @@ package enum SessionResult: Sendable {
   indirect case leaderSnapshot(Timestamp, SessionResult?, indexedRows: [KeyedRow])
   case committed(Timestamp)
   /// The result of this write, or of an earlier one with its idempotency key.
-  case recorded(CommandResult)
+  /// `committedAt` is set only if this transaction has committed.
+  indirect case recorded(CommandResult, committedAt: Timestamp?)
   indirect case reply(Reply)
   case states([RowState])
   /// One element for each key; nil if there is no row.

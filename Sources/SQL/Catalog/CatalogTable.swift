@@ -119,6 +119,9 @@ package struct CatalogTable: Equatable {
   package var advisoryQueues: KeyRange { range("advisory/") }
   package var movedRows: KeyRange { range("moved/") }
 
+  /// No row has this key. The idempotency records of SQL statements are stored under it, and so in its shard.
+  package var idempotencyAnchor: [UInt8] { prefix + "request".utf8 + KeyValueTable.keyTerminator }
+
   private func range(_ start: String) -> KeyRange {
     KeyRange(lower: prefix + start.utf8, upper: prefixEnd(prefix + start.utf8))
   }

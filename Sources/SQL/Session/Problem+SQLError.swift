@@ -5,7 +5,15 @@ import FSSQLTypes
 extension Problem {
   /// Creates the problem that is closest to an SQL error.
   package init(_ error: SQLError) {
-    self.init(error, codes: error.cause == .auditUnavailable ? [("58", .notReady)] : [("23", .conflict)])
+    let own: [(prefix: String, code: ErrorCode)] =
+      if error.cause == .auditUnavailable {
+        [("58", .notReady)]
+      } else if error.cause?.code == .idempotencyMismatch {
+        [("22", .idempotencyMismatch)]
+      } else {
+        [("23", .conflict)]
+      }
+    self.init(error, codes: own)
   }
 
   /// `own` maps prefixes of SQLSTATE to codes, and takes precedence over the usual mapping.

@@ -62,7 +62,7 @@ extension Lane {
     }
     // The transactions of a standby only read.
     guard case .on(_, let step) = call.action, catalog.link?.phase.isStandby == false else { return nil }
-    return step == .commit || step == .status && !catalog.isFenced ? .leaseEnded : nil
+    return step == .commit || call.commitsAfterStatement || step == .status && !catalog.isFenced ? .leaseEnded : nil
   }
 }
 

@@ -67,7 +67,8 @@ final class RequestDispatcher {
     case .follower: return readPath.readHere(replica, handle)
     case .transaction(let call): return transactions.calls.handle(handle, request, call)
     case .scoped(_, .transaction(let call)): return transactions.calls.handle(handle, request, call)
-    case .scoped(.storage, let operation): return router.route(handle, as: operation, .removedStorageScope)
+    case .scoped(.storage, let operation) where !operation.isComputedWrite:
+      return router.route(handle, as: operation, .removedStorageScope)
     case .scoped, .alterTable:
       return router.finish(handle, Reply(Problem(.notSupported, "This operation needs an SQL session.")))
     case .shard(let request):

@@ -120,6 +120,8 @@ final class ReplyRenderer {
       var reply = reply(operation.kind == nil ? first : first.asSingleWrite, to: operation)
       reply.isReplayed = true
       return reply
+    // A record from another datacenter matches any request with its key.
+    case .returned: return reply(CommandResult.keyMismatch, to: operation)
     case .wrongShard: return .staleRoute
     case .fenced: return Reply(.standby(lane.catalog.link))
     case .upgradeApplied, .laneLeaseApplied, .settingApplied, .replicaRuleApplied: return Reply(outcome: .done)

@@ -79,6 +79,7 @@ final class WritePath {
     case .batch(let body):
       try withBytes(body, []) { (body, _) throws(Rejection) in try lane.commands.batch(json: body, catalog: catalog) }
     case .write(let write): try lane.commands.write(write, catalog: catalog)
+    case .compute: throw Rejection(.notSupported, "This write needs an SQL session.")
     case .idempotent(let key, let write):
       try encode(replica, write)
       proposer.makeIdempotent(key)

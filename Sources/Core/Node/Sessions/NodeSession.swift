@@ -177,6 +177,7 @@ final class NodeSession: LocalSession {
         complete(run, SessionCalls.result(of: end), commits: true)
       }
     }
+    if case .commitOnce = call { components.advisoryLocks.fenceCommit(of: slot.transaction, in: id) }
     let lockLimit = run.request.lockTimeout.map { lane.now + $0 } ?? .never
     if call.locks, let group = components.shortLocks.group(run.request.calls[run.results.count...], in: slot) {
       return lock(group, for: run, in: slot, until: lockLimit)

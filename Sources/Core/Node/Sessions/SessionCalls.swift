@@ -550,11 +550,11 @@ final class SessionCalls {
   private func commit(
     _ transaction: Transaction, as write: IdempotentWrite, _ result: CommandResult, then done: @escaping Completion
   ) {
-    func finish(_ result: CommandResult) { done(.success(.recorded(result))) }
+    func finish(_ result: CommandResult) { done(.success(.recorded(result, committedAt: nil))) }
     guard let recorded = record(for: write) else {
       return done(.failure(.problem(Problem(.tableNotFound, "The table was dropped."))))
     }
-    guard case .batch(let outcomes) = result else {
+    guard result.needsCommit else {
       let decision = CommitDecision(
         anchor: write.anchor, timestamp: nil, participants: [], result: recorded.with(result))
       let request = transaction.request(.decide(decision))
@@ -566,13 +566,16 @@ final class SessionCalls {
         }
       }
     }
-    func committed(at timestamp: Timestamp) -> CommandResult { .batch(outcomes.map { $0.committed(at: timestamp) }) }
-    precondition(transaction.anchor == write.anchor, "the shard that decides also stores the record")
+    // The shard that decides also stores the record.
+    guard transaction.anchor == write.anchor else {
+      let problem = Problem(.internalError, "Another shard than that of the record would decide.", retry: .never)
+      return done(.failure(.problem(problem)))
+    }
     coordinator.commit(transaction, until: deadline) {
-      recorded.with(committed(at: $0))
+      recorded.with(result.committed(at: $0))
     } then: { end in
       switch end {
-      case .committed(let timestamp): finish(committed(at: timestamp))
+      case .committed(let timestamp): done(.success(.recorded(result.committed(at: timestamp), committedAt: timestamp)))
       case .notExecuted(let earlier): finish(earlier)
       default: done(.failure(.problem(Self.problem(after: end) ?? .commitInDoubt)))
       }

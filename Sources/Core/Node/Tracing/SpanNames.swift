@@ -13,6 +13,7 @@ extension Operation {
     case .scan: "scan"
     case .lookup, .lookups: "lookup"
     case .batch: "batch"
+    case .compute(let write): write.name
     case .read(let read):
       switch read.target {
       case .row: "get"
@@ -36,7 +37,7 @@ extension TransactionCall.Action {
   fileprivate var spanName: String {
     switch self {
     case .begin: "begin"
-    case .on(_, .execute(let operation, _)): operation.spanName
+    case .on(_, .execute(let operation, _)), .beginWith(let operation, _, _, _): operation.spanName
     case .on(_, .commit): "commit"
     case .on(_, .rollback): "rollback"
     case .on(_, .savepoint), .on(_, .rollBackTo), .on(_, .release): "savepoint"

@@ -27,7 +27,7 @@ final class SQLTableRequests {
     if lane.catalog.hasFenceMarkers, lane.catalog.fenceCovers(operation) { return true }
     switch operation {
     case .scoped(let scope, let inner): return scope != .storage && !inner.isTransactionCall
-    case .alterTable: return true
+    case .alterTable, .compute, .idempotent(_, .compute): return true
     case .clientLease: return lane.catalog.table(named: ClientLeaseTable.name) == nil
     case _ where operation.scansIndex: return true
     case .snapshot(_, let read), .follower(let read): return concernsSQL(read)
@@ -89,8 +89,14 @@ final class SQLTableRequests {
   }
 
   /// Returns whether a call has failed for a table that SQL may have: a later table of a batch, or one that has just been
-  /// fenced or rewritten.
-  func mayConcernSQL(_ reply: Reply) -> Bool { lacksTable(reply) && hasSQLTables }
+  /// fenced or rewritten. A batch can also have an operation that only a session knows.
+  func mayConcernSQL(_ reply: Reply, to operation: Operation) -> Bool {
+    lacksTable(reply) && hasSQLTables || lacksOperation(reply, to: operation)
+  }
+
+  private func lacksOperation(_ reply: Reply, to operation: Operation) -> Bool {
+    reply.problem?.code == .invalidArgument && lane.settings.servesSQLTables && operation.isComputedBatch
+  }
 
   private func lacksTable(_ reply: Reply) -> Bool {
     reply.problem?.code == .tableNotFound && !reply.isReplayed && lane.settings.servesSQLTables
@@ -98,9 +104,15 @@ final class SQLTableRequests {
 
   /// Passes on a client's request if it may have failed only because it concerns SQL. Returns whether it has.
   @inline(never) func takeOver(_ handle: RequestHandle, after reply: Reply) -> Bool {
-    guard lacksTable(reply), let request = router.requests[handle], case .client = request.origin,
-      request.operation.namesTables || request.operation.table != nil, !request.rewrites.contains(.removedStorageScope)
+    guard lacksTable(reply) || reply.problem?.code == .invalidArgument, let request = router.requests[handle],
+      case .client = request.origin, request.operation.namesTables || request.operation.table != nil,
+      !request.rewrites.contains(.removedStorageScope)
     else { return false }
+    if lacksOperation(reply, to: request.operation) {
+      run(handle)
+      return true
+    }
+    guard lacksTable(reply) else { return false }
     guard !hasSQLTables else {
       run(handle)
       return true

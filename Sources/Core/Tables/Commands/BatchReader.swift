@@ -54,6 +54,12 @@ package struct BatchReader {
     return operations
   }
 
+  /// Parses one element of `operations`. The ranges of the result refer to `json`.
+  package static func operation(in json: UnsafeRawBufferPointer) throws(Rejection) -> BatchRequest {
+    var scanner = JSONScanner(json)
+    return try BatchReader().operation(&scanner) { _, _ in false }
+  }
+
   /// Advances to the first operation.
   func open(_ scanner: inout JSONScanner) throws(Rejection) {
     let name: String
@@ -206,7 +212,9 @@ private struct Fields {
     case ("op", .string("patch")): kind = .patch
     case ("op", .string("delete")): kind = .delete
     case ("op", .string("check")): kind = .check
-    case ("op", _): throw Rejection(.invalidArgument, "op must be \"put\", \"patch\", \"delete\" or \"check\".")
+    // The last three are those of `ComputedWrite`, to which the caller turns after this rejection.
+    case ("op", _):
+      throw Rejection(.invalidArgument, "op must be put, patch, delete, check, increment, insert or delete_range.")
     case ("table", .string(let name)): tableName = name
     case ("table", _): throw Rejection(.invalidArgument, "table must be a string with the name of a table.")
     case ("if_match", .string(let etag)):

@@ -73,6 +73,11 @@ extension CommandResult {
       writer.write(3 as UInt8)
       writer.writeVarint(UInt64(operation))
       outcome.encode(into: &writer)
+    case .returned(let outcomes, let values):
+      writer.write(124 as UInt8)
+      writer.writeVarint(UInt64(outcomes.count))
+      for outcome in outcomes { outcome.encode(into: &writer) }
+      values.encode(into: &writer)
     case .tableCreated(let description):
       writer.write(4 as UInt8)
       description.encode(into: &writer)
@@ -164,6 +169,7 @@ extension CommandResult {
     case 3:
       let operation = try CommandResult.count(&reader)
       self = .batchFailed(operation: operation, try RowOutcome(from: &reader))
+    case 124: self = .returned(try CommandResult.outcomes(&reader), try ReturnedValues(from: &reader))
     case 4: self = .tableCreated(try TableDescription(from: &reader))
     case 5: self = .tableExists
     case 6: self = .tableDropped(TableID(try reader.read()))

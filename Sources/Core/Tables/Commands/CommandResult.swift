@@ -100,6 +100,9 @@ package enum CommandResult: Hashable, Sendable {
   case batch([RowOutcome])
   /// The zero-based position and outcome of the first failed operation. Nothing was changed.
   case batchFailed(operation: Int, RowOutcome)
+  /// Like `batch`, for a session's write whose response has values that a retry could not compute again. No command of the node
+  /// returns it. It is stored in idempotency records from cluster version 3 on.
+  indirect case returned([RowOutcome], ReturnedValues)
   /// A part of a staged batch was stored (`partStaged`), or was checked or written (`partApplied`).
   case partStaged, partApplied
   /// A part of the staged batch was missing. Nothing was changed.
@@ -190,6 +193,7 @@ package enum CommandResult: Hashable, Sendable {
       .recordsExpired, .definitionPending, .purged, .captured, .subscription, .tableRetained, .linkSet:
       nil
     case .upgradeApplied, .laneLeaseApplied, .settingApplied, .replicaRuleApplied: nil
+    case .returned: nil
     case .upgradeOutdated: Rejection(.conflict, "The nodes or the link changed while the upgrade was finalized: retry.")
     case .fenced: Rejection(.conflict, "The cluster is not the primary.", table: table)
     case .linkChanged: Rejection(.conflict, "The link changed concurrently: retry.")

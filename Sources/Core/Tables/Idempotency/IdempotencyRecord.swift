@@ -130,7 +130,7 @@ extension CommandResult {
   /// exists.
   package var isRowOutcome: Bool {
     switch self {
-    case .batch: true
+    case .batch, .returned: true
     case .row(let outcome), .batchFailed(_, let outcome):
       switch outcome {
       case .schemaChanged, .otherShard, .locked, .tableNotFound, .reserved, .malformed: false

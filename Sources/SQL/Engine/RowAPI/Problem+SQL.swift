@@ -15,6 +15,10 @@ struct OperationError: Error {
 
 extension Error {
   var sqlError: SQLError? { ((self as? OperationError)?.cause ?? self) as? SQLError }
+
+  /// Whether a write may have failed only because an earlier attempt with its idempotency key has succeeded. That is possible for the
+  /// error of an operation, and for that of a check or a trigger that was deferred to the commit.
+  var mayFollowFromEarlierAttempt: Bool { sqlError.map { $0.cause == nil } ?? (self is OperationError) }
 }
 
 extension Problem {

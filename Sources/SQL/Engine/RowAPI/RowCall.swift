@@ -11,7 +11,7 @@ struct NoSQLTable: Error {}
 
 /// One call of the row API, with the database and the schema in which its names are resolved.
 final class RowCall {
-  let request: SQLTableRequest
+  private(set) var request: SQLTableRequest
   let session: SessionState
   let access: SessionAccess
   private let tables: RowTables
@@ -69,6 +69,13 @@ final class RowCall {
   /// It exists within `transaction` and `withCachedCatalog`.
   var currentTransaction: SQLTransaction { session.transaction }
   var catalog: CatalogSnapshot { session.transaction.catalog }
+
+  /// Converts a batch that `BatchReader` has rejected, if it has operations of `ComputedWrite`. Returns whether it has.
+  func parseAsComputedBatch() throws -> Bool {
+    guard request.operation.isComputedBatch else { return false }
+    request.operation = try request.operation.parsingComputedBatch()
+    return true
+  }
 
   func passToNode(_ operation: Operation) throws -> Reply { try session.node.passToNode(operation) }
 

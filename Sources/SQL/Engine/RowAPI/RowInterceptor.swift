@@ -5,6 +5,7 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
 /// Fires the triggers and computes the generated columns for the row API. To triggers, each operation is a statement.
 ///
@@ -43,10 +44,7 @@ final class RowInterceptor {
       if new != nil { new = result }
     }
     if var row = new {
-      try generator?.complete(&row)
-      for (position, value) in given where table.columns[position].generation != nil && value != row[position] {
-        throw table.columns[position].givenValueError
-      }
+      try generateColumns(in: &row, given: given)
       let layout = writer.primary
       guard try layout.key(layout.keyValues(of: row)) == key else { throw rejection("changed the key") }
       new = row
@@ -62,6 +60,39 @@ final class RowInterceptor {
       try triggers?.endStatement(TriggerEvent(hasOld: change.old != nil, hasNew: change.new != nil))
     }
   }
+
+  func generateColumns(in row: inout [Datum], given: RowTable.Assignments) throws {
+    try generator?.complete(&row)
+    for (position, value) in given where table.columns[position].generation != nil && value != row[position] {
+      throw table.columns[position].givenValueError
+    }
+  }
+
+  // MARK: - Writes that address no row
+
+  /// Fires the BEFORE triggers of an insert, which may choose the key, and returns the row to insert.
+  func beginInsertion(of row: [Datum]) throws -> [Datum] {
+    guard let triggers else { return row }
+    try triggers.beginStatement(.insert)
+    guard let result = try triggers.intercept(old: nil, new: row) else { throw rejection("cancelled the change") }
+    return result
+  }
+
+  /// The deletion of a range is one statement: `beginDeletion`, then `intercept` and `recordRows` for each row, then `endDeletion`.
+  func beginDeletion() throws { try triggers?.beginStatement(.delete) }
+
+  /// Returns nil if a trigger keeps the locked row. The change must have all its large values.
+  func intercept(deletion: TableWriter.Change, of row: KeyedRow) throws -> TableWriter.Change? {
+    guard let triggers, let old = deletion.old?.values else { return deletion }
+    guard try triggers.intercept(old: old, new: nil) != nil else { return nil }
+    return try writer.change(key: row.key, stored: row.row, from: old, to: nil, context.writes)
+  }
+
+  func recordRows(_ changes: [TableWriter.Change]) throws {
+    for change in changes { try triggers?.record(old: change.old?.values, new: change.new) }
+  }
+
+  func endDeletion() throws { try triggers?.endStatement(.delete) }
 
   private func rejection(_ action: String) -> SQLError {
     SQLError(

@@ -90,10 +90,14 @@ final class RowTable {
 
   // MARK: - Keys
 
-  private func checkKeyCount(_ count: Int) throws {
+  func checkHasKey() throws {
     guard !keyPositions.isEmpty else {
       throw facade.invalidKey("Table \(descriptor.name) has no primary key, so its rows can only be scanned.")
     }
+  }
+
+  private func checkKeyCount(_ count: Int) throws {
+    try checkHasKey()
     guard count == keyPositions.count else {
       throw facade.invalidKey("The key columns are \(facade.keyList), but \(count) values were given.")
     }
@@ -250,14 +254,15 @@ final class RowTable {
   }
 
   /// Makes a value fit the length, the precision or the domains of a column, as an assignment does.
-  private func fitted(_ value: Datum, for position: Int) throws -> Datum {
+  func fitted(_ value: Datum, for position: Int) throws -> Datum {
     if columns[position].type.hasDomains { return try statement.conform(value, to: columns[position].type) }
     let modifier = columns[position].modifier
     guard modifier >= 0, !value.isNull else { return value }
     return try TypeModifier.apply(modifier, to: value, of: columns[position].type, isExplicit: false)
   }
 
-  private func datum(_ value: Value, for position: Int) throws -> Datum {
+  /// Converts a value of the row API for a column.
+  func datum(_ value: Value, for position: Int) throws -> Datum {
     do { return try fitted(datum(value, as: columns[position].type), for: position) } catch var error
       as SQLError
     {
@@ -353,6 +358,13 @@ final class RowTable {
     // Many rows of a page must not each copy the page.
     if bytes > 2 * out.capacity { out.reserveCapacity(bytes) }
     try append(values, columns: positions, as: format, to: &out)
+  }
+
+  /// Returns some columns of a row as a JSON object.
+  func json(of row: [Datum], columns positions: [Int]) throws -> [UInt8] {
+    var out: [UInt8] = []
+    try append(row, columns: positions, as: .json, to: &out)
+    return out
   }
 
   func append(_ row: [Datum], columns positions: [Int], as format: ResponsePrinter.Format, to out: inout [UInt8]) throws

@@ -10,42 +10,27 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Serves a put, a patch, a delete or a batch.
+/// Serves a put, a patch, a delete, a `ComputedWrite` or a batch.
 ///
 /// Consecutive operations on different rows of one table are applied like one statement, after which foreign keys are checked.
 struct RowWrites {
-  /// An operation as the request has it.
-  private struct Item {
-    enum Form {
-      case path([UInt8], row: ArraySlice<UInt8>)
-      case json(ArraySlice<UInt8>, row: ArraySlice<UInt8>)
-      case typed(TypedWrite.Change)
-    }
+  private typealias Step = WriteStep
 
-    let kind: OperationKind
-    let table: String
-    let condition: Condition
-    let form: Form
-  }
+  /// What the operations so far have returned.
+  private struct Results {
+    var outcomes: [RowOutcome] = []
+    /// The JSON of those that are computed, by position. Never iterated.
+    var values: [Int: [UInt8]] = [:]
 
-  /// An operation in SQL's terms.
-  private struct Step {
-    let kind: OperationKind
-    let condition: Condition
-    let table: RowTable
-    let key: [UInt8]
-    /// Includes the key columns for a put.
-    let assignments: RowTable.Assignments
-
-    /// The columns whose values the new row inherits.
-    var unassignedPositions: [Int] {
-      kind == .patch ? Set(table.allPositions).subtracting(assignments.map { $0.position }).sorted() : []
+    mutating func add(_ outcome: RowOutcome, returning json: [UInt8]) {
+      values[outcomes.count] = json
+      outcomes.append(outcome)
     }
   }
 
   private let call: RowCall
   private let operation: Operation
-  private let items: [Item]
+  private let items: [WriteItem]
 
   /// The work that is counted for each column of a row that is written (`WorkCounter`).
   private static let columnWork = 8
@@ -53,26 +38,7 @@ struct RowWrites {
   init(_ call: RowCall, _ operation: Operation) throws {
     self.call = call
     self.operation = operation
-    items =
-      switch operation {
-      case .put(let path, let body, let condition), .patch(let path, let body, let condition):
-        [
-          Item(
-            kind: operation.kind ?? .put, table: path.table, condition: condition, form: .path(path.key, row: body[...])
-          )
-        ]
-      case .delete(let path, let condition):
-        [Item(kind: .delete, table: path.table, condition: condition, form: .path(path.key, row: []))]
-      case .write(let write):
-        write.changes.map { Item(kind: $0.kind, table: $0.table.name, condition: $0.condition, form: .typed($0)) }
-      case .batch(let body):
-        try body.withBytes(BatchReader.operations).map {
-          Item(
-            kind: $0.kind, table: $0.table, condition: $0.condition,
-            form: .json(body[$0.key], row: body[$0.row ?? 0..<0]))
-        }
-      default: preconditionFailure("the operation writes rows")
-      }
+    items = try WriteItem.items(of: operation)
   }
 
   /// Deletes rows by their state keys, without a check of privileges. The table's descriptor must be locked.
@@ -83,29 +49,33 @@ struct RowWrites {
     while !rest.isEmpty {
       let run = firstRun(of: rest)
       rest = rest.dropFirst(run.count)
-      var outcomes: [RowOutcome] = []
-      try writer.run { try writes.apply(run, with: writer, adding: &outcomes) { _ in } }
+      var results = Results()
+      try writer.run { try writes.apply(run, with: writer, adding: &results) { _ in } }
       // A missing row keeps its whole run from being written. A new transaction finds the rows that are left.
-      guard outcomes.last?.isSuccess != false || run.count == 1 else { throw StaleCatalog() }
+      guard results.outcomes.last?.isSuccess != false || run.count == 1 else { throw StaleCatalog() }
     }
   }
 
   func run(once key: IdempotencyKey?) throws -> Reply {
+    if operation.isComputedWrite { try requireVersionForComputedWrites() }
     var write: IdempotentWrite?
     do {
       return reply(
         try call.transaction(readsOnlyLockedRows: true) { transaction in
-          let steps = try lockTables(transaction) {
-            write = key.map { [anchor = $0] in IdempotentWrite(key: $0, anchor: anchor, fingerprint: fingerprint) }
+          let steps = try lockTables(transaction) { first in
+            write = try key.map { key in
+              let anchor = first.key.isEmpty ? try first.table.anchor(for: key) : first.key
+              return IdempotentWrite(key: key, anchor: anchor, fingerprint: fingerprint)
+            }
           }
           if write != nil { write?.equivalent = equivalentWrite(steps) }
-          if let key, let first = steps.first,
-            let earlier = try InheritedRecords(call.currentTransaction).result(
-              for: key, row: first.key, of: first.table.descriptor)
-          {
-            return earlier
+          if let write {
+            let inherited = InheritedRecords(transaction)
+            if let earlier = try inherited.result(for: write.key, row: write.anchor, of: steps[0].table.descriptor) {
+              return earlier
+            }
+            try transaction.storage.addDeferred(.setAnchor(write.anchor))
           }
-          if let write { try transaction.storage.addDeferred(.setAnchor(write.anchor)) }
           guard let lease = call.request.scope.lease else { return try finish(apply(steps), write, transaction) }
           #if PLANTED_BUGS
             if PlantedBug.clientLeaseTokenFromBegin.isPlanted, case let begin = transaction.storage.beginTimestamp {
@@ -116,13 +86,18 @@ struct RowWrites {
           #endif
           return try finish(apply(steps, attachingTo: lease), write, transaction)
         })
-    } catch let error where write != nil && error is OperationError && error.sqlError?.cause == nil {
-      // The effects of an earlier attempt may be why this one has failed.
-      let earlier = try write.map { write in
-        try call.transaction { try $0.storage.commit(once: write, .row(.malformed)) }
-      }
-      guard let earlier, earlier != .row(.malformed) else { throw error }
+    } catch let error where write != nil && error.mayFollowFromEarlierAttempt {
+      let earlier = try write.flatMap { write in try call.transaction { try $0.earlierResult(of: write) } }
+      guard let earlier else { throw error }
       return reply(earlier)
+    }
+  }
+
+  private func requireVersionForComputedWrites() throws {
+    do { try call.node.require(.third, for: ComputedWrite.feature) } catch let error as SQLError
+      where error.state == .objectNotInPrerequisiteState
+    {
+      throw Problem(error, codes: [(error.state.code, .notSupported)])
     }
   }
 
@@ -135,7 +110,8 @@ struct RowWrites {
 
   /// Returns the write that the node would execute for this request without a fence, if it could.
   private func equivalentWrite(_ steps: [Step]) -> TypedWrite? {
-    guard call.node.directory.clusterVersion >= .third, call.request.scope.lease == nil else { return nil }
+    guard call.node.directory.clusterVersion >= .third, call.request.scope.lease == nil, !operation.isComputedWrite
+    else { return nil }
     var changes: [TypedWrite.Change] = []
     for step in steps {
       let hasRow = step.kind == .put || step.kind == .patch
@@ -152,26 +128,22 @@ struct RowWrites {
   private func finish(_ result: CommandResult, _ write: IdempotentWrite?, _ transaction: SQLTransaction) throws
     -> CommandResult
   {
-    var recorded = result
-    guard case .batch(let outcomes) = result else {
+    guard result.needsCommit else {
       return try write.map { try transaction.storage.commit(once: $0, result) } ?? result
     }
-    try transaction.commit { storage in
-      if let write { return recorded = try storage.commit(once: write, result) }
-      try storage.commit()
-      recorded = .batch(outcomes.map { $0.committed(at: storage.commitTimestamp ?? .zero) })
-    }
-    return recorded
+    if let write { return try transaction.commit(once: write, result) }
+    try transaction.commit()
+    return result.committed(at: transaction.storage.commitTimestamp ?? .zero)
   }
 
   // MARK: - Parsing
 
-  /// Locks the definitions of the tables, and parses the operations with them. `anchor` gets the key of the first row.
-  private func lockTables(_ transaction: SQLTransaction, anchor: ([UInt8]) -> Void) throws -> [Step] {
+  /// Locks the definitions of the tables, and parses the operations with them. `noteFirst` gets the first one.
+  private func lockTables(_ transaction: SQLTransaction, noteFirst: (Step) throws -> Void) throws -> [Step] {
     let names = items.count == 1 ? [items[0].table] : Set(items.map(\.table)).sorted()
     let authorized = transaction.stored
     try call.authorizeRows()
-    try call.requireSQL(among: names)
+    if !operation.isComputedWrite { try call.requireSQL(among: names) }
     try call.currentTransaction.checkWritable("a write")
     // Locking may load a newer catalog, in which the names are those of other tables.
     var locked: StoredCatalog?
@@ -182,34 +154,12 @@ struct RowWrites {
     if transaction.stored !== authorized { try call.authorizeRows() }
     return try items.enumerated().map { position, item in
       try attributing(to: position) {
-        let step = try step(item)
-        if let restrictions = call.restrictions { try requireColumns(of: step, restrictions) }
-        if position == 0 { anchor(step.key) }
+        let step = try Step(item, call)
+        if let restrictions = call.restrictions { try step.requireColumns(restrictions) }
+        if position == 0 { try noteFirst(step) }
         return step
       }
     }
-  }
-
-  private func step(_ item: Item) throws -> Step {
-    let table =
-      if case .typed(let change) = item.form { try call.table(change.table) } else { try call.table(item.table) }
-    let hasRow = item.kind == .put || item.kind == .patch
-    let values: [Datum]
-    var assignments = RowTable.Assignments()
-    switch item.form {
-    case .path(let key, let row):
-      values = try table.key(path: key)
-      if hasRow { assignments = try table.assignments(json: row, key: values, isPut: item.kind == .put) }
-    case .json(let key, let row):
-      values = try table.key(json: key)
-      if hasRow { assignments = try table.assignments(json: row, key: values, isPut: item.kind == .put) }
-    case .typed(let change):
-      values = try table.key(encoded: change.key, for: table.encoding(of: change.table))
-      if hasRow { assignments = try table.assignments(of: change) }
-    }
-    try table.merge(key: values, into: &assignments, isPut: item.kind == .put)
-    let key = try table.layout().key(values)
-    return Step(kind: item.kind, condition: item.condition, table: table, key: key, assignments: assignments)
   }
 
   private func attributing<Result>(
@@ -226,27 +176,52 @@ struct RowWrites {
 
   // MARK: - Applying
 
-  /// Returns `batch` or `batchFailed`.
-  private func apply(_ steps: [Step]) throws -> CommandResult {
-    var outcomes = [RowOutcome]()
-    outcomes.reserveCapacity(steps.count)
-    while outcomes.count < steps.count {
-      let run = Self.firstRun(of: steps[outcomes.count...])
+  /// Returns `batch`, `returned` for a computed write, or `batchFailed`.
+  private func apply(_ steps: [Step], noteInserted: (RowTable, _ key: [UInt8]) -> Void = { _, _ in }) throws
+    -> CommandResult
+  {
+    var results = Results()
+    results.outcomes.reserveCapacity(steps.count)
+    while results.outcomes.count < steps.count {
+      let run = Self.firstRun(of: steps[results.outcomes.count...])
       let first = run.startIndex
       var current: Int?
       try attributing(to: run.count == 1 ? first : current, orTable: items[first].table) {
         guard first == 0 || !call.currentTransaction.hasPrivateCatalog else {
           throw SQLError.unsupported("continuing a batch after a trigger has changed the schema")
         }
-        let writer = try steps[first].table.writer()
-        try writer.run { try apply(run, with: writer, adding: &outcomes) { current = $0 } }
+        let table = steps[first].table
+        let writer = try table.writer()
+        try writer.run {
+          switch steps[first].computation {
+          case .deletion(let deletion)?: results.add(.checked(nil), returning: try deletion.run(call, table, writer))
+          case .insertion?:
+            let rows = try RowInsertions(call: call, table: table, writer: writer).insert(run.map { $0.assignments }) {
+              current = $0.map { first + $0 }
+            }
+            for row in rows {
+              results.add(.created(.zero), returning: row.json)
+              noteInserted(table, row.key)
+            }
+          case .increment?, nil: try apply(run, with: writer, adding: &results) { current = $0 }
+          }
+        }
       }
-      if let last = outcomes.last, !last.isSuccess { return .batchFailed(operation: outcomes.count - 1, last) }
+      if let last = results.outcomes.last, !last.isSuccess {
+        return .batchFailed(operation: results.outcomes.count - 1, last)
+      }
     }
-    return .batch(outcomes)
+    guard operation.isComputedWrite else { return .batch(results.outcomes) }
+    let parts = steps.indices.map { results.values[$0] ?? [] }
+    guard parts.reduce(0, { $0 + $1.count }) <= ReturnedValues.bytesMax else {
+      throw SQLError(
+        .programLimitExceeded, "the keys and values in the response would exceed \(ReturnedValues.bytesMax) bytes",
+        hint: "Split the batch.")
+    }
+    return .returned(results.outcomes, ReturnedValues(parts))
   }
 
-  /// Like `apply`, and attaches the rows that are put or patched to a lease.
+  /// Like `apply`, and attaches the rows that are written to a lease.
   @inline(never) private func apply(_ steps: [Step], attachingTo lease: ClientLeaseID) throws -> CommandResult {
     /// An earlier attempt may have succeeded before the lease has ended. `run` looks for its record after such an error.
     func attributed<Result>(_ body: () throws -> Result) throws -> Result {
@@ -260,23 +235,29 @@ struct RowWrites {
     for step in written where checked.insert(step.table.descriptor.oid).inserted {
       try attacher.check(step.table.descriptor)
     }
-    let result = try apply(steps)
-    if case .batch = result { try attributed { try attacher.attach(written.map { ($0.table, $0.key) }) } }
+    var rows = written.filter { !$0.isInsertion }.map { (table: $0.table, key: $0.key) }
+    let result = try apply(steps) { rows.append(($0, $1)) }
+    if result.needsCommit { try attributed { try attacher.attach(rows) } }
     return result
   }
 
-  /// Returns the first steps that concern different rows of one table.
+  /// Returns the first steps that can be one statement: insertions into one table, or writes of different rows of one table.
   private static func firstRun(of steps: ArraySlice<Step>) -> ArraySlice<Step> {
-    guard steps.count > 1, let table = steps.first?.table.descriptor.oid else { return steps }
-    guard steps[steps.startIndex].table.descriptor.triggers.isEmpty else { return steps.prefix(1) }
+    guard steps.count > 1, let first = steps.first else { return steps }
+    guard first.table.descriptor.triggers.isEmpty else { return steps.prefix(1) }
+    let table = first.table.descriptor.oid
     var keys: Set<[UInt8]> = []
-    return steps.prefix(Batch.sizeMax).prefix { $0.table.descriptor.oid == table && keys.insert($0.key).inserted }
+    let run = steps.prefix(Batch.sizeMax).prefix { step in
+      step.table.descriptor.oid == table
+        && (first.isInsertion ? step.isInsertion : !step.key.isEmpty && keys.insert(step.key).inserted)
+    }
+    return run.isEmpty ? steps.prefix(1) : run
   }
 
   /// Adds the outcomes up to the first failure, in which case nothing is written. Calls `progress` with the position of the step
   /// that it is about to process, or with nil for work that concerns them all.
   private func apply(
-    _ steps: ArraySlice<Step>, with table: RowTableWriter, adding outcomes: inout [RowOutcome],
+    _ steps: ArraySlice<Step>, with table: RowTableWriter, adding results: inout Results,
     progress: (Int?) -> Void
   ) throws {
     let writes = table.context.writes
@@ -287,7 +268,7 @@ struct RowWrites {
     let states = needsVersions ? try call.currentTransaction.storage.inspect(keys, .latest) : []
     var changes = [TableWriter.Change]()
     changes.reserveCapacity(steps.count)
-    for (position, step) in zip(steps.indices, steps) {
+    for (position, var step) in zip(steps.indices, steps) {
       progress(position)
       call.node.charge(work: Self.columnWork * step.table.allPositions.count)
       let stored = writes[step.key]
@@ -298,13 +279,15 @@ struct RowWrites {
       if let restrictions = call.restrictions, let stored,
         let hidden = try outcome(of: step, ifHidden: stored, restrictions)
       {
-        outcomes.append(hidden)
+        results.outcomes.append(hidden)
         if hidden.isSuccess { continue } else { return }
       }
       let etag = needsVersions ? states[position - steps.startIndex].etag : nil
+      if old != nil, step.increment != nil { step.kind = .patch }
       let outcome = Self.outcome(of: step.kind, step.condition, exists: old != nil, etag: etag)
-      outcomes.append(outcome)
+      results.outcomes.append(outcome)
       guard outcome.isSuccess else { return }
+      if let increment = step.increment { step.assignments = try assignments(of: increment, step.table, stored, old) }
       var new: [Datum]?
       switch step.kind {
       case .check: continue
@@ -327,6 +310,9 @@ struct RowWrites {
       }
       try call.restrictions?.check(
         table.withLargeValues(change), isInsertion: old == nil, of: step.table.descriptor)
+      if let increment = step.increment, let row = change.new {
+        results.values[position] = try step.table.json(of: row, columns: increment.positions)
+      }
       changes.append(try table.writer.prepare(change, checking: table.checker, table.largeValues))
     }
     // A check has no change.
@@ -336,6 +322,16 @@ struct RowWrites {
     try table.context.flushWrites()
     try table.interceptor?.record(changes)
     try table.context.finishWrites()
+  }
+
+  /// `old` is the decoded form of `stored`, which lacks the values that are outside the row.
+  private func assignments(of increment: Increment, _ table: RowTable, _ stored: [UInt8]?, _ old: [Datum]?) throws
+    -> RowTable.Assignments
+  {
+    if let stored, try !table.largeValues(of: stored, in: table.layout(), columns: increment.positions).isEmpty {
+      throw SQLError(.programLimitExceeded, "the number is too large to be incremented", hint: "Use SQL.")
+    }
+    return try increment.assignments(for: old)
   }
 
   /// A version of zero stands for the commit's.
@@ -356,17 +352,6 @@ struct RowWrites {
   }
 
   // MARK: - Column privileges and policies
-
-  /// A put that may replace a row changes all columns outside the key.
-  private func requireColumns(of step: Step, _ restrictions: RowRestrictions) throws {
-    let table = step.table
-    let needed = Privileges(step.kind, step.condition)
-    let given: [Int] = step.assignments.map { $0.position }
-    let updated: [Int] = step.kind == .put ? table.allPositions.filter { !table.keyPositions.contains($0) } : given
-    if needed.contains(.select) { try restrictions.require(.select, at: table.keyPositions, of: table.descriptor) }
-    if needed.contains(.insert) { try restrictions.require(.insert, at: given, of: table.descriptor) }
-    if needed.contains(.update) { try restrictions.require(.update, at: updated, of: table.descriptor) }
-  }
 
   /// A patch fails unless its value for a generated column is the computed one. That reveals the value, and so needs SELECT.
   private func requireGeneratedColumns(of patch: Step) throws {
@@ -395,8 +380,13 @@ struct RowWrites {
 
   /// Returns the key with which an error names an operation of a JSON batch.
   private func keyText(at position: Int) -> String? {
-    guard items.indices.contains(position), case .json(let json, _) = items[position].form else { return nil }
-    return call.compiledTable(items[position].table)?.typed?.path(ofKey: json)
+    guard items.indices.contains(position) else { return nil }
+    let typed = call.compiledTable(items[position].table)?.typed
+    switch items[position].form {
+    case .json(let json, _): return typed?.path(ofKey: json)
+    case .increment(.json(let json), _, _): return typed?.path(ofKey: json[...])
+    default: return nil
+    }
   }
 
   private func reply(_ result: CommandResult) -> Reply {
@@ -404,6 +394,13 @@ struct RowWrites {
       var reply = reply(first.asBatch)
       reply.isReplayed = true
       return reply
+    }
+    // A record from another datacenter matches any request with its key, so the result may be that of another kind of write.
+    switch (result, operation) {
+    case (.returned(let outcomes, let values), .compute(let write)):
+      return Reply(outcomes, values, to: write) ?? reply(.keyMismatch)
+    case (.returned, _), (.batch, .compute): return reply(.keyMismatch)
+    default: break
     }
     let isSingle = operation.table != nil
     if case .batch(let outcomes) = result {
@@ -419,6 +416,11 @@ struct RowWrites {
     }
     var problem = rejection.map { Problem($0, of: operation) } ?? Self.unexpectedResult
     if let position = problem.operation { problem.key = keyText(at: position) }
+    if problem.code == .rowNotFound, case .batchFailed(let position, _) = result, items.indices.contains(position),
+      case .increment = items[position].form
+    {
+      problem.detail = "There is no row with this key. Set `create` to create it with the amounts as its values."
+    }
     problem.currentETag = current == .zero ? nil : current
     return Reply(problem)
   }

@@ -109,9 +109,18 @@ package final class TableService {
       return try TableDefinitions(call).run()
     case .clientLease(let request): return try LeaseCalls(call: call).run(request)
     case .feed(let feed): return try FeedTranslator(call).run(feed)
-    case .idempotent(let key, let write): return try RowWrites(call, write).run(once: key)
-    case let operation where operation.isRowWrite: return try RowWrites(call, operation).run(once: nil)
+    case .idempotent(let key, let write): return try reply(to: call, writing: write, once: key)
+    case let operation where operation.isRowWrite: return try reply(to: call, writing: operation, once: nil)
     default: return try RowReads(call).run()
     }
+  }
+
+  private func reply(to call: RowCall, writing operation: Operation, once key: IdempotencyKey?) throws -> Reply {
+    let writes: RowWrites
+    do { writes = try RowWrites(call, operation) } catch let error as Rejection {
+      guard try call.parseAsComputedBatch() else { throw error }
+      return try reply(to: call)
+    }
+    return try writes.run(once: key)
   }
 }

@@ -35,7 +35,7 @@ extension FunctionTable {
 
 extension Datum {
   /// Takes the first 16 bytes, and sets the bits of the version and the variant.
-  static func uuid(_ source: [UInt8], version: UInt8) -> Datum {
+  package static func uuid(_ source: [UInt8], version: UInt8) -> Datum {
     var bytes = Array(source[..<16])
     bytes[6] = bytes[6] & 0x0F | version << 4
     bytes[8] = bytes[8] & 0x3F | 0x80

@@ -77,6 +77,28 @@ extension Session {
   /// Throws the statement's error, and 0A000 for a statement that would leave a transaction open.
   package func runAlone(_ text: [UInt8], parameters: [UntypedParameter], begin: ([ResultColumn]) throws -> Void) throws
   {
+    try run(text, parameters: parameters, commits: true, begin: begin)
+  }
+
+  /// Like `runAlone`, but leaves the transaction open. The statement is treated like one in a transaction block, so one that would
+  /// commit on its own throws 25001 or 2D000.
+  package func runUncommitted(_ text: [UInt8], parameters: [UntypedParameter], begin: ([ResultColumn]) throws -> Void)
+    throws
+  {
+    let endings = blocks.endings
+    blocks.isInMultipleStatements = true
+    defer { blocks.isInMultipleStatements = false }
+    try run(text, parameters: parameters, commits: false, begin: begin)
+    guard blocks.endings == endings else { throw Self.transactionControlError }
+  }
+
+  private static let transactionControlError = SQLError.unsupported(
+    "a transaction block in this interface",
+    hint: "Each statement is a transaction. Use a PostgreSQL driver for longer ones.")
+
+  private func run(
+    _ text: [UInt8], parameters: [UntypedParameter], commits: Bool, begin: ([ResultColumn]) throws -> Void
+  ) throws {
     try parse(name: "", text: text, parameterTypes: [])
     let (types, columns) = try describe(statement: "")
     guard types.count == parameters.count else {
@@ -85,11 +107,7 @@ extension Session {
     let values = try zip(parameters, types).map { try $0.text(as: $1) }
     try bind(statement: "", texts: values)
     try columns.map(begin)
-    _ = try execute(portal: "", rowsMax: .max, commits: true)
-    guard status == .idle else {
-      throw SQLError.unsupported(
-        "a transaction block in this interface",
-        hint: "Each statement is a transaction. Use a PostgreSQL driver for longer ones.")
-    }
+    _ = try execute(portal: "", rowsMax: .max, commits: commits)
+    guard status == .idle else { throw Self.transactionControlError }
   }
 }

@@ -16,7 +16,7 @@ import FSSQLTypes
 package final class Session {
   package let state: SessionState
   private unowned(unsafe) let client: any SessionClient
-  private let blocks: TransactionBlocks
+  let blocks: TransactionBlocks
   private let dispatcher: StatementDispatcher
   private let tracker: StatementTracker
   private var portals = NamedObjects<Portal>()

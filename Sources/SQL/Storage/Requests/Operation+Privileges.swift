@@ -17,6 +17,7 @@ extension Operation {
     case .read(let read): return try allows(read.table.name, .select)
     case .write(let write):
       return try write.changes.allSatisfy { try allows($0.table.name, Privileges($0.kind, $0.condition)) }
+    case .compute(let write): return try write.steps.allSatisfy { try allows($0.table, Privileges($0)) }
     case .snapshot(_, let inner), .follower(let inner), .idempotent(_, let inner):
       return try inner.allSatisfyTables(allows)
     case .lookups(let lookups): return try lookups.allSatisfy { try $0.allSatisfyTables(allows) }
@@ -27,7 +28,8 @@ extension Operation {
       guard let operations = try? body.withBytes(BatchReader.operations) else { return false }
       return try operations.allSatisfy { try allows($0.table, Privileges($0.kind, $0.condition)) }
     case .transaction(let call):
-      guard case .on(_, .execute(let statement, let lock)) = call.action else { return false }
+      guard let statement = call.statement else { return false }
+      let lock = call.lock
       return try statement.allSatisfyTables { try allows($0, lock == nil ? $1 : $1.union(.update)) }
     default: return false
     }
@@ -35,6 +37,17 @@ extension Operation {
 }
 
 extension Privileges {
+  /// An increment returns values, and the count of a deleted range reveals keys, so both need SELECT.
+  init(_ step: ComputedWrite.Step) {
+    switch step.action {
+    case .plain(let kind, _): self.init(kind, step.condition)
+    case .increment(_, creates: false): self = Privileges.select.union(.update)
+    case .increment(_, creates: true): self = Privileges.select.union(.update).union(.insert)
+    case .insert: self = .insert
+    case .deleteRange: self = Privileges.select.union(.delete)
+    }
+  }
+
   /// A put without a condition may insert or update.
   package init(_ kind: OperationKind, _ condition: Condition) {
     switch (kind, condition) {

@@ -25,6 +25,7 @@ extension SQLError {
       case .overloaded: (.insufficientResources, "the node is overloaded")
       case .tooLarge: (.programLimitExceeded, "a limit was exceeded")
       case .draining: (.adminShutdown, "terminating connection because the node is shutting down")
+      case .idempotencyMismatch: (.invalidParameterValue, "the idempotency key has been used")
       default: (.internalError, problem.code.title)
       }
     self.init(state, message, detail: problem.detail)

@@ -493,14 +493,16 @@ package final class StorageTransaction {
     state.beginTimestamp = nil
   }
 
-  /// Ends the transaction as `SessionCall.commitOnce` does. `setAnchor` must have been called.
+  /// Ends the transaction as `SessionCall.commitOnce` does. `setAnchor` must have been called. `commitTimestamp` is
+  /// set afterwards only if this transaction has committed.
   package func commit(once write: IdempotentWrite, _ result: CommandResult) throws -> CommandResult {
     preconditions = []
-    if runs.isUsed, case .batch = result { try settleRuns() }
-    guard case .recorded(let recorded) = try execute([.commitOnce(write, result)])[0] else {
+    if runs.isUsed, result.needsCommit { try settleRuns() }
+    guard case .recorded(let recorded, let timestamp) = try execute([.commitOnce(write, result)])[0] else {
       preconditionFailure("the call returns the recorded result")
     }
-    if case .batch = result { state.beginTimestamp = nil } else { rollBack() }
+    state.commitTimestamp = timestamp
+    if timestamp == nil { rollBack() } else { state.beginTimestamp = nil }
     return recorded
   }
 

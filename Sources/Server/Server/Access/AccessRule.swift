@@ -69,7 +69,7 @@ extension Operation {
       guard allSatisfyTables({ name, _ in name != "fs_link" }) else { return .superuser }
       return scope == .storage ? .backup : .roles([.monitor, .backup])
     // The node rejects these for its system tables, which SQL does not know.
-    case .put, .patch, .delete, .batch, .write, .idempotent, .createTable, .alterTable, .dropTable:
+    case .put, .patch, .delete, .batch, .write, .compute, .idempotent, .createTable, .alterTable, .dropTable:
       return scope == .storage || scope == nil && namesOnlySystemTables ? .superuser : .tables
     case .describeTable where scope == nil && namesOnlySystemTables: return .roles([.monitor, .backup])
     case .listTables, .describeTable, .feed: return scope == .storage ? .backup : .tables

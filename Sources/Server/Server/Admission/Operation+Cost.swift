@@ -26,6 +26,7 @@ extension Operation {
       query.limit?.withUnsafeBytes { $0.decimal }.map { Int(min($0, UInt64(TableLimits.scanRowsMax))) }
         ?? TableLimits.scanRowsDefault
     case .write(let write): write.count
+    case .compute(let write): write.steps.count
     case .read(let read):
       switch read.target {
       case .row: 1
@@ -50,7 +51,9 @@ extension Operation {
 
   @inline(never) private func isWrappedOperationEssential(_ kind: RequestKind) -> Bool {
     guard case .transaction(let call) = unscoped else { return kind == .other }
-    if case .begin = call.action { return false }
-    return true
+    switch call.action {
+    case .begin, .beginWith: return false
+    case .list, .on: return true
+    }
   }
 }

@@ -65,7 +65,8 @@ enum ClientLeaseRoutes {
       return Problem(.invalidArgument, "`fs-lease` must be the `id` that POST /v1/leases has returned.")
     }
     if case .operation(let operation) = route, operation.canAttachRows { return nil }
-    return Problem(.invalidArgument, "`fs-lease` applies only to batches, and to PUT and PATCH of a row.")
+    return Problem(
+      .invalidArgument, "`fs-lease` applies only to batches, and to a put, a patch, an increment or an insert.")
   }
 }
 
@@ -74,6 +75,7 @@ extension Operation {
     switch self {
     case .put, .patch, .batch: true
     case .write: kind != .delete
+    case .compute(let write): if case .deleteRange = write.steps[0].action { write.isBatch } else { true }
     case .idempotent(_, let write): write.canAttachRows
     case .transaction(let call): call.statement?.canAttachRows == true
     default: false

@@ -184,12 +184,13 @@ package enum RequestKind: UInt8, CaseIterable {
     case .scan, .lookup, .lookups: self = .scan
     case .read(let read): if case .row = read.target { self = .read } else { self = .scan }
     case .write(let write): self = write.isBatch ? .batch : .write
+    case .compute(let write): self = write.isBatch ? .batch : .write
     case .snapshot(_, let read), .follower(let read), .scoped(_, let read): self = RequestKind(read)
     case .idempotent(_, let write): self = RequestKind(write)
     case .batch: self = .batch
     case .transaction(let call):
       // A scan that waits for a lock must not occupy one of the few slots for scans, which the lock's holder may need.
-      if case .on(_, .execute(_, lock: .some)) = call.action {
+      if call.lock != nil {
         self = .read
       } else {
         self = call.statement.map(RequestKind.init) ?? .other

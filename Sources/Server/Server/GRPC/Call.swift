@@ -26,7 +26,9 @@ struct Call {
         guard let rows = ResultFormat.rows(in: body) else { throw .unreadableRows }
         return try message(rows[...], reply)
       case .put, .update: return written(etag: reply.etag, isCreated: reply.outcome == .created)
-      case .batch: return results(reply.batchOutcomes)
+      case .batch where reply.outcome == .batch: return results(reply.batchOutcomes)
+      case .batch: return ComputedResponse.batch(json, tables: rows.map { $0.table })
+      case .increment, .insert, .deleteRange: return ComputedResponse.single(reply, json, method, table: rows[0].table)
       case .createTable, .getTable: return MessageShape.table.message(json)
       case .listTables: return MessageShape.tableList.message(json)
       case .status: return MessageShape.clusterStatus.message(json)
@@ -66,7 +68,7 @@ struct Call {
   /// Adds the table and the key of the row that an error concerns.
   func describingRow(of problem: Problem) -> Problem {
     guard let position = method == .batch ? problem.operation : problem.table == nil ? nil : 0,
-      rows.indices.contains(position), problem.key == nil
+      rows.indices.contains(position), problem.key == nil, !rows[position].key.isEmpty
     else { return problem }
     var (problem, path) = (problem, [UInt8]())
     rows[position].key.withBytes { rows[position].table.appendPath(key: $0, to: &path) }

@@ -123,7 +123,7 @@ final class CallHandler {
       }
       route = Router.applyHeaders(RequestHead(view), to: plain)
     } else if call.method == .execute {
-      route = try SQLRequest(message).route(RequestHead(view))
+      route = Router.applyHeaders(RequestHead(view), to: try SQLRequest(message).route(RequestHead(view)))
     } else {
       route = try JSONRequest(call.method, message).route(metadata: RequestHead(view))
     }

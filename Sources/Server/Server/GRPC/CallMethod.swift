@@ -7,6 +7,9 @@ enum CallMethod: String, CaseIterable {
   case put = "/filestore.v1.Rows/Put"
   case update = "/filestore.v1.Rows/Update"
   case delete = "/filestore.v1.Rows/Delete"
+  case increment = "/filestore.v1.Rows/Increment"
+  case insert = "/filestore.v1.Rows/Insert"
+  case deleteRange = "/filestore.v1.Rows/DeleteRange"
   case lookup = "/filestore.v1.Rows/Lookup"
   case multiLookup = "/filestore.v1.Rows/MultiLookup"
   case batch = "/filestore.v1.Rows/Batch"
@@ -65,7 +68,9 @@ enum CallMethod: String, CaseIterable {
     case .grantLease, .renewLease: 1
     case .getLease, .listLeases, .revokeLease: 2
     case .get, .lookup, .execute: 3
+    case .insert, .deleteRange: 2
     case .delete: 4
+    case .increment: 5
     case .put, .update, .watch: 5
     case .scan, .watchKeys: 8
     case .createTable: 9
@@ -76,6 +81,7 @@ enum CallMethod: String, CaseIterable {
   var isAboutRows: Bool {
     switch self {
     case .get, .put, .update, .delete, .lookup, .multiLookup, .batch, .scan: true
+    case .increment, .insert, .deleteRange: true
     default: false
     }
   }

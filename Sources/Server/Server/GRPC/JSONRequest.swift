@@ -19,7 +19,7 @@ struct JSONRequest {
 
   init(_ call: CallMethod, _ message: ProtoMessage) throws(Problem) {
     switch call {
-    case .get, .put, .update, .delete, .lookup, .multiLookup, .batch, .scan:
+    case .get, .put, .update, .delete, .lookup, .multiLookup, .batch, .scan, .increment, .insert, .deleteRange:
       preconditionFailure("`RowRequest` translates the calls about rows")
     case .execute: preconditionFailure("`SQLRequest` translates statements")
     case .watch: target = "/v1/changes" + Self.query(try Self.feedParameters(message))

@@ -34,7 +34,8 @@ struct RowRequest {
 
   /// What a read returns, for each of its tables.
   private(set) var selections: [RowSelection] = []
-  /// The table and the encoded key of each operation of a write, or of a get, for error messages.
+  /// The table and the encoded key of each operation of a write, or of a get, for error messages. The key is empty if
+  /// the operation names no row.
   private(set) var rows: [(table: Table, key: [UInt8])] = []
   /// The limit on the rows of a scan.
   private(set) var rowsMax: UInt64?
@@ -60,7 +61,15 @@ struct RowRequest {
         throw Problem(.invalidArgument, "The call must have 1 to \(Operation.lookupsMax) lookups.")
       }
       return .lookups(lookups)
-    case .batch: return .write(try batch(message, &encoder))
+    case .batch:
+      do throws(Problem) { return .write(try batch(message, &encoder)) } catch {
+        // Looking for such an operation only now costs other batches nothing.
+        guard try hasComputedOperation(message) else { throw error }
+        rows = []
+        values = 0
+        return .compute(try computedBatch(message))
+      }
+    case .increment, .insert, .deleteRange: return .compute(try computedWrite(method, message))
     case .scan: return .read(try scan(message))
     case .get:
       let table = try table(message.string(1))
@@ -197,7 +206,7 @@ struct RowRequest {
     var bytes = 0
     let changes = try Self.list(message, 2, known: 6) { (one) throws(Problem) in
       guard let kind = OperationKind(rawValue: UInt8(clamping: try one.unsigned(1))) else {
-        throw Problem(.invalidArgument, "`kind` must be PUT, UPDATE, DELETE or CHECK.")
+        throw Problem(.invalidArgument, "`kind` is missing or unknown.")
       }
       guard kind == .put || kind == .patch || !one.has(3) else {
         throw Problem(.invalidArgument, "Only PUT and UPDATE take a row.")
@@ -222,11 +231,7 @@ struct RowRequest {
   {
     let key = try Self.key(message.message(2, known: 1), of: table)
     rows.append((table, key))
-    let condition: Condition =
-      if message.which(4...5) == 4 { .ifMatch(.init(try message.unsigned(4))) } else {
-        try message.bool(5) ? .ifNoneMatch : .none
-      }
-    var change = TypedWrite.Change(kind, TableReference(table), key: key, condition: condition)
+    var change = TypedWrite.Change(kind, TableReference(table), key: key, condition: try Self.condition(message))
     guard kind == .put || kind == .patch else { return change }
     let values = try Self.values(message.message(3, known: 1), of: table)
     var out = key
@@ -239,6 +244,11 @@ struct RowRequest {
     }
     change.body = Array(out[key.count...])
     return change
+  }
+
+  private static func condition(_ message: ProtoMessage) throws(Problem) -> Condition {
+    if message.which(4...5) == 4 { return .ifMatch(.init(try message.unsigned(4))) }
+    return try message.bool(5) ? .ifNoneMatch : .none
   }
 
   /// Returns the values of a `Row` in column order, because maps are unordered and a write that is retried with its
@@ -256,6 +266,139 @@ struct RowRequest {
       let column = table.description.columns[index]
       return (index, try ProtoValue.value(message, column.type, column: column.name))
     }
+  }
+}
+
+// MARK: - Computed writes
+
+// Only a session executes these, and it takes JSON. The values are checked against the table's description here, as for any call.
+extension RowRequest {
+  /// The values of `Operation.Kind` after those of `OperationKind`.
+  private enum ComputedKind: UInt64 {
+    case increment = 5
+    case insert, deleteRange
+  }
+
+  private func hasComputedOperation(_ batch: ProtoMessage) throws(Problem) -> Bool {
+    try batch.all(2).contains { (try? ProtoMessage($0).unsigned(1)).flatMap(ComputedKind.init) != nil }
+  }
+
+  private mutating func computedWrite(_ method: CallMethod, _ message: ProtoMessage) throws(Problem) -> ComputedWrite {
+    let table = try table(message.string(1))
+    switch method {
+    case .increment:
+      let condition: Condition = message.has(4) ? .ifMatch(.init(try message.unsigned(4))) : .none
+      return ComputedWrite(try increment(message, condition, creates: message.bool(5), in: table))
+    case .insert: return ComputedWrite(try insert(message.message(2, known: 1), into: table))
+    default: return ComputedWrite(try deletion(message.message(2, known: 5), from: table))
+    }
+  }
+
+  private mutating func computedBatch(_ message: ProtoMessage) throws(Problem) -> ComputedWrite {
+    guard try message.all(2).count <= TableLimits.batchOperationsMax else {
+      throw Problem(.tooLarge, "A batch has at most \(TableLimits.batchOperationsMax) operations: split it.")
+    }
+    let defaultTable = try message.string(1)
+    var bytes = 0
+    let steps = try Self.list(message, 2, known: 8) { (one) throws(Problem) in
+      try count(values: one.message(2).all(1).count + one.message(3).all(1).count)
+      let name = try one.string(6)
+      let step = try step(one, in: table(name.isEmpty ? defaultTable : name))
+      bytes += Operation.compute(ComputedWrite(step)).byteCount + step.table.utf8.count
+      guard bytes <= TableLimits.batchBytesMax else {
+        throw Problem(.tooLarge, "The batch is over \(TableLimits.batchBytesMax) bytes as JSON: split it.")
+      }
+      return step
+    }
+    return ComputedWrite(batch: steps)
+  }
+
+  /// Translates the message `Operation`.
+  private mutating func step(_ message: ProtoMessage, in table: Table) throws(Problem) -> ComputedWrite.Step {
+    func require(only fields: [Int]) throws(Problem) {
+      guard let other = [2, 3, 4, 5, 7, 8].first(where: { message.has($0) && !fields.contains($0) }) else { return }
+      throw Problem(.invalidArgument, "This kind of operation does not take field \(other).")
+    }
+    let number = try message.unsigned(1)
+    switch ComputedKind(rawValue: number) {
+    case .increment?:
+      try require(only: [2, 3, 4, 7])
+      return try increment(message, Self.condition(message), creates: message.bool(7), in: table)
+    case .insert?:
+      try require(only: [3])
+      return try insert(message.message(3, known: 1), into: table)
+    case .deleteRange?:
+      try require(only: [8])
+      return try deletion(message.message(8, known: 5), from: table)
+    case nil:
+      guard let kind = OperationKind(rawValue: UInt8(clamping: number)) else {
+        throw Problem(.invalidArgument, "`kind` is missing or unknown.")
+      }
+      let hasRow = kind == .put || kind == .patch
+      try require(only: hasRow ? [2, 3, 4, 5] : [2, 4, 5])
+      return ComputedWrite.Step(
+        .plain(kind, try pathKey(message, of: table)), table: table.name,
+        row: hasRow ? try Self.json(message.message(3, known: 1), of: table) : [],
+        condition: try Self.condition(message))
+    }
+  }
+
+  private mutating func increment(_ message: ProtoMessage, _ condition: Condition, creates: Bool, in table: Table)
+    throws(Problem) -> ComputedWrite.Step
+  {
+    ComputedWrite.Step(
+      .increment(try pathKey(message, of: table), creates: creates), table: table.name,
+      row: try Self.json(message.message(3, known: 1), of: table), condition: condition)
+  }
+
+  private mutating func insert(_ row: ProtoMessage, into table: Table) throws(Problem) -> ComputedWrite.Step {
+    rows.append((table, []))
+    return ComputedWrite.Step(.insert, table: table.name, row: try Self.json(row, of: table))
+  }
+
+  /// Translates the message `Range`.
+  private mutating func deletion(_ range: ProtoMessage, from table: Table) throws(Problem) -> ComputedWrite.Step {
+    func bound(_ field: Int) throws(Problem) -> [UInt8]? {
+      let key = try range.message(field, known: 1)
+      return key.has(1) ? try Self.path(Self.keyValues(key, of: table)) : nil
+    }
+    rows.append((table, []))
+    var bounds = ScanQuery(table: table.name)
+    bounds.start = try bound(1)
+    bounds.end = try bound(2)
+    bounds.prefix = try bound(3)
+    let limit = try range.unsigned(5)
+    let action = try ComputedWrite.Action(deleting: bounds, isAll: range.bool(4), limit: limit == 0 ? nil : limit)
+    return ComputedWrite.Step(action, table: table.name)
+  }
+
+  /// Returns the key in field 2.
+  private mutating func pathKey(_ message: ProtoMessage, of table: Table) throws(Problem) -> ComputedWrite.Key {
+    let key = try message.message(2, known: 1)
+    rows.append((table, try Self.key(key, of: table)))
+    return .path(try Self.path(Self.keyValues(key, of: table)))
+  }
+
+  private static func path(_ values: [Value]) throws(Problem) -> [UInt8] {
+    let path = URLText.pathKey(values)
+    guard path.count <= PeerLimits.textBytesMax else {
+      throw Problem(.tooLarge, "A key has at most \(TableLimits.keyBytesMax) bytes.")
+    }
+    return path
+  }
+
+  private static func json(_ row: ProtoMessage, of table: Table) throws(Problem) -> [UInt8] {
+    var json = Array("{".utf8)
+    for (column, value) in try values(row, of: table) {
+      if json.count > 1 { json.append(UInt8(ascii: ",")) }
+      Value.string(table.description.columns[column].name).appendJSON(to: &json)
+      json.append(UInt8(ascii: ":"))
+      value.appendJSON(to: &json)
+      guard json.count < TableLimits.batchBytesMax else {
+        throw Problem(.tooLarge, "The row exceeds the limit of \(TableLimits.rowBytesMax) bytes.")
+      }
+    }
+    return json + "}".utf8
   }
 }
 

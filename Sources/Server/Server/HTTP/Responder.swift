@@ -35,6 +35,14 @@ package final class Responder {
     if provenance.isReplayed { head.add("fs-replayed", "true") }
     if let lane = provenance.servingLane { head.add("fs-lane", UInt64(lane.rawValue)) }
     if let age = provenance.staleness { head.add("fs-staleness-ms", (age.rawValue + 999_999) / 1_000_000) }
+    if let change = provenance.transactionChange { add(change) }
+  }
+
+  @inline(never) private func add(_ change: Reply.TransactionChange) {
+    switch change {
+    case .began(let id): head.add("fs-transaction", id.description)
+    case .committed(let timestamp): head.add("fs-committed", timestamp.rawValue)
+    }
   }
 
   /// Sends a reply from the node that is not a problem.
@@ -94,9 +102,11 @@ package final class Responder {
 
   /// Begins a stream of lines.
   package func beginLines(
-    _ handle: StreamHandle, snapshot: Timestamp?, type: StaticString = "application/x-ndjson", of session: ServerSession
+    _ handle: StreamHandle, snapshot: Timestamp?, type: StaticString = "application/x-ndjson", isReplayed: Bool = false,
+    of session: ServerSession
   ) {
     begin(200)
+    if isReplayed { head.add("fs-replayed", "true") }
     if let snapshot { head.add("fs-snapshot", snapshot.rawValue) }
     head.add("content-type", type)
     // Without this, nginx holds back the lines of a watch until its buffer is full.
@@ -136,17 +146,19 @@ package final class Responder {
   private func addETag(_ version: Timestamp) { head.add("etag", quoting: version.rawValue) }
 }
 
-/// Whether a response is replayed, stale or from another lane. Problems carry this too, because "row not found" can be
-/// as stale as a row.
+/// Whether a response is replayed, stale or from another lane, and whether its call has begun or committed a transaction. Problems
+/// carry this too, because "row not found" can be as stale as a row, and can be the first result of a transaction.
 package struct Provenance {
   var isReplayed = false
   var servingLane: LaneID?
   var staleness: Nanoseconds?
+  var transactionChange: Reply.TransactionChange?
 
   init() {}
   init(_ reply: Reply) {
     isReplayed = reply.isReplayed
     servingLane = reply.servingLane
     staleness = reply.staleness
+    transactionChange = reply.transactionChange
   }
 }

@@ -56,7 +56,7 @@ extension Router {
     return version
   }
 
-  /// Adds an idempotency key to a write. The caller fills in the key's user.
+  /// Adds an idempotency key to a write or an SQL statement. The caller fills in the key's user.
   static func once(_ key: UnsafeRawBufferPointer, _ head: RequestHead, _ route: Route) -> Route {
     if case .rejected = route { return route }
     guard (1...IdempotencyKey.bytesMax).contains(key.count), key.allSatisfy({ (0x21...0x7E).contains($0) }) else {
@@ -70,12 +70,16 @@ extension Router {
       return .rejected(Problem(.invalidArgument, "`fs-sequence` must be a positive integer of at most 18 digits."))
     }
     let parsed = IdempotencyKey(user: "", key: Array(key), sequence: sequence)
-    if case .restoreStorage(let write, _) = route, write.isRowWrite { return .restoreStorage(write, key: parsed) }
-    guard case .operation(let write) = route, write.isRowWrite else {
+    switch route {
+    case .operation(let write) where write.isRowWrite: return .operation(.idempotent(parsed, write))
+    case .restoreStorage(let write, _) where write.isRowWrite: return .restoreStorage(write, key: parsed)
+    case .sql(var request):
+      request.idempotencyKey = parsed
+      return .sql(request)
+    default:
       return .rejected(
-        Problem(.invalidArgument, "`idempotency-key` applies only to batches and to PUT, PATCH and DELETE of a row."))
+        Problem(.invalidArgument, "`idempotency-key` applies only to writes of rows, batches and SQL statements."))
     }
-    return .operation(.idempotent(parsed, write))
   }
 
   /// Converts a read to a follower read.

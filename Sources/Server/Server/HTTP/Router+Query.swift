@@ -35,10 +35,45 @@ extension Router {
       default: throw unknownParameter(name, takesColumns ? "key and columns" : "key")
       }
     }
-    guard let key else {
-      throw Problem(.invalidKey, #"The parameter `key` is missing. Give the key as JSON: key="bash" or key=["eu",17]."#)
-    }
+    guard let key else { throw missingKey }
     return (key, columns)
+  }
+
+  private static let missingKey = Problem(
+    .invalidKey, #"The parameter `key` is missing. Give the key as JSON: key="bash" or key=["eu",17]."#)
+
+  /// The parameters of an increment. The key is one of them unless it is `inPath`.
+  static func incrementQuery(_ target: Target, key inPath: [UInt8]?) throws(Problem) -> ComputedWrite.Action {
+    var key = inPath
+    var creates = false
+    try eachParameter(target) { (name, value) throws(Problem) in
+      switch name {
+      case "key" where inPath == nil: key = try pathKey(json: value, parameter: name)
+      case "create": creates = try flag(value, name: name)
+      default: throw unknownParameter(name, inPath == nil ? "key and create" : "create")
+      }
+    }
+    guard let key else { throw missingKey }
+    return .increment(.path(key), creates: creates)
+  }
+
+  static func deletionQuery(_ target: Target, table: String) throws(Problem) -> ComputedWrite.Action {
+    var bounds = ScanQuery(table: table)
+    var hasJSONBounds = false
+    var isAll = false
+    var limit: UInt64?
+    try eachParameter(target) { (name, value) throws(Problem) in
+      if try setBound(name, value, of: &bounds, hasJSONBounds: &hasJSONBounds) { return }
+      switch name {
+      case "all": isAll = try flag(value, name: name)
+      case "limit":
+        guard let rows = value.decimal else { throw ComputedWrite.Action.invalidLimit }
+        limit = rows
+      default: throw unknownParameter(name, "start, end, prefix, start_key, end_key, prefix_key, all and limit")
+      }
+    }
+    guard !(hasJSONBounds && bounds.hasTextBounds) else { throw mixedBounds }
+    return try ComputedWrite.Action(deleting: bounds, isAll: isAll, limit: limit)
   }
 
   /// Throws unless `confirm` repeats the name of the table.

@@ -125,6 +125,10 @@ package enum Router {
     case 4 where target[3].equals("rows"): return rows(head, target)
     case 5 where target[3].equals("rows"): return rowInPath(head, target)
     case 4 where target[3].equals("row"): return rowInQuery(head, target)
+    case 5 where target[3].equals("row") && target[4].equals("increment"):
+      return ComputedWriteRoutes.increment(head, target)
+    case 6 where target[3].equals("rows") && target[5].equals("increment") && head.method == .post:
+      return ComputedWriteRoutes.increment(head, target)
     case 6... where target[3].equals("rows"):
       return .rejected(
         Problem(.notFound, "A key must be one path segment. Encode `/` in a key as %2F, or use …/row?key=JSON."))
@@ -156,7 +160,7 @@ package enum Router {
   }
 
   private static func rows(_ head: RequestHead, _ target: Target) -> Route {
-    guard head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
+    guard head.method == .get || head.method == .head else { return ComputedWriteRoutes.rows(head, target) }
     guard let name = decodedText(target[2]) else { return .rejected(.badEncoding) }
     if let problem = noBody(head) ?? noCondition(head) { return .rejected(problem) }
     do throws(Problem) {
@@ -300,7 +304,7 @@ package enum Router {
 }
 
 extension Problem {
-  fileprivate static let keyNotInPath = Problem(
+  static let keyNotInPath = Problem(
     .invalidKey,
     "The keys `.` and `..` and the empty key cannot be in a path, because clients and proxies rewrite such paths. "
       + "Give the key as JSON in the query: …/row?key=%22..%22.")

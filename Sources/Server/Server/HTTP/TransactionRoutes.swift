@@ -46,7 +46,7 @@ enum TransactionRoutes {
     return call(action)
   }
 
-  private static func id(_ text: UnsafeRawBufferPointer) throws(Problem) -> TransactionID {
+  fileprivate static func id(_ text: UnsafeRawBufferPointer) throws(Problem) -> TransactionID {
     guard let id = TransactionID(text: text) else {
       throw Problem(.transactionNotFound, "`\(text.text)` is not a transaction ID. POST /v1/transactions returns one.")
     }
@@ -103,11 +103,15 @@ enum TransactionRoutes {
       let lock = try head.lock.map(lockMode)
       switch route {
       case .operation(let operation) where operation.supportsSnapshots || operation.isRowWrite && lock == nil:
-        return call(.on(try id(text), .execute(operation, lock: lock)))
+        return .operation(.transaction(try TransactionHeader(text).call(running: operation, lock: lock)))
       case .operation(let operation) where operation.isRowWrite:
         throw Problem(.invalidArgument, "`fs-lock` applies only to reads. A write always locks its rows.")
       case .stream(let query, let rowsMax, _, _):
-        return .stream(query, rowsMax: rowsMax, transaction: StreamTransaction(id: try id(text), lock: lock))
+        guard case .join(let id, commits: false) = try TransactionHeader(text) else {
+          throw Problem(
+            .invalidArgument, "A stream cannot begin or commit a transaction. Use the calls of /v1/transactions.")
+        }
+        return .stream(query, rowsMax: rowsMax, transaction: StreamTransaction(id: id, lock: lock))
       default:
         throw Problem(
           .invalidArgument, "`fs-transaction` applies only to calls about rows, scans, lookups and batches.")
@@ -119,6 +123,57 @@ enum TransactionRoutes {
     if text.equals("update") { return .update }
     if text.equals("share") { return .share }
     throw Problem(.invalidArgument, "`fs-lock` must be `update` or `share`, not `\(text.text)`.")
+  }
+}
+
+/// The value of `fs-transaction` (Docs/Decisions/0225).
+///
+///     ID [; commit]
+///     begin [; isolation=LEVEL] [; read-only]
+private enum TransactionHeader {
+  case join(TransactionID, commits: Bool)
+  case begin(Isolation, isReadOnly: Bool)
+
+  init(_ text: UnsafeRawBufferPointer) throws(Problem) {
+    let parts = text.split(separator: UInt8(ascii: ";"), maxSplits: 3, omittingEmptySubsequences: false).map { part in
+      UnsafeRawBufferPointer(rebasing: part.drop { $0 == UInt8(ascii: " ") })
+    }
+    guard parts[0].equals("begin") else {
+      let id = try TransactionRoutes.id(parts[0])
+      guard parts.count == 1 || parts.count == 2 && parts[1].equals("commit") else { throw Self.malformed }
+      self = .join(id, commits: parts.count == 2)
+      return
+    }
+    var isolation: Isolation?
+    var isReadOnly = false
+    for part in parts.dropFirst() {
+      if part.equals("read-only"), !isReadOnly {
+        isReadOnly = true
+      } else if part.starts(with: "isolation=" as StaticString), isolation == nil,
+        let level = Isolation(rawValue: String(part.text.dropFirst("isolation=".count)))
+      {
+        isolation = level
+      } else {
+        throw Self.malformed
+      }
+    }
+    self = .begin(isolation ?? .serializable, isReadOnly: isReadOnly)
+  }
+
+  private static let malformed = Problem(
+    .invalidArgument,
+    "`fs-transaction` must be `ID`, `ID; commit`, or `begin` with the optional parameters `; isolation=LEVEL` and "
+      + "`; read-only`. LEVEL is `serializable`, `repeatable-read` or `read-committed`.")
+
+  func call(running operation: Operation, lock: LockMode?) -> TransactionCall {
+    switch self {
+    case .join(let id, let commits):
+      var call = TransactionCall(user: "", .on(id, .execute(operation, lock: lock)))
+      call.commitsAfterStatement = commits
+      return call
+    case .begin(let isolation, let isReadOnly):
+      return TransactionCall(user: "", .beginWith(operation, lock: lock, isolation, isReadOnly: isReadOnly))
+    }
   }
 }
 

@@ -12,6 +12,7 @@ extension Operation {
     switch self {
     case .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): Self.isStored(path.table)
     case .write(let write): write.changes.contains { Self.isStored($0.table.name) }
+    case .compute(let write): write.steps.contains { Self.isStored($0.table) }
     case .batch(let body): body.withBytes(Self.namesStoredTable)
     case .idempotent(_, let write): write.changesStoredTable
     case .transaction(let call): call.statement?.changesStoredTable ?? false

@@ -1,15 +1,18 @@
 import FSAPI
 import FSEncoding
 import FSSchema
+import FSTables
 
 /// One statement from `POST /v1/sql` or the gRPC method `SQL/Execute`.
 package struct SQLRequest: Equatable, Sendable {
-  package enum Format: Sendable { case json, lines, messages }
+  package enum Format: UInt8, Sendable { case json, lines, messages }
 
   package var statement: [UInt8] = []
   package var parameters: [UntypedParameter] = []
   package var database: String?
   package var format: Format
+  /// Its user is not filled in.
+  package var idempotencyKey: IdempotencyKey?
 
   /// Routes `/v1/sql`.
   static func route(_ head: RequestHead, _ target: Target) -> Route {
@@ -24,15 +27,32 @@ package struct SQLRequest: Equatable, Sendable {
 
   /// Returns the route of this request, unless a header asks for something that a statement cannot do.
   func route(_ head: RequestHead) -> Route {
-    guard head.transaction == nil, head.lock == nil, head.idempotencyKey == nil,
-      head.read?.equals("linearizable") ?? true
-    else {
+    guard head.transaction == nil, head.lock == nil, head.read?.equals("linearizable") ?? true else {
       return .rejected(
         Problem(
           .invalidArgument,
-          "`fs-transaction`, `fs-lock`, `fs-read` and `idempotency-key` cannot be used with SQL. Remove them."))
+          "`fs-transaction`, `fs-lock` and `fs-read` cannot be used with SQL. Remove them."))
     }
     return .sql(self)
+  }
+
+  /// A hash of all that determines the response, by which a retry is told from another use of its idempotency key.
+  package var fingerprint: UInt64 {
+    var writer = ByteWriter()
+    writer.write(format.rawValue)
+    writer.writeSized(statement)
+    for parameter in parameters {
+      switch parameter {
+      case .null: writer.write(UInt8(0))
+      case .text(let bytes):
+        writer.write(UInt8(1))
+        writer.writeSized(bytes)
+      case .json(let bytes):
+        writer.write(UInt8(2))
+        writer.writeSized(bytes)
+      }
+    }
+    return writer.bytes.withBytes { stableHash($0) }
   }
 
   private init(json: UnsafeRawBufferPointer, format: Format) throws(Problem) {

@@ -19,6 +19,8 @@ final class SQLResultWriter {
   private var message = ProtoWriter()
   private var hasColumns = false
   private var hasRows = false
+  /// Whether the output goes into an idempotency record before it is sent.
+  private var isRecorded = false
   /// Set once the session exists.
   private var timer: StatementTimer?
 
@@ -42,16 +44,27 @@ final class SQLResultWriter {
     processID: Int32
   ) {
     let writer = SQLResultWriter(request.format, fiber)
+    let deadline = fiber.now + .milliseconds(timeoutMilliseconds)
     var session: Session?
     do {
-      session = try Session(
+      let opened = try Session(
         engine: engine, host: fiber, client: writer, user: user, database: request.database,
         parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID, credential: credential)
-      writer.timer = session?.state.timer
-      try session?.payingForTransients {
-        try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
+      session = opened
+      writer.timer = opened.state.timer
+      if var key = request.idempotencyKey {
+        key.user = user
+        let statement = IdempotentStatement(opened, key: key, fingerprint: request.fingerprint)
+        let response = try opened.payingForTransients {
+          try statement.run(until: deadline) { try writer.wholeResponse(to: request, in: opened) }
+        }
+        fiber.complete(.success(response.body), isReplayed: response.isReplayed)
+      } else {
+        try opened.payingForTransients {
+          try opened.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
+        }
+        fiber.complete(.success(writer.output))
       }
-      fiber.complete(.success(writer.output))
     } catch {
       let failure = session?.abort(because: error) ?? SQLError(error)
       fiber.spans?.fail(failure.state)
@@ -60,9 +73,30 @@ final class SQLResultWriter {
     withExtendedLifetime(writer) { session?.close() }
   }
 
+  /// Runs the statement without committing it, and sends nothing.
+  private func wholeResponse(to request: SQLRequest, in session: Session) throws -> [UInt8] {
+    output = []
+    message = ProtoWriter()
+    hasColumns = false
+    hasRows = false
+    isRecorded = true
+    try session.runUncommitted(request.statement, parameters: request.parameters, begin: begin)
+    try checkRecordedSize()
+    return output
+  }
+
+  private func checkRecordedSize() throws {
+    guard output.count + message.bytes.count > IdempotentStatement.responseBytesMax else { return }
+    throw SQLError(
+      .programLimitExceeded,
+      "the result of a statement with an idempotency key exceeds \(IdempotentStatement.responseBytesMax) bytes",
+      hint: "Nothing was changed. Return fewer rows or columns, or omit the key if the statement only reads.")
+  }
+
   private func endMessage() { output += CallFraming.framed(exchange(&message, with: ProtoWriter())) }
 
   private func flushIfFull() throws {
+    guard !isRecorded else { return try checkRecordedSize() }
     guard output.count + message.bytes.count >= Self.chunkBytes else { return }
     if format == .messages { endMessage() }
     let bytes = exchange(&output, with: [])

@@ -10,10 +10,17 @@ final class SQLResponse: StatementResponse {
   fileprivate var fiber: SessionFiber?
   fileprivate var hasBegun = false
   fileprivate var isComplete = false
+  fileprivate var isReplayed = false
   /// The session's output that the client has not read.
   fileprivate var unacknowledgedBytes = 0
 
   fileprivate init(_ format: SQLRequest.Format) { self.format = format }
+
+  fileprivate func reply(body: [UInt8]) -> Reply {
+    var reply = Reply(outcome: .result, body: body)
+    reply.isReplayed = isReplayed
+    return reply
+  }
 
   func disconnect() { fiber?.terminate(isDisconnected: true) }
 
@@ -104,14 +111,17 @@ final class StatementHandler {
     guard connection.statements[handle.rawValue] === response, let session = connection.transport.session else {
       return
     }
-    if case .completed = message { response.isComplete = true }
+    if case .completed(_, let isReplayed) = message {
+      response.isComplete = true
+      response.isReplayed = isReplayed
+    }
     switch message {
     case .output(let bytes):
       response.unacknowledgedBytes += bytes.count
       if write(bytes, response, handle, session) < limits.http.streamLowBytes { response.drained() }
-    case .completed(.success(let bytes)) where response.format == .json && !response.hasBegun:
-      replies.respond(Reply(outcome: .result, body: bytes), to: handle, session)
-    case .completed(.success(let bytes)):
+    case .completed(.success(let bytes), _) where response.format == .json && !response.hasBegun:
+      replies.respond(response.reply(body: bytes), to: handle, session)
+    case .completed(.success(let bytes), _):
       _ = write(bytes, response, handle, session)
       if response.format == .messages {
         replies.grpc.end(handle, of: session)
@@ -119,7 +129,7 @@ final class StatementHandler {
         replies.http.endLines(cursor: nil, of: handle, in: session)
       }
     case .trapped where response.isComplete: break
-    case .completed(.failure(let error)), .trapped(let error):
+    case .completed(.failure(let error), _), .trapped(let error):
       if response.hasBegun, response.format != .messages {
         _ = replies.http.abortLines(
           problem(for: error), cursor: nil, sqlState: error.state.code, of: handle, in: session)
@@ -148,8 +158,8 @@ final class StatementHandler {
       replies.count(status: 200)
       switch response.format {
       case .json: replies.http.beginLines(handle, snapshot: nil, type: "application/json", of: session)
-      case .lines: replies.http.beginLines(handle, snapshot: nil, of: session)
-      case .messages: replies.grpc.begin(Reply(outcome: .result), handle, of: session)
+      case .lines: replies.http.beginLines(handle, snapshot: nil, isReplayed: response.isReplayed, of: session)
+      case .messages: replies.grpc.begin(response.reply(body: []), handle, of: session)
       }
     }
     return bytes.withUnsafeBytes { session.write(handle, $0) } ?? 0

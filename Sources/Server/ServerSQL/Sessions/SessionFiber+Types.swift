@@ -10,7 +10,7 @@ extension SessionFiber {
     /// The session has taken input that had reached its limit.
     case resumedInput
     /// The last output of an `SQLRequest`, or its error.
-    indirect case completed(Result<[UInt8], SQLError>)
+    indirect case completed(Result<[UInt8], SQLError>, isReplayed: Bool)
     /// The reply to an `SQLTableRequest`.
     indirect case replied(Reply)
     /// The session or one of its helpers has trapped. It takes the place of any outstanding result, and `finished` follows.

@@ -100,8 +100,8 @@ final class SessionFiber: @unchecked Sendable {
 
   // MARK: - Called by the session
 
-  func complete(_ result: Result<[UInt8], SQLError>) {
-    fiber.on(home.lane) { if !hasTrapped { notifyClient(.completed(result)) } }
+  func complete(_ result: Result<[UInt8], SQLError>, isReplayed: Bool = false) {
+    fiber.on(home.lane) { if !hasTrapped { notifyClient(.completed(result, isReplayed: isReplayed)) } }
   }
 
   func returnToLane() { fiber.move(to: home.lane) }

@@ -33,9 +33,8 @@ final class TransactionCalls {
   }
 
   func handle(_ handle: RequestHandle, _ request: PendingRequest, _ call: TransactionCall) {
-    // A coordinator of release 1.1 could not decode the call.
-    if lane.catalog.clusterVersion < .third, request.operation.scope?.lease != nil {
-      return router.finish(handle, Reply(.leasesNeedVersion3))
+    if lane.catalog.clusterVersion < .third, let problem = versionRejection(of: call, request) {
+      return router.finish(handle, Reply(problem))
     }
     if case .on(let id, _) = call.action, case .client = request.origin, canForward(to: id.coordinator) {
       return router.forward(handle, request, to: id.coordinator)
@@ -53,6 +52,13 @@ final class TransactionCalls {
           router.finish(handle, began(transaction, at: now))
         }
       }
+    case .beginWith(let operation, let lock, let isolation, let isReadOnly):
+      coordinator.begin(user: call.user, isolation, isReadOnly: isReadOnly, until: request.deadline) { [self] result in
+        switch result {
+        case .failure(let problem): router.finish(handle, Reply(problem))
+        case .success(let transaction): runFirst(operation, lock, in: transaction, handle, request)
+        }
+      }
     case .on(let id, let step):
       guard id.belongs(to: call.user), coordinator.transaction(id)?.user ?? call.user == call.user else {
         let exists = coordinator.transaction(id) != nil || coordinator.end(of: id) != nil
@@ -62,10 +68,23 @@ final class TransactionCalls {
           : Problem(.transactionNotFound, "You have no transaction with this ID. POST /v1/transactions begins one.")
         return router.finish(handle, Reply(problem))
       }
-      if let transaction = coordinator.transaction(id) { return run(step, in: transaction, handle, request) }
+      if let transaction = coordinator.transaction(id) {
+        return run(step, commits: call.commitsAfterStatement, in: transaction, handle, request)
+      }
       if let end = coordinator.end(of: id) { return router.finish(handle, reply(to: step, after: end)) }
       handleWithoutCoordinator(step, id, handle, until: request.deadline)
     }
+  }
+
+  /// Rejects what a coordinator of release 1.1 could not decode. A peer has already checked its call.
+  private func versionRejection(of call: TransactionCall, _ request: PendingRequest) -> Problem? {
+    if request.operation.scope?.lease != nil { return .leasesNeedVersion3 }
+    guard case .client = request.origin else { return nil }
+    do throws(Rejection) {
+      if call.commitsAfterStatement { try lane.catalog.require(.third, for: "A commit with a call about rows") }
+      if call.statement?.isComputedWrite == true { try lane.catalog.require(.third, for: ComputedWrite.feature) }
+      return nil
+    } catch { return Problem(error, of: request.operation) }
   }
 
   /// A node that was removed from the cluster may still be running, but rejects all calls.
@@ -87,8 +106,39 @@ final class TransactionCalls {
 
   // MARK: - Active transactions
 
+  /// Runs the statement that has begun a transaction. The transaction stays open only if the reply can name it, and the client has
+  /// no reason to send the call again.
+  private func runFirst(
+    _ operation: Operation, _ lock: LockMode?, in transaction: Transaction, _ handle: RequestHandle,
+    _ request: PendingRequest
+  ) {
+    transaction.isInteractive = true
+    guard router.requests[handle] != nil else { return coordinator.rollBack(transaction) }
+    execute(operation, lock, in: transaction, handle, request) { [self] result in
+      var reply = result
+      if transaction.end == nil, router.requests[handle] != nil, reply.problem?.retry ?? .never == .never {
+        reply.transactionChange = .began(transaction.id)
+      } else {
+        coordinator.rollBack(transaction)
+      }
+      router.finish(handle, reply)
+    }
+  }
+
+  /// Commits a transaction whose last statement has succeeded. That statement's reply stands for both.
+  private func commit(_ transaction: Transaction, after last: Reply, _ handle: RequestHandle, until deadline: Instant) {
+    router.setStage(.coordinating(mayTakeEffect: true), of: handle)
+    coordinator.commit(transaction, until: deadline) { [self] end in
+      guard case .committed(let timestamp) = end else { return router.finish(handle, reply(to: .commit, after: end)) }
+      var reply = last
+      reply.transactionChange = .committed(timestamp)
+      router.finish(handle, reply)
+    }
+  }
+
   private func run(
-    _ step: TransactionCall.Step, in transaction: Transaction, _ handle: RequestHandle, _ request: PendingRequest
+    _ step: TransactionCall.Step, commits: Bool, in transaction: Transaction, _ handle: RequestHandle,
+    _ request: PendingRequest
   ) {
     func finish(_ problem: Problem?) { router.finish(handle, problem.map(Reply.init) ?? Reply(outcome: .done)) }
     if step == .status { return router.finish(handle, Self.state("active")) }
@@ -104,7 +154,12 @@ final class TransactionCalls {
       router.finish(handle, reply(to: step, after: .rolledBack))
     case _ where transaction.isBusy || transaction.isCommitting:
       finish(Problem(.transactionBusy, "A transaction runs one request at a time. Wait for the other one, then retry."))
-    case .execute(let operation, let lock): execute(operation, lock, in: transaction, handle, request)
+    case .execute(let operation, let lock):
+      execute(operation, lock, in: transaction, handle, request) { [self] reply in
+        // A request that has ended may have told its client that nothing was executed.
+        guard commits, reply.problem == nil, router.requests[handle] != nil else { return router.finish(handle, reply) }
+        commit(transaction, after: reply, handle, until: request.deadline)
+      }
     case .savepoint(let name): finish(coordinator.addSavepoint(name, to: transaction))
     case .rollBackTo(let name): finish(coordinator.rollBack(transaction, toSavepoint: name))
     case .release(let name): finish(coordinator.release(savepoint: name, of: transaction))
@@ -112,15 +167,16 @@ final class TransactionCalls {
     }
   }
 
+  /// `done` gets a reply without a problem only while the transaction is active.
   private func execute(
     _ operation: Operation, _ lock: LockMode?, in transaction: Transaction, _ handle: RequestHandle,
-    _ request: PendingRequest
+    _ request: PendingRequest, then done: @escaping (Reply) -> Void
   ) {
     guard !transaction.isReadOnly || !operation.isWrite && lock == nil else {
       let text = "A read-only transaction cannot write or lock rows. Begin one without `read_only`."
-      return router.finish(handle, Reply(Problem(.readOnlyTransaction, text)))
+      return done(Reply(Problem(.readOnlyTransaction, text)))
     }
-    if let problem = coordinator.abortIfOverMemory(transaction) { return router.finish(handle, Reply(problem)) }
+    if let problem = coordinator.abortIfOverMemory(transaction) { return done(Reply(problem)) }
     transaction.isBusy = true
     let call = TransactionRows.Call(
       transaction: transaction, operation: operation, lock: lock, handle: handle, deadline: request.deadline,
@@ -129,7 +185,7 @@ final class TransactionCalls {
       (transaction.isBusy, transaction.usedAt) = (false, lane.now)
       if let problem = reply.problem, problem.endsTransaction { coordinator.abort(transaction, because: problem) }
       coordinator.recount(transaction)
-      router.finish(handle, transaction.end.map { self.reply(to: .execute(operation, lock: lock), after: $0) } ?? reply)
+      done(transaction.end.map { self.reply(to: .execute(operation, lock: lock), after: $0) } ?? reply)
     }
     func runInSQL(wasRejected: Bool = false) {
       let joined = SQLTableRequest.Transaction(id: transaction.id, isolation: transaction.isolation, lock: lock)
@@ -148,7 +204,7 @@ final class TransactionCalls {
     transaction.obeysFences = scope != .storage && lane.catalog.clusterVersion >= .third
     rows.run(call) { [self] reply in
       transaction.obeysFences = false
-      scope == nil && transaction.end == nil && sqlTables.mayConcernSQL(reply)
+      scope == nil && transaction.end == nil && sqlTables.mayConcernSQL(reply, to: operation)
         ? runInSQL(wasRejected: true) : finish(reply)
     }
   }

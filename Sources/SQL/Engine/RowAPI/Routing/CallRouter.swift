@@ -65,7 +65,7 @@ struct CallRouter {
     return try table.layout().uniqueKey(values)
   }
 
-  /// Returns nil for a call that has no leader, such as a follower read. A scan has no key.
+  /// Returns nil for a call that has no leader, such as a follower read. A scan, an insert and the deletion of a range have no key.
   private static func firstRow(of operation: Operation) -> (table: String, key: Key?)? {
     switch operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _):
@@ -73,6 +73,13 @@ struct CallRouter {
     case .snapshot(_, let inner), .idempotent(_, let inner): return firstRow(of: inner)
     case .scan(let query): return (query.table, nil)
     case .write(let write): return (write.first.table.name, .encoded(write.first.key))
+    case .compute(let write):
+      let table = write.steps[0].table
+      switch write.steps[0].action {
+      case .plain(_, .path(let key)), .increment(.path(let key), _): return (table, .path(key))
+      case .plain(_, .json(let key)), .increment(.json(let key), _): return (table, .json(key))
+      case .insert, .deleteRange: return (table, nil)
+      }
     case .read(let read):
       switch read.target {
       case .row(let key): return (read.table.name, .encoded(key))
