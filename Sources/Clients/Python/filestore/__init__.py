@@ -24,7 +24,25 @@ work is a task on the client's event loop, which also runs while a blocking appl
 """
 
 from ._blocking import Client, Election, HeldLock, Lease, Table, Transaction, TransactionTable
-from ._calls import Check, Column, ColumnType, Delete, Operation, Page, Patch, Put, ScanOptions, SQLResult, Versioned
+from ._calls import (
+    Amounts,
+    Check,
+    Column,
+    ColumnType,
+    Delete,
+    DeleteRange,
+    Increment,
+    Insert,
+    Operation,
+    Page,
+    Patch,
+    Put,
+    RangeOptions,
+    Result,
+    ScanOptions,
+    SQLResult,
+    Versioned,
+)
 from ._client import AsyncClient, AsyncTransaction
 from ._coding import Key, KeyValue
 from ._configuration import CallReport, Certificate, Configuration, Password, Token
@@ -47,10 +65,11 @@ from ._tables import AsyncTable, AsyncTransactionTable
 from ._watches import Change, Checkpoint, Dropped, Event, WatchOptions
 
 __all__ = [
-    "Aborted", "AsyncClient", "AsyncTable", "AsyncTransaction", "AsyncTransactionTable", "CallReport", "Certificate",
-    "Change", "Check", "Checkpoint", "Client", "Closed", "CodingError", "Column", "ColumnType", "ConditionFailed",
-    "Configuration", "ConfigurationError", "Delete", "Dropped", "Event", "FileStoreError", "Key", "KeyValue", "Operation",
-    "OutcomeUnknown", "Page", "Password", "Patch", "Problem", "Put", "Rejected", "SQLResult", "ScanOptions", "Table",
-    "Token", "Transaction", "TransactionTable", "Unavailable", "Versioned", "WatchOptions",
-    "AsyncElection", "AsyncHeldLock", "AsyncLease", "Election", "FencingToken", "HeldLock", "Leader", "Lease", "LockTaken",
+    "Aborted", "Amounts", "AsyncClient", "AsyncElection", "AsyncHeldLock", "AsyncLease", "AsyncTable",
+    "AsyncTransaction", "AsyncTransactionTable", "CallReport", "Certificate", "Change", "Check", "Checkpoint", "Client",
+    "Closed", "CodingError", "Column", "ColumnType", "ConditionFailed", "Configuration", "ConfigurationError", "Delete",
+    "DeleteRange", "Dropped", "Election", "Event", "FencingToken", "FileStoreError", "HeldLock", "Increment", "Insert",
+    "Key", "KeyValue", "Leader", "Lease", "LockTaken", "Operation", "OutcomeUnknown", "Page", "Password", "Patch",
+    "Problem", "Put", "RangeOptions", "Rejected", "Result", "SQLResult", "ScanOptions", "Table", "Token", "Transaction",
+    "TransactionTable", "Unavailable", "Versioned", "WatchOptions",
 ]

@@ -5,7 +5,7 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar, Unpack, overload
 
-from ._calls import Column, Lock, Operation, Page, ScanOptions, SQLResult, Versioned
+from ._calls import Amounts, Column, Lock, Operation, Page, RangeOptions, Result, ScanOptions, SQLResult, Versioned
 from ._client import AsyncClient, AsyncTransaction
 from ._coding import Key
 from ._configuration import Configuration
@@ -42,6 +42,15 @@ class Table(Generic[Row]):
     def delete(self, key: Key, *, if_version: int | None = None) -> bool:
         return self._portal.run(self._table.delete(key, if_version=if_version))
 
+    def increment(self, key: Key, by: Amounts, *, create: bool = False, if_version: int | None = None, lease: int | None = None) -> Result:
+        return self._portal.run(self._table.increment(key, by, create=create, if_version=if_version, lease=lease))
+
+    def insert(self, row: object, *, lease: int | None = None) -> Result:
+        return self._portal.run(self._table.insert(row, lease=lease))
+
+    def delete_range(self, **options: Unpack[RangeOptions]) -> Result:
+        return self._portal.run(self._table.delete_range(**options))
+
     def scan(self, **options: Unpack[ScanOptions]) -> Generator[Row, None, None]:
         return (row for page in self.pages(**options) for row in page.rows)
 
@@ -65,14 +74,27 @@ class TransactionTable(Generic[Row]):
     def lookup(self, keys: Sequence[Key], *, lock: Lock | None = None) -> list[Row | None]:
         return self._portal.run(self._table.lookup(keys, lock=lock))
 
-    def put(self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False, lease: int | None = None) -> None:
-        return self._portal.run(self._table.put(key, row, if_version=if_version, if_absent=if_absent, lease=lease))
+    def put(
+        self, key: Key, row: Row, *, if_version: int | None = None, if_absent: bool = False, lease: int | None = None, commit: bool = False
+    ) -> None:
+        return self._portal.run(self._table.put(key, row, if_version=if_version, if_absent=if_absent, lease=lease, commit=commit))
 
-    def patch(self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None, lease: int | None = None) -> None:
-        return self._portal.run(self._table.patch(key, columns, if_version=if_version, lease=lease))
+    def patch(
+        self, key: Key, columns: Mapping[str, object], *, if_version: int | None = None, lease: int | None = None, commit: bool = False
+    ) -> None:
+        return self._portal.run(self._table.patch(key, columns, if_version=if_version, lease=lease, commit=commit))
 
-    def delete(self, key: Key, *, if_version: int | None = None) -> bool:
-        return self._portal.run(self._table.delete(key, if_version=if_version))
+    def delete(self, key: Key, *, if_version: int | None = None, commit: bool = False) -> bool:
+        return self._portal.run(self._table.delete(key, if_version=if_version, commit=commit))
+
+    def increment(self, key: Key, by: Amounts, *, create: bool = False, if_version: int | None = None, lease: int | None = None) -> Result:
+        return self._portal.run(self._table.increment(key, by, create=create, if_version=if_version, lease=lease))
+
+    def insert(self, row: object, *, lease: int | None = None) -> Result:
+        return self._portal.run(self._table.insert(row, lease=lease))
+
+    def delete_range(self, **options: Unpack[RangeOptions]) -> Result:
+        return self._portal.run(self._table.delete_range(**options))
 
     def scan(self, *, lock: Lock | None = None, **options: Unpack[ScanOptions]) -> Generator[Row, None, None]:
         return (row for page in self.pages(lock=lock, **options) for row in page.rows)
@@ -87,7 +109,10 @@ class Transaction:
     def __init__(self, portal: Portal, transaction: AsyncTransaction) -> None:
         self._portal = portal
         self._transaction = transaction
-        self.id = transaction.id
+
+    @property
+    def id(self) -> str | None:
+        return self._transaction.id
 
     @overload
     def table(self, name: str) -> TransactionTable[dict[str, Any]]: ...
@@ -96,8 +121,11 @@ class Transaction:
     def table(self, name: str, row_type: type[Any] = dict) -> TransactionTable[Any]:
         return TransactionTable(self._portal, self._transaction.table(name, row_type))
 
-    def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> None:
-        return self._portal.run(self._transaction.batch(operations, lease=lease))
+    def batch(self, operations: Sequence[Operation], *, lease: int | None = None, commit: bool = False) -> None:
+        return self._portal.run(self._transaction.batch(operations, lease=lease, commit=commit))
+
+    def batch_with_results(self, operations: Sequence[Operation], *, lease: int | None = None) -> list[Result]:
+        return self._portal.run(self._transaction.batch_with_results(operations, lease=lease))
 
     def savepoint(self) -> contextlib.AbstractContextManager[None]:
         return self._portal.enter(self._transaction.savepoint())
@@ -186,6 +214,9 @@ class Client:
     def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> int | None:
         return self._portal.run(self._client.batch(operations, lease=lease))
 
+    def batch_with_results(self, operations: Sequence[Operation], *, lease: int | None = None) -> list[Result]:
+        return self._portal.run(self._client.batch_with_results(operations, lease=lease))
+
     def transaction(
         self, body: Callable[[Transaction], T], *, isolation: Isolation = "serializable", read_only: bool = False,
         retry_for: float | None = None,
@@ -197,8 +228,8 @@ class Client:
             lambda call: self._client.transaction(call, isolation=isolation, read_only=read_only, retry_for=retry_for), run_body
         )
 
-    def sql(self, statement: str, *parameters: object, timeout: float | None = None) -> SQLResult:
-        return self._portal.run(self._client.sql(statement, *parameters, timeout=timeout))
+    def sql(self, statement: str, *parameters: object, once: bool = False, timeout: float | None = None) -> SQLResult:
+        return self._portal.run(self._client.sql(statement, *parameters, once=once, timeout=timeout))
 
     def grant_lease(self, ttl: float) -> Lease:
         return Lease(self._portal, self._portal.run(self._client.grant_lease(ttl)))

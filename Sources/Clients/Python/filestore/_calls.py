@@ -1,7 +1,8 @@
 """The calls that take one request: how each is written, and how its response is read. Nothing here does I/O."""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
+from decimal import Decimal
 from typing import Any, Generic, Literal, TypedDict, TypeVar
 
 from . import _coding
@@ -13,6 +14,8 @@ Row = TypeVar("Row")
 
 Lock = Literal["update", "share"]
 ColumnType = Literal["bool", "int64", "float64", "decimal", "text", "bytes", "timestamp", "uuid", "json"]
+Amounts = Mapping[str, int | float | Decimal]
+"""What an increment adds to each column."""
 Send = Callable[[Request], Awaitable[Response]]
 """Sends a request on its own or in a transaction. It raises a `FileStoreError` unless the response is a success."""
 
@@ -51,6 +54,42 @@ class ScanOptions(TypedDict, total=False):
     """Continues an earlier scan after the page that has this cursor."""
 
 
+class RangeOptions(TypedDict, total=False):
+    """The keyword arguments that select the rows to delete. A bound is a whole key or its leading values."""
+
+    start: Key
+    """The inclusive lower bound."""
+    end: Key
+    """The exclusive upper bound."""
+    prefix: Key
+    """If its last value is text or bytes, it matches every value that starts with it."""
+    all: bool
+    """Selects the whole table. It is required unless there is a bound that is not empty."""
+    limit: int
+    """Selects only the first rows in key order."""
+
+
+@dataclass(frozen=True)
+class Result:
+    """What a write has done."""
+
+    version: int | None = None
+    """The version of the row that was written. It is None in a transaction."""
+    created: bool = False
+    values: dict[str, Any] = field(default_factory=dict)
+    """The new values of an increment's columns, or the key columns of an inserted row, in their JSON forms."""
+    deleted: int = 0
+    """The number of rows that were deleted from a range."""
+    more: bool = False
+    """Whether the limit has left rows in that range."""
+
+    @property
+    def key(self) -> Any:
+        """The key of an inserted row: a value, or a tuple for a composite key."""
+        values = tuple(self.values.values())
+        return values[0] if len(values) == 1 else values
+
+
 @dataclass(frozen=True)
 class _Operation:
     table: str
@@ -84,7 +123,40 @@ class Check(_Operation):
     """Fails a batch unless a row satisfies the condition or, without one, exists."""
 
 
-Operation = Put | Patch | Delete | Check
+@dataclass(frozen=True)
+class Increment:
+    """Adds amounts to numeric columns of a row in a batch. With `create`, a missing row is created."""
+
+    table: str
+    key: Key
+    by: Amounts
+    _: KW_ONLY
+    create: bool = False
+    if_version: int | None = None
+
+
+@dataclass(frozen=True)
+class Insert:
+    """Inserts a row with a generated key in a batch."""
+
+    table: str
+    row: object
+
+
+@dataclass(frozen=True)
+class DeleteRange:
+    """Deletes the rows in a range in a batch. See `RangeOptions`."""
+
+    table: str
+    _: KW_ONLY
+    start: Key | None = None
+    end: Key | None = None
+    prefix: Key | None = None
+    all: bool = False
+    limit: int | None = None
+
+
+Operation = Put | Patch | Delete | Check | Increment | Insert | DeleteRange
 
 
 @dataclass(frozen=True)
@@ -157,6 +229,26 @@ class RowCalls(Generic[Row]):
     def delete(self, key: Key, if_version: int | None) -> Request:
         return self._on_row("delete", "DELETE", key, Safety.KEYED, b"", _condition(if_version))
 
+    def increment(self, key: Key, by: Amounts, create: bool, if_version: int | None) -> Request:
+        plain = _coding.plain_key(key)
+        query = _coding.query({"key": _coding.key_text(key), "create": "true" if create else None})
+        body = _coding.encode(dict(by))
+        return Request("increment", "POST", f"{self.path}/row/increment{query}", Safety.KEYED, body, _condition(if_version), self.table, plain)
+
+    def insert(self, row: object) -> Request:
+        return Request("insert", "POST", f"{self.path}/rows", Safety.KEYED, _coding.encode(row), table=self.table)
+
+    def delete_range(self, options: RangeOptions) -> Request:
+        check_options(options, RangeOptions)
+        query = _coding.query({
+            "start_key": _coding.key_text(options.get("start")),
+            "end_key": _coding.key_text(options.get("end")),
+            "prefix_key": _coding.key_text(options.get("prefix")),
+            "all": "true" if options.get("all") else None,
+            "limit": options.get("limit"),
+        })
+        return Request("delete_range", "DELETE", f"{self.path}/rows{query}", Safety.KEYED, table=self.table, is_long=True)
+
     def lookup(self, keys: Sequence[Key], lock: Lock | None = None) -> Request:
         plain = [_coding.plain_key(key) for key in keys]
         body = _coding.encode({"table": self.table, "keys": plain})
@@ -195,8 +287,18 @@ class RowCalls(Generic[Row]):
 
 
 def attaching(request: Request, lease: int | None) -> Request:
-    """Makes a put, a patch or a batch attach its rows to a lease."""
+    """Makes a write attach its rows to a lease."""
     return request if lease is None else replace(request, headers={**request.headers, "fs-lease": f"{lease:d}"})
+
+
+def read_values(response: Response) -> Result:
+    """Reads the response to an increment or an insert."""
+    return Result(version(response) if "etag" in response.headers else None, response.status == 201, _coding.decode(response.body))
+
+
+def read_deletion(response: Response) -> Result:
+    result = _coding.decode(response.body)
+    return Result(deleted=result["deleted"], more=result["more"])
 
 
 def check_options(options: Mapping[str, object], known: type) -> None:
@@ -220,12 +322,21 @@ def batch(operations: Sequence[Operation]) -> Request:
     entries = [_batch_entry(operation) for operation in operations]
     first = entries[0]
     body = _coding.encode({"operations": entries})
-    return Request("batch", "POST", "/v1/batch", Safety.KEYED, body, table=first["table"], key=first["key"])
+    is_long = any(isinstance(operation, DeleteRange) for operation in operations)
+    return Request("batch", "POST", "/v1/batch", Safety.KEYED, body, table=first["table"], key=first.get("key"), is_long=is_long)
 
 
 def _batch_entry(operation: Operation) -> dict[str, Any]:
-    entry: dict[str, Any] = {"table": operation.table, "key": _coding.plain_key(operation.key)}
+    entry: dict[str, Any] = {"table": operation.table}
     match operation:
+        case Insert():
+            return entry | {"op": "insert", "row": operation.row}
+        case DeleteRange():
+            bounds = {"start_key": operation.start, "end_key": operation.end, "prefix_key": operation.prefix}
+            entry |= {name: _coding.plain_key(bound) for name, bound in bounds.items() if bound is not None}
+            return entry | {"op": "delete_range", "all": operation.all} | ({} if operation.limit is None else {"limit": operation.limit})
+        case Increment():
+            entry |= {"op": "increment", "by": dict(operation.by), "create": operation.create}
         case Put():
             entry |= {"op": "put", "row": operation.row}
         case Patch():
@@ -234,23 +345,28 @@ def _batch_entry(operation: Operation) -> dict[str, Any]:
             entry["op"] = "delete"
         case Check():
             entry["op"] = "check"
+    entry["key"] = _coding.plain_key(operation.key)
     if operation.if_version is not None:
         entry["if_match"] = str(operation.if_version)
-    if operation.if_absent:
+    if isinstance(operation, _Operation) and operation.if_absent:
         entry["if_none_match"] = True
     return entry
 
 
-def read_batch(operations: Sequence[Operation], response: Response) -> int | None:
-    """Returns the version of the rows that were put or patched, if there are any."""
-    for operation, result in zip(operations, _coding.decode(response.body)["results"]):
-        if isinstance(operation, (Put, Patch)):
-            return int(result["etag"])
-    return None
+def read_batch(response: Response) -> list[Result]:
+    return [
+        Result(int(one["etag"]) if "etag" in one else None, one["status"] == 201, one.get("row", {}), one.get("deleted", 0), one.get("more", False))
+        for one in _coding.decode(response.body)["results"]
+    ]
+
+
+def written_version(operations: Sequence[Operation], results: Sequence[Result]) -> int | None:
+    """Returns the version of the rows that a batch has written and not deleted, if there are any."""
+    return next((result.version for operation, result in zip(operations, results) if isinstance(operation, (Put, Patch, Increment, Insert))), None)
 
 
 def create_table(name: str, columns: Sequence[Column], primary_key: Sequence[str], options: Mapping[str, object]) -> Request:
-    described = [{field: value for field, value in vars(column).items() if value is not None} for column in columns]
+    described = [{option: value for option, value in vars(column).items() if value is not None} for column in columns]
     body = _coding.encode({"name": name, "columns": described, "primary_key": primary_key, **options})
     return Request("create_table", "POST", "/v1/tables", Safety.UNSAFE, body, is_long=True)
 
@@ -286,9 +402,9 @@ def read_lease(response: Response) -> LeaseState:
     return LeaseState(int(lease["id"]), lease["ttl_ms"] / 1000, lease["epoch"])
 
 
-def sql(statement: str, parameters: Sequence[object], database: str | None) -> Request:
+def sql(statement: str, parameters: Sequence[object], database: str | None, once: bool) -> Request:
     body = {"statement": statement, "parameters": parameters} | ({"database": database} if database else {})
-    return Request("sql", "POST", "/v1/sql", Safety.UNSAFE, _coding.encode(body), is_long=True)
+    return Request("sql", "POST", "/v1/sql", Safety.KEYED if once else Safety.UNSAFE, _coding.encode(body), is_long=True)
 
 
 def read_sql(response: Response) -> SQLResult:

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any, Self, TypeVar, overload
 
 from . import _calls, _transactions
-from ._calls import Column, Operation, RowCalls, SQLResult
+from ._calls import Column, Operation, Result, RowCalls, SQLResult
 from ._configuration import Configuration, check_timeout
 from ._dispatcher import Dispatcher
 from ._leases import AsyncLease, Leases
@@ -22,8 +22,11 @@ class AsyncTransaction:
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self.id = session.id
-        """The ID under which errors and `fscluster transactions` name the transaction."""
+
+    @property
+    def id(self) -> str | None:
+        """The ID under which errors and `fscluster transactions` name the transaction. It is None until the first call begins it."""
+        return self._session.id
 
     @overload
     def table(self, name: str) -> AsyncTransactionTable[dict[str, Any]]: ...
@@ -31,12 +34,16 @@ class AsyncTransaction:
     def table(self, name: str, row_type: type[Row]) -> AsyncTransactionTable[Row]: ...
     def table(self, name: str, row_type: type[Any] = dict) -> AsyncTransactionTable[Any]:
         """Returns a table whose calls take part in this transaction."""
-        return AsyncTransactionTable(self._session.execute, RowCalls(name, row_type))
+        return AsyncTransactionTable(self._session, RowCalls(name, row_type))
 
-    async def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> None:
-        """Applies all operations or none, in one request. Raises `ConditionFailed`."""
+    async def batch(self, operations: Sequence[Operation], *, lease: int | None = None, commit: bool = False) -> None:
+        """Applies all operations or none, in one request that can also commit the transaction. Raises `ConditionFailed`."""
         if operations:
-            await self._session.execute(_calls.attaching(_calls.batch(operations), lease))
+            await self._session.write(_calls.attaching(_calls.batch(operations), lease), commit)
+
+    async def batch_with_results(self, operations: Sequence[Operation], *, lease: int | None = None) -> list[Result]:
+        """Like `batch`, and returns the result of each operation."""
+        return _calls.read_batch(await self._session.execute(_calls.attaching(_calls.batch(operations), lease))) if operations else []
 
     @contextlib.asynccontextmanager
     async def savepoint(self) -> AsyncIterator[None]:
@@ -89,11 +96,13 @@ class AsyncClient:
     async def batch(self, operations: Sequence[Operation], *, lease: int | None = None) -> int | None:
         """Applies up to 10,000 operations in any tables, all or none, and exactly once. Raises `ConditionFailed`.
 
-        Returns the version of the rows that were put or patched, or None if there are none. `lease` attaches those rows.
+        Returns the version of the rows that were written, or None if it only deletes and checks. `lease` attaches those rows.
         """
-        if not operations:
-            return None
-        return _calls.read_batch(operations, await self._dispatcher.send(_calls.attaching(_calls.batch(operations), lease)))
+        return _calls.written_version(operations, await self.batch_with_results(operations, lease=lease))
+
+    async def batch_with_results(self, operations: Sequence[Operation], *, lease: int | None = None) -> list[Result]:
+        """Like `batch`, but returns the result of each operation, with its new values or its generated key."""
+        return _calls.read_batch(await self._dispatcher.send(_calls.attaching(_calls.batch(operations), lease))) if operations else []
 
     async def transaction(
         self, body: Callable[[AsyncTransaction], Awaitable[T]], *, isolation: Isolation = "serializable", read_only: bool = False,
@@ -106,16 +115,17 @@ class AsyncClient:
         starts after `retry_for` seconds, by default the client's timeout.
 
         Raises the error of the last run. The transaction has then had no effect, unless the error is `OutcomeUnknown` or
-        the task was cancelled during the commit.
+        the task was cancelled during the commit, or a write with `commit=True` had succeeded.
         """
         return await _transactions.run(self._dispatcher, lambda session: body(AsyncTransaction(session)), isolation, read_only, retry_for)
 
-    async def sql(self, statement: str, *parameters: object, timeout: float | None = None) -> SQLResult:
+    async def sql(self, statement: str, *parameters: object, once: bool = False, timeout: float | None = None) -> SQLResult:
         """Runs one SQL statement with the parameters `$1`, `$2`, … as a transaction of its own, for at most 120 s.
 
-        A statement that may have run is not repeated, and raises `OutcomeUnknown`.
+        A statement that may have run is not repeated, and raises `OutcomeUnknown`. With `once`, it is retried under an
+        idempotency key, and takes effect once. Its result is then limited to 64 KiB, and it cannot commit on its own.
         """
-        request = _calls.sql(statement, parameters, self._dispatcher.configuration.database)
+        request = _calls.sql(statement, parameters, self._dispatcher.configuration.database, once)
         return _calls.read_sql(await self._dispatcher.send(request, self._timeout(timeout)))
 
     async def grant_lease(self, ttl: float) -> AsyncLease:

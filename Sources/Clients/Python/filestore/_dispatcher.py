@@ -45,6 +45,8 @@ class Dispatcher:
         self._writers = asyncio.Semaphore(_WRITES_MAX)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._is_closed = False
+        self.separate_calls_until = 0.0
+        """Until this monotonic time, transactions begin and commit with calls of their own, because a node has needed that."""
 
     async def send(self, request: Request, timeout: float | None = None) -> Response:
         """Returns a successful response, or raises a `FileStoreError`."""
@@ -113,6 +115,8 @@ class Dispatcher:
             except AttemptFailure as failure:
                 outcome = failure
             _record(report, route, outcome)
+            if request.on_response and isinstance(outcome, Response):
+                request.on_response(outcome)
             preferred = self._router.learn(request, route, outcome)
             if isinstance(outcome, Response) and outcome.status < 400:
                 return outcome, stream

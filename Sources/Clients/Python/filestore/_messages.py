@@ -1,7 +1,7 @@
 """Requests, and the ways in which an attempt can end."""
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -41,6 +41,8 @@ class Request:
     """Whether an error with `retry: later` is retried."""
     is_long: bool = False
     """Whether one attempt may take the call's whole timeout."""
+    on_response: "Callable[[Response], None] | None" = None
+    """Is called with the response to each attempt, even if that is an error."""
 
 
 @dataclass(frozen=True)
