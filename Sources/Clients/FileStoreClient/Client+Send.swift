@@ -63,6 +63,7 @@ extension ClientResponse {
     isReplayed = text(view.header("fs-replayed")) == "true"
     servingLane = text(view.header("fs-lane")).flatMap { UInt16($0) }.map { LaneID($0) }
     location = text(view.header("location"))
+    transaction = text(view.header("fs-transaction"))
     retryAfterSeconds = text(view.header("retry-after")).flatMap(UInt64.init)
     cursor = text(view.trailer("fs-cursor") ?? view.header("fs-cursor"))
   }

@@ -72,6 +72,8 @@ package struct ClientResponse: Sendable {
   /// The lane that has served a direct request, if it is not the connection's.
   var servingLane: LaneID?
   package var location: String?
+  /// The ID of the transaction that a call about rows has begun.
+  var transaction: String?
   package var retryAfterSeconds: UInt64?
   /// The cursor at which a streamed scan resumes; nil at the end.
   package var cursor: String?
@@ -92,7 +94,20 @@ package struct ClientResponse: Sendable {
 
   /// The error in a response with status 400 or above. It is derived from the status if the body is not a FileStore
   /// problem document.
-  package var problem: ClientProblem? { status < 400 ? nil : ClientProblem(status: status, body: body) }
+  package var problem: ClientProblem? {
+    guard status >= 400 else { return nil }
+    var problem = ClientProblem(status: status, body: body)
+    problem.began = began
+    return problem
+  }
+
+  var began: BegunTransaction? { transaction.map { BegunTransaction(id: $0, coordinator: endpoint) } }
+}
+
+struct BegunTransaction: Equatable, Sendable {
+  var id: String
+  /// The index of an endpoint.
+  var coordinator: Int
 }
 
 /// An error reported by the server (RFC 9457).
@@ -117,6 +132,8 @@ public struct ClientProblem: Equatable, Sendable {
   public var sqlState: String?
   /// The row's current version, if a condition failed and the row exists.
   public var currentVersion: FileStore.Version?
+  /// Set if the call has begun a transaction, which is open despite this error.
+  var began: BegunTransaction?
 
   init(status: Int, body: [UInt8]) {
     self.status = status

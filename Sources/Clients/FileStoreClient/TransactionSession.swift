@@ -5,14 +5,20 @@ import FSRing
 /// **Invariants.** Requests are sent one at a time, in the order of the calls. After the first failure that leaves the
 /// transaction's state uncertain or ended, only a rollback is sent, so a statement with an unknown outcome is never
 /// committed.
+///
+/// The first call begins the transaction. It does so in the same request only if it takes no lock: if its response were lost,
+/// nobody could release that lock before the idle timeout.
 final class TransactionSession: @unchecked Sendable {
-  let id: String
   let store: FileStore
+  private let level: FileStore.Isolation
+  private let isReadOnly: Bool
 
   private let lock = SystemLock()
   // Protected by `lock`.
-  /// The node that last served a request. It is the coordinator, unless the client failed to reach that node.
-  private var endpoint: Int
+  /// Nil until the first call. Its node is the one that last served a request, which is the coordinator unless the client
+  /// failed to reach that.
+  private var begun: BegunTransaction?
+  private var hasCommitted = false
   /// The reason why the transaction cannot continue.
   private var failure: FileStoreError?
   /// Fulfilled when the most recent call has ended.
@@ -25,23 +31,14 @@ final class TransactionSession: @unchecked Sendable {
   private struct Began: Decodable { var id: String }
   private struct Status: Decodable { var state: String }
 
-  private init(id: String, store: FileStore, endpoint: Int) {
-    self.id = id
+  init(_ store: FileStore, _ level: FileStore.Isolation, isReadOnly: Bool) {
     self.store = store
-    self.endpoint = endpoint
+    self.level = level
+    self.isReadOnly = isReadOnly
   }
 
-  static func begin(
-    _ store: FileStore, _ level: FileStore.Isolation, isReadOnly: Bool
-  ) async throws(FileStoreError) -> TransactionSession {
-    let body = Array(#"{"isolation":"\#(level.rawValue)","read_only":\#(isReadOnly)}"#.utf8)
-    // Safe to retry: a duplicate holds no locks, and expires.
-    let request = ClientRequest(.post, "/v1/transactions", body: body, isSafeToRetry: true)
-    let response: ClientResponse
-    do throws(FileStoreError) { response = try await store.send("begin", request) } catch { throw error.uncommitted }
-    let id = try RowCoding.decode(Began.self, response.body).id
-    return TransactionSession(id: id, store: store, endpoint: response.endpoint)
-  }
+  /// Nil until the transaction has begun.
+  var id: String? { lock.withLock { begun?.id } }
 
   /// Whether the transaction has certainly not committed, for a reason that a new one may avoid.
   var canRunAgain: Bool {
@@ -58,21 +55,69 @@ final class TransactionSession: @unchecked Sendable {
   func execute(
     _ operation: String, _ request: ClientRequest, timeout: Duration
   ) async throws(FileStoreError) -> ClientResponse {
-    var request = request
-    request.headers.append(Header("fs-transaction", id))
-    return try await call(operation, request, timeout: timeout)
+    try await call { () async throws(FileStoreError) -> ClientResponse in
+      let takesLocks = !request.isRead || request.headers.contains { $0.name.description == "fs-lock" }
+      if id == nil, !takesLocks, let response = try await begin(with: request, operation, timeout: timeout) {
+        return response
+      }
+      return try await send(operation, request.joining(try await begin()), timeout: timeout)
+    }
   }
 
-  private func call(
-    _ operation: String, _ request: ClientRequest, timeout: Duration? = nil
-  ) async throws(FileStoreError) -> ClientResponse {
+  /// Sends a write, and commits the transaction if it succeeds.
+  func executeLast(_ operation: String, _ request: ClientRequest, timeout: Duration) async throws(FileStoreError) {
+    try await call { () async throws(FileStoreError) -> Void in
+      let id = try await begin()
+      let isCombined = store.combinedCalls.areUsable
+      if isCombined, try await commit(with: request.joining(id + "; commit"), operation, timeout: timeout) { return }
+      _ = try await send(operation, request.joining(id), timeout: timeout)
+      if isCombined { store.combinedCalls.noteOldNode() }
+    }
+    try await commit()
+  }
+
+  /// Waits for the earlier calls, and ends the transaction if an error of `body` has ended it or left it uncertain.
+  private func call<Value>(_ body: () async throws(FileStoreError) -> Value) async throws(FileStoreError) -> Value {
     let turn = try await takeTurn()
     defer { turn.fulfil(()) }
-    do throws(FileStoreError) { return try await send(operation, request, timeout: timeout) } catch {
+    do throws(FileStoreError) { return try await body() } catch {
       if case .aborted = error { throw fail(error) }
       if error.problem?.isFromStandby == true { throw fail(error) }
       throw error.mayHaveExecuted ? fail(error.uncommitted) : error
     }
+  }
+
+  // MARK: - Beginning
+
+  /// Begins the transaction with a request of its own, unless it has begun. Returns its ID.
+  private func begin() async throws(FileStoreError) -> String {
+    if let id { return id }
+    let body = Array(#"{"isolation":"\#(level.rawValue)","read_only":\#(isReadOnly)}"#.utf8)
+    // Safe to retry: a duplicate holds no locks, and expires.
+    let request = ClientRequest(.post, "/v1/transactions", body: body, isSafeToRetry: true)
+    let response: ClientResponse
+    do throws(FileStoreError) { response = try await store.send("begin", request) } catch { throw error.uncommitted }
+    let id = try RowCoding.decode(Began.self, response.body).id
+    lock.withLock { begun = BegunTransaction(id: id, coordinator: response.endpoint) }
+    return id
+  }
+
+  /// Sends a read that begins the transaction. Returns nil, without an effect, if the node cannot do that.
+  private func begin(with read: ClientRequest, _ operation: String, timeout: Duration) async throws(FileStoreError)
+    -> ClientResponse?
+  {
+    guard store.combinedCalls.areUsable else { return nil }
+    let request = read.joining("begin; isolation=\(level.rawValue)" + (isReadOnly ? "; read-only" : ""))
+    let response: ClientResponse
+    do throws(FileStoreError) { response = try await send(operation, request, timeout: timeout) } catch {
+      lock.withLock { begun = error.problem?.began }
+      guard error.problem?.code == "transaction-not-found" else { throw error }
+      store.combinedCalls.noteOldNode()
+      return nil
+    }
+    guard let began = response.began else { throw .coding("the response does not name the transaction") }
+    lock.withLock { begun = began }
+    return response
   }
 
   // MARK: - Savepoints
@@ -83,18 +128,25 @@ final class TransactionSession: @unchecked Sendable {
       savepoints += 1
       return savepoints
     }
-    _ = try await call("savepoint", ClientRequest(.put, "\(path)/savepoints/s\(number)"))
+    try await call { () async throws(FileStoreError) -> Void in
+      _ = try await begin()
+      _ = try await send("savepoint", ClientRequest(.put, "\(path)/savepoints/s\(number)"), timeout: nil)
+    }
     return "s\(number)"
   }
 
   /// Releases a savepoint, after undoing the writes since then if `rollingBack` is true. A failure ends the transaction,
   /// because the caller would otherwise commit writes that it believes to be undone.
   func release(savepoint name: String, rollingBack: Bool) async throws(FileStoreError) {
+    guard !lock.withLock({ hasCommitted }) else { return }
+    let savepoint = "\(path)/savepoints/\(name)"
     do throws(FileStoreError) {
-      if rollingBack {
-        _ = try await call("rollbackToSavepoint", ClientRequest(.post, "\(path)/savepoints/\(name)/rollback"))
+      try await call { () async throws(FileStoreError) -> Void in
+        if rollingBack {
+          _ = try await send("rollbackToSavepoint", ClientRequest(.post, savepoint + "/rollback"), timeout: nil)
+        }
+        _ = try await send("releaseSavepoint", ClientRequest(.delete, savepoint), timeout: nil)
       }
-      _ = try await call("releaseSavepoint", ClientRequest(.delete, "\(path)/savepoints/\(name)"))
     } catch { throw fail(error) }
   }
 
@@ -103,11 +155,47 @@ final class TransactionSession: @unchecked Sendable {
   /// Commits the transaction. Once the commit has started, cancellation does not interrupt it, so that the caller learns
   /// the outcome.
   func commit() async throws(FileStoreError) {
+    guard !lock.withLock({ hasCommitted }) else { return }
     let turn = try await takeTurn()
     defer { turn.fulfil(()) }
     guard !Task.isCancelled else { throw fail(.cancelled) }
-    let task = Task { await self.commitUntilDecided() }
-    if let error = await task.value { throw fail(error) }
+    if id != nil, let error = await Task(operation: { await self.commitUntilDecided() }).value { throw fail(error) }
+    noteCommit()
+  }
+
+  /// Sends a write that commits the transaction. Returns false, without an effect, if the node may be unable to do that.
+  /// Cancellation does not interrupt it.
+  private func commit(with write: ClientRequest, _ operation: String, timeout: Duration) async throws(FileStoreError)
+    -> Bool
+  {
+    guard !Task.isCancelled else { throw .cancelled }
+    let task = Task { () -> FileStoreError? in
+      do throws(FileStoreError) { _ = try await self.send(operation, write, timeout: timeout) } catch {
+        return error.mayHaveExecuted ? await self.resolve(error) : error
+      }
+      return nil
+    }
+    if let error = await task.value {
+      guard ["transaction-not-found", "not-supported"].contains(error.problem?.code) else { throw error }
+      return false
+    }
+    noteCommit()
+    return true
+  }
+
+  /// Returns nil if a write with a commit has taken effect despite `doubt`. It may not be sent again, so a rollback makes the
+  /// outcome final.
+  private func resolve(_ doubt: FileStoreError) async -> FileStoreError? {
+    do throws(FileStoreError) {
+      _ = try await send("rollback", ClientRequest(.post, path + "/rollback", isSafeToRetry: true), timeout: nil)
+      return fail(doubt.uncommitted)
+    } catch { return error.problem?.code == "transaction-finished" ? nil : fail(doubt) }
+  }
+
+  private func noteCommit() {
+    lock.withLock { hasCommitted = true }
+    let problem = #"{"code":"transaction-finished","detail":"The transaction has committed. Begin a new one."}"#
+    _ = fail(.rejected(ClientProblem(status: 409, body: Array(problem.utf8))))
   }
 
   /// Returns nil if the transaction has committed.
@@ -151,6 +239,7 @@ final class TransactionSession: @unchecked Sendable {
   /// coordinator's idle timeout releases the locks.
   func rollBack() async {
     if case .aborted? = lock.withLock({ failure }) { return }
+    guard lock.withLock({ begun != nil && !hasCommitted }) else { return }
     let request = ClientRequest(.post, path + "/rollback", isSafeToRetry: true)
     let task = Task { _ = try? await self.send("rollback", request, timeout: self.store.configuration.attemptTimeout) }
     await task.value
@@ -158,7 +247,7 @@ final class TransactionSession: @unchecked Sendable {
 
   // MARK: - Requests
 
-  private var path: String { "/v1/transactions/" + id.percentEncoded }
+  private var path: String { "/v1/transactions/" + (id ?? "").percentEncoded }
 
   /// Waits for the earlier calls. The caller fulfils the promise when its own call has ended. Throws if the transaction
   /// cannot continue.
@@ -184,14 +273,35 @@ final class TransactionSession: @unchecked Sendable {
     _ operation: String, _ request: ClientRequest, timeout: Duration?
   ) async throws(FileStoreError) -> ClientResponse {
     var request = request
-    request.coordinator = lock.withLock { endpoint }
+    request.coordinator = lock.withLock { begun?.coordinator }
     let response: ClientResponse
     do throws(FileStoreError) { response = try await store.send(operation, request, timeout: timeout) } catch {
       guard case .rejected(let problem) = error, problem.endsTransaction else { throw error }
       throw FileStoreError.aborted(problem)
     }
-    lock.withLock { endpoint = response.endpoint }
+    lock.withLock { begun?.coordinator = response.endpoint }
     return response
+  }
+}
+
+/// Remembers for a while that a node could not begin or commit a transaction with a call about rows, as one of release 1.1 or in a
+/// cluster that is not finalized cannot.
+final class CombinedCalls: @unchecked Sendable {
+  private let lock = SystemLock()
+  /// Protected by `lock`.
+  private var unusableUntil: ContinuousClock.Instant?
+
+  private static let pause = Duration.seconds(60)
+
+  var areUsable: Bool { lock.withLock { unusableUntil.map { $0 <= .now } ?? true } }
+  func noteOldNode() { lock.withLock { unusableUntil = .now + Self.pause } }
+}
+
+extension ClientRequest {
+  fileprivate func joining(_ transaction: String) -> ClientRequest {
+    var request = self
+    request.headers.append(Header("fs-transaction", transaction))
+    return request
   }
 }
 

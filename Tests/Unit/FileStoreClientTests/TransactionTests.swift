@@ -149,6 +149,79 @@ private func cancelCurrentTask() { withUnsafeCurrentTask { if let task = $0 { ta
     }
   }
 
+  @Test func aReadModifyWriteTakesTwoRequests() async throws {
+    try await withCluster { _, client in
+      let before = client.calls.count
+      for _ in 0..<2 {
+        try await client.store.transaction { (tx) async throws -> Void in
+          let counters = tx.table("counters", of: CounterRow.self)
+          let count = try await counters.get(1)?.row.count ?? 0
+          try await counters.put(1, CounterRow(count: count + 1), commit: true)
+        }
+      }
+      #expect(client.calls.dropFirst(before).map(\.operation) == ["get", "put", "get", "put"])
+      #expect(try await counts(client) == [2])
+    }
+  }
+
+  @Test func aCommittingWriteWhoseResponseIsLostDoesNotRunAgain() async throws {
+    try await withCluster { cluster, other in
+      let relay = try Relay(to: cluster.ports[0])
+      defer { relay.stop() }
+      let writer = try await Observed(cluster, through: relay)
+      let task = Task<Void, any Error> {
+        try await writer.store.transaction { (tx) async throws -> Void in
+          let counters = tx.table("counters", of: CounterRow.self)
+          _ = try await counters.get(1)
+          relay.dropResponses()
+          try await counters.put(1, CounterRow(count: 1), commit: true)
+        }
+      }
+      try await eventually { try await other.counters.get(1) != nil }
+      relay.cut()
+      try await task.value
+      #expect(writer.calls.map(\.operation) == ["get", "put", "rollback"])
+      await writer.store.close()
+    }
+  }
+
+  @Test func anOlderNodeGetsSeparateCallsToBeginAndCommit() async throws {
+    let paths = Locked<[String]>([])
+    let server = try LoopbackServer { request in
+      let isFirst: Bool = paths.withLock { all in
+        all.append(request.path.hasPrefix("/v1/tables") ? request.method : request.path)
+        return all.count == 1
+      }
+      guard !isFirst else { return .init(status: 404, body: #"{"code":"transaction-not-found","retry":"never"}"#) }
+      return .init(status: 200, body: request.method == "GET" ? #"{"count":1}"# : #"{"id":"1"}"#)
+    }
+    defer { server.stop() }
+    let client = try await Observed(plain: server.port)
+    try await client.store.transaction { (tx) async throws -> Void in
+      let counters = tx.table("counters", of: CounterRow.self)
+      _ = try await counters.get(1)
+      try await counters.put(1, CounterRow(count: 2), commit: true)
+    }
+    await client.store.close()
+    #expect(paths.withLock { $0 } == ["GET", "/v1/transactions", "GET", "PUT", "/v1/transactions/1/commit"])
+  }
+
+  @Test func theServerComputesIncrementsKeysAndRanges() async throws {
+    try await withCluster { _, client in
+      let created = try await client.counters.increment(1, by: ["count": 5], create: true)
+      #expect(try created.isCreated && created.value("count") == 5)
+      let key: Int = try await client.counters.insert(CounterRow(count: 7)).value("id")
+      let results = try await client.counters.batchWithResults([
+        .increment(key, by: ["count": -1]), .insert(CounterRow(count: 8)), .deleteRange(.keys(before: 2)),
+      ])
+      #expect(try results[0].value("count") == 6 && results[1].isCreated && results[2].deleted == 1)
+      #expect(try await counts(client) == [6, 8])
+      let first = try await client.counters.deleteRange(.all, limit: 1)
+      #expect(first.deleted == 1 && first.hasMore)
+      #expect(try await client.store.sql("delete from counters", once: true).affected == 1)
+    }
+  }
+
   /// Runs a transaction that deletes a row against a server with scripted failures, and returns the paths that it
   /// requested. The transactions have the IDs 1, 2 and so on. A nil response closes the connection.
   private func requests(

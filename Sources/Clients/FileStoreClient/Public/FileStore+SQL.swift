@@ -48,8 +48,11 @@ extension FileStore {
   ///
   /// A failed statement throws `rejected` or `aborted`, with the problem's ``ClientProblem/sqlState``. A statement that may have
   /// run is not repeated, and throws `outcomeUnknown`. The whole result is held in memory.
+  ///
+  /// - Parameter once: Retries the statement under an idempotency key, so that it takes effect once. Its result is then limited
+  ///   to 64 KiB, and it cannot commit on its own. This needs cluster version 3.
   public func sql(
-    _ statement: String, _ parameters: (any Encodable & Sendable)?..., database: String? = nil
+    _ statement: String, _ parameters: (any Encodable & Sendable)?..., database: String? = nil, once: Bool = false
   ) async throws(FileStoreError) -> SQLResult {
     struct Body: Encodable {
       var statement: String
@@ -60,6 +63,8 @@ extension FileStore {
       Body(
         statement: statement, parameters: parameters.map(AnyValue.init), database: database ?? configuration.database),
       isSQL: true)
-    return try SQLResult(json: await send("sql", ClientRequest(.post, "/v1/sql", body: body)).body)
+    var request = ClientRequest(.post, "/v1/sql", body: body)
+    request.usesIdempotencyKey = once
+    return try SQLResult(json: await send("sql", request).body)
   }
 }

@@ -23,8 +23,9 @@ extension FileStore {
   public struct Transaction: Sendable {
     let session: TransactionSession
 
-    /// The ID under which errors and `fscluster transactions` name the transaction.
-    public var id: String { session.id }
+    /// The ID under which errors and `fscluster transactions` name the transaction. It is empty until the first call
+    /// has begun the transaction.
+    public var id: String { session.id ?? "" }
 
     /// Returns a typed handle to a table, whose calls take part in this transaction.
     public func table<Row>(_ name: String, of type: Row.Type = Row.self) -> FileStore.TransactionTable<Row> {
@@ -49,7 +50,7 @@ extension FileStore {
   }
 
   /// Runs `body` in a transaction, and commits it when `body` returns. If `body` throws or the task is cancelled, the
-  /// transaction is rolled back.
+  /// transaction is rolled back. It begins with the first call in `body`, and a write with `commit` commits it early.
   ///
   /// **`body` may run several times**, so it must have no effects outside the transaction. It runs again, after a random
   /// pause, if a conflict, a deadlock or a failure has ended the transaction and it has certainly not committed. This
@@ -69,7 +70,7 @@ extension FileStore {
     let deadline = ContinuousClock.now + (retryFor ?? configuration.timeout)
     var pauseMax = Duration.milliseconds(4)
     while true {
-      let session = try await TransactionSession.begin(self, level, isReadOnly: readOnly)
+      let session = TransactionSession(self, level, isReadOnly: readOnly)
       let pause = pauseMax * Double.random(in: 0.5...1)
       do {
         let value = try await body(Transaction(session: session))

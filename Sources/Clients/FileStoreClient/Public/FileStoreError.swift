@@ -60,8 +60,10 @@ extension FileStoreError {
     // An outcome that the shard determined under the idempotency key applies to all attempts. Other errors, such as an
     // expired token, say nothing about earlier attempts.
     let isDecided =
-      response.isReplayed || ["condition-failed", "row-not-found", "lease-not-found"].contains(problem.code)
-    if problem.isRollback {
+      response.isReplayed
+      || ["condition-failed", "row-not-found", "lease-not-found", "transaction-finished"].contains(problem.code)
+    // The rollback of a write with a key concerns only its last attempt.
+    if problem.isRollback, !(request.usesIdempotencyKey && response.mayHaveExecutedBefore) {
       self = .aborted(problem)
     } else if !request.isRead, problem.retry == .unknown || (response.mayHaveExecutedBefore && !isDecided) {
       self = .outcomeUnknown(text)

@@ -1,3 +1,5 @@
+import FSEncoding
+
 // Atomic batches of writes.
 
 extension FileStore.Table {
@@ -8,10 +10,17 @@ extension FileStore.Table {
     case delete(any FileStoreKey, if: FileStore.Condition? = nil)
     /// Checks a condition without writing. Without a condition, it checks that the row exists.
     case check(any FileStoreKey, if: FileStore.Condition? = nil)
+    case increment(any FileStoreKey, by: FileStore.Amounts, create: Bool = false, if: FileStore.Version? = nil)
+    case insert(Row)
+    case deleteRange(FileStore.RowRange, limit: Int? = nil)
 
-    var key: any FileStoreKey {
+    /// Nil if the operation names no row.
+    var key: (any FileStoreKey)? {
       switch self {
-      case .put(let key, _, _), .patch(let key, _, _), .delete(let key, _), .check(let key, _): key
+      case .put(let key, _, _), .patch(let key, _, _), .delete(let key, _), .check(let key, _),
+        .increment(let key, _, _, _):
+        key
+      case .insert, .deleteRange: nil
       }
     }
   }
@@ -23,15 +32,29 @@ extension FileStore.Table {
   /// - Returns: The row's version for each operation that reports one, which includes every put and patch.
   @discardableResult
   public func batch(_ operations: [Operation]) async throws(FileStoreError) -> [FileStore.Version?] {
+    try await batchWithResults(operations).map { $0.version }
+  }
+
+  /// Like `batch`, but returns the result of each operation, with its new values or its generated key.
+  public func batchWithResults(_ operations: [Operation]) async throws(FileStoreError) -> [FileStore.WriteResult] {
     guard !operations.isEmpty else { return [] }
+    let results: [FileStore.WriteResult]? = try await sendBatch(operations).body.withUnsafeBytes { text in
+      JSONPart(text)["results"]?.elements.map { one in
+        FileStore.WriteResult(
+          status: Int(clamping: one["status"]?.unsigned ?? 0), etag: one["etag"]?.string, row: one["row"], deletion: one
+        )
+      }
+    }
+    guard let results else { throw .outcomeUnknown("the response could not be parsed") }
+    return results
+  }
+
+  /// There must be an operation.
+  func sendBatch(_ operations: [Operation]) async throws(FileStoreError) -> ClientResponse {
     let body = try RowCoding.encode(["operations": operations.map(step)])
     var request = ClientRequest(.post, "/v1/batch", body: body)
     request.firstKey = operations[0].key
-    let response = try await send("batch", request)
-    guard let decoded = try? RowCoding.decode(BatchResults.self, response.body) else {
-      throw .outcomeUnknown("the response could not be parsed")
-    }
-    return decoded.results.map { $0.etag.map(FileStore.Version.init) }
+    return try await send("batch", request)
   }
 
   private func step(_ operation: Operation) -> [String: AnyValue] {
@@ -40,13 +63,27 @@ extension FileStore.Table {
     case .patch(let key, let changes, let condition): step("patch", key, changes.mapValues(AnyValue.init), condition)
     case .delete(let key, let condition): step("delete", key, nil, condition)
     case .check(let key, let condition): step("check", key, nil, condition)
+    case .increment(let key, let amounts, let create, let version):
+      step("increment", key, nil, version.map { .version($0) }).merging(
+        ["by": AnyValue(value: amounts.mapValues { AnyValue(value: $0) }), "create": AnyValue(value: create)]) { $1 }
+    case .insert(let row): step("insert", nil, row, nil)
+    case .deleteRange(let range, let limit): deletion(of: range, limit: limit)
     }
   }
 
+  private func deletion(of range: FileStore.RowRange, limit: Int?) -> [String: AnyValue] {
+    var members = step("delete_range", nil, nil, nil)
+    for (name, key) in range.bounds { members[name] = key.inBody }
+    if case .all = range { members["all"] = AnyValue(value: true) }
+    if let limit { members["limit"] = AnyValue(value: limit) }
+    return members
+  }
+
   private func step(
-    _ kind: String, _ key: any FileStoreKey, _ row: (any Encodable & Sendable)?, _ condition: FileStore.Condition?
+    _ kind: String, _ key: (any FileStoreKey)?, _ row: (any Encodable & Sendable)?, _ condition: FileStore.Condition?
   ) -> [String: AnyValue] {
-    var members: [String: any Encodable & Sendable] = ["op": kind, "table": name, "key": key.fileStoreKey.inBody]
+    var members: [String: any Encodable & Sendable] = ["op": kind, "table": name]
+    members["key"] = key?.fileStoreKey.inBody
     members["row"] = row
     switch condition {
     case .absent: members["if_none_match"] = true
@@ -55,9 +92,4 @@ extension FileStore.Table {
     }
     return members.mapValues(AnyValue.init)
   }
-}
-
-private struct BatchResults: Decodable {
-  struct Result: Decodable { var etag: String? }
-  var results: [Result]
 }

@@ -29,7 +29,7 @@ extension FileStore.Table {
   private func batchByShard(_ all: [Operation], _ chosen: [Int], by ranges: KeyRanges, mayRegroup: Bool) async
     -> [Result<FileStore.Version?, FileStoreError>]
   {
-    await inParallel(ranges.parts(of: chosen.map { all[$0].key.fileStoreKey }), count: chosen.count) { part in
+    await inParallel(ranges.parts(of: chosen.map { all[$0].key?.fileStoreKey }), count: chosen.count) { part in
       let positions = part.map { chosen[$0] }
       let outcomes = await results(of: positions) { () async throws(FileStoreError) in
         try await batch(positions.map { all[$0] })
@@ -91,8 +91,8 @@ private func inParallel<T: Sendable>(_ parts: [[Int]], count: Int, _ call: @esca
 
 extension KeyRanges {
   /// Groups the positions of the keys by shard. Keys whose shard is unknown form one group.
-  fileprivate func parts(of keys: [FileStore.Key]) -> [[Int]] {
-    Array(Dictionary(grouping: keys.indices) { position(of: Array(keys[$0].inPath.utf8)) }.values)
+  fileprivate func parts(of keys: [FileStore.Key?]) -> [[Int]] {
+    Array(Dictionary(grouping: keys.indices) { keys[$0].flatMap { position(of: Array($0.inPath.utf8)) } }.values)
   }
 }
 

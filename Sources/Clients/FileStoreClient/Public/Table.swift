@@ -31,7 +31,9 @@ extension FileStore {
     /// The transaction that the calls take part in, and the lock that its reads take.
     var session: TransactionSession?
     var lock: LockMode?
-    /// The lease to which puts, patches and batches attach their rows.
+    /// Whether a write in the transaction also commits it. Its response is then empty.
+    var commits = false
+    /// The lease to which writes attach their rows.
     var lease: UInt64?
 
     /// Returns a copy of this handle that overrides the configured timeout for each call.
@@ -144,8 +146,12 @@ extension FileStore.Table {
     }
     if let snapshot { request.headers.append(Header("fs-read", "snapshot=\(snapshot.number)")) }
     if let lock { request.headers.append(Header("fs-lock", lock.rawValue)) }
-    if let lease, ["put", "patch", "batch"].contains(operation) {
+    if let lease, ["put", "patch", "increment", "insert", "batch"].contains(operation) {
       request.headers.append(Header("fs-lease", "\(lease)"))
+    }
+    if let session, commits {
+      try await session.executeLast(operation, request, timeout: timeout)
+      return ClientResponse(status: 204)
     }
     if let session { return try await session.execute(operation, request, timeout: timeout) }
     return try await store.send(operation, request, timeout: timeout)

@@ -6,7 +6,9 @@ extension FileStore {
   /// - Reads see the transaction's own writes, and can lock their rows. Writes always lock theirs.
   /// - A call waits for another transaction's lock until its timeout.
   /// - A written row has no version before the commit.
-  /// - No call throws `outcomeUnknown`. If the response to a write is lost, the whole transaction is rolled back.
+  /// - A write with `commit` is the transaction's last call. If it succeeds, the transaction has committed, which saves a
+  ///   request. Like a commit, it can throw `outcomeUnknown`.
+  /// - No other call throws `outcomeUnknown`. If the response to a write is lost, the whole transaction is rolled back.
   public struct TransactionTable<Row: Codable & Sendable>: Sendable {
     let base: FileStore.Table<Row>
 
@@ -45,29 +47,63 @@ extension FileStore.TransactionTable {
 
   /// Creates or replaces a row.
   public func put(
-    _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition? = nil
+    _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition? = nil, commit: Bool = false
   ) async throws(FileStoreError) {
-    _ = try await base.sendPut(key, row, if: condition)
+    _ = try await committing(commit).sendPut(key, row, if: condition)
   }
 
   /// Updates some columns of a row. Fails with `row-not-found` if the row does not exist.
   public func patch(
-    _ key: some FileStoreKey, _ changes: FileStore.Changes, if condition: FileStore.Condition? = nil
+    _ key: some FileStoreKey, _ changes: FileStore.Changes, if condition: FileStore.Condition? = nil,
+    commit: Bool = false
   ) async throws(FileStoreError) {
-    _ = try await base.sendPatch(key, changes, if: condition)
+    _ = try await committing(commit).sendPatch(key, changes, if: condition)
   }
 
-  /// Deletes a row. Returns false if it did not exist.
+  /// Deletes a row. Returns false if it did not exist, and `commit` then has no effect.
   @discardableResult
   public func delete(
-    _ key: some FileStoreKey, if condition: FileStore.Condition? = nil
+    _ key: some FileStoreKey, if condition: FileStore.Condition? = nil, commit: Bool = false
   ) async throws(FileStoreError) -> Bool {
-    try await base.delete(key, if: condition)
+    try await committing(commit).delete(key, if: condition)
   }
 
   /// Applies up to 10 000 operations with one request. If one fails, none is applied, and the transaction can continue.
-  public func batch(_ operations: [FileStore.Table<Row>.Operation]) async throws(FileStoreError) {
-    try await base.batch(operations)
+  public func batch(_ operations: [FileStore.Table<Row>.Operation], commit: Bool = false) async throws(FileStoreError) {
+    if !operations.isEmpty { _ = try await committing(commit).sendBatch(operations) }
+  }
+
+  /// Like `batch`, and returns the result of each operation.
+  public func batchWithResults(_ operations: [FileStore.Table<Row>.Operation]) async throws(FileStoreError)
+    -> [FileStore.WriteResult]
+  {
+    try await base.batchWithResults(operations)
+  }
+
+  /// See ``FileStore/Table/increment(_:by:create:if:)``.
+  @discardableResult
+  public func increment(
+    _ key: some FileStoreKey, by amounts: FileStore.Amounts, create: Bool = false, if version: FileStore.Version? = nil
+  ) async throws(FileStoreError) -> FileStore.WriteResult {
+    try await base.increment(key, by: amounts, create: create, if: version)
+  }
+
+  /// See ``FileStore/Table/insert(_:)``.
+  @discardableResult
+  public func insert(_ row: Row) async throws(FileStoreError) -> FileStore.WriteResult { try await base.insert(row) }
+
+  /// See ``FileStore/Table/deleteRange(_:limit:)``.
+  @discardableResult
+  public func deleteRange(_ range: FileStore.RowRange, limit: Int? = nil) async throws(FileStoreError)
+    -> FileStore.WriteResult
+  {
+    try await base.deleteRange(range, limit: limit)
+  }
+
+  private func committing(_ commits: Bool) -> FileStore.Table<Row> {
+    var table = base
+    table.commits = commits
+    return table
   }
 
   private func locking(_ mode: FileStore.LockMode?) -> FileStore.Table<Row> {
