@@ -39,7 +39,8 @@ struct Fscluster: ParsableCommand {
     version: releaseVersion,
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
-      TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, SQLCommand.self,
+      TablesCommand.self, GetCommand.self, PutCommand.self, InsertCommand.self, IncrementCommand.self,
+      DeleteCommand.self, DeleteRangeCommand.self, ScanCommand.self, SQLCommand.self,
       Import.self, Migrate.self,
       Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self, LockCommand.self,
       Users.self, Roles.self, Grant.self, Revoke.self, AuditCommand.self, Compliance.self,

@@ -17,6 +17,7 @@ struct SQLCommand: ParsableCommand {
 
   @Option(name: [.customShort("c"), .long], help: "Run this statement and exit.") var command: String?
   @Option(help: "The database (default: filestore).") var database: String?
+  @Flag(help: "Retry each statement with an idempotency key, so that it takes effect once.") var once = false
   @Flag(help: "Print each result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
@@ -48,6 +49,7 @@ struct SQLCommand: ParsableCommand {
     if let database { body.add("database", database) }
     var request = ClientRequest(.post, "/v1/sql", body: body.finish())
     (request.timeoutMilliseconds, request.attemptMilliseconds) = (Self.timeoutMilliseconds, Self.timeoutMilliseconds)
+    request.usesIdempotencyKey = once
     let response = try cluster.response(to: request)
     if let problem = response.problem {
       throw problem.sqlState.map { .failed("the statement failed (SQLSTATE \($0))", next: problem.detail) }
