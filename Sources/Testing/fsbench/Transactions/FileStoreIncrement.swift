@@ -23,10 +23,18 @@ final class FileStoreIncrement: Call {
 
     var steps: [Step] {
       switch self {
-      case .serializable, .locking: [.begin, .get, .put(table: 0), .commit]
-      case .conditional: [.get, .put(table: 0)]
+      case .serializable, .locking, .conditional: [.get, .put(table: 0)]
       case .insert: [.put(table: 0)]
       case .twoShardInsert: [.begin, .put(table: 0), .put(table: 1), .commit]
+      }
+    }
+
+    /// The `fs-transaction` with which the read begins a transaction. The write then commits it.
+    var beginning: String? {
+      switch self {
+      case .serializable: "begin; isolation=serializable"
+      case .locking: "begin; isolation=read-committed"
+      case .conditional, .insert, .twoShardInsert: nil
       }
     }
   }
@@ -72,14 +80,16 @@ final class FileStoreIncrement: Call {
     switch steps[client.step] {
     case .begin:
       place.begin(head, .post, ("/v1/transactions" as StaticString).bytes)
-      body.append(method == .locking ? #"{"isolation":"read-committed"}"# : #"{"isolation":"serializable"}"#)
+      body.append(#"{"isolation":"serializable"}"#)
     case .get:
       place.begin(head, .get, readPath.bytes(for: row))
-      if let transaction = client.transaction { head.add("fs-transaction", transaction) }
+      if let beginning = method.beginning { head.add("fs-transaction", beginning) }
       if method == .locking { head.add("fs-lock", "update") }
     case .put(let table):
       place.begin(head, .put, writePaths[table].bytes(for: row))
-      if let transaction = client.transaction { head.add("fs-transaction", transaction) }
+      if let transaction = client.transaction {
+        head.add("fs-transaction", method.beginning == nil ? transaction : transaction + "; commit")
+      }
       if let etag = client.etag { head.add("if-match", etag) }
       body.append(text: #"{"value":\#(client.counter + 1)}"#)
     case .commit:
@@ -105,7 +115,13 @@ final class FileStoreIncrement: Call {
       client.transaction = String(decoding: location.suffix(Self.transactionIDBytes), as: UTF8.self)
     case .get:
       client.counter = try response.body.counter()
-      guard method == .conditional else { break }
+      if method.beginning != nil {
+        guard let id = response.header("fs-transaction") else {
+          throw UnexpectedResponse("missing fs-transaction header")
+        }
+        client.transaction = String(decoding: id, as: UTF8.self)
+        break
+      }
       guard let etag = response.header("etag") else { throw UnexpectedResponse("missing etag header") }
       client.etag = String(decoding: etag, as: UTF8.self)
     case .put, .commit: break

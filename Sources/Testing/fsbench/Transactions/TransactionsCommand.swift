@@ -11,7 +11,8 @@ struct TransactionsCommand: ParsableCommand {
       Cluster/compare-transactions starts all three systems and runs this command.
 
       tx/one-shard is the commit rate of 16 clients that increment random rows and retry after a conflict. FileStore \
-      runs serializable transactions (begin, GET, PUT, commit). etcd gets a linearizable KV/Range, and then a KV/Txn \
+      runs serializable transactions, which a GET begins and a PUT commits. \
+      etcd gets a linearizable KV/Range, and then a KV/Txn \
       that compares mod_revision. tx/one-shard/conditional sends FileStore the same two calls as etcd: GET, and then \
       PUT with if-match.
 
