@@ -15,7 +15,7 @@ from uuid import UUID
 
 import filestore
 from cluster import Cluster, free_ports
-from filestore import Change, Check, Checkpoint, Column, Delete, Dropped, Patch, Put
+from filestore import Change, Check, Checkpoint, Column, Delete, DeleteRange, Dropped, Increment, Insert, Patch, Put
 from fixture import PAIR, WAIT_TIMEOUT, ROOT, ClusterCase, python_in
 
 EXAMPLES = ROOT / "Docs/examples/python"
@@ -229,6 +229,47 @@ class Calls(ClusterCase):
         self.assertRaises(filestore.OutcomeUnknown, future.result)
         self.assertEqual(table.get(1).row["v"], 2)
 
+    def test_computed_writes_whose_responses_are_lost_take_effect_once(self):
+        table = self.create("computed")
+        relay, configuration = self.relayed()
+        client = self.enterContext(filestore.Client(configuration))
+        relayed = client.table("computed")
+
+        def values():
+            return [row["v"] for row in table.scan()]
+
+        def lose(call, expected):
+            relayed.get(1)
+            return self.lose_response(relay, call, lambda: values() == expected).result()
+
+        added = lose(lambda: relayed.increment(1, {"v": 2}, create=True), [2])
+        self.assertEqual(added, filestore.Result(table.get(1).version, created=True, values={"v": 2}))
+        self.assertEqual(table.get(lose(lambda: relayed.insert({"v": 5}), [2, 5]).key).row["v"], 5)
+        self.assertEqual(lose(lambda: client.sql("update computed set v = v + 1", once=True), [3, 6]).affected, 2)
+        self.assertEqual(lose(lambda: relayed.delete_range(all=True, limit=1), [6]), filestore.Result(deleted=1, more=True))
+        operations = [Insert("computed", {"v": 7}), Increment("computed", 1, {"v": 1}, create=True), DeleteRange("computed", start=2, limit=1)]
+        results = lose(lambda: client.batch_with_results(operations), [1, 7])
+        self.assertEqual((table.get(results[0].key).row["v"], results[1].values, results[2].deleted), (7, {"v": 1}, 1))
+        self.assertEqual(values(), [1, 7])
+        self.assertRaises(TypeError, table.delete_range, prefx=1)
+        self.rejects("invalid-argument", table.delete_range)
+
+    def test_a_write_that_commits_and_loses_its_response_does_not_run_again(self):
+        table = self.create("last")
+        relay, configuration = self.relayed()
+        runs = []
+
+        def body(transaction):
+            runs.append(transaction.table("last").get(1))
+            relay.is_muted = True
+            transaction.table("last").put(1, {"v": len(runs)}, commit=True)
+
+        future = self.in_background(self.enterContext(filestore.Client(configuration)).transaction, body)
+        self.cluster.wait(lambda: table.get(1), "the transaction commits", WAIT_TIMEOUT)
+        relay.cut()
+        future.result()
+        self.assertEqual((runs, table.get(1).row["v"]), ([None], 1))
+
     def test_a_transaction_whose_commit_is_lost_does_not_run_again(self):
         table = self.create("commits")
         relay, configuration = self.relayed()
@@ -251,6 +292,7 @@ class Calls(ClusterCase):
         runs = []
 
         def body(transaction):
+            transaction.table("statements").get(0)
             runs.append(transaction.id)
             relay.is_muted = len(runs) == 1
             with contextlib.suppress(filestore.Unavailable):
@@ -280,6 +322,28 @@ class Calls(ClusterCase):
         self.assertEqual(threads, [threading.current_thread()] * 2)
         threads.clear()
         self.assertRaises(filestore.Aborted, self.client.transaction, double, retry_for=0)
+
+    def test_a_read_modify_write_takes_two_requests(self):
+        table = self.create("short")
+
+        def double(transaction):
+            rows = transaction.table("short")
+            rows.put(1, {"v": 2 * (rows.get(1) or {"v": 1})["v"]}, commit=True)
+            self.assertRaises(filestore.Closed, rows.get, 1)
+
+        self.client.transaction(lambda _: None)
+        self.client.transaction(double)
+        self.client.transaction(double)
+        self.assertEqual([report.operation for report in self.reports if report.operation not in ("create_table", "shards", "describe")], ["get", "put"] * 2)
+
+        def compute(transaction):
+            rows = transaction.table("short")
+            self.assertEqual((rows.increment(1, {"v": 1}).values, rows.delete_range(prefix=rows.insert({"v": 0}).key).deleted), ({"v": 5}, 1))
+            self.assertFalse(rows.delete(2, commit=True))
+            transaction.batch([Increment("short", 1, {"v": 1})], commit=True)
+
+        self.client.transaction(compute)
+        self.assertEqual(list(table.scan()), [{"k": 1, "v": 6}])
 
     def test_an_error_of_the_body_rolls_back_and_releases_the_locks(self):
         table = self.create("errors")

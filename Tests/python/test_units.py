@@ -179,10 +179,43 @@ class GoAway(unittest.IsolatedAsyncioTestCase):
         transport.abort.assert_called_once()
 
 
+class OlderNodes(unittest.IsolatedAsyncioTestCase):
+    async def requests(self, rejected):
+        """Runs two transactions against a node that rejects some values of `fs-transaction`. Returns what each request had for it."""
+        sent = []
+
+        async def send(request, timeout=None):
+            value = request.headers.get("fs-transaction", request.operation)
+            sent.append(value)
+            if value in rejected:
+                raise filestore.Rejected(filestore.Problem(400, rejected[value], "never", "", {}))
+            response = Response(200, {"fs-transaction": "T"}, b'{"id":"T"}', Endpoint.parse("a:1"))
+            if request.on_response:
+                request.on_response(response)
+            return response
+
+        async def body(transaction):
+            await transaction.table("t").get(1)
+            await transaction.table("t").put(1, {}, commit=True)
+
+        async with filestore.AsyncClient(filestore.Configuration(["a:1"], filestore.Token("t"))) as client:
+            client._dispatcher.send = send
+            for _ in range(2):
+                await client.transaction(body)
+        return sent
+
+    async def test_transactions_fall_back_to_separate_calls(self):
+        begin, separate = "begin; isolation=serializable", ["begin", "T", "T", "commit"]
+        self.assertEqual(await self.requests({}), [begin, "T; commit"] * 2)
+        self.assertEqual(await self.requests({begin: "transaction-not-found"}), [begin] + 2 * separate)
+        for code in ("transaction-not-found", "not-supported"):
+            self.assertEqual(await self.requests({"T; commit": code}), [begin, "T; commit", "T", "commit"] + separate)
+
+
 class Package(unittest.TestCase):
     def test_the_blocking_classes_have_the_calls_of_the_asyncio_classes(self):
         def calls(owner):
-            return {name: [(one.name, one.kind, one.default) for one in inspect.signature(method).parameters.values()]
+            return {name: [(one.name, one.kind, one.default) for one in inspect.signature(getattr(method, "fget", method)).parameters.values()]
                     for name, method in vars(owner).items() if not name.startswith("_")}
 
         for name in ("Client", "Table", "Transaction", "TransactionTable"):

@@ -21,6 +21,8 @@ def blocking(client: filestore.Client) -> None:
     for event in people.watch(snapshot=True):
         if isinstance(event, filestore.Change):
             assert_type(event.after, Person | None)
+    assert_type(people.delete_range(prefix="a").deleted, int)
+    people.increment("ada", {"born": "1"})  # type: ignore[dict-item]
     people.put("ada", {"born": 1815})  # type: ignore[arg-type]
     people.get(1.5)  # type: ignore[arg-type]
     people.scan(prefx="a")  # type: ignore[call-arg]

@@ -311,6 +311,18 @@ class Data(CommandTest):
         self.assertIn("1 row written", self.put("input", {"k": 1}, {"k": 2, "n": "x"}, {"k": 3}, code=1).stderr)
         self.assertEqual(self.stored("input"), [{"k": 1, "n": None}])
 
+    def test_rows_are_inserted_incremented_and_deleted_by_range(self):
+        self.create("computed", "k:int64", "n:int64:nullable")
+        keys = [json.loads(line)["k"] for line in self.fscluster("insert", "computed", input='{"n":1} {"n":2}').stdout.splitlines()]
+        self.assertEqual(self.fscluster("increment", "computed", str(keys[1]), "--by", '{"n":-5}').stdout, '{"n":-3}\n')
+        self.fscluster("increment", "computed", "1", "--by", '{"n":1}', code=4)
+        self.fscluster("increment", "computed", "1", "--by", '{"n":1}', "--create")
+        self.fscluster("delete-range", "computed", code=2)
+        self.assertEqual(self.fscluster("delete-range", "computed", "--start", "2", "--limit", "1").stdout, "deleted 1 row; more remain\n")
+        self.fscluster("sql", "--once", "-c", "update computed set n = 2 * n")
+        self.assertEqual(self.stored("computed"), [{"k": 1, "n": 2}, {"k": keys[1], "n": -6}])
+        self.assertEqual(self.json_lines("delete-range", "computed", "--all"), [{"deleted": 2, "more": False}])
+
     def test_a_scan_succeeds_only_if_its_output_is_complete(self):
         self.fill("long", 2500)
         self.assert_rows([row["k"] for row in self.json_lines("scan", "long")], range(2500))

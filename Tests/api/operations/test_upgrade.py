@@ -305,6 +305,25 @@ class UpgradeFromPreviousRelease(Case):
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
 
+    def test_computed_writes_and_a_commit_with_a_call_wait_for_the_finalization(self):
+        with self.previous_release():
+            site = self.site()
+        self.restart(site, OLD)
+        table = site.create("computed")
+        begun = table.using({"fs-transaction": "begin"}).put(1, 1).headers["fs-transaction"]
+        insert = ("POST", "/v1/tables/computed/rows", {"v": 1})
+        calls = [
+            lambda: table.call(*insert), lambda: table.batch(table.operation("increment", 2, by={"v": 1}, create=True)),
+            lambda: table.via(2).join(begun).call(*insert), lambda: table.via(2).join(f"{begun}; commit").put(1, 2),
+            lambda: table.using({"idempotency-key": "k"}).call("POST", "/v1/sql", {"statement": "select 1"})]
+        for call in calls:
+            with self.assertRaisesRegex(Problem, "requires cluster version 3"):
+                call()
+        self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
+        for call in calls:
+            retrying(call)
+        self.assertEqual(sorted(value for _, value in table.scan()), [1, 1, 1, 2])
+
     def test_leases_wait_for_the_finalization(self):
         with self.previous_release():
             site = self.site()

@@ -331,6 +331,42 @@ class Rows(Case):
             self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Put, write("m"), metadata=[(wrong, "*")])
 
 
+class ComputedWrites(Case):
+    def test_increments_inserts_and_ranges_alone_and_in_a_batch(self):
+        self.tables.Create(described("computed", int64="int64", decimal="decimal", text="text"))
+        request = fs.IncrementRequest(table="computed", key=key("~a,b"), by=row(int64=2, decimal="0.5"), create=True)
+        once = [("idempotency-key", "increment")]
+        added = self.rows.Increment(request, metadata=once)
+        self.assertEqual((added.row, added.created, added.etag), (row(int64=2, decimal="0.5"), True, self.rows.Get(get("~a,b", "computed")).etag))
+        self.assertEqual(nodes[2].rows.Increment(request, metadata=once), added)
+        self.fails("INVALID_ARGUMENT", "type-mismatch", self.rows.Increment, fs.IncrementRequest(table="computed", key=key("~a,b"), by=row(text="1")))
+        self.fails("NOT_FOUND", "row-not-found", self.rows.Increment, fs.IncrementRequest(table="computed", key=key("c"), by=row(int64=1)))
+        name = nodes[3].rows.Insert(fs.InsertRequest(table="computed", row=row(text="é\""))).row.columns["k"].text_value
+        self.assertEqual(self.rows.Get(get(name, "computed")).row.columns["text"].text_value, "é\"")
+        results = self.rows.Batch(fs.BatchRequest(table="computed", operations=[
+            fs.Operation(kind="PUT", key=key("~z"), row=row(int64=1)), fs.Operation(kind="INCREMENT", key=key("~z"), row=row(int64=1)),
+            fs.Operation(kind="INSERT"), fs.Operation(kind="DELETE_RANGE", range=fs.Range(prefix=key("~"), limit=1))])).results
+        self.assertEqual((results[1].row, results[2].created, results[3]), (row(int64=2), True, fs.WriteResponse(deleted=1, more=True)))
+        error = self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Batch, fs.BatchRequest(
+            table="computed", operations=[fs.Operation(kind="INSERT"), fs.Operation(kind="DELETE_RANGE")]))
+        self.assertEqual(error.operation, 1)
+        self.assertEqual(self.rows.DeleteRange(fs.DeleteRangeRequest(table="computed", range=fs.Range(all=True))), fs.WriteResponse(deleted=3))
+
+    def test_a_call_begins_or_commits_a_transaction(self):
+        with self.assertRaises(grpc.RpcError) as caught:
+            self.rows.Get(get("begun"), metadata=[("fs-transaction", "begin")])
+        transaction = dict(caught.exception.trailing_metadata())["fs-transaction"]
+        request = fs.IncrementRequest(table="t", key=key("begun"), by=row(int64=1), create=True)
+        added, call = nodes[2].rows.Increment.with_call(request, metadata=[("fs-transaction", f"{transaction}; commit")])
+        self.assertEqual((added.row, int(dict(call.initial_metadata())["fs-committed"])), (row(int64=1), self.rows.Get(get("begun")).etag))
+
+    def test_a_statement_takes_an_idempotency_key(self):
+        sql = services.SQLStub(nodes[1].channel)
+        first, again = (sql.Execute(fs.ExecuteRequest(statement="select random()"), metadata=[("idempotency-key", "sql")]) for _ in range(2))
+        self.assertEqual(list(first), list(again))
+        self.assertIn(("fs-replayed", "true"), [*first.initial_metadata(), *again.initial_metadata()])
+
+
 class Transactions(Case):
     """Transactions begin on n1. Calls through the other nodes are forwarded to it."""
 

@@ -11,7 +11,8 @@ import schemathesis
 from schemathesis.specs.openapi import checks
 
 ORDER = """createTable listTables getTable putRow updateRow getRow scan lookup batch executeSQL deleteRow
-putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listTransactions setSavepoint rollbackToSavepoint
+putRowByPath updateRowByPath getRowByPath incrementRow incrementRowByPath deleteRowByPath insertRow deleteRange
+beginTransaction listTransactions setSavepoint rollbackToSavepoint
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot createSubscription listSubscriptions getSubscription readChanges watchKeys acknowledgeChanges dropSubscription
 grantLease listLeases getLease renewLease revokeLease
@@ -50,7 +51,8 @@ operations = {
 assert sorted(operations) == sorted(set(ORDER)), "each operation has its place in the order"
 segments = {"database": "filestore", "table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "subscription": "search"}
 segments["setting"] = "dead-after"
-QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
+QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "incrementRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
+QUERIES["deleteRange"] = {"all": "true"}
 QUERIES["profileNode"] = {"seconds": 1}
 QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}
 QUERIES["watchKeys"] = {"table": "packages", "key": '"bash"', "follow": "false"}

@@ -587,7 +587,7 @@ class OverHTTP(SQLCase):
                                     ("copy (select 1) to stdout", ("not-supported", "0A000"))):
             self.assertEqual(self.problem(self.call, statement), expected, statement)
         self.assertEqual(self.problem(self.call, "select pg_sleep(60)", **{"fs-timeout-ms": "100"}), ("deadline-exceeded", "57014"))
-        self.assertEqual(self.problem(self.call, "select 1", **{"idempotency-key": "k"}), ("invalid-argument", None))
+        self.assertEqual(self.problem(self.call, "select 1", **{"fs-read": "follower"}), ("invalid-argument", None))
         for body in ({}, [], {"statement": 1}, {"statement": "select 1", "other": 1}):
             self.assertEqual(self.problem(database.client.call, "POST", "/v1/sql", body), ("invalid-argument", None))
 
