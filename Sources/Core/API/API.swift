@@ -9,5 +9,6 @@
 // does not depend on Node.
 //
 // - ClientLeases/: the calls about the leases of clients, and the keys and records of their table.
+// - ComputedWrites/: increments, inserts with generated keys, deletions of ranges, and the batches that have them.
 // - Health/: the conditions that lower a cluster's health, and the rules by which a node and `fscluster` find them.
 // - Tracing/: the identity of a span, which a request carries, and the spans that a node records.

@@ -32,6 +32,7 @@
 // - Client/: `Session` has a method for each message of PostgreSQL's protocol. It keeps the portals, and gives each
 //   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
 //   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
+// - Idempotency/: runs a statement with an idempotency key.
 // - Copy/: the formats of COPY.
 // - Replication/: the commands of a replication connection.
 // - Explain/: plans as text.

@@ -83,9 +83,7 @@ final class StatementDispatcher {
         return result
       } catch let error as SQLError where isRetried && error.isTransient {
         blocks.rollBack()
-        guard session.advisoryLocks.allowsRetry(after: error, ofStatementAt: start),
-          session.nested.allowsRetry(ofStatementAt: start)
-        else { throw error }
+        guard blocks.allowsRetry(after: error, ofStatementAt: start) else { throw error }
         session.notices.pending = []
         // The deadline also limits the pause. After an error, ending the statement's transaction stops the timer.
         session.timer.continueTransaction(until: deadline)

@@ -1,5 +1,9 @@
+import FSAPI
+import FSPrimitives
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSTables
 
 /// Tracks whether a session is in a transaction block, and runs BEGIN, COMMIT, ROLLBACK and the statements about savepoints.
 ///
@@ -20,6 +24,9 @@ final class TransactionBlocks {
   var isAlone: Bool { status == .idle && !isInMultipleStatements }
   /// In microseconds since 1970. Nil between transactions.
   var transactionStart: Int64? { session.currentTransaction.map { $0.startTime + Microseconds.unixEpoch } }
+
+  /// The current transaction, which is created if there is none.
+  var transaction: SQLTransaction { session.openTransaction() }
 
   func checkUsable(for statement: PreparedStatement) throws {
     guard status == .failed, statement.kind != .empty, !statement.endsTransaction else { return }
@@ -49,6 +56,21 @@ final class TransactionBlocks {
     }
     status = .idle
     endings += 1
+  }
+
+  /// Like `commit`, but rolls back instead if the write's idempotency key has been used. See `SQLTransaction.commit(once:_:)`.
+  func commit(once write: IdempotentWrite, _ result: CommandResult) throws -> CommandResult {
+    // After a commit, there is nothing left to undo.
+    defer { rollBack() }
+    let recorded = try transaction.commit(once: write, result)
+    if recorded.needsCommit { session.currentTransaction = nil }
+    return recorded
+  }
+
+  /// Whether a statement that was a whole transaction can run again after its rollback, which does not undo all effects.
+  func allowsRetry(after error: SQLError, ofStatementAt start: Instant) -> Bool {
+    session.advisoryLocks.allowsRetry(after: error, ofStatementAt: start)
+      && session.nested.allowsRetry(ofStatementAt: start)
   }
 
   func rollBack() {

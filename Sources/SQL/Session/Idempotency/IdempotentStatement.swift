@@ -23,14 +23,17 @@ package struct IdempotentStatement {
   /// The limit on a response, which stays in the shard for a day.
   package static let responseBytesMax = 64 << 10
 
-  private let session: Session
+  private let blocks: TransactionBlocks
+  private let node: NodeClient
+  private let identity: SessionIdentity
   private let key: IdempotencyKey
   private let fingerprint: UInt64
-  private var state: SessionState { session.state }
 
   /// `fingerprint` is a hash of the request. The session must be idle.
   package init(_ session: Session, key: IdempotencyKey, fingerprint: UInt64) {
-    self.session = session
+    blocks = session.blocks
+    node = session.state.node
+    identity = session.state.identity
     self.key = key
     self.fingerprint = fingerprint
   }
@@ -38,48 +41,44 @@ package struct IdempotentStatement {
   /// Calls `attempt`, which runs the statement with `Session.runUncommitted` and returns its encoded response. It is called again
   /// after a conflict, until `deadline`. Throws the statement's error, or one whose `cause` is `idempotency-mismatch`.
   package func run(until deadline: Instant, _ attempt: () throws -> [UInt8]) throws -> Response {
-    try state.node.require(.third, for: "An idempotency key for an SQL statement")
+    try node.require(.third, for: "An idempotency key for an SQL statement")
     let write = IdempotentWrite(key: key, anchor: try anchor(), fingerprint: fingerprint)
-    try state.openTransaction().checkWritable("a statement with an idempotency key")
-    let start = state.node.host.now
+    try blocks.transaction.checkWritable("a statement with an idempotency key")
+    let start = node.host.now
     while true {
       do {
-        try state.openTransaction().storage.execute([.setAnchor(write.anchor)])
+        try blocks.transaction.storage.execute([.setAnchor(write.anchor)])
         let body = try attempt()
         return try response(to: commit(write, body))
       } catch let error as SQLError where error.cause == nil || error.isTransient {
-        session.blocks.rollBack()
+        blocks.rollBack()
         guard error.isTransient else { return try earlierResponse(of: write, orThrow: error) }
-        guard state.advisoryLocks.allowsRetry(after: error, ofStatementAt: start),
-          state.nested.allowsRetry(ofStatementAt: start), try state.node.pauseBeforeRetry(since: start),
-          state.node.host.now < deadline
+        guard blocks.allowsRetry(after: error, ofStatementAt: start), try node.pauseBeforeRetry(since: start),
+          node.host.now < deadline
         else { throw error }
-        try state.node.perform(.refreshDirectory)
+        try node.perform(.refreshDirectory)
       }
     }
   }
 
   /// A key of the catalog's stored table that no row has.
   private func anchor() throws -> [UInt8] {
-    let database = state.identity.database
-    if CatalogTable(database, in: state.node.directory) == nil { try state.node.requireCatalog(of: database) }
-    return try state.openTransaction().catalogTable().idempotencyAnchor
+    let database = identity.database
+    if CatalogTable(database, in: node.directory) == nil { try node.requireCatalog(of: database) }
+    return try blocks.transaction.catalogTable().idempotencyAnchor
   }
 
   private func commit(_ write: IdempotentWrite, _ body: [UInt8]) throws -> CommandResult {
-    let transaction = state.openTransaction()
     // SET TRANSACTION may have replaced the node's transaction.
-    try transaction.storage.addDeferred(.setAnchor(write.anchor))
-    let result = try transaction.commit(once: write, .returned([], ReturnedValues([body])))
-    if case .returned = result { state.currentTransaction = nil } else { session.blocks.rollBack() }
-    return result
+    try blocks.transaction.storage.addDeferred(.setAnchor(write.anchor))
+    return try blocks.commit(once: write, .returned([], ReturnedValues([body])))
   }
 
   private func earlierResponse(of write: IdempotentWrite, orThrow error: SQLError) throws -> Response {
     // A statement that was canceled or terminated has to end now.
     guard !error.state.code.hasPrefix("57") else { throw error }
-    defer { session.blocks.rollBack() }
-    guard let earlier = try state.openTransaction().earlierResult(of: write) else { throw error }
+    defer { blocks.rollBack() }
+    guard let earlier = try blocks.transaction.earlierResult(of: write) else { throw error }
     return try response(to: earlier)
   }
 
