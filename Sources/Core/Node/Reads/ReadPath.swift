@@ -516,7 +516,33 @@ final class ReadPath {
     let last = replica.raft.lastIndex
     replica.close(through: timestamp, at: last)
     router.setPrepared(handle)
-    if replica.appliedIndex >= last { runRead(handle) } else { waitForApply(replica, handle, through: last) }
+    if replica.appliedIndex >= last || isUnaffectedByLog(handle, at: replica) { return runRead(handle) }
+    waitForApply(replica, handle, through: last)
+  }
+
+  /// The most unapplied writes that are compared with the key of a read.
+  private static let comparedWritesMax = 64
+
+  /// Returns whether a transaction's read of one row has the same result before and after the rest of the log is applied, because that
+  /// has only one-phase commits of other rows. The read then saves a replication round (Docs/Decisions/0225).
+  @inline(never) private func isUnaffectedByLog(_ handle: RequestHandle, at replica: Replica) -> Bool {
+    guard case .shard(let read)? = router.requests[handle]?.operation, case .get(let keys, _) = read.action,
+      keys.count == 1
+    else { return false }
+    var (examined, compared) = (replica.appliedIndex, 0)
+    for entry in replica.proposals.appended {
+      guard entry.index == examined.next else { return false }
+      examined = entry.index
+      for command in entry.handles {
+        // Nothing is known about an internal command, or about one whose request has ended.
+        guard let command, router.requests.stage(of: command) == .appended(entry.index),
+          case .shard(let request)? = router.requests[command]?.operation, case .commit(let writes, _) = request.action
+        else { return false }
+        compared += writes.count
+        guard compared <= Self.comparedWritesMax, !writes.contains(where: { $0.key == keys[0] }) else { return false }
+      }
+    }
+    return examined == replica.raft.lastIndex
   }
 
   func checkInvariants() {
