@@ -352,6 +352,34 @@ class Calls(Case):
         self.fails("invalid-argument", table.using({"fs-transaction": "begin"}).stream)
 
 
+class SlowLog(TransactionCase):
+    def test_a_read_at_a_new_snapshot_waits_only_for_the_commits_of_its_row(self):
+        self.database = Database(self.addClassCleanup, {node: {"FILESTORED_FAULTS": "on"} for node in NODES})
+        table = self.database.create("slow")
+        table.write({A: 0, B: 0})
+        for node in NODES:
+            table.via(node).call("PUT", "/v1/faults", {"disk_delay": "200ms"})
+
+        def read_passes_commit():
+            value = table.get(A) + 1
+            writer = table.begin()
+            writer.put(A, value)
+            commit = self.threads.submit(writer.commit)
+            self.database.wait(lambda: commit.done() or any(
+                one["state"] == "committing" for one in table.call("GET", "/v1/transactions").json["transactions"]), "the commit begins")
+            reader = table.begin(read_only=True)
+            self.assertEqual(reader.get(B), 0)
+            has_passed = not commit.done() and table.using({"fs-read": "follower"}).get(A) < value
+            seen_value = reader.get(A)
+            is_in_snapshot = int(commit.result()) < int(reader.id[:16], 16)
+            self.assertEqual(seen_value, value if is_in_snapshot else value - 1)
+            reader.rollback()
+            return has_passed and is_in_snapshot
+
+        # A read also waits for the commands of maintenance.
+        self.database.wait(read_passes_commit, "a read passes an earlier commit of another row")
+
+
 class Worker:
     """Counts, and keeps a queue of its own, and checks each response against a model. A call that takes effect twice, or not at all,
     makes the next response or the final rows differ."""
