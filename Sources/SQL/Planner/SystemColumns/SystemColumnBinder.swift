@@ -55,6 +55,9 @@ struct SystemColumnBinder {
     guard scope.level.clause.allowsSubqueries else {
       throw SQLError.unsupported("the system column \(name) in this place")
     }
+    guard scope.level.clause != .mergeCondition || name == "tableoid" else {
+      throw SQLError(.invalidColumnReference, "cannot use system column \"\(name)\" in MERGE WHEN condition")
+    }
     let levels: [[Scope.Range]] =
       try qualifiers.isEmpty ? scope.chain.map { $0.ranges } : [[scope.requireRange(named: qualifiers, at: location)]]
     for ranges in levels {
