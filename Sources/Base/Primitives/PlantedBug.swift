@@ -315,6 +315,12 @@
     case watcherJoinsEarly = "watcher-joins-early"
     /// An expired row is deleted without a second look at its time under the lock.
     case expiryNotRechecked = "expiry-not-rechecked"
+    /// A `ctid` stands for a key, whichever row has it.
+    case ctidIgnoresContents = "ctid-ignores-contents"
+    /// Every session numbers its `ctid`s from the same block.
+    case ctidBlockShared = "ctid-block-shared"
+    /// A row that was awaited keeps its old `xmin` if its values are the same.
+    case xminNotRechecked = "xmin-not-rechecked"
     /// A commit does not repeat the checks of deferred unique and exclusion constraints.
     case deferredConflictForgotten = "deferred-conflict-forgotten"
     /// A serializable transaction commits although a table that it has read has got other storage.

@@ -39,6 +39,9 @@ extension Vector {
   func renewVersions(of locked: [(row: Int, key: [UInt8], stored: [UInt8])], _ storage: StorageTransaction) throws
     -> Set<Int>
   {
+    #if PLANTED_BUGS
+      if PlantedBug.xminNotRechecked.isPlanted { return [] }
+    #endif
     var renewed: Set<Int> = []
     for (entry, latest) in zip(locked, try storage.versions(of: locked.map { $0.key }, .latest)) {
       guard latest.row == entry.stored, RowVersion(self[entry.row]) != latest.version else { continue }

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 import FSSQLTypes
 
 /// The values of `ctid` that a session's transaction has shown (Docs/Decisions/0229).
@@ -42,6 +43,9 @@ final class RowHandles {
   func handle(key: [UInt8], row: [UInt8], in transaction: SQLTransaction) throws -> Datum {
     let keyHash = key.withUnsafeBytes { stableHash($0, seed: seed) }
     var hash = row.withUnsafeBytes { stableHash($0, seed: keyHash) }
+    #if PLANTED_BUGS
+      if PlantedBug.ctidIgnoresContents.isPlanted { hash = keyHash }
+    #endif
     while let position = positions[hash] {
       if self.key(at: position).elementsEqual(key) { return handle(at: position) }
       hash &+= 1
@@ -90,6 +94,9 @@ final class RowHandles {
   /// The counter cannot be written on a standby, or on a full disk from which a client wants to delete rows. The first block
   /// is then random.
   private func newBlock(_ transaction: SQLTransaction) throws -> UInt32 {
+    #if PLANTED_BUGS
+      if PlantedBug.ctidBlockShared.isPlanted { return UInt32(blocks.count) }
+    #endif
     if !transaction.node.isStandby {
       do {
         return UInt32(truncatingIfNeeded: Self.firstBlock &+ (try TransactionCounter(transaction).take()))

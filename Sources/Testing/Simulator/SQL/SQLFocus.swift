@@ -48,13 +48,15 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case expiry
   /// The leases of clients, with locks on top. Only `--leases` chooses it, and no other workload of SQL runs.
   case clientLeases = "client-leases"
+  /// `ctid` and `xmin` of rows that others replace. No seed chooses it.
+  case handles
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
   /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    let others: [Self] = [.mixed, .paths, .reclaims, .cached, .lists, .expiry, .clientLeases, .planned]
+    let others: [Self] = [.mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .clientLeases, .planned]
     let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
       switch position {
@@ -83,6 +85,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .paths: [PathWorkload.table] + PathWorkload.indexes
     case .cached: CachedTableWorkload.tables
     case .lists: ListWorkload.tables
+    case .handles: [SystemColumnWorkload.table]
     case .expiry: ExpiryWorkload.tables
     case .fences: FencedTable.names
     case .clientLeases: LeaseWorkload.tables
@@ -111,13 +114,13 @@ extension Traits {
     checkpointLogBytes = 192 << 10
     hasLeases = true
     if focus == .fences || focus == .reclaims, finalizedAt == .never { finalizedAt = .zero }
-    if focus.usesCachedTable || focus == .expiry { finalizedAt = .zero }
+    if focus.usesCachedTable || focus == .expiry || focus == .handles { finalizedAt = .zero }
     // Row locks change their modes with the cluster version, so some runs are finalized while locks are held.
     if finalizedAt != .zero, finalizedAt != .never { finalizedAt = .zero + Nanoseconds(duration.rawValue / 2) }
     // A pause of a node may hit any of its lanes.
     lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
     changesCores = false
-    if focus == .exclusion || focus == .slots || focus == .epochs || focus == .expiry {
+    if focus == .exclusion || focus == .slots || focus == .epochs || focus == .expiry || focus == .handles {
       hasPlacement = options.placement ?? true
     }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }

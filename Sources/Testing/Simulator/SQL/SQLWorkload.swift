@@ -50,6 +50,7 @@ final class SQLWorkload {
   private lazy var lists = ListWorkload(clients, log: log.lists)
   private lazy var paths = PathWorkload(clients)
   private lazy var expiry = ExpiryWorkload(clients)
+  private lazy var handles = SystemColumnWorkload(clients)
   private lazy var storage = StorageWorkload(clients)
   private lazy var epochs = EpochWorkload(clients)
   private lazy var runs = RunWorkload(clients, log: log.runs)
@@ -98,6 +99,7 @@ final class SQLWorkload {
     if clients.focus == .lists { try lists.createSchema(connection) }
     if clients.focus == .paths { try paths.createSchema(connection) }
     if clients.focus == .expiry { try expiry.createSchema(connection) }
+    if clients.focus == .handles { try handles.createSchema(connection) }
     if clients.focus == .storage { try connection.query(StorageWorkload.schema) }
     if clients.focus == .planned { try planned.createSchema(connection) }
   }
@@ -126,6 +128,7 @@ final class SQLWorkload {
     case .lists: try lists.act(connection)
     case .paths: try paths.act(connection)
     case .expiry: try expiry.act(connection)
+    case .handles: try handles.act(connection)
     case .storage: try storage.act(connection)
     case .fences: try fences?.act(connection)
     case .reclaims: try reclaims.act(connection)
@@ -413,13 +416,13 @@ final class SQLWorkload {
     let triggerTables = clients.focus == .triggers ? TriggerWorkload.tables.count + 1 : 0
     let storageTables = try clients.focus == .storage ? StorageWorkload.storedTables(connection) : 0
     let expiryTables = clients.focus == .expiry ? ExpiryWorkload.storedTables : 0
-    let pathTables = clients.focus == .paths ? 1 : 0
+    let singleTables = clients.focus == .paths || clients.focus == .handles ? 1 : 0
     let exclusionTables = clients.focus == .exclusion ? ExclusionWorkload.tables.count : 0
     // Besides the policy and the audit log, there are the catalog, four tables, their secondary indexes, and the converted tables.
     let expected =
       try 5 + AccessWorkload.storedTables + SnapshotWorkload.storedTables + EpochWorkload.storedTables
       + LargeValueWorkload.storedTables + exclusionTables + plannedTables + triggerTables + partitionTables
-      + log.finalConversions.count + slotTables + storageTables + pathTables + cachedTables + expiryTables
+      + log.finalConversions.count + slotTables + storageTables + singleTables + cachedTables + expiryTables
       + connection.query("select from pg_index where not indisprimary").count
     let stored = world.leader(of: Node.systemShard)?.node?.catalog.userTables.map(\.name).filter(Self.isStorage)
     require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
