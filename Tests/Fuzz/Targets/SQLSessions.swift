@@ -53,6 +53,8 @@ extension FuzzTarget {
       ("inet", [2, 8, 0, 4, 10, 0, 0, 1]), ("cidr", [3, 128, 1, 16] + word + word), ("macaddr", [1, 2, 3, 4, 5, 6]),
       ("macaddr8", word), ("money", word), ("pg_lsn", word), ("timetz", word + [0, 0, 14, 16]),
       ("varbit", [0, 0, 0, 9, 0xA5, 0x80]), ("jsonpath", utf8("\u{1}$.a[0 to last] ? (@ > -1)")),
+      ("tid", [0, 0, 0, 1, 0, 2]), ("xid", [255, 0, 0, 1]), ("cid", [0, 0, 0, 1]), ("xid8", word),
+      ("pg_snapshot", [0, 0, 0, 0] + word + word), ("txid_snapshot", [0, 0, 0, 0] + word + word),
       ("int4range", [18, 0, 0, 0, 4, 0, 0, 0, 7]),
       ("datemultirange", [0, 0, 0, 1, 0, 0, 0, 9, 12, 0, 0, 0, 4, 0, 0, 0, 7]),
       ("hstore", [0, 0, 0, 1, 0, 0, 0, 1, 0x61, 0, 0, 0, 1, 0x62]),

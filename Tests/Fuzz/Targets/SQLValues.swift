@@ -47,6 +47,8 @@ private enum ValueSamples {
   private static let scalars: [(type: SQLType, text: String)] = [
     (.inet, "::ffff:1.2.3.4/120"), (.cidr, "10.1/16"), (.macaddr, "8-0-2b-1-2-3"), (.macaddr8, "0800.2b01.0203"),
     (.timetz, "4:05:06.7 pm +05:30"), (.bit, "x1F"), (.varbit, "b101"), (.money, "($1,000.255)"), (.lsn, "16/B374D848"),
+    (.tid, "(4294967295,7)"), (.xid, "0x1F"), (.cid, "-1"), (.xid8, "18446744073709551615"), (.snapshot, "12:20:13,15"),
+    (.txidSnapshot, "12:12:"),
     (.hstore, #"a=>1, "b\"" => NULL"#), (.tsvector, "a:1A,3 'b c':2"), (.tsquery, "a:*B <2> !(b | c) & d"),
     (.ltree, "Top.é_1.a-b"), (.lquery, "a.*{1,}.!b%@*|c{,2}"), (.ltxtquery, "a* & !(b@ | c%)"),
     (.integerQuery, "1 & !(-2 | 03)"),

@@ -1,10 +1,15 @@
 """The applications of Tests/sql/applications/server-applications. Each gets only its connection settings."""
 
 import base64
+import contextlib
 import json
 import re
 import urllib.parse
 from pathlib import Path
+
+import psycopg
+
+import reference
 
 SQLALCHEMY = "sqlalchemy==2.1.10 psycopg2-binary==2.9.13"
 PSYCOPG = "psycopg[binary]==3.3.11"
@@ -267,6 +272,34 @@ def mediawiki(run):
         assert [page["title"] for page in query(list="search", srwhat="text", srsearch="apple")["search"]] == ["Fruit"]
         assert query(list="search", srwhat="text", srsearch="pear")["search"] == []
         assert "Green apples are ripening" in run.http("/index.php?title=Fruit")
+
+
+@application("debian:postgresql")
+def postgres_fdw(run):
+    """A PostgreSQL server is the client. It changes rows by their ctid wherever it cannot send the whole statement."""
+    run.query("""create table stock (item int primary key, amount int); create table log (note text, n int);
+        create table sales (item int, amount int)""")
+    with contextlib.ExitStack() as stack:
+        local = stack.enter_context(psycopg.connect(reference.start(stack.callback), autocommit=True))
+        local.execute(f"""create extension postgres_fdw;
+            create server remote foreign data wrapper postgres_fdw options (host '{run.host}', port '{run.port}', dbname '{run.database}');
+            create user mapping for admin server remote options (user '{run.user}', password '{run.password}');
+            import foreign schema public from server remote into public;
+            create table wanted as select g as item from generate_series(2, 300, 2) g""")
+        yield
+        local.execute("""insert into stock select g, 10 from generate_series(1, 300) g; insert into log select 'a', g % 2 from generate_series(1, 10) g;
+            insert into sales select g % 3, g from generate_series(1, 9) g""")
+        for statement, count in [("update stock set amount = amount + 1 where item in (table wanted)", 150),
+                                 ("delete from stock using wanted where stock.item = wanted.item + 1", 149),
+                                 ("update stock set item = -item where random() < 2 and item = 1 returning item", 1),
+                                 ("delete from log where n = 1 and random() < 2", 5),
+                                 ("update sales set item = 1 where item = 2 and random() < 2", 3),
+                                 ("delete from sales where amount > 6 and random() < 2", 3)]:
+            assert local.execute(statement).rowcount == count, statement
+        local.execute("alter server remote options (add use_remote_estimate 'true'); analyze stock")
+        assert local.execute("update stock set amount = sales.amount from sales where sales.amount = stock.item and random() < 2").rowcount == 3
+    assert run.query("select count(*), min(item), sum(amount) from stock") == "151|-1|1639"
+    assert run.query("select (select count(*) from log), count(*) filter (where item = 1), count(*) from sales") == "5|4|6"
 
 
 @application("dbt-core==1.10.23 dbt-postgres==1.9.1")

@@ -17,9 +17,6 @@ EXAMPLES = {
     "anyarray": "null::int[]", "anycompatiblearray": "null::int[]", "anyenum": "null::mood", "record": "row(1, 2)",
     "anyrange": "null::int4range", "anymultirange": "null::int4multirange"}
 
-# Result types that Docs/SQL.md lists as different from PostgreSQL's: transaction numbers are `bigint`, not `xid8`.
-DOCUMENTED_TYPES = {'select "pg_current_xact_id"()': (20,), 'select "pg_current_xact_id_if_assigned"()': (20,)}
-
 
 def argument(type_name):
     return EXAMPLES.get(type_name, f"null::{type_name}")
@@ -58,9 +55,8 @@ class Names(unittest.TestCase):
             if expected.state:
                 continue
             actual = self.server.describe(statement)
-            types = DOCUMENTED_TYPES.get(statement, expected.types)
-            if actual.state != UNSUPPORTED and (actual.state or self.built_in(actual.types) != self.built_in(types)):
-                problems.append(f"{statement}: {actual.state} {actual.message} {actual.types}, expected {types}")
+            if actual.state != UNSUPPORTED and (actual.state or self.built_in(actual.types) != self.built_in(expected.types)):
+                problems.append(f"{statement}: {actual.state} {actual.message} {actual.types}, expected {expected.types}")
         self.assertEqual(problems, [])
 
     @staticmethod

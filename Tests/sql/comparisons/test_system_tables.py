@@ -13,8 +13,8 @@ from client import Database
 from connection import Connection
 
 # The types of PostgreSQL's catalog for which FileStore has stand-ins: aclitem[], anyarray, pg_dependencies,
-# pg_mcv_list, pg_ndistinct, pg_node_tree and xid.
-SUBSTITUTED_TYPES = {1034, 2277, 3402, 5017, 3361, 194, 28}
+# pg_mcv_list, pg_ndistinct and pg_node_tree.
+SUBSTITUTED_TYPES = {1034, 2277, 3402, 5017, 3361, 194}
 ADDED_COLUMNS = {"pg_stat_activity": ("node",)}
 REQUIRED = """pg_attribute pg_authid pg_class pg_constraint pg_database pg_db_role_setting pg_depend pg_index pg_sequences
     pg_shseclabel pg_tables check_constraints columns table_constraints tables triggers""".split()

@@ -13,6 +13,12 @@ LITERALS = {
     "varbit": ["", "0", "1", "10", "0101", "1100", "xF", "b100000001", "xDEADBEEF"],
     "money": ["0", "$1,234.565", "(7.5)", "-0.01", "19.99-", "1000000", "92233720368547758.07"],
     "pg_lsn": ["0/0", "0/ff", "16/B374D848", "80000000/0", "FFFFFFFF/FFFFFFFF"],
+    "tid": ["(0,0)", "(0,65535)", " (1, 2)", "(-1,1)", "(2147483648,1)"],
+    "xid8": ["0", "010", "0x1f", "13", "4294967297", "9223372036854775808", "-1"],
+    "xid": ["0", "3", "010", "8", "4294967295", "-1"],
+    "cid": ["0", "8", "0x8"],
+    "pg_snapshot": ["12:13:", "12:16:13,13,15", "1:9223372036854775809:8,4294967297"],
+    "txid_snapshot": ["1:1:", "2:33:3,24"],
     "hstore": ["", "a=>1", "b => NULL, a=>1, a=>2", r'"a\"b"=>"NULL", aa=>t,', "é=>-1.5e3,b=>01"],
     "text": ["a", "b", "aa", ""],
     "texts": ["{}", "{a}", "{b,a}", "{a,NULL}", "{{a,1},{b,2}}"],
@@ -25,7 +31,7 @@ LITERALS = {
     "jsonb": ['1.5', 'null', '"ab"', '[]', '[1, "2", [3, -4.5], null]', '{"a": 1, "b": [1, 2, {"a": "Ab"}]}', '[{"a": 2}, {"b": true}, {}]',
               '{"a": {"a": [0], "b": "a\\nb"}}', '["2020-02-29", "2020-02-29T01:00:00+01", "2020-02-29 00:00:00.5", "01:02:03", "1:02:03-8:30"]'],
 }
-ORDERED = ["inet", "cidr", "macaddr", "macaddr8", "timetz", "varbit", "money", "pg_lsn"]
+ORDERED = ["inet", "cidr", "macaddr", "macaddr8", "timetz", "varbit", "money", "pg_lsn", "tid", "xid8"]
 
 # {name} stands for a literal of a type, or for a production of PRODUCTIONS. {T} is the same ordered type throughout.
 EXPRESSIONS = """
@@ -43,6 +49,10 @@ EXPRESSIONS = """
     substring({varbit}, {int4}, {int4}); overlay({varbit} placing {varbit} from {int4}); set_bit({varbit}, {int4}, 1); octet_length({varbit})
     {money} + {money}; {money} * {float8}; {int4} * {money}; {money} / {int4}; {money} / {money}; {money}::numeric; {numeric}::money
     cash_words({money}); {pg_lsn} - {pg_lsn}; {pg_lsn} + {numeric}; {pg_lsn} - {numeric}
+    {xid} = {xid}; {xid} <> {xid8}::xid; {xid} = abs({int4}); {cid} = {cid}; to_json({xid}); {pg_snapshot}::text; xidsend({xid}); tidsend({tid})
+    (select count(distinct v::text) from (select distinct v from unnest(array[{xid}, {xid}, {xid}]) v) s); pg_snapshot_send({pg_snapshot})
+    pg_snapshot_xmax({pg_snapshot}); array(select pg_snapshot_xip({pg_snapshot})); pg_visible_in_snapshot({xid8}, {pg_snapshot})
+    txid_snapshot_xmin({txid_snapshot}); txid_visible_in_snapshot({int4}, {txid_snapshot})
     {hstore} -> {text}; {hstore} -> {texts}; {hstore} ? {text}; {hstore} ?| {texts}; {hstore} ?& {texts}; {hstore} @> {hstore}
     ({hstore} || {hstore})::text; ({hstore} - {hstore})::text; ({hstore} - {texts})::text; slice({hstore}, {texts})::text; %# {hstore}
     hstore({texts})::text; hstore({text}, {text})::text; avals({hstore}); hstore_to_json_loose({hstore}); to_jsonb({hstore})

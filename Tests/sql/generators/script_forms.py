@@ -9,7 +9,8 @@ SEPARATOR = ";\n"
 # The input of every COPY FROM STDIN: an id, a number and a text.
 COPY_DATA = b"101\t1\ta\n102\t\\N\tabc\n103\t-4\t\\N\n104\t42\t\n3\t0\tb\n"
 # The scripts that use the generator's tables, and those that create their own.
-ON_SHARED_TABLES = ("scroll", "current_of", "writable_view", "copy_where", "element_assignment", "policy_write", "column_privilege")
+ON_SHARED_TABLES = ("scroll", "current_of", "writable_view", "copy_where", "element_assignment", "policy_write", "column_privilege",
+                    "system_column")
 ON_OWN_TABLES = ("materialized_view", "field_assignment", "partition_change", "schema_elements", "deferred_constraint", "stored_special_type")
 SCRIPTS = ON_SHARED_TABLES + ON_OWN_TABLES
 
@@ -46,6 +47,16 @@ class ScriptForms:
         return script(f"declare c cursor for select id from {table} where {self.safe_condition()} order by id for update",
                       f"move {self.random.randint(0, 4)} in c", *(f"{self.pick(changes)} where current of c returning id" for _ in range(2)),
                       "fetch c", f"select id, c_int4 from {table}")
+
+    def form_system_column(self):
+        """The values differ from PostgreSQL's, so only what follows from them is compared. A ctid is unique only within a partition."""
+        chosen = f"select tableoid, ctid from t1 where {self.safe_condition()} order by id limit {self.random.randint(0, 5)}"
+        own = "xmin = pg_current_xact_id()::xid"
+        change = self.pick([
+            f"delete from t1 where (tableoid, ctid) in ({chosen}) returning id",
+            f"update t1 set c_int4 = <int4> from ({chosen}) s where t1.ctid = s.ctid and t1.tableoid = s.tableoid returning id, {own}",
+            f"update t1 set c_text = <text> where {self.safe_condition()} and not {own} returning id"])
+        return script(self.write_to("t1"), self.fill(change), f"select id, {own} from t1", "select count(distinct (tableoid, ctid)) from t1")
 
     def form_writable_view(self):
         options = ["", "with local check option", "with cascaded check option"]
@@ -132,7 +143,7 @@ class ScriptForms:
             return f"'{self.pick(scalar_forms.LITERALS[kind])}'"
 
         kind = self.pick(scalar_forms.ORDERED)
-        index = self.pick(["(v)", "(v desc)"] + (["using brin (v)"] if kind != "money" else []))
+        index = self.pick(["(v)", "(v desc)"] + (["using brin (v)"] if kind not in ("money", "xid8") else []))
         rows = ", ".join(f"({row}, {value()})" for row in range(8))
         return script(f"create table special (id int, v {kind})", f"create index on special {index}", f"insert into special values {rows}, (8, null)",
                       f"select array(select v from special where v {self.fill('<comparison>')} {value()} order by v)",
