@@ -28,6 +28,7 @@
 // - Routines/ and Variables/: calls of users' functions, aggregates and operators, and the variables of a routine.
 // - Inlining/: replaces calls of functions in SQL by their bodies.
 // - Triggers/: the arguments of a trigger function, and the rules for triggers.
+// - SystemColumns/: `tableoid`, `ctid`, `xmin` and `xmax`.
 // - Security/: row security policies, and the columns on which a statement needs privileges.
 // - Printing/: prints stored definitions as PostgreSQL does.
 //

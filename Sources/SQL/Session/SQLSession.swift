@@ -51,6 +51,7 @@
 // - Audit/: the audit log.
 // - ForeignKeys/: the checks and actions of foreign keys.
 // - Sequences/: `nextval` and its relatives.
+// - TransactionIDs/ and SystemColumns/: the IDs and snapshots of transactions, and the handles behind `ctid`.
 // - Subscriptions/: the stored records of subscriptions, which the module SQLSubscriber runs.
 // - Expiry/: the list of the databases in which rows expire, and what a schema change leaves to do for it.
 // - ResultCache/: the results of recent queries, and their validation.
