@@ -12,7 +12,7 @@ enum SpecialScalarFunctions {
   /// so that resolving their calls costs no more, and a stored view with an untyped literal keeps its meaning.
   static func isHidden(_ name: String, _ parameters: [SQLType]) -> Bool {
     guard parameters.contains(where: { $0.revealsHiddenSignatures }) else { return false }
-    return name == "trunc" || name.utf8.allSatisfy(\.isPunctuation) && !unhidden.contains(name)
+    return name == "trunc" || name == "age" || name.utf8.allSatisfy(\.isPunctuation) && !unhidden.contains(name)
   }
 
   private static let unhidden: [String] = ["<<=", ">>=", "@?", "@@", "#=", "%%", "%#"]
