@@ -25,20 +25,27 @@ struct JSONPathEvaluator {
   /// Ends a test for existence.
   private struct Found: Error {}
 
+  enum Variables {
+    /// For the operators, all of whose variables are null.
+    case null
+    case members(of: JSONB)
+    /// The clause PASSING. A value is converted only if the path uses it. Of several with one name, the first counts.
+    case passed(names: [[UInt8]], values: ArraySlice<Datum>, types: ArraySlice<SQLType>)
+  }
+
   let path: JSONPath
-  let document: JSONB
-  /// An object. The operators have none, and all their variables are null.
-  let variables: JSONB?
+  let document: JSONBSlice
+  let variables: Variables
   /// Whether the result may depend on the session's time zone.
   let usesZone: Bool
   let context: any FunctionContext
 
   private var isLax: Bool { !path.isStrict }
-  private var rootScope: Scope { Scope(current: Item(document), ignoresStructuralErrors: isLax) }
+  private var rootScope: Scope { Scope(current: Item(part: document), ignoresStructuralErrors: isLax) }
 
   /// Throws `JSONPathFailure` or `SQLError`, possibly after some results.
-  func forEachResult(_ visit: (JSONBSlice) throws -> Void) throws {
-    try evaluate(path.expression, rootScope) { try visit($0.json) }
+  func forEachResult(_ visit: (JSONPathItem) throws -> Void) throws {
+    try evaluate(path.expression, rootScope, visit)
   }
 
   func hasResult() throws -> Bool { try exists(path.expression, rootScope) }
@@ -49,7 +56,7 @@ struct JSONPathEvaluator {
     try StackGuard.check()
     switch expression {
     case .literal(let value): try visit(Item(value))
-    case .root: try visit(Item(document))
+    case .root: try visit(Item(part: document))
     case .current: try visit(scope.current)
     case .last: try visit(Item(.number(Numeric(scope.lastIndex))))
     case .variable(let name): try visit(variable(name))
@@ -75,12 +82,42 @@ struct JSONPathEvaluator {
   }
 
   private func variable(_ name: [UInt8]) throws -> Item {
-    guard let members = variables.map({ JSONBSlice($0) }) else { return Item(.null) }
-    guard let position = members.position(ofKey: name) else {
+    var found: (position: Int, item: Item)?
+    switch variables {
+    case .null: return Item(.null)
+    case .members(let object):
+      let members = JSONBSlice(object)
+      found = members.position(ofKey: name).map { ($0, Item(part: members[$0])) }
+    case .passed(let names, let values, let types):
+      found = try names.firstIndex(of: name).map {
+        ($0, try item(for: values[values.startIndex + $0], of: types[types.startIndex + $0]))
+      }
+    }
+    guard let (position, value) = found else {
       throw SQLError(.undefinedObject, "could not find jsonpath variable \"\(String(utf8: name))\"")
     }
     // No child of the document has such a position.
-    return Item(document).child(members[position], at: Int(UInt32.max) + position)
+    var result = Item(part: document).child(value.json, at: Int(UInt32.max) + position)
+    result.dateTime = value.dateTime
+    return result
+  }
+
+  /// Converts a value of PASSING. Throws 22023 for a type that has no counterpart.
+  private func item(for value: Datum, of type: SQLType) throws -> Item {
+    guard !value.isNull else { return Item(.null) }
+    switch type {
+    case .jsonb: return Item(value.jsonb)
+    case .json: return Item(try JSONB(text: value.bytes))
+    case .bool: return Item(.bool(value.isTrue))
+    case .text, .varchar: return Item(.string(value.bytes))
+    case _ where type.category == .dateTime: return try Item(JSONPathDateTime(value, of: type), context)
+    case _ where type.isNumber:
+      guard case .numeric(let number) = try Cast.convert(value, from: type, to: .numeric, context), number.isFinite else {
+        throw SQLError.unsupported("infinity or NaN as the value of a jsonpath variable")
+      }
+      return Item(.number(number))
+    default: throw SQLError.invalidParameter("could not convert value of type \(type.displayName) to jsonpath")
+    }
   }
 
   private func compute(_ a: Numeric, _ symbol: JSONPath.Operator, _ b: Numeric) throws -> Numeric {
@@ -174,16 +211,25 @@ struct JSONPathEvaluator {
     case .method(.type): try visit(Item(.string(Array((item.dateTime?.type.displayName ?? item.json.kind.name).utf8))))
     case .method(.size): if let count = try length(of: item, scope) { try visit(Item(.number(Numeric(count)))) }
     case .method(.keyvalue): try item.forEachPair(context.memory, visit)
-    case .method(let method): try visit(Item(.number(item.number(by: method))))
+    case .method(let method): try visit(Item(JSONPathMethods.apply(method, to: item)))
+    case .decimal(let arguments): try visit(Item(JSONPathMethods.decimal(item, arguments)))
     case .dateTime(let template):
-      guard let text = item.string else {
-        throw JSONPathFailure(.invalidDateTime, "jsonpath item method .datetime() needs a string")
-      }
-      let value = try JSONPathDateTime.parse(text, template: template)
-      var result = Item(.string(try value.text(context)))
-      result.dateTime = value
-      try visit(result)
+      let text = try string(item, for: "datetime")
+      let value =
+        try template.map { try JSONPathDateTime.parse(text, template: $0) } ?? .parse(standard: text, for: "datetime")
+      try visit(Item(value, context))
+    case .conversion(let method, let precision):
+      let value = try JSONPathDateTime.convert(
+        string(item, for: method.rawValue), by: method, precision: precision, usesZone: usesZone, context)
+      try visit(Item(value, context))
     }
+  }
+
+  private func string(_ item: Item, for method: String) throws -> [UInt8] {
+    guard let text = item.string else {
+      throw JSONPathFailure(.invalidDateTime, "jsonpath item method .\(method)() needs a string")
+    }
+    return text
   }
 
   private func length(of item: Item, _ scope: Scope) throws -> Int? {

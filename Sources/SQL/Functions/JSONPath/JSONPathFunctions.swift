@@ -38,7 +38,7 @@ private struct Query {
       throw SQLError.invalidParameter("\"vars\" argument is not an object")
     }
     evaluator = JSONPathEvaluator(
-      path: try call.context.path(call[1].bytes), document: call[0].jsonb, variables: variables, usesZone: usesZone,
+      path: try call.context.path(call[1].bytes), document: JSONBSlice(call[0].jsonb), variables: variables.map { .members(of: $0) } ?? .null, usesZone: usesZone,
       context: call.context)
     self.isSilent = isSilent
   }
@@ -52,11 +52,11 @@ private struct Query {
     var results: [JSONB] = []
     var bytes = 0
     do {
-      try evaluator.forEachResult { (result: JSONBSlice) in
+      try evaluator.forEachResult { (result: JSONPathItem) in
         guard results.count < countMax else { return }
-        bytes += 48 + result.byteCount
+        bytes += 48 + result.json.byteCount
         try SQLLimits.checkMemory(bytes)
-        results.append(result.copy)
+        results.append(result.json.copy)
       }
     } catch let failure as JSONPathFailure { try report(failure) }
     return results

@@ -6,13 +6,18 @@ struct JSONPathItem {
   let json: JSONBSlice
   /// A hash of the item's place in its document, which `.keyvalue()` shows as the `id` of an object. The root has 0.
   var place: UInt64 = 0
-  /// Set for the result of `.datetime()`.
+  /// Set for a date or a time.
   var dateTime: JSONPathDateTime?
   /// The size of the object of `.keyvalue()` that the item keeps in memory.
   private(set) var copiedBytes = 0
 
   init(_ json: JSONB) { self.json = JSONBSlice(json) }
-  private init(part: JSONBSlice) { json = part }
+  init(part: JSONBSlice) { json = part }
+
+  init(_ value: JSONPathDateTime, _ context: any FunctionContext) throws {
+    self.init(.string(try value.text(context)))
+    dateTime = value
+  }
 
   var number: Numeric? { json.kind == .number ? json.copy.number : nil }
   var string: [UInt8]? { json.kind == .string && dateTime == nil ? json.copy.string : nil }
@@ -55,21 +60,6 @@ struct JSONPathItem {
       try visit(item)
     }
   }
-
-  /// Applies `.abs()`, `.floor()`, `.ceiling()` or `.double()`.
-  func number(by method: JSONPath.Method) throws -> Numeric {
-    if method == .double {
-      guard let text = number?.text ?? string, let double = try? FloatText.parse(text, as: .float8), double.isFinite
-      else {
-        throw JSONPathFailure(.nonNumericItem, "jsonpath item method .double() needs a finite double precision number")
-      }
-      return try number ?? Numeric(text: FloatText.format(double, as: .float8, extraDigits: 0))
-    }
-    guard let number else {
-      throw JSONPathFailure(.nonNumericItem, "jsonpath item method .\(method.rawValue)() needs a number")
-    }
-    return try (method == .abs ? number.absolute : method == .floor ? number.floor : number.ceiling).checked()
-  }
 }
 
 /// An error that the document has caused. It makes a predicate unknown, and the argument `silent` suppresses it.
@@ -78,12 +68,15 @@ struct JSONPathFailure: Error {
   enum Kind: String {
     case invalidDateTime = "22031"
     case invalidSubscript = "22033"
+    case severalItems = "22034"
+    case noItem = "22035"
     case nonNumericItem = "22036"
     case singletonRequired = "22038"
     case arrayNotFound = "22039"
     case memberNotFound = "2203A"
     case numberNotFound = "2203B"
     case objectNotFound = "2203C"
+    case scalarRequired = "2203F"
   }
 
   let error: SQLError

@@ -39,7 +39,7 @@ struct PathTerms {
         case .member(let key): keys?.append(key)
         case .allElements, .elements: break
         case .filter(let predicate): required += try requirements(of: predicate, at: keys)
-        case .allMembers, .descendants, .method, .dateTime: keys = nil
+        case .allMembers, .descendants, .method, .dateTime, .decimal, .conversion: keys = nil
         }
       }
       return (keys, required)

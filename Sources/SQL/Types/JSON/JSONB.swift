@@ -98,8 +98,9 @@ package struct JSONBSlice {
     self.range = range
   }
 
-  @inline(__always) private func withView<Result>(_ body: (JSONBView) -> Result) -> Result {
-    document.bytes.withUnsafeBytes { body(JSONBView(trusted: $0.part(range.lowerBound, range.count))) }
+  /// The view and its parts are valid only during the call.
+  @inline(__always) package func withView<Result>(_ body: (JSONBView) throws -> Result) rethrows -> Result {
+    try document.bytes.withUnsafeBytes { try body(JSONBView(trusted: $0.part(range.lowerBound, range.count))) }
   }
 
   // These mean the same as in `JSONBView`.

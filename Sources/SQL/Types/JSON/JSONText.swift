@@ -11,6 +11,18 @@ package enum JSONText {
     if !isValid { _ = try JSONDocument(text, decodesStrings: false) }
   }
 
+  /// Whether no object has two members with the same key. Throws 22P02 or 22P05 unless the text is JSON with valid escapes.
+  package static func hasUniqueKeys(_ text: [UInt8]) throws -> Bool { hasUniqueKeys(try JSONDocument(text)) }
+
+  private static func hasUniqueKeys(_ document: JSONDocument) -> Bool {
+    switch document.content {
+    case .array(let elements): elements.allSatisfy { hasUniqueKeys($0) }
+    case .object(let members):
+      Set(members.lazy.map { $0.key }).count == members.count && members.allSatisfy { hasUniqueKeys($0.value) }
+    case .null, .bool, .number, .string: true
+    }
+  }
+
   private static func skipValidated(_ scanner: inout JSONScanner, levels: Int) throws(JSONError) {
     guard levels > 0 else { throw scanner.fault(.unexpected) }
     let first = scanner.peek()

@@ -85,7 +85,7 @@ package struct JSONWriter {
   }
 
   /// Throws 22023 unless the key is a scalar.
-  static func text(ofKey key: Datum, of type: SQLType, _ context: any TypeContext) throws -> [UInt8] {
+  package static func text(ofKey key: Datum, of type: SQLType, _ context: any TypeContext) throws -> [UInt8] {
     if case .bytes(let text) = key, type == .text || type == .unknown { return text }
     guard !key.isNull else { throw SQLError(.invalidParameterValue, "null value not allowed for object key") }
     guard type.element == nil, !type.isRow, ![.json, .jsonb, .hstore].contains(type) else {

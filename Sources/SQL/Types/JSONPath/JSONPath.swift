@@ -2,9 +2,9 @@ import FSEncoding
 
 /// A `jsonpath` value (PostgreSQL's manual, sections 8.14.7 and 9.16.2). Its datum is its normalized text, which parses to the same
 /// tree. `JSONPathEvaluator` gives the tree its meaning.
-package struct JSONPath {
+package struct JSONPath: Sendable {
   /// Yields a sequence of items.
-  package indirect enum Expression {
+  package indirect enum Expression: Sendable {
     case literal(JSONB)
     case root, current, last
     case variable([UInt8])
@@ -17,7 +17,7 @@ package struct JSONPath {
   }
 
   /// Is true, false or unknown.
-  package indirect enum Predicate {
+  package indirect enum Predicate: Sendable {
     /// `a && b` or `a || b`.
     case junction(Predicate, Predicate, isAnd: Bool)
     case not(Predicate)
@@ -28,7 +28,7 @@ package struct JSONPath {
     case matches(Expression, pattern: [UInt8], flags: String)
   }
 
-  package enum Step {
+  package enum Step: Sendable {
     case member([UInt8])
     case allMembers, allElements
     case elements([(first: Expression, last: Expression?)])
@@ -37,9 +37,13 @@ package struct JSONPath {
     case filter(Predicate)
     case method(Method)
     case dateTime(template: [UInt8]?)
+    /// The arguments are integers: none, a precision, or also a scale.
+    case decimal([Numeric])
+    /// Reads a date or a time, and converts it. The precision is an integer that is not negative.
+    case conversion(DateTimeMethod, precision: Numeric?)
   }
 
-  package enum Operator: String {
+  package enum Operator: String, Sendable {
     case add = "+"
     case subtract = "-"
     case multiply = "*"
@@ -48,7 +52,7 @@ package struct JSONPath {
   }
 
   /// Longer symbols come before their prefixes.
-  package enum Relation: String, CaseIterable {
+  package enum Relation: String, CaseIterable, Sendable {
     case equal = "=="
     case notEqual = "!="
     case lessOrEqual = "<="
@@ -57,10 +61,31 @@ package struct JSONPath {
     case greater = ">"
   }
 
-  package enum Method: String { case type, size, double, abs, floor, ceiling, keyvalue }
+  package enum Method: String, Sendable {
+    case type, size, double, abs, floor, ceiling, keyvalue
+    case bigint, boolean, integer, number, string
+  }
+
+  package enum DateTimeMethod: String, Sendable {
+    case date, time, timestamp
+    case zonedTime = "time_tz"
+    case zonedTimestamp = "timestamp_tz"
+
+    package var type: SQLType {
+      switch self {
+      case .date: .date
+      case .time: .time
+      case .timestamp: .timestamp
+      case .zonedTime: .timetz
+      case .zonedTimestamp: .timestamptz
+      }
+    }
+  }
 
   package let isStrict: Bool
   package let expression: Expression
+  /// Whether the text has a method or a form of number that PostgreSQL 15, and so release 1.1, cannot parse.
+  package let hasNewerSyntax: Bool
 
   /// The byte that precedes the text in the binary form.
   static let binaryVersion: UInt8 = 1
@@ -69,6 +94,7 @@ package struct JSONPath {
   package init(text: [UInt8]) throws {
     var parser = JSONPathParser(text)
     (isStrict, expression) = try parser.path()
+    hasNewerSyntax = parser.hasNewerSyntax
   }
 
   func text() throws -> [UInt8] {
@@ -76,6 +102,24 @@ package struct JSONPath {
     if isStrict { printer.out.append("strict ") }
     try printer.append(expression, within: .sign)
     return printer.out
+  }
+}
+
+extension JSONPath {
+  /// Whether values of a type can contain a path.
+  package static func canOccur(in type: SQLType) -> Bool {
+    let parts: [SQLType] = [type] + [type].definitions.flatMap { $0.kind.parts.map { $0.type } }
+    return parts.contains { ($0.element ?? $0) == .jsonpath }
+  }
+
+  /// Whether a value is or contains a path that `hasNewerSyntax`.
+  package static func hasNewerSyntax(in value: Datum, of type: SQLType) -> Bool {
+    switch value {
+    case .bytes(let text): type == .jsonpath && (try? JSONPath(text: text))?.hasNewerSyntax == true
+    case .array(let array): array.elements.contains { hasNewerSyntax(in: $0, of: array.elementType) }
+    case .record(let record): zip(record.values, record.fields).contains { hasNewerSyntax(in: $0, of: $1.type) }
+    default: false
+    }
   }
 }
 
@@ -164,7 +208,13 @@ private struct Printer {
       out.append(".datetime(")
       if let template { out.append(jsonString: template) }
       out.append(")")
+    case .decimal(let arguments): append(method: "decimal", arguments)
+    case .conversion(let method, let precision): append(method: method.rawValue, precision.map { [$0] } ?? [])
     }
+  }
+
+  private mutating func append(method name: String, _ arguments: [Numeric]) {
+    out.append(".\(name)(\(arguments.map { String(utf8: $0.text) }.joined(separator: ",")))")
   }
 
   private mutating func append(_ prefix: String, quoting text: [UInt8]) {

@@ -13,6 +13,9 @@ struct JSONPathParser {
   private var partCount = 0
   /// The digits that the exponents have expanded to.
   private var digitCount = 0
+  private var hasNewerMethod = false
+
+  var hasNewerSyntax: Bool { hasNewerMethod || scanner.hasNewerNumber }
 
   init(_ text: [UInt8]) { scanner = JSONPathScanner(text) }
 
@@ -196,12 +199,35 @@ struct JSONPathParser {
     if let key = try scanner.takeString() { return .member(key) }
     guard !scanner.next.isDigit, let word = try scanner.takeWord() else { throw scanner.error(expecting: "a key") }
     guard scanner.take("(") else { return .member(word) }
-    let name = String(utf8: word).asciiLowercased
-    let method = JSONPath.Method(rawValue: name)
-    guard method != nil || name == "datetime" else { throw scanner.error(expecting: "a known method") }
-    let template = method == nil ? try scanner.takeString() : nil
+    let step = try method(named: String(utf8: word).asciiLowercased)
     try scanner.expect(")")
-    return method.map(JSONPath.Step.method) ?? .dateTime(template: template)
+    return step
+  }
+
+  /// Also parses the arguments.
+  private mutating func method(named name: String) throws -> JSONPath.Step {
+    if name == "datetime" { return .dateTime(template: try scanner.takeString()) }
+    if !["type", "size", "double", "abs", "floor", "ceiling", "keyvalue"].contains(name) { hasNewerMethod = true }
+    if let method = JSONPath.Method(rawValue: name) { return .method(method) }
+    if let method = JSONPath.DateTimeMethod(rawValue: name) {
+      return .conversion(method, precision: method == .date || scanner.next.is(")") ? nil : try integer())
+    }
+    guard name == "decimal" else { throw scanner.error(expecting: "a known method") }
+    var arguments: [Numeric] = []
+    while !scanner.next.is(")"), arguments.count < 2 {
+      if !arguments.isEmpty { try scanner.expect(",") }
+      let isNegative = !scanner.take("+") && scanner.take("-")
+      let magnitude = try integer()
+      arguments.append(isNegative ? -magnitude : magnitude)
+    }
+    return .decimal(arguments)
+  }
+
+  private mutating func integer() throws -> Numeric {
+    guard let digits = try scanner.takeNumber(), digits.allSatisfy(\.isDigit) else {
+      throw scanner.error(expecting: "an integer")
+    }
+    return try Numeric(text: digits)
   }
 
   private mutating func descendants() throws -> JSONPath.Step {

@@ -3,6 +3,11 @@ import FSEncoding
 /// Reads the tokens of a `jsonpath` on demand. Each method also takes the spaces and comments after its token.
 struct JSONPathScanner {
   private var scanner: TextScanner
+  /// Whether a number had an underscore or the prefix of a base.
+  private(set) var hasNewerNumber = false
+
+  /// The conversion to base 10 takes quadratic time.
+  private static var radixDigitsMax: Int { 1_024 }
 
   init(_ text: [UInt8]) {
     scanner = TextScanner(text)
@@ -48,19 +53,51 @@ struct JSONPathScanner {
     guard take(token) else { throw error(expecting: "\"\(token)\"") }
   }
 
-  /// Takes a number as JavaScript writes it, without a sign.
+  /// Takes a number as JavaScript writes it, without a sign. Returns it in base 10, and without underscores.
   mutating func takeNumber() throws -> [UInt8]? {
     guard next.isDigit || next.is(".") && scanner.peek(1).isDigit else { return nil }
+    let text = try takePrefixedInteger() ?? takeDecimal()
+    guard !Self.isInWord(next) else { throw error(expecting: "the end of the number") }
+    skipBlanks()
+    return text
+  }
+
+  private mutating func takeDecimal() throws -> [UInt8] {
     let start = scanner.offset
-    if !scanner.take("0") { _ = scanner.take(while: \.isDigit) }
-    if scanner.take(".") { _ = scanner.take(while: \.isDigit) }
+    if !scanner.take("0") { _ = takeDigits(radix: 10) }
+    if scanner.take(".") { _ = takeDigits(radix: 10) }
     if scanner.take("e") || scanner.take("E") {
       _ = scanner.takeSign()
-      guard !scanner.take(while: \.isDigit).isEmpty else { throw error(expecting: "an exponent") }
+      guard !takeDigits(radix: 10).isEmpty else { throw error(expecting: "an exponent") }
     }
-    guard !Self.isInWord(next) else { throw error(expecting: "the end of the number") }
-    defer { skipBlanks() }
-    return Array(scanner.text[start..<scanner.offset])
+    return scanner.text[start..<scanner.offset].filter { !$0.is("_") }
+  }
+
+  /// Takes `0x1F`, `0o17` or `0b11`.
+  private mutating func takePrefixedInteger() throws -> [UInt8]? {
+    let letter = scanner.peek(1).lowercased
+    guard next.is("0"), letter.is("x") || letter.is("o") || letter.is("b") else { return nil }
+    scanner.offset += 2
+    hasNewerNumber = true
+    let radix = letter.is("x") ? 16 : letter.is("o") ? 8 : 2
+    let digits = takeDigits(radix: radix)
+    guard !digits.isEmpty else { throw error(expecting: "a digit") }
+    guard digits.count <= Self.radixDigitsMax else {
+      throw SQLError.unsupported("a number with more than \(Self.radixDigitsMax) digits in base \(radix)")
+    }
+    return digits.reduce(Numeric.zero) { $0 * Numeric(radix) + Numeric($1) }.text
+  }
+
+  /// Returns the values of the digits. One underscore can separate two of them.
+  private mutating func takeDigits(radix: Int) -> [UInt8] {
+    var digits: [UInt8] = []
+    while true {
+      let distance = next.is("_") && !digits.isEmpty ? 1 : 0
+      guard let digit = Hex.value(scanner.peek(distance)), digit < radix else { return digits }
+      if distance > 0 { hasNewerNumber = true }
+      digits.append(digit)
+      scanner.offset += distance + 1
+    }
   }
 
   /// Takes `$name` or `$"name"`.
