@@ -24,6 +24,8 @@ enum BoundedFunctions {
     json_build_array json_build_object jsonb_build_array jsonb_build_object jsonb_insert jsonb_set jsonb_strip_nulls
     jsonb_array_elements jsonb_array_elements_text jsonb_each jsonb_each_text jsonb_object_keys
     jsonb_extract_path jsonb_extract_path_text concat concat_ws replace reverse
+    json_agg_strict json_object_agg_strict json_object_agg_unique json_object_agg_unique_strict
+    jsonb_agg_strict jsonb_object_agg_strict jsonb_object_agg_unique jsonb_object_agg_unique_strict
     array_agg json_agg json_object_agg jsonb_agg jsonb_object_agg string_agg
     avg bool_and bool_or count every max min sum dense_rank rank row_number
     current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version

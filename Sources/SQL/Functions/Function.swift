@@ -56,13 +56,15 @@ package final class Function: Sendable, Equatable {
   package let definition: (any AnyObject & Sendable)?
   /// Set for one of the `CollatedFunctions`.
   package let collator: Collator?
+  /// Set for a construct of SQL/JSON.
+  package let construct: JSONConstruct?
   /// Whether release 1.1 lacks this signature. See `FunctionTable.addNew`.
   package let isNew: Bool
 
   package init(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
     kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil, collator: Collator? = nil,
-    countsOwnWork: Bool = false, isNew: Bool = false
+    construct: JSONConstruct? = nil, countsOwnWork: Bool = false, isNew: Bool = false
   ) {
     self.name = name
     self.parameters = parameters
@@ -72,6 +74,7 @@ package final class Function: Sendable, Equatable {
     self.kernel = kernel
     self.definition = definition
     self.collator = collator
+    self.construct = construct
     self.isNew = isNew
     comparison = Comparison(rawValue: name)
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
@@ -82,7 +85,9 @@ package final class Function: Sendable, Equatable {
 
   /// A signature of the function table exists once. The binder makes the others for each call.
   package static func == (a: Function, b: Function) -> Bool {
-    guard a !== b, a.definition != nil || a.collator != nil || a.traits.contains(.takesArray) else { return a === b }
+    guard a !== b, a.definition != nil || a.collator != nil || a.traits.contains(.takesArray) else {
+      return a === b || a.construct != nil && a.construct == b.construct
+    }
     return a.name == b.name && a.traits == b.traits && a.collator?.identity == b.collator?.identity
   }
 

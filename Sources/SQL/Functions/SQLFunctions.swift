@@ -18,6 +18,7 @@
 // - TextSearch/: the parser, dictionaries, matching, ranking and headlines. Extensions/: the code of the built-in extensions.
 // - Templates/: the templates of `to_char`, `to_date`, `to_timestamp` and `to_number`.
 // - JSON/: the functions on `json` and `jsonb`. JSONPath/: the evaluation of `jsonpath`.
+// - SQLJSON/: the constructors and query functions of SQL/JSON, and JSON_TABLE.
 // - Ranges/: ranges and multiranges.
 // - Scalars/: bit strings, `money`, network addresses and the other special-purpose types.
 //

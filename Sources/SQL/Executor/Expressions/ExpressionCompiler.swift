@@ -96,6 +96,10 @@ final class ExpressionCompiler {
     case .call(let function):
       if let comparison = function.comparison { return ComparisonNode(comparison, operands, context) }
       if JSONFieldNode.computes(function) { return JSONFieldNode(operands, context) }
+      if case .query(let query, let input)? = function.construct {
+        let site = CallSite(function, arguments: arguments, result: expression.type)
+        return JSONQueryNode(query, input, site, operands, context)
+      }
       return CallNode(function, expression, operands, context)
     case .cast(let isExplicit): return CastNode(expression, isExplicit: isExplicit, operands, context)
     case .and: return LogicNode(decisive: false, operands, context)

@@ -12,6 +12,7 @@ enum CollectingAggregates {
     for type in [SQLType.text, .bytea] { addConcatenation(of: type, to: &table) }
     add("jsonb_agg", [.anyElement], .jsonb, to: &table) { try JSONBFunctions.container(.array, of: $0, $1) }
     add("jsonb_object_agg", [.any, .any], .jsonb, to: &table) { try JSONBFunctions.container(.object, of: $0, $1) }
+    table.addNew(JSONContainer.addAggregates)
     add("json_agg", [.anyElement], .json, to: &table) { values, call in
       var writer = JSONWriter(call.context)
       let type = call.types[0]
@@ -32,12 +33,16 @@ enum CollectingAggregates {
     }
   }
 
-  /// `finish` gets the arguments of all rows in one list, which is charged to the statement's memory.
   private static func add(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, to table: inout FunctionTable,
     finish: @escaping @Sendable ([Datum], Call) throws -> Datum
   ) {
-    table.addAggregate(name, parameters, result, .acceptsNull, initial: (values: [Datum](), bytes: 0)) { state, call in
+    table.add(name, parameters, result, .acceptsNull, body: body(finish))
+  }
+
+  /// `finish` gets the arguments of all rows in one list, which is charged to the statement's memory.
+  static func body(_ finish: @escaping @Sendable ([Datum], Call) throws -> Datum) -> Function.Body {
+    .folding(initial: (values: [Datum](), bytes: 0)) { state, call in
       let bytes = call.values.reduce(48) { $0 + $1.byteCount }
       try call.memory?.add(bytes)
       state.bytes += bytes

@@ -179,6 +179,16 @@ package struct FloatSums: Sendable {
   }
 }
 
+extension Function.Body {
+  /// Returns an aggregate that is computed again for each frame of a window.
+  static func folding<State: Sendable>(
+    initial: State, step: @escaping @Sendable (inout State, Call) throws -> Void,
+    finish: @escaping @Sendable (State, Call) throws -> Datum
+  ) -> Function.Body {
+    .aggregate { Fold(initial, .restart, step: step, finish: finish) }
+  }
+}
+
 extension FunctionTable {
   mutating func addAggregate<State: Sendable>(
     _ names: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Function.Traits = [], initial: State,

@@ -108,6 +108,14 @@ package enum JSONRecords {
     }
   }
 
+  /// Fills a value of an array type or a composite type. Throws 22023 or 22P02 if the document has another shape.
+  static func parts(of document: JSONDocument, as type: SQLType, _ context: any FunctionContext) throws -> Datum {
+    guard let element = type.element else {
+      return .record(try record(document, type.fields ?? [], base: .null, context))
+    }
+    return try array(document, of: element, context)
+  }
+
   private static func value(_ document: JSONDocument, as type: SQLType, base: Datum, _ context: any FunctionContext)
     throws
     -> Datum

@@ -40,7 +40,8 @@ struct JSONPathDateTime {
       let value = try? JSONPathDateTime(Array(local), by: template)
     else { throw notRecognized(text, by: method) }
     guard !abbreviation.isEmpty else { return value }
-    guard value.type == .time || value.type == .timestamp, let zone = try ZoneAbbreviation.zone(named: abbreviation),
+    guard value.type == .time || value.type == .timestamp, local.last?.isDigit == true,
+      let zone = try ZoneAbbreviation.zone(named: abbreviation),
       let instant = try? zone.absolute(days: value.days, time: value.clock.time)
     else { throw notRecognized(text, by: method) }
     return JSONPathDateTime(
@@ -112,7 +113,8 @@ struct JSONPathDateTime {
   ) throws -> JSONPathDateTime {
     guard let digits = Int32(exactly: precision.map { $0.int64 ?? .max } ?? -1) else {
       throw JSONPathFailure(
-        .invalidDateTime, "time precision of jsonpath item method .\(method.rawValue)() is out of range for type integer")
+        .invalidDateTime,
+        "time precision of jsonpath item method .\(method.rawValue)() is out of range for type integer")
     }
     let source = try parse(standard: text, for: method.rawValue)
     let target = method.type
@@ -129,7 +131,8 @@ struct JSONPathDateTime {
         hint: "Use the function whose name ends in _tz.")
     }
     let exact = try Cast.convert(source.datum(), from: source.type, to: target, context)
-    let offset = target == .timestamptz && !source.hasZone ? context.timeZone.offset(at: exact.int) : source.clock.offset
+    let offset =
+      target == .timestamptz && !source.hasZone ? context.timeZone.offset(at: exact.int) : source.clock.offset
     return try JSONPathDateTime(
       TypeModifier.apply(min(digits, 6), to: exact, of: target, isExplicit: true), of: target, offset: offset)
   }

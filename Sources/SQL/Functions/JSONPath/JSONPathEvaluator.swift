@@ -112,7 +112,8 @@ struct JSONPathEvaluator {
     case .text, .varchar: return Item(.string(value.bytes))
     case _ where type.category == .dateTime: return try Item(JSONPathDateTime(value, of: type), context)
     case _ where type.isNumber:
-      guard case .numeric(let number) = try Cast.convert(value, from: type, to: .numeric, context), number.isFinite else {
+      guard case .numeric(let number) = try Cast.convert(value, from: type, to: .numeric, context), number.isFinite
+      else {
         throw SQLError.unsupported("infinity or NaN as the value of a jsonpath variable")
       }
       return Item(.number(number))

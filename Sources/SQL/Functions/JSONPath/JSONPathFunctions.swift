@@ -38,7 +38,8 @@ private struct Query {
       throw SQLError.invalidParameter("\"vars\" argument is not an object")
     }
     evaluator = JSONPathEvaluator(
-      path: try call.context.path(call[1].bytes), document: JSONBSlice(call[0].jsonb), variables: variables.map { .members(of: $0) } ?? .null, usesZone: usesZone,
+      path: try call.context.path(call[1].bytes), document: JSONBSlice(call[0].jsonb),
+      variables: variables.map { .members(of: $0) } ?? .null, usesZone: usesZone,
       context: call.context)
     self.isSilent = isSilent
   }

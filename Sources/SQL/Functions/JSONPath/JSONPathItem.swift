@@ -82,7 +82,7 @@ struct JSONPathFailure: Error {
   let error: SQLError
 
   init(_ kind: Kind, _ message: String) { error = SQLError(SQLState(kind.rawValue), message) }
-  private init(_ error: SQLError) { self.error = error }
+  init(_ error: SQLError) { self.error = error }
 
   /// Turns data exceptions into failures, but not interruptions or the lack of memory.
   static func converting<Result>(_ body: () throws -> Result) throws -> Result {

@@ -31,7 +31,9 @@ enum JSONPathMethods {
       return Int(integer)
     }
     let modifier = try TypeModifier.encode(integers, for: .numeric)
-    guard case .numeric(let fitted)? = try? TypeModifier.apply(modifier, to: .numeric(number), of: .numeric, isExplicit: true)
+    guard
+      case .numeric(let fitted)? = try? TypeModifier.apply(
+        modifier, to: .numeric(number), of: .numeric, isExplicit: true)
     else { throw failure(of: "decimal", for: item) }
     return .number(fitted)
   }

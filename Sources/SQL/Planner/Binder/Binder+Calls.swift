@@ -65,6 +65,7 @@ extension Binder {
 
   func bind(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression {
     let name = syntax.name.name
+    if let construct = try jsonConstruct(writtenAs: syntax) { return try JSONBinder(self, in: scope).bind(construct) }
     guard syntax.arguments.count <= RoutineDescriptor.parametersMax else { throw SQLError.tooManyArguments }
     let arguments = try syntax.arguments.map { try bind($0, in: scope) }
     let routines = try routines(named: syntax.name)
@@ -88,6 +89,9 @@ extension Binder {
     {
       return value
     }
+    if arguments.count == 1, name == "json", routines.isEmpty {
+      return try JSONBinder(self, in: scope).parse(arguments[0], hasUniqueKeys: false)
+    }
     let sortValues = try syntax.order.map { try bind($0.expression, in: scope) }
     let rank =
       syntax.isWithinGroup ? try HypotheticalRank.bind(syntax, direct: arguments, sorted: sortValues, self) : nil
@@ -106,8 +110,16 @@ extension Binder {
     return try place(result, syntax, sortedBy: typedValues, in: scope)
   }
 
+  /// Returns nil unless a call is a construct of SQL/JSON. A user's function keeps its name, as in PostgreSQL 15.
+  private func jsonConstruct(writtenAs call: Syntax.Call) throws -> Syntax.JSON? {
+    guard let construct = Syntax.JSON(call) else { return nil }
+    // A newer catalog may have such a function.
+    usesCatalog = true
+    return try routines(named: call.name).isEmpty ? construct : nil
+  }
+
   /// Checks that the kind of function fits the call's clauses and its place in the query.
-  private func place(_ result: Expression, _ syntax: Syntax.Call, sortedBy values: [Expression], in scope: Scope) throws
+  func place(_ result: Expression, _ syntax: Syntax.Call, sortedBy values: [Expression], in scope: Scope) throws
     -> Expression
   {
     let name = syntax.name.name

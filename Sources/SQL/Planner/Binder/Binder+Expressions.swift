@@ -112,6 +112,7 @@ extension Binder {
       usesCollations = true
       return value
     case .call(let call): return try bind(call, in: scope)
+    case .json(let construct): return try JSONBinder(self, in: scope).bind(construct)
     case .groupingSet: throw SQLError(.syntaxError, "a grouping set is not allowed here")
     case .grouping(let arguments): return try grouping(arguments.map(bound), in: scope)
     case .keyword(let keyword, let definition):

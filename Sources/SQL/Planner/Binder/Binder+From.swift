@@ -56,6 +56,12 @@ extension Binder {
       return source
     case .functions(let calls, let alias, let hasOrdinality):
       return try functions(calls, alias, hasOrdinality: hasOrdinality, in: lateral)
+    case .jsonTable(let syntax, let alias):
+      let call = try JSONTableBinder.call(syntax, self, in: lateral)
+      let ids = call.fields.map {
+        newColumn($0.name, of: alias?.name ?? "json_table", type: $0.type, modifier: $0.modifier, depth: scope.depth)
+      }
+      return BoundSource(Plan(.functions([(call, ids)], ordinality: nil)), try range(ids, named: "json_table", alias))
     case .join(let join): return try bind(join, in: scope, lateral: lateral)
     }
   }

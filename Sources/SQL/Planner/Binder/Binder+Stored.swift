@@ -290,6 +290,8 @@ extension Expression {
   /// Describes this node if release 1.1 would not read its stored text as the same expression.
   var newConstruct: String? {
     switch operation {
+    case .constant(let constant) where JSONPath.hasNewerSyntax(in: constant.value, of: type):
+      return "a newer method of jsonpath"
     case .nullIf:
       guard let compared = arguments[1].arguments.first?.withoutCollationKey, compared.type != type else { return nil }
       return "NULLIF that compares \(type.displayName) as \(compared.type.displayName)"

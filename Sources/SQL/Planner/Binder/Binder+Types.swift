@@ -94,6 +94,10 @@ extension Binder {
     }
     if type.category != .string { try count(constant: value, replacing: literal) }
     guard !isInDefinition else { return value }
+    // Unlike the value, the text of a path has the form of its numbers.
+    if recorder != nil, JSONPath.hasNewerSyntax(in: type == .jsonpath ? literal : value, of: type) {
+      try noteNewConstruct("newer syntax of jsonpath")
+    }
     recorder?.note(literal: literal.bytes, at: location, readAs: type, modifier: modifier, value: value)
     if type.namesObject, literal.bytes.first?.isDigit == false {
       if type == .regclass {

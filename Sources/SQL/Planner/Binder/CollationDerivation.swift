@@ -58,6 +58,7 @@ extension Expression {
   fileprivate var collationSources: [Expression] {
     switch operation {
     case .call where collationConversion == .value: arguments[0].arguments.flatMap { $0.arguments }
+    case .call(let function) where function.construct != nil: []
     case .nullIf: [arguments[0]] + arguments[1].arguments.dropFirst().map { $0.withoutCollationKey }
     case .simpleCase:
       arguments.indices.filter { $0 > 0 && $0 % 2 == 0 || $0 == arguments.count - 1 }.map { arguments[$0] }

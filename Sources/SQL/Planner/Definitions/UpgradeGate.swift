@@ -42,7 +42,9 @@ package struct UpgradeGate {
       let fitting = context.functions.named(name.name).filter {
         $0.parameters.count == argumentCount || $0.traits.contains(.variadic)
       }
-      guard !fitting.isEmpty, fitting.allSatisfy(\.isNew), try names.routines(named: name).isEmpty else { continue }
+      let isNew =
+        fitting.isEmpty ? Syntax.JSON.isConstruct(name, argumentCount: argumentCount) : fitting.allSatisfy(\.isNew)
+      guard isNew, try names.routines(named: name).isEmpty else { continue }
       try reject("the function \(name.name)")
     }
     let types = outline.types.filter { $0.schema ?? "pg_catalog" == "pg_catalog" }

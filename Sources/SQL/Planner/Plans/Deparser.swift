@@ -69,13 +69,13 @@ package struct Deparser {
     expression.contains { $0.column.flatMap { definitions[$0] }?.contains(TextLayout.margin) == true }
   }
 
-  private func wrapped(_ text: String) -> String { isPretty ? text : "(\(text))" }
+  func wrapped(_ text: String) -> String { isPretty ? text : "(\(text))" }
 
   package func list(_ expressions: some Sequence<Expression>) throws -> String {
     try expressions.map(text).joined(separator: ", ")
   }
 
-  private func name(ofType expression: Expression) -> String {
+  func name(ofType expression: Expression) -> String {
     guard let object = expression.type.dependency else {
       return expression.type.displayName(modifier: expression.modifier)
     }
@@ -101,6 +101,9 @@ package struct Deparser {
       return wrapped(try text(operand, within: .operation) + clause)
     }
     if expression.collationConversion != nil { return try text(expression.arguments[0]) }
+    if let construct = expression.function?.construct {
+      return try JSONPrinter(self, arguments: expression.arguments).text(construct)
+    }
     var arguments = expression.arguments
     // PostgreSQL shows the conversion of a domain to the type of a parameter.
     for (position, parameter) in zip(arguments.indices, expression.function?.parameters ?? []) where !isStored {

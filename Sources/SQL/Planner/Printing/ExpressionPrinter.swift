@@ -55,6 +55,10 @@ struct ExpressionPrinter {
     switch syntax.kind {
     case .column, .parameter: return printer.routine == nil ? nil : try bound().replacing(parameter)
     case .call(let call): return try self.call(call)
+    case .json(.aggregate(let container, let clauses)):
+      var simplified = clauses
+      if clauses.window != nil { simplified.window = .empty }
+      return try printingAggregate(JSONBinder(binder, in: scope).bind(.aggregate(container, simplified)), clauses)
     case .conditional(.some, _, _): return simpleCase(try bound())
     case .field(let record, let name?):
       guard case .row = record.kind else { return nil }
@@ -153,6 +157,11 @@ struct ExpressionPrinter {
     {
       return placeholder(text, .call, like: value)
     }
+    return try printingAggregate(value, syntax)
+  }
+
+  /// Returns any value other than the result of an aggregate or a window function unchanged.
+  private func printingAggregate(_ value: Expression, _ syntax: Syntax.Call) throws -> Expression {
     guard let id = value.column else { return value }
     let calls: [AggregateCall] = scope.chain.flatMap { $0.level.aggregates } + scope.level.windows.flatMap { $0.calls }
     guard let call = calls.first(where: { $0.column == id }) else { return value }
@@ -168,16 +177,20 @@ struct ExpressionPrinter {
       if !syntax.isWithinGroup { arguments = try printer.deparser.arguments(of: routine, call.arguments) }
     }
     var text = name + "(" + (syntax.isDistinct ? "DISTINCT " : "") + (syntax.hasStar ? "*" : arguments)
+    var ordering = ""
     if !syntax.order.isEmpty {
-      text += (syntax.isWithinGroup ? ") WITHIN GROUP (ORDER BY " : " ORDER BY ")
+      ordering = syntax.isWithinGroup ? ") WITHIN GROUP (ORDER BY " : " ORDER BY "
       // With DISTINCT, a key must repeat an argument together with its cast.
       var values = call.orderValues[...]
-      text += try order(syntax.order) { (expression: Syntax.Expression) -> String in
+      ordering += try order(syntax.order) { (expression: Syntax.Expression) -> String in
         let value: Expression = try values.popFirst() ?? bind(expression)
         return try key(call.arguments.first { written($0) == value } ?? value)
       }
     }
-    text += ")"
+    text += ordering + ")"
+    if let construct = call.function.construct {
+      text = try JSONPrinter(printer.deparser, arguments: call.arguments).text(construct, order: ordering)
+    }
     if let filter = call.filter { text += " FILTER (WHERE \(try printer.text(filter)))" }
     if let over = syntax.window { text += " OVER " + (try over.name.map(Quoting.identifier) ?? window(over)) }
     return text

@@ -68,6 +68,9 @@ final class FromItem {
     case .functions(let calls, let given, _):
       alias = given
       writtenName = calls[0].call.columnName?.name ?? "?column?"
+    case .jsonTable(_, let given):
+      alias = given
+      writtenName = "json_table"
     case .join(let join):
       alias = join.alias
       inputs = try [FromItem(join.left, printer, &surroundings), FromItem(join.right, printer, &surroundings)]

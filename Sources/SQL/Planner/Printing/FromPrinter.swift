@@ -44,6 +44,13 @@ struct FromPrinter {
       addRange(to: item)
     case .functions(let calls, _, let hasOrdinality):
       try bindFunctions(item, calls, hasOrdinality: hasOrdinality, in: lateral.scope)
+    case .jsonTable(let syntax, _):
+      let call = try JSONTableBinder.call(syntax, printer.binder, in: lateral.scope)
+      try addColumns(
+        call.fields.map { Output(name: $0.name, value: Expression(.null, type: $0.type, modifier: $0.modifier)) },
+        to: item)
+      addRange(to: item)
+      item.text = try (syntax.isLateral || usesEarlierItems(call) ? "LATERAL " : "") + printer.text(call)
     case .join(let join):
       try bind(item.inputs[0], lateral: lateral)
       try bind(item.inputs[1], lateral: lateral.extended(with: item.inputs[0].ranges, visible: item.inputs[0].outputs))
@@ -142,10 +149,12 @@ struct FromPrinter {
       }
       item.text = "ROWS FROM(\(texts.joined(separator: ", ")))"
     }
-    let isLateral = calls.contains { call in
-      call.contains { printer.column(of: $0)?.value.column.map { binder.columns[$0].depth } == scope.depth }
-    }
+    let isLateral = calls.contains(where: usesEarlierItems)
     item.text = (isLateral ? "LATERAL " : "") + item.text + (hasOrdinality ? " WITH ORDINALITY" : "")
+  }
+
+  private func usesEarlierItems(_ call: Expression) -> Bool {
+    call.contains { printer.column(of: $0)?.value.column.map { printer.binder.columns[$0].depth } == scope.depth }
   }
 
   /// The grammar requires something that looks like a call.

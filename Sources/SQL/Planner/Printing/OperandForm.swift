@@ -19,6 +19,7 @@ enum OperandForm {
     case .call(let function) where function.isOperator || expression.routine?.operation != nil:
       let symbol = expression.arguments.count == 2 ? function.name : ""
       self = ["+", "-"].contains(symbol) ? .sum : ["*", "/", "%"].contains(symbol) ? .product : .operation
+    case .call(let function): self = if case .test? = function.construct { .operation } else { .call }
     case .isNull, .isTruth, .isDistinct: self = .operation
     case .arrayComparison, .rowComparison: self = .quantified
     case .not: self = .not

@@ -68,7 +68,7 @@ final class ScalarProgram {
       let operand = try compile(arguments[0], parameters)
       guard !Cast.preservesValues(from: arguments[0].type, to: expression.type) else { return operand }
       return ScalarCast(operand, from: arguments[0].type, to: expression.type)
-    case .call(let function):
+    case .call(let function) where function.construct?.defaultCount ?? 0 == 0:
       if let comparison = function.comparison { return ScalarComparison(comparison, try operands()) }
       let call = ScalarCall(function, expression, try operands())
       return ScalarArithmetic(call) ?? call

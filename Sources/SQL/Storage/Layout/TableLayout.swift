@@ -68,7 +68,9 @@ import FSTables
     nullsAreDistinct = index?.nullsAreDistinct ?? true
     let positions = isSecondary ? index?.coveredPositions(in: table) ?? [] : Array(table.columns.indices)
     // Entries are compared as bytes, so their form must not depend on when they were written.
-    encoder = TupleEncoder(table, positions: positions, documents: isSecondary ? .text : DocumentFormat(at: version))
+    encoder = TupleEncoder(
+      table, positions: positions, documents: isSecondary ? .text : DocumentFormat(at: version),
+      isReadByPreviousRelease: version < .third)
     decoder = TupleDecoder(table, positions: positions)
   }
 

@@ -9,6 +9,8 @@ struct TupleEncoder: Sendable {
     let position: Int
     let id: UInt64
     let type: SQLType
+    /// Whether its values can contain a `jsonpath`, which release 1.1 parses when it reads the row.
+    let checksPaths: Bool
   }
 
   private let columns: [Column]
@@ -19,10 +21,14 @@ struct TupleEncoder: Sendable {
   private static var bytesMax: Int { SQLLimits.rowBytesMax + 16 * SQLLimits.columnsMax }
 
   /// The positions are in ascending order.
-  init(_ table: TableDescriptor, positions: [Int], documents: DocumentFormat) {
+  init(_ table: TableDescriptor, positions: [Int], documents: DocumentFormat, isReadByPreviousRelease: Bool) {
     self.documents = documents
     let all = table.columns
-    columns = positions.map { Column(position: $0, id: UInt64(all[$0].id), type: table.cellType(at: $0)) }
+    columns = positions.map {
+      Column(
+        position: $0, id: UInt64(all[$0].id), type: table.cellType(at: $0),
+        checksPaths: isReadByPreviousRelease && JSONPath.canOccur(in: all[$0].type))
+    }
     lastColumn = UInt64(table.lastColumn)
   }
 
@@ -49,6 +55,7 @@ struct TupleEncoder: Sendable {
       case .bytes(let bytes) where column.type == .bytea:
         bytes.withUnsafeBytes { Self.append($0, id: column.id, to: &out) }
       case let value:
+        if column.checksPaths { try RowCodec.checkPaths(in: value, of: column.type) }
         var cell: [UInt8] = []
         cell.reserveCapacity(16)
         try RowCodec.append(value, as: column.type, documents: documents, to: &cell)

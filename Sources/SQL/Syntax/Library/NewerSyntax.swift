@@ -35,8 +35,7 @@ struct NewerSyntax {
   static func reject(in tree: ParseTree, of text: [UInt8]) throws {
     var syntax = NewerSyntax(text)
     try tree.walk(nodes: { node in
-      let other = syntax.queryFeature(node.pointee) ?? syntax.commandFeature(node.pointee)
-      guard let feature = Self.jsonFeature(node.pointee) ?? other else { return }
+      guard let feature = syntax.queryFeature(node.pointee) ?? syntax.commandFeature(node.pointee) else { return }
       throw SQLError.unsupported(feature)
     })
   }

@@ -22,21 +22,25 @@ struct ParseTree {
     }
   }
 
+  /// A text that 15 rejects is parsed again with the keywords of SQL/JSON, as in `a IS JSON` (Docs/Decisions/0226).
   private static func parseWithMarkers(_ text: [UInt8], _ longStrings: LongStrings) throws -> ParseTree {
     var marked = longStrings.markedText
     let hasMasks = try Version15Lexis.adapt(&marked, of: text)
+    let tree: ParseTree
     do {
-      let tree = try ParseTree(marked, of: text, longStrings)
-      if hasMasks { tree.walk(nodes: { _ in }, strings: { Version15Lexis.unmask($0) }) }
-      return tree
-    } catch  where hasMasks {
-      // The masked words may have been meant as keywords, as in `a IS JSON`.
-      marked = []
-      guard let newer = try? ParseTree(longStrings.markedText, of: text, longStrings) else { throw error }
-      defer { newer.free() }
-      try NewerSyntax.reject(in: newer, of: text)
-      throw error
+      tree = try ParseTree(marked, of: text, longStrings)
+    } catch let first as SQLError where hasMasks {
+      marked = longStrings.markedText
+      _ = try Version15Lexis.adapt(&marked, of: text, keepsJSONKeywords: true)
+      do {
+        tree = try ParseTree(marked, of: text, longStrings)
+      } catch let second as SQLError {
+        // The reading that gets further is the intended one.
+        throw second.state != .syntaxError || second.location ?? 0 > first.location ?? 0 ? second : first
+      }
     }
+    if hasMasks { tree.walk(nodes: { _ in }, strings: { Version15Lexis.unmask($0) }) }
+    return tree
   }
 
   private init(_ marked: [UInt8], of text: [UInt8], _ longStrings: LongStrings) throws {
@@ -71,6 +75,7 @@ struct ParseTree {
       ("is only supported", .featureNotSupported), ("cannot be marked", .featureNotSupported),
       ("cannot include schema elements", .featureNotSupported), ("database cannot be changed", .featureNotSupported),
       ("column number must be", .invalidParameterValue), ("precision for type float", .invalidParameterValue),
+      ("only string constants", .featureNotSupported), ("unrecognized JSON encoding", .invalidParameterValue),
       ("role name ", .reservedName), ("unrecognized partitioning strategy", .invalidParameterValue),
     ]
     return message.hasPrefix("frame ")

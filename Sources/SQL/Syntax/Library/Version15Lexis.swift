@@ -24,7 +24,9 @@ package enum Version15Lexis {
   private static let verticalTab: UInt8 = 11
 
   /// Edits the `LongStrings.markedText` of a text. Returns whether a word was masked. Throws like `check`.
-  static func adapt(_ marked: inout [UInt8], of text: [UInt8]) throws -> Bool {
+  ///
+  /// With `keepsJSONKeywords`, a word of SQL/JSON is masked only where it cannot begin or continue such a construct.
+  static func adapt(_ marked: inout [UInt8], of text: [UInt8], keepsJSONKeywords: Bool = false) throws -> Bool {
     guard mayDiffer(marked) else { return false }
     let tokens = Tokens(text, marked: marked)
     try check(tokens, of: text)
@@ -32,6 +34,7 @@ package enum Version15Lexis {
     for (position, (range, kind)) in tokens.list.enumerated() {
       let initial = marked[range.lowerBound].lowercased
       var isName = reservedWords.contains(kind)
+      if isName, keepsJSONKeywords, initial.is("j") { isName = !isJSONKeyword(at: position, in: tokens) }
       if kind == PG_QUERY__TOKEN__SCONST, initial.is("e") { unescapeLetterV(in: range, of: &marked) }
       if kind == PG_QUERY__TOKEN__WITHOUT, tokens.kind(at: position + 1) == PG_QUERY__TOKEN__TIME {
         // 17 looks ahead here. It cannot see past a comment, and it rejects a column `without` of the type `time`.
@@ -45,6 +48,12 @@ package enum Version15Lexis {
       hasMasks = true
     }
     return hasMasks
+  }
+
+  private static func isJSONKeyword(at position: Int, in tokens: Tokens) -> Bool {
+    if tokens.kind(at: position + 1) == PG_QUERY__TOKEN__ASCII_40 { return true }
+    guard position > 0, tokens.list[position].kind == PG_QUERY__TOKEN__JSON else { return false }
+    return [PG_QUERY__TOKEN__IS, PG_QUERY__TOKEN__NOT, PG_QUERY__TOKEN__FORMAT].contains(tokens.list[position - 1].kind)
   }
 
   /// Removes the backslash of each `\v` in a string, and pads the token with spaces.

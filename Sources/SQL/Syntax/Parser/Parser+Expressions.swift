@@ -85,7 +85,9 @@ extension Parser {
       let selection = try indirection(node.a_indirection.pointee)
       return (selection.kind, Int32(selection.location))
     case PG_QUERY__NODE__NODE_SUB_LINK: return (try subquery(node.sub_link.pointee), node.sub_link.pointee.location)
-    default: throw unsupported(pointer)
+    default:
+      guard let construct = try JSONParser.expression(node) else { throw unsupported(pointer) }
+      return construct
     }
   }
 

@@ -147,6 +147,8 @@ extension Parser {
     case PG_QUERY__NODE__NODE_RANGE_FUNCTION:
       let range = node.range_function.pointee
       return .functions(try tableFunctions(range), try alias(range.alias), hasOrdinality: range.ordinality != 0)
+    case PG_QUERY__NODE__NODE_JSON_TABLE:
+      return .jsonTable(try JSONParser.table(node.json_table.pointee), try alias(node.json_table.pointee.alias))
     case PG_QUERY__NODE__NODE_JOIN_EXPR: return .join(try join(node.join_expr.pointee))
     default: throw unsupported(pointer)
     }

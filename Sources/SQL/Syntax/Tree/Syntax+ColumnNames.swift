@@ -21,6 +21,7 @@ extension Syntax.Expression {
     case .array, .arraySubquery: return ("array", false)
     case .row: return ("row", false)
     case .grouping: return ("grouping", false)
+    case .json(let construct): return construct.columnName.map { ($0, false) }
     case .exists: return ("exists", false)
     case .scalarSubquery(let query): return (query.firstColumnName, false)
     default: return nil

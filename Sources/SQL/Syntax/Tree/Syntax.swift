@@ -102,6 +102,7 @@ package enum Syntax {
       case groupingSet(GroupingKind, [Expression])
       /// `GROUPING(…)`.
       case grouping([Expression])
+      case json(JSON)
     }
 
     package var kind: Kind
@@ -236,6 +237,7 @@ package enum Syntax {
     case sample(Name, Alias?, TableSample)
     case subquery(Query, Alias, isLateral: Bool)
     case functions([TableFunction], Alias?, hasOrdinality: Bool)
+    case jsonTable(JSONTable, Alias?)
     case join(Join)
   }
 

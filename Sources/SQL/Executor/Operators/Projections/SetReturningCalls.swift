@@ -12,6 +12,8 @@ final class SetReturningCalls {
     var site: CallSite?
     /// The arguments of the function, or the expression itself.
     let arguments: ExpressionList
+    /// For JSON_TABLE: the further arguments, which it evaluates when it needs them. They use no columns.
+    var defaults: [CompiledExpression] = []
   }
 
   private let sources: [Source]
@@ -42,9 +44,11 @@ final class SetReturningCalls {
       guard let function = expression.function, function.returnsSet else {
         return Source(arguments: try ExpressionList([expression], copiesColumns: true, compiler))
       }
+      let defaultCount = function.construct?.defaultCount ?? 0
       return Source(
         site: CallSite(function, arguments: expression.arguments, result: expression.type),
-        arguments: try ExpressionList(expression.arguments, copiesColumns: true, compiler))
+        arguments: try ExpressionList(expression.arguments.dropLast(defaultCount), copiesColumns: true, compiler),
+        defaults: try expression.arguments.suffix(defaultCount).map(compiler.compile))
     }
   }
 
@@ -75,7 +79,9 @@ final class SetReturningCalls {
     // The iterator keeps the call, so its buffer is not recycled.
     var call = site.makeCall(context.environment)
     call.values = values
-    return try start(call)
+    guard case .table(let table, let input)? = site.function.construct else { return try start(call) }
+    let defaults = sources[position].defaults
+    return try table.rows(of: call, input) { try defaults[$0 - values.count].value(at: 0) }
   }
 
   func beginBatch() { batchBytes = 0 }
