@@ -17,7 +17,7 @@ struct ExpiredRows {
   private let statement: StatementContext
   private let transaction: SQLTransaction
   private let rows: RowTableWriter
-  private let triggers: TriggerRunner?
+  private let triggerRules: TriggerRules?
   private let restrictions: RowRestrictions
 
   /// The work that is counted for each column of a row (`WorkCounter`).
@@ -36,19 +36,20 @@ struct ExpiredRows {
     self.transaction = transaction
     self.rows = rows
     position = table.position(ofColumn: column)
-    triggers = try binder.triggers(of: table, for: [.delete]).map { try TriggerRunner($0, rows.context) }
+    triggerRules = try binder.triggers(of: table, for: [.delete])
     restrictions = RowRestrictions(access, statement)
   }
 
   /// Returns the number of deleted rows. It skips a row that is gone or not due, that a policy hides, or that a trigger keeps.
   func delete(_ keys: [[UInt8]]) throws -> Int {
     try rows.run {
+      let triggers = try triggerRules.map { try TriggerRunner($0, rows.context) }
       try triggers?.beginStatement(.delete)
       try rows.context.writes.lock(keys, .update)
       var pending: [TableWriter.Change] = []
       var count = 0
       for key in keys {
-        guard let change = try deletion(of: key) else { continue }
+        guard let change = try deletion(of: key, firing: triggers) else { continue }
         count += 1
         pending.append(change)
         // The trigger of the next row must see this deletion.
@@ -65,7 +66,7 @@ struct ExpiredRows {
     }
   }
 
-  private func deletion(of key: [UInt8]) throws -> TableWriter.Change? {
+  private func deletion(of key: [UInt8], firing triggers: TriggerRunner?) throws -> TableWriter.Change? {
     statement.charge(work: Self.columnWork * table.columns.count)
     try statement.checkInterrupt()
     // The trigger of an earlier row may have changed this one.
