@@ -1,5 +1,6 @@
 """Tests the expiry of rows. With FS_LONG, the table in which nothing is due has a million rows."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -12,7 +13,7 @@ import psycopg
 import marks
 import postgres
 import test_standby
-from client import Database, TransactionCase, retrying
+from client import NODES, Database, TransactionCase, retrying
 from cluster import FSCLUSTER
 from test_changes import Feed
 
@@ -230,10 +231,11 @@ class Cost(Case):
 
     def test_the_job_reads_almost_nothing_while_no_row_is_due(self):
         self.sql.execute(f"create table large {COLUMNS} {EXPIRING}")
-        for first in range(0, self.ROWS, 100_000):
-            self.sql.execute(f"insert into large select k, {FUTURE} from generate_series({first + 1}, {min(first + 100_000, self.ROWS)}) k")
+        for first in range(0, self.ROWS, 2000):
+            self.sql.execute(f"insert into large select k, {FUTURE} from generate_series({first + 1}, {first + 2000}) k")
         # The job then starts without any state, and with no page in the cache.
-        self.cluster.stop(1), self.cluster.stop(2), self.cluster.stop(3)
+        for node in NODES:
+            self.cluster.stop(node)
         self.cluster.start()
         self.cluster.wait_ready()
         sql = self.connect()
@@ -310,24 +312,28 @@ class Copies(Case):
 @marks.full
 class Standby(test_standby.Case):
     def test_only_the_primary_deletes(self):
-        def wait_for(sql, keys):
+        def execute(site, statement):
+            """A change of the cluster's role ends its sessions, so each statement has a new one."""
+            with postgres.connect(site.cluster) as sql:
+                cursor = sql.execute(statement)
+                return cursor.description and [row[0] for row in cursor]
+
+        def wait_for(site, keys):
             def has_keys():
-                try:
-                    return [row[0] for row in sql.execute("select k from t order by k")] == keys
-                except psycopg.errors.UndefinedTable:
-                    return False
+                with contextlib.suppress(psycopg.errors.UndefinedTable, psycopg.OperationalError):
+                    return execute(site, "select k from t order by k") == keys
 
             self.west.cluster.wait(has_keys, f"the keys are {keys}", pause=0.2)
 
-        east, west = (self.enterContext(postgres.connect(site.cluster)) for site in (self.east, self.west))
-        east.execute(f"create table t {COLUMNS} {EXPIRING}; insert into t values (1, {FUTURE}), (2, {FUTURE})")
+        east, west = self.east, self.west
+        execute(east, f"create table t {COLUMNS} {EXPIRING}; insert into t values (1, {FUTURE}), (2, {FUTURE})")
         self.passes(self.west, *self.link_options(self.east))
         wait_for(west, [1, 2])
-        east.execute("update t set ends = now() where k = 1")
+        execute(east, "update t set ends = now() where k = 1")
         wait_for(west, [2])
         self.assertEqual(self.west.metrics("sql_expired_rows_total", "sql_expiry_errors_total"), [0, 0])
         self.passes(self.west, "switchover", "--yes")
         retrying(self.copy.put, 1, 1)
-        west.execute("update t set ends = now()")
+        execute(west, "update t set ends = now()")
         wait_for(east, [])
         self.assertEqual([site.metrics("sql_expired_rows_total") for site in (self.east, self.west)], [[1], [1]])
