@@ -13,7 +13,7 @@ enum BoundedFunctions {
     """
     = <> < <= > >= + - * / % @ & | # << >> || ^@ ~~ !~~ ~~* !~~* -> ->> #> #>> ? @> <@
     <<= >>= abbrev broadcast family host masklen network inet_client_addr
-    abs ceil ceiling div floor mod random round sign trunc num_nonnulls num_nulls
+    abs ceil ceiling div floor mod round sign trunc num_nonnulls num_nulls
     ascii bit_length btrim char_length character_length chr gen_random_uuid initcap left length like_escape lower ltrim
     hashtext hashtextextended md5 octet_length position right rtrim split_part starts_with strpos substr to_hex upper
     age clock_timestamp date_part extract isfinite make_date make_interval make_time make_timestamp now
@@ -31,6 +31,7 @@ enum BoundedFunctions {
     current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version
     collation_key collation_pair collation_value
     icount idx intset ltree2text nlevel subltree subpath text2ltree
+    any_value date_add date_subtract to_bin to_oct crc32 crc32c uuidv4 uuidv7 uuid_extract_timestamp uuid_extract_version
     currval lastval nextval pg_notify pg_sleep pg_trigger_depth
     """)
 
@@ -47,6 +48,7 @@ enum BoundedFunctions {
     case "substring": parameters.contains(.int4)
     case "&&":
       parameters.first?.isPolymorphicRange == true || parameters.first == .anyArray || parameters.first == .int4Array
+    case "random": !parameters.contains(.numeric)
     // The operator of pg_trgm.
     case "%": !parameters.contains(.text)
     case _ where namesForSmallValues.contains(name):

@@ -202,11 +202,14 @@ package struct FunctionTable: Sendable {
     table.addStringFunctions()
     table.addSendFunctions()
     UnicodeFunctions.add(to: &table)
+    table.addNew(UnicodeFunctions.addProperties)
     table.addPatternFunctions()
     table.addDateTimeFunctions()
     table.addFormattingFunctions()
     JSONFunctions.add(to: &table)
     table.addArrayFunctions()
+    table.addNew(ArrayOrder.add)
+    table.addNew(UUIDFields.add)
     table.addAggregates()
     table.addWindowFunctions()
     table.addEnumFunctions()
@@ -246,7 +249,7 @@ package struct FunctionTable: Sendable {
   /// The volatile functions that may run while a routine's locks are pending. Any other one may observe time or other sessions, or have
   /// an effect that a rollback does not undo (Docs/Decisions/0195).
   private static let passPendingLocks = [
-    "nextval", "currval", "lastval", "random", "gen_random_uuid", "uuid_generate_v4", "pg_notify",
+    "nextval", "currval", "lastval", "random", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "pg_notify",
   ]
 
   private static func awaitingLocks(_ body: Function.Body) -> Function.Body {

@@ -29,6 +29,21 @@ package protocol FunctionContext: TypeContext {
 }
 
 extension FunctionContext {
+  /// Reads a text as a value of a column, where nil stands for null. Returns the error if the type, its modifier or a domain rejects the
+  /// text. Any other error is thrown, such as a cancellation or a division by zero in a domain's check.
+  package func input(_ text: [UInt8]?, as type: SQLType, modifier: Int32) throws -> Result<Datum, SQLError> {
+    var value = Datum.null
+    do {
+      if let text { value = try TextFormat.parse(text, as: type, modifier: modifier, self) }
+      value = try TypeModifier.apply(modifier, to: value, of: type, isExplicit: false)
+    } catch let error as SQLError where error.rejectsInput { return .failure(error) }
+    do { return .success(try conform(value, to: type)) } catch let error as SQLError
+      where ["23502", "23514", "22001", "22003", "22026"].contains(error.state.code)
+    {
+      return .failure(error)
+    }
+  }
+
   /// Makes a value that has the representation of a type into a value of that type, which may be null. Applies the modifiers and
   /// constraints of all domains in the type, from the inside out. Throws 23502 or 23514.
   package func conform(_ value: Datum, to type: SQLType) throws -> Datum {
@@ -59,4 +74,11 @@ extension FunctionContext {
     return .array(array)
   }
 
+}
+
+extension SQLError {
+  /// Whether an input function has found its text invalid. Those of `regclass` and `tsquery`, among others, use the class 42.
+  fileprivate var rejectsInput: Bool {
+    isDataException || ["3F", "42"].contains(state.code.prefix(2)) && state != .insufficientPrivilege
+  }
 }

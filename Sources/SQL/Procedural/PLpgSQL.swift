@@ -42,7 +42,7 @@ package struct PLpgSQL: ProceduralLanguage {
     return BodySignature(
       name: actual.name, title: routine.declared.signature,
       kind: actual.result == .trigger ? .trigger : actual.kind == .procedure ? .procedure : .function,
-      parameters: actual.parameters, result: DeclaredType(actual.result),
+      oid: routine.declared.oid, parameters: actual.parameters, result: DeclaredType(actual.result),
       resultShape: routine.fields.isEmpty ? nil : RowShape(routine.fields), returnsSet: actual.returnsSet,
       hasPolymorphicResult: routine.declared.result.isPolymorphic)
   }

@@ -1,14 +1,14 @@
 // SQLSyntax: turns the text of statements into syntax trees.
 //
-//     text ─► NestingEstimate ─► Version15Lexis ─► libpg_query ─► ParseTree ─► NewerSyntax ─► Parser ─► Syntax.Statement
+//     text ─► NestingEstimate ─► Version15Lexis ─► libpg_query ─► ParseTree ─► Parser ─► Syntax.Statement
 //
 // libpg_query is PostgreSQL's own parser, so the grammar and the syntax errors are PostgreSQL's. It cannot be interrupted and
 // its recursion has no guard, so `NestingEstimate` first rejects a text that may be nested too deeply. `Parser` then copies the
 // result into Swift values, which have only the constructs that FileStore implements. Any other construct becomes the error
 // 0A000, which names it.
 //
-// The library has the grammar of PostgreSQL 17, and FileStore the dialect of 15. `Version15Lexis` keeps the meaning of every text
-// that 15 accepts, and `NewerSyntax` rejects the rest.
+// The library has the grammar of PostgreSQL 17, and `Version15Lexis` keeps the meaning of every text
+// that 15 accepts. `NewerSyntax` names the features of a text that 15 lacks.
 //
 // - Library/: the calls of libpg_query, and what precedes and follows them. `LongStrings` keeps long string constants away from it.
 // - Parser/: the conversion of each family of nodes. `StatementShape` recognizes, without parsing, texts that differ only in their

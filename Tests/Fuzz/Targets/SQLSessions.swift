@@ -40,6 +40,11 @@ extension FuzzTarget {
         .query("copy t (a, b) from stdin (format csv)"), .copyData("7,\"x\"\n"), .copyDone,
         Message("C", utf8("S"), [0]), Message("H"),
       ],
+      [
+        .query("alter table t alter b set default 'd'"),
+        .query("copy t (a, b, c) from stdin (on_error ignore, reject_limit 2, log_verbosity verbose, default 'D')"),
+        .copyData("7\tD\t1_0\nx\t\\N\n"), .copyDone,
+      ],
     ]
     return (sessions + specialValueSessions).map { $0.flatMap(\.bytes) }
   } run: {

@@ -16,7 +16,6 @@ import Testing
     select 0xFFFFFFFFFF
     select 1_000
     select 1.e1_0
-    select\u{B}1
     select * from (select 1)
     select * from t, lateral (values (1))
     create view v as select xmlconcat(a) from (select 1)
@@ -42,7 +41,6 @@ import Testing
     alter table t alter a set expression as (1)
     alter table t set access method default
     alter domain d add not null
-    alter type e drop value 'a'
     alter type e set (send)
     alter operator + (int, int) set (restrict)
     create statistics on a, b from t
@@ -61,13 +59,14 @@ import Testing
     vacuum (process_main false)
     """
 
-  @Test func newerSyntaxFailsTheWholeText() {
+  @Test func newerSyntaxIsFoundAnywhereInAText() throws {
     for statement in Self.newerSyntax.split(separator: "\n") {
-      #expect(failure("select 1; \(statement)")?.state == .featureNotSupported, "\(statement)")
+      #expect(try Parser.outline(of: Array("select 1; \(statement)".utf8)).newerSyntax != nil, "\(statement)")
     }
   }
 
-  @Test func aVerticalTabDoesNotContinueAString() {
+  @Test func aVerticalTabIsNotWhiteSpace() {
+    #expect(failure("select\u{B}1")?.state == .featureNotSupported)
     #expect(failure("select E'a'\u{B}\n'\\''")?.state == .featureNotSupported)
   }
 
@@ -79,6 +78,7 @@ import Testing
       alter operator + (int, int) set (restrict = none)
       """
     #expect(try Parser.parse(Array(text.utf8)).count == 8)
+    #expect(try Parser.outline(of: Array(text.utf8)).newerSyntax == nil)
   }
 
   @Test func errorsShowMaskedWordsAsWritten() {

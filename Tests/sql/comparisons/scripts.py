@@ -2,7 +2,8 @@
 
 A script has one statement per line. The lines after it that start with `>` are its result: the rows and the command tag, or a
 SQLSTATE. The results in Tests/Unit/SQLTests/Scripts were recorded from PostgreSQL 15, except in the scripts that begin with
-`-- FileStore only.`, which test a difference that Docs/SQL.md lists.
+`-- FileStore only.`, which test a difference that Docs/SQL.md lists, and those that begin with the version that recorded them, such as
+`-- PostgreSQL 18.`.
 """
 
 import argparse
@@ -22,7 +23,7 @@ def result_lines(result):
 
 
 def matches_postgresql(path):
-    return not path.read_text().startswith("-- FileStore only.")
+    return not path.read_text().startswith(("-- FileStore only.", "-- PostgreSQL 1"))
 
 
 def run(settings, path, records):

@@ -113,7 +113,9 @@ TEMPLATES = {
                     "date_trunc(<unit>, <timestamptz>)", "<date>::timestamptz", "<timestamptz>::text::timestamptz"],
     "interval": [
         "<interval> + <interval>", "<interval> - <interval>", "- <interval>", "<interval> * <small>", "<interval> * 1.5", "<interval> / 7",
-        "<timestamp> - <timestamp>", "<time> - <time>", "justify_days(<interval>)", "justify_hours(<interval>)",
+        # PostgreSQL 15 has no infinite intervals. newer_forms.py has the other differences.
+        "nullif(nullif(<timestamp>, 'infinity'), '-infinity') - nullif(nullif(<timestamp>, 'infinity'), '-infinity')",
+        "<time> - <time>", "justify_days(<interval>)", "justify_hours(<interval>)",
         "justify_interval(<interval>)", "date_trunc(<unit>, <interval>)", "<interval>::text::interval",
         "age(date '2020-03-31' + <int2>, timestamp '2000-02-29 12:00')", "make_interval(<small>, <small>, 0, <small>)"],
     "uuid": ["md5(<text>)::uuid", "<uuid>::text::uuid"],

@@ -126,13 +126,18 @@ package struct AccessPolicy: Sendable {
     storedList(of: object) ?? AccessList(initialFor: object, owner: owner(of: object))
   }
 
-  /// Returns a role and those of which it is a member, also indirectly. With `onlyInherited`, stops at roles with NOINHERIT.
+  /// Returns a role and those of which it is a member, also indirectly. With `onlyInherited`, those whose privileges it has.
   package func roles(of name: String, onlyInherited: Bool) -> Set<String> {
+    roles(of: name) { !onlyInherited || $0.inherits(through: $1) }
+  }
+
+  /// Returns a role and those that it reaches through the memberships that pass a test.
+  func roles(of name: String, following isFollowed: (Role, Role.Membership) -> Bool) -> Set<String> {
     var found = Set<String>()
     var waiting = [name]
     while let next = waiting.popLast() {
-      guard let role = role(named: next), found.insert(next).inserted, role.inherits || !onlyInherited else { continue }
-      waiting += role.memberships.map(\.role)
+      guard let role = role(named: next), found.insert(next).inserted else { continue }
+      for membership in role.memberships where isFollowed(role, membership) { waiting.append(membership.role) }
     }
     return found
   }

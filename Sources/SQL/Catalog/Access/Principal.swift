@@ -32,7 +32,12 @@ package final class Principal {
 
   package func inherits(_ role: String) -> Bool { isSuperuser || inherited.contains(role) }
 
-  /// Whether it may use SET ROLE, which needs no inheritance.
+  /// Whether it may use SET ROLE, and give objects to the role. That needs no inheritance.
+  package func canSetRole(_ role: String) -> Bool {
+    isSuperuser || policy.roles(of: name, following: { $1.allowsSetRole != false }).contains(role)
+  }
+
+  /// Whether it is a member, with whichever options.
   package func isMember(of role: String) -> Bool {
     isSuperuser || policy.roles(of: name, onlyInherited: false).contains(role)
   }
@@ -151,11 +156,11 @@ package final class Principal {
   }
 
   /// Returns whether CREATEROLE lets this role change or grant another. It does not if that would lead to a superuser, a
-  /// predefined role, REPLICATION or BYPASSRLS, unless this role is already a member of the role in question.
+  /// predefined role, REPLICATION or BYPASSRLS, unless this role can already act as the role in question.
   package func manages(_ other: String) -> Bool {
     role?.createsRoles == true
       && policy.roles(of: other, onlyInherited: false).compactMap(policy.role(named:)).allSatisfy {
-        !$0.isSuperuser && !$0.isPredefined && !$0.readsAllRows || isMember(of: $0.name)
+        !$0.isSuperuser && !$0.isPredefined && !$0.readsAllRows || canSetRole($0.name)
       }
   }
 }

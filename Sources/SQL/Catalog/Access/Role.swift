@@ -3,11 +3,15 @@ import FSSQLTypes
 
 /// A user or a group, as in PostgreSQL. Roles belong to the cluster, not to a database.
 package struct Role: Codable, Sendable {
-  package struct Membership: Codable, Sendable {
+  package struct Membership: Codable, Sendable, Equatable {
     package var role: String
     package var grantor: String
     /// Whether the member may grant the role to others.
     package var isAdministrator = false
+    /// The options INHERIT and SET, which need cluster version 3. Without the first, the member's attribute INHERIT decides. The
+    /// second is nil instead of true.
+    package var inherits: Bool?
+    package var allowsSetRole: Bool?
 
     package init(role: String, grantor: String, isAdministrator: Bool = false) {
       self.role = role
@@ -59,6 +63,9 @@ package struct Role: Codable, Sendable {
   /// Whether it has an attribute that policies do not restrict, and that only a superuser can give.
   package var readsAllRows: Bool { replicates == true || bypassesRowSecurity == true }
   package var isPredefined: Bool { PredefinedRole(rawValue: name) != nil }
+
+  /// Whether one of its memberships gives it the privileges of that role.
+  package func inherits(through membership: Membership) -> Bool { membership.inherits ?? inherits }
 
   /// `now` is in seconds since 1970.
   package func hasPasswordExpired(at now: UInt64) -> Bool {

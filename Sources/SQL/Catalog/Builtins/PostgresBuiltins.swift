@@ -82,7 +82,7 @@ extension PostgresRows {
     return number
   }
 
-  fileprivate static func read<Row>(_ text: String, as row: (inout Reader) -> Row) -> [Row] {
+  static func read<Row>(_ text: String, as row: (inout Reader) -> Row) -> [Row] {
     Array(text.utf8).split(separator: UInt8(ascii: "\n")).map { line in
       let fields = line.split(separator: UInt8(ascii: ";"), omittingEmptySubsequences: false)
       var reader = Reader(fields: fields.makeIterator())

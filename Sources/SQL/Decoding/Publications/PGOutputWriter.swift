@@ -99,7 +99,7 @@ struct PGOutputWriter {
       out.appendBigEndian(Int32(0))
       let start = out.count
       if isBinary {
-        try BinaryFormat.append(row[position], as: type, to: &out)
+        try BinaryFormat.send(row[position], as: type, to: &out)
       } else {
         try TextFormat.append(row[position], as: type, to: &out, statement)
       }

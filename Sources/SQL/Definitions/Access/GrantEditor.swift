@@ -271,17 +271,17 @@ extension Syntax.AccessChange {
     case .alterRole(let role, let options): try RoleEditor(session).alter(role.name(in: session.identity), options)
     case .dropRoles(let roles, let ifExists):
       for name in names(roles) { try RoleEditor(session).drop(name, ifExists: ifExists) }
-    case .membership(let roles, let members, let isGrant, let concernsOption, let grantor):
+    case .membership(let roles, let members, let isGrant, let options, let grantor):
       let editor = try RoleEditor(session)
       try isGrant
         ? editor.grant(
-          roles, to: names(members), asAdministrator: concernsOption, by: grantor?.name(in: session.identity))
-        : editor.revoke(roles, from: names(members), onlyOption: concernsOption)
+          roles, to: names(members), options, by: grantor?.name(in: session.identity))
+        : editor.revoke(roles, from: names(members), options)
     case .alterGroup(let group, let members, let adds):
       let editor = try RoleEditor(session)
       try adds
-        ? editor.grant(names([group]), to: names(members), asAdministrator: false)
-        : editor.revoke(names([group]), from: names(members), onlyOption: false)
+        ? editor.grant(names([group]), to: names(members), MembershipOptions())
+        : editor.revoke(names([group]), from: names(members), MembershipOptions())
     case .grant(let grant): try GrantEditor(session).run(grant)
     case .setDatabaseOwner(let database, let owner):
       try GrantEditor(session).setOwner(ofDatabase: database, to: owner.name(in: session.identity))

@@ -50,9 +50,10 @@ struct RoleEditor {
     for option in options {
       switch option {
       case .inRoles(let roles):
-        try grant(roles.map { $0.name(in: session.identity) }, to: [name], asAdministrator: false)
+        try grant(roles.map { $0.name(in: session.identity) }, to: [name], MembershipOptions())
       case .members(let members, let areAdministrators):
-        try grant([name], to: members.map { $0.name(in: session.identity) }, asAdministrator: areAdministrators)
+        let options = MembershipOptions(isAdministrator: areAdministrators ? true : nil)
+        try grant([name], to: members.map { $0.name(in: session.identity) }, options)
       default: break
       }
     }
@@ -155,7 +156,7 @@ struct RoleEditor {
     return role
   }
 
-  func grant(_ roles: [String], to members: [String], asAdministrator: Bool, by grantor: String? = nil) throws {
+  func grant(_ roles: [String], to members: [String], _ options: MembershipOptions, by grantor: String? = nil) throws {
     if let grantor {
       _ = try editor.role(named: grantor)
       try require("must be superuser to set grantor") { $0.isSuperuser || $0.name == grantor }
@@ -170,16 +171,30 @@ struct RoleEditor {
         guard !editor.policy.roles(of: role.name, onlyInherited: false).contains(name) else {
           throw SQLError(.invalidGrantOperation, "role \"\(role.name)\" is a member of role \"\(name)\"")
         }
-        if member.memberships.contains(where: { $0.role == role.name && ($0.isAdministrator || !asAdministrator) }) {
+        let old = member.memberships.first { $0.role == role.name }
+        var new = try applying(options, to: old ?? Role.Membership(role: role.name, grantor: ""))
+        guard new != old else {
           session.notices.add("role \"\(name)\" is already a member of role \"\(role.name)\"")
           continue
         }
+        new.grantor = grantor ?? session.identity.user
         member.memberships.removeAll { $0.role == role.name }
-        member.memberships.append(
-          .init(role: role.name, grantor: grantor ?? session.identity.user, isAdministrator: asAdministrator))
-        try editor.save(member, isRestrictive: false)
+        member.memberships.append(new)
+        let turnsOff = [options.isAdministrator, options.inherits, options.allowsSetRole].contains(false)
+        try editor.save(member, isRestrictive: old != nil && turnsOff)
       }
     }
+  }
+
+  private func applying(_ options: MembershipOptions, to old: Role.Membership) throws -> Role.Membership {
+    if options.inherits != nil || options.allowsSetRole == false {
+      try session.require(.third, for: "The option INHERIT or SET of a membership")
+    }
+    var new = old
+    new.isAdministrator = options.isAdministrator ?? old.isAdministrator
+    new.inherits = options.inherits ?? old.inherits
+    if let isAllowed = options.allowsSetRole { new.allowsSetRole = isAllowed ? nil : false }
+    return new
   }
 
   /// Whether new members of these roles can get other policies. No denial would make a node notice that.
@@ -198,7 +213,8 @@ struct RoleEditor {
     return try session.node.autonomously { try CatalogReader(table, in: $0, session.node).loadCommitted(database) }
   }
 
-  func revoke(_ roles: [String], from members: [String], onlyOption: Bool) throws {
+  /// Removes the memberships, or with an option only turns that off.
+  func revoke(_ roles: [String], from members: [String], _ options: MembershipOptions) throws {
     editor.restrict()
     for role in try roles.map(administered) {
       for name in members {
@@ -207,8 +223,8 @@ struct RoleEditor {
           session.notices.add("role \"\(name)\" is not a member of role \"\(role.name)\"", .warning, severity: .warning)
           continue
         }
-        if onlyOption {
-          member.memberships[position].isAdministrator = false
+        if options != MembershipOptions() {
+          member.memberships[position] = try applying(options, to: member.memberships[position])
         } else {
           member.memberships.remove(at: position)
         }

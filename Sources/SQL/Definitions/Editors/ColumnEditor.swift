@@ -46,6 +46,7 @@ struct ColumnEditor {
     var result = try descriptor(named: column.name.name, syntax, id: id)
     result.isNotNull = column.isNotNull == true
     if let method = column.compression { try HintEditor(editor).set(.compression, to: method, of: &result) }
+    if let storage = column.storage { try HintEditor(editor).set(.storage, to: storage, of: &result) }
     return result
   }
 
@@ -263,6 +264,11 @@ struct ColumnEditor {
       }
       try editor.alterSequence(
         editor.qualifiedName(sequence), options.filter { $0.name != "generated" }, ifExists: false)
+    case .setExpression(let syntax):
+      guard column.generation != nil else {
+        throw SQLError(.objectNotInPrerequisiteState, "\(place) is not a generated column")
+      }
+      return try setGeneration(syntax, at: position, of: &table)
     case .dropExpression(let ifExists):
       guard column.generation != nil else {
         return try editor.skip(
@@ -279,6 +285,19 @@ struct ColumnEditor {
       return try ObjectDropper(editor, cascades: false).remove([sequence.identity.oid])
     }
     try editor.save(.table(table))
+  }
+
+  /// Replaces the expression of a generated column, and computes its values again.
+  private func setGeneration(_ syntax: Syntax.Expression, at position: Int, of table: inout TableDescriptor) throws {
+    // The pending checks hold the old values.
+    try editor.transaction.foreignKeys.checkPending()
+    let stored = try Binder(editor.statement, names: editor.names).storedGeneration(
+      syntax, of: table.columns[position], in: table, generated: table.generatedPositions)
+    try editor.depend(on: stored.objects)
+    table.columns[position].generation = stored
+    try fillGeneratedColumns(at: [position], of: &table)
+    try editor.save(.table(table))
+    try ConstraintEditor(editor).recheckForeignKeys(on: table.columns[position].id, of: table.oid, validates: true)
   }
 
   private func identitySequence(of column: ColumnDescriptor) -> Relation? {

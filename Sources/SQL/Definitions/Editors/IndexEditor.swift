@@ -176,7 +176,9 @@ struct IndexEditor {
     let database = editor.transaction.database
     var schemas = catalog.stored.schemas
     if isDatabase {
-      guard container == database.name else { throw SQLError.unsupported("REINDEX of another database") }
+      guard container.isEmpty || container == database.name else {
+        throw SQLError.unsupported("REINDEX of another database")
+      }
       try editor.access.requireOwnership(of: Securable(database))
     } else {
       guard let schema = catalog.schema(named: container) else {

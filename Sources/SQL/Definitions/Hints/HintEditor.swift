@@ -155,7 +155,7 @@ struct HintEditor {
         property, to: target < 0 ? nil : String(min(target, Self.statisticsMax)), in: &column.hints)
     }
     let word = value.asciiLowercased
-    let storages: [String: String] = ["plain": "p", "external": "e", "extended": "x", "main": "m"]
+    let storages: [String: String] = ["default": "", "plain": "p", "external": "e", "extended": "x", "main": "m"]
     let compressions: [String: String] = ["default": "", "pglz": "p", "lz4": "l"]
     guard let letter = (property == .storage ? storages : compressions)[word] else {
       throw SQLError.invalidParameter(
@@ -164,7 +164,7 @@ struct HintEditor {
     guard column.type.length < 0 || word == "plain" || word == "default" else {
       throw SQLError(.featureNotSupported, "column data type \(column.type.displayName) can only have storage PLAIN")
     }
-    StorageHints.set(property, to: letter, in: &column.hints)
+    StorageHints.set(property, to: property == .storage && letter.isEmpty ? nil : letter, in: &column.hints)
   }
 
   // MARK: - UNLOGGED

@@ -61,7 +61,7 @@ struct InheritanceRecursion {
         throw SQLError.unsupported("DROP EXPRESSION without the child tables", hint: "Omit ONLY.")
       }
       return try tables(sharing: .column(name), with: table, to: "drop the expression of")
-    case .setDefault, .setNotNull:
+    case .setDefault, .setExpression, .setNotNull:
       return try isOnly ? [oid] : wholeHierarchy(below: table, to: "alter column \"\(name)\"")
     default: return [oid]
     }

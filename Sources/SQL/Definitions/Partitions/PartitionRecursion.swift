@@ -101,7 +101,7 @@ struct PartitionRecursion {
     case .setType, .dropExpression:
       if case .setType = change { try table.checkIsOutsidePartitionKey(name) }
       return try wholeTree("alter column \"\(name)\"", isInherited: parent != nil)
-    case .setDefault: return try isOnly ? [oid] : ownedTree()
+    case .setDefault, .setExpression: return try isOnly ? [oid] : ownedTree()
     case .setNotNull(true):
       if descendants.allSatisfy({ isNotNull(in: editor.names.catalog.table($0)) }) { return [oid] }
       return try wholeTree("add NOT NULL to a table", isInherited: false)

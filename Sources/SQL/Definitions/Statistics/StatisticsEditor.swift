@@ -17,15 +17,16 @@ struct StatisticsEditor {
 
   func create(_ syntax: Syntax.Statistics) throws {
     try editor.node.require(.third, for: "CREATE STATISTICS")
-    let schema = try editor.creationSchema(for: syntax.name)
+    let place = try syntax.name ?? editor.qualifiedName(editor.names.relation(syntax.table))
+    let schema = try editor.creationSchema(for: place)
     guard let table = try editor.locking(.besideWriters(removesStorage: false)).lockIndexableTable(syntax.table) else {
       preconditionFailure("a missing table is an error")
     }
     guard !table.oid.isTemporary, !schema.oid.isTemporary else {
       throw SQLError.unsupported("a temporary statistics object")
     }
-    guard catalog.addOn(.statistics, named: syntax.name.name, in: schema.oid) == nil else {
-      let error = SQLError(.duplicateObject, "statistics object \"\(syntax.name.name)\" already exists")
+    if let name = syntax.name?.name, catalog.addOn(.statistics, named: name, in: schema.oid) != nil {
+      let error = SQLError(.duplicateObject, "statistics object \"\(name)\" already exists")
       return try editor.skip(error, if: syntax.ifNotExists)
     }
     guard catalog.statisticsObjects(of: table.oid).count < Self.objectsPerTableMax else {
@@ -33,7 +34,14 @@ struct StatisticsEditor {
     }
     var definition = try definition(of: syntax.keys, on: table)
     definition.kinds = try Self.kinds(named: syntax.kinds, for: definition)
-    try add(definition, named: syntax.name.name, in: schema.oid, comment: nil)
+    let parts: [String] = syntax.keys.map { key in
+      if case .column(let names) = key.kind { names[names.count - 1] } else { "expr" }
+    }
+    try add(definition, named: syntax.name?.name ?? generatedName(parts, on: table), in: schema.oid, comment: nil)
+  }
+
+  private func generatedName(_ parts: [String], on table: TableDescriptor) -> String {
+    editor.chooseName(table.name, parts, "stat") { catalog.addOn(.statistics, named: $0, in: table.schema) != nil }
   }
 
   /// Implements LIKE … INCLUDING STATISTICS. The source's columns are at `positions` in the target.
@@ -46,9 +54,7 @@ struct StatisticsEditor {
       definition.expressions = try original.expressions.map { try copier.copy($0) }
       definition.kinds = original.kinds
       let parts = definition.columns.map { target.column($0).name } + definition.expressions.map { _ in "expr" }
-      let name = editor.chooseName(target.name, parts, "stat") {
-        catalog.addOn(.statistics, named: $0, in: target.schema) != nil
-      }
+      let name = generatedName(parts, on: target)
       try add(definition, named: name, in: target.schema, comment: withComments ? object.comment : nil)
     }
   }

@@ -63,13 +63,23 @@ final class PlanCompiler {
     if case .filter(let conditions) = plan.inputs[0].operation, case let rows = plan.inputs[0].inputs[0],
       case .project(let projections) = rows.operation
     {
-      let complete = try project(FieldScanOperator(source, columns: rows.inputs[0].outputColumns, context), projections)
+      let (input, origins) = scan(source, columns: rows.inputs[0].outputColumns)
+      let complete = try project(input, projections)
       let filter = CopyFilterOperator(
-        complete, try Conjunction(conditions, expressions(for: complete.output)), source: source)
+        complete, try Conjunction(conditions, expressions(for: complete.output)), source: origins)
       return try modify(modification, filter, copying: filter)
     }
-    let input = FieldScanOperator(source, columns: plan.inputs[0].outputColumns, context)
-    return try modify(modification, input, copying: source)
+    let (input, origins) = scan(source, columns: plan.inputs[0].outputColumns)
+    return try modify(modification, input, copying: origins)
+  }
+
+  /// Also returns the source whose batch has the origins of the operator's rows.
+  private func scan(_ source: any FieldSource, columns: [ColumnID]) -> (Operator, any FieldSource) {
+    guard source.marksDefaults || source.skippedRows != nil else {
+      return (FieldScanOperator(source, columns: columns, context), source)
+    }
+    let lenient = LenientFieldScanOperator(source, columns: columns, context)
+    return (lenient, lenient)
   }
 
   func compile(_ subquery: Subquery) throws -> CompiledSubquery {
@@ -336,7 +346,10 @@ final class PlanCompiler {
     }
     var result: Operator
     let triggers: TriggerRunner?
-    if modification.viewEvent != nil {
+    if modification.viewEvent != nil, modification.merge != nil {
+      triggers = try modification.triggers.map { try TriggerRunner($0, context) }
+      result = try InsteadOfMergeOperator(input, modification, triggers, self)
+    } else if modification.viewEvent != nil {
       guard let rules = modification.triggers else { throw SQLError.invalidCatalog }
       let runner = try TriggerRunner(rules, context)
       result = try InsteadOfOperator(input, modification, runner, source: fields, self)

@@ -49,7 +49,8 @@ final class PartitionUpsertOperator: ModifyOperator {
     router = try PartitionRouter(tree, modification.rules, plans.context)
     run = Run(of: values.vectors, as: conflict.excluded, plans.context)
     leaves = PartitionCache(plans.context)
-    try super.init(input, modification, output: VectorSet(modification.columns + [tree.tableOID]))
+    try super.init(
+      input, modification, output: VectorSet(modification.columns + modification.changeColumns.all + [tree.tableOID]))
   }
 
   override func readInput(wanted: Int) throws -> Int? { try input.next(context.callsVolatileRoutine ? 1 : wanted) }
@@ -80,7 +81,7 @@ final class PartitionUpsertOperator: ModifyOperator {
     try leaf.open()
     var affected = 0
     while let count = try leaf.next() {
-      for (vector, column) in zip(output.vectors, tree.columns) {
+      for (vector, column) in zip(output.vectors, tree.columns + modification.changeColumns.all) {
         vector.append(Rows(count: count), of: leaf.output.vector(of: column))
       }
       output.vectors.last?.append(.integer(table.oid), count: count)

@@ -47,7 +47,7 @@ final class WrittenRowsOperator: UnaryOperator {
 
   override func produce(wanted: Int) throws -> Int? {
     guard let count = try input.next(wanted) else { return nil }
-    if isRouted { log.entries = Array(log.entries.suffix(1)) }
+    if isRouted { log.entries = Array(log.entries.suffix(count)) }
     precondition(count <= log.entries.count, "each row that a modification returns has been written")
     for vector in added {
       vector.removeAll()

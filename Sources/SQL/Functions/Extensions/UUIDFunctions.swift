@@ -12,8 +12,7 @@ extension FunctionTable {
     }
     // The clock sequence and the node are random for each value, so sessions need not coordinate (section 4.5).
     table.add("uuid_generate_v1 uuid_generate_v1mc", [], .uuid, .volatile) { call in
-      let microsecondsFrom1582To2000: Int64 = 13_165_977_600_000_000
-      let ticks = (call.context.clockTime + microsecondsFrom1582To2000) * 10
+      let ticks = (call.context.clockTime + UUIDFields.microsecondsFrom1582To2000) * 10
       var bytes: [UInt8] = []
       bytes.appendBigEndian(UInt32(truncatingIfNeeded: ticks))
       bytes.appendBigEndian(UInt16(truncatingIfNeeded: ticks >> 32))

@@ -244,6 +244,7 @@ extension FunctionTable {
       addReduction("min", type) { $0 < $1 || keepsFirst && $0 == $1 ? $0 : $1 }
       addReduction("max", type) { $0 > $1 || keepsFirst && $0 == $1 ? $0 : $1 }
     }
+    addNew { $0.addReduction("any_value", .anyElement) { first, _ in first } }
     addReduction("bool_and every", .bool) { .bool($0.isTrue && $1.isTrue) }
     addReduction("bool_or", .bool) { .bool($0.isTrue || $1.isTrue) }
     for type in [SQLType.int2, .int4, .int8] {
@@ -284,7 +285,9 @@ extension FunctionTable {
     }
     addReduction("sum", .interval) { .interval(try $0.interval.adding($1.interval)) }
     let subtractInterval = Sliding<(sum: Interval, count: Double)>.inverse { state, call in
-      guard let rest = try? state.sum.adding(call[0].interval.negated()) else { return false }
+      guard call[0].interval.isFinite, let rest = try? state.sum.adding(call[0].interval.negated()) else {
+        return false
+      }
       state = (rest, state.count - 1)
       return true
     }

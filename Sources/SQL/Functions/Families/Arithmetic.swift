@@ -94,11 +94,27 @@ extension FunctionTable {
     }
   }
 
+  private mutating func addSpecialFunctions() {
+    add("erf", [.float8], .float8) { .float(erf($0[0].float)) }
+    add("erfc", [.float8], .float8) { .float(erfc($0[0].float)) }
+    add("gamma", [.float8], .float8) { call in
+      let x = call[0].float
+      // The function has no value at the negative integers, and no limit at minus infinity.
+      let value = x < 0 && x == x.rounded() ? .infinity : tgamma(x)
+      return try .checked(value, as: .float8, mayBeInfinite: x == .infinity, mayBeZero: false)
+    }
+    add("lgamma", [.float8], .float8) { call in
+      var sign: Int32 = 0
+      return try .checked(lgamma_r(call[0].float, &sign), as: .float8, mayBeInfinite: call[0].float.isInfinite)
+    }
+  }
+
   mutating func addMathFunctions() {
     addRounding()
     addPowers()
     addTrigonometry()
     DegreeFunctions.add(to: &self)
+    addNew { $0.addSpecialFunctions() }
     add("factorial", [.int8], .numeric) { call in
       guard call[0].int >= 0 else {
         throw SQLError(.numericValueOutOfRange, "factorial of a negative number is undefined")

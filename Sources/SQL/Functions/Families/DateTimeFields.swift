@@ -47,6 +47,10 @@ enum DateTimeFields {
   {
     let result: Numeric?
     switch type {
+    case .interval where !value.interval.isFinite:
+      if wanted.unit != .week { _ = try extract(wanted, from: .interval(.zero), of: type, in: zone) }
+      let grows = wanted.other == .epoch || [.hour, .day].contains(wanted.unit) || wanted.unit ?? .day >= .year
+      return grows ? .infinity(sign: value.interval.infiniteSign) : nil
     case .interval: result = field(wanted, of: value.interval)
     case .time: result = wanted.other == .epoch ? Numeric(value.int, scale: 6) : field(wanted, ofTime: value.int)
     case .timetz where wanted.other == .epoch: result = Numeric(ZonedTime(value).universalTime, scale: 6)
@@ -159,6 +163,7 @@ enum DateTimeFields {
 
   static func truncate(_ interval: Interval, to wanted: DateTimeField) throws -> Interval {
     guard let unit = wanted.unit, !wanted.isAlias, unit != .week else { throw truncationError(wanted, .interval) }
+    guard interval.isFinite else { return interval }
     func cut(_ value: some BinaryInteger) -> Int128 { Int128(value) / Int128(unit.size) * Int128(unit.size) }
     return try Interval(
       months: unit >= .month ? cut(interval.months) : Int128(interval.months),

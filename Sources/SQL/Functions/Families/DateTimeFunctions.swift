@@ -5,6 +5,10 @@ import FSSQLTypes
 extension Call {
   /// The session's time zone if the first argument has a time zone, and otherwise UTC.
   var zone: SQLTimeZone { types[0] == .timestamptz ? context.timeZone : .utc }
+  /// The zone that an optional argument names, or else `zone`.
+  fileprivate func zone(at position: Int) throws -> SQLTimeZone {
+    try optional(position).map { try context.zone(named: $0.bytes).region } ?? zone
+  }
   /// The field that the first argument names.
   fileprivate var field: DateTimeField { context.field(named: self[0].bytes) }
 }
@@ -26,6 +30,7 @@ extension FunctionTable {
     }
     addConstructors()
     addTimeZoneConversion()
+    addNew { $0.addZonedArithmetic() }
     add("now transaction_timestamp", [], .timestamptz, .stable) { .int($0.context.transactionTime) }
     add("statement_timestamp", [], .timestamptz, .stable) { .int($0.context.statementTime) }
     add("clock_timestamp", [], .timestamptz, .volatile) { .int($0.context.clockTime) }
@@ -64,9 +69,9 @@ extension FunctionTable {
       .int(try DateTimeValue.timestamp(days: date.int, time: time.int))
     }
     addCommutative("+", .time, .interval, .time) { time, interval, _ in
-      wrap(time, interval.interval.microseconds % Microseconds.day)
+      wrap(time, try interval.interval.timeOfDay())
     }
-    add("-", [.time, .interval], .time) { wrap($0[0], -($0[1].interval.microseconds % Microseconds.day)) }
+    add("-", [.time, .interval], .time) { wrap($0[0], try -$0[1].interval.timeOfDay()) }
     add("-", [.time, .time], .interval) { .interval(Interval(microseconds: $0[0].int - $0[1].int)) }
     add("isfinite", [.date], .bool) { .bool(!$0[0].int.isInfiniteTime) }
   }
@@ -75,8 +80,8 @@ extension FunctionTable {
     add("+", [.interval, .interval], .interval) { .interval(try $0[0].interval.adding($0[1].interval)) }
     add("-", [.interval, .interval], .interval) { .interval(try $0[0].interval.adding($0[1].interval, sign: -1)) }
     add("-", [.interval], .interval) { .interval(try $0[0].interval.negated()) }
-    addCommutative("*", .interval, .float8, .interval) { interval, factor, _ in
-      .interval(try interval.interval.scaled { $0 * factor.float })
+    addCommutative("*", .interval, .float8, .interval) { interval, factor, context in
+      try context.allowing(interval.interval.scaled { $0 * factor.float })
     }
     add("/", [.interval, .float8], .interval) { call in
       guard call[1].float != 0 else { throw SQLError.divisionByZero }
@@ -87,7 +92,7 @@ extension FunctionTable {
     ] {
       add(name, [.interval], .interval) { .interval(try $0[0].interval.justified(hours: hours, days: days)) }
     }
-    add("isfinite", [.interval], .bool) { _ in .bool(true) }
+    add("isfinite", [.interval], .bool) { .bool($0[0].interval.isFinite) }
     add("date_trunc", [.text, .interval], .interval) {
       .interval(try DateTimeFields.truncate($0[1].interval, to: $0.field))
     }
@@ -97,8 +102,10 @@ extension FunctionTable {
     @Sendable func zone(_ context: any FunctionContext) -> SQLTimeZone {
       type == .timestamptz ? context.timeZone : .utc
     }
-    @Sendable func checkFinite(_ values: [Datum]) throws {
-      if values.contains(where: \.int.isInfiniteTime) { throw SQLError.outOfRange(.timestamp) }
+    /// Returns the difference between two times, unless both are finite.
+    @Sendable func infiniteDifference(_ a: Int64, _ b: Int64, _ context: any FunctionContext) throws -> Datum? {
+      func sign(_ time: Int64) -> Int { time.isInfiniteTime ? Int(time.signum()) : 0 }
+      return try Interval.infiniteSum(sign(a), -sign(b)).map { try context.allowing($0) }
     }
     addCommutative("+", type, .interval, type, traits) {
       .int(try DateTimeValue.add($1.interval, to: $0.int, in: zone($2)))
@@ -107,12 +114,13 @@ extension FunctionTable {
       .int(try DateTimeValue.add($0[1].interval.negated(), to: $0[0].int, in: $0.zone))
     }
     add("-", [type, type], .interval) { call in
-      try checkFinite(call.values)
+      if let infinity = try infiniteDifference(call[0].int, call[1].int, call.context) { return infinity }
       let difference = try Interval(months: 0, days: 0, microseconds: Int128(call[0].int) - Int128(call[1].int))
       return .interval(try difference.justified(hours: true, days: false))
     }
     @Sendable func age(_ call: Call) throws -> Datum {
-      try checkFinite(call.values)
+      let later = call.values.count == 2 ? call[0].int : 0
+      if let infinity = try infiniteDifference(later, call[call.values.count - 1].int, call.context) { return infinity }
       var times = call.values.map { call.zone.local($0.int) }
       if times.count == 1 {
         let today = DateTimeValue.split(call.context.timeZone.local(call.context.transactionTime)).date
@@ -132,7 +140,8 @@ extension FunctionTable {
     }
     add("date_bin", [.interval, type, type], type) { call in
       guard !call[1].int.isInfiniteTime else { return call[1] }
-      try checkFinite([call[2]])
+      guard !call[2].int.isInfiniteTime else { throw SQLError.outOfRange(.timestamp) }
+      guard call[0].interval.isFinite else { throw SQLError(.datetimeFieldOverflow, "the stride must be finite") }
       guard call[0].interval.months == 0 else { throw SQLError.unsupported("a stride with months or years") }
       guard let stride = Int64(exactly: call[0].interval.span) else { throw SQLError.outOfRange(.interval) }
       guard stride > 0 else { throw SQLError(.datetimeFieldOverflow, "stride must be greater than zero") }
@@ -143,11 +152,34 @@ extension FunctionTable {
       return .int(try DateTimeValue.timestamp(Int128(call[1].int) - offset))
     }
     let series = Function.Body.rows(fields: []) { call in
-      try Self.series(call[0], through: call[1], direction: Int(call[2].interval.span.signum())) {
-        .int(try DateTimeValue.add(call[2].interval, to: $0.int, in: call.zone))
+      guard call[2].interval.isFinite else { throw SQLError.invalidParameter("step size cannot be infinite") }
+      let zone = try call.zone(at: 3)
+      return try Self.series(call[0], through: call[1], direction: Int(call[2].interval.span.signum())) {
+        .int(try DateTimeValue.add(call[2].interval, to: $0.int, in: zone))
       }
     }
     add("generate_series", [type, type, .interval], type, traits, body: series)
+    if type == .timestamptz {
+      addNew { $0.add("generate_series", [type, type, .interval, .text], type, body: series) }
+    }
+  }
+
+  /// `date_add`, `date_subtract` and AT LOCAL.
+  private mutating func addZonedArithmetic() {
+    for (name, subtracts) in [("date_add", false), ("date_subtract", true)] {
+      let shift: Function.Scalar = { call in
+        let interval = try subtracts ? call[1].interval.negated() : call[1].interval
+        return .int(try DateTimeValue.add(interval, to: call[0].int, in: call.zone(at: 2)))
+      }
+      add(name, [.timestamptz, .interval], .timestamptz, .stable, shift)
+      add(name, [.timestamptz, .interval, .text], .timestamptz, [], shift)
+    }
+    for (source, target) in [(SQLType.timestamp, SQLType.timestamptz), (.timestamptz, .timestamp)] {
+      add("timezone", [source], target, .stable) { try Cast.convert($0[0], from: source, to: target, $0.context) }
+    }
+    add("timezone", [.timetz], .timetz, .stable) { call in
+      ZonedTime(call[0]).moved(toOffset: call.context.timeZone.offset(at: call.context.transactionTime)).datum
+    }
   }
 
   private mutating func addExtraction(_ type: SQLType) {
@@ -173,7 +205,7 @@ extension FunctionTable {
       guard call.types[position + 1] == .interval else { return Period(start, end.isNull ? nil : end.int) }
       guard let start, !end.isNull else { return Period(start, nil) }
       guard type == .time else { return Period(start, try DateTimeValue.add(end.interval, to: start, in: call.zone)) }
-      let length = end.interval.microseconds % Microseconds.day
+      let length = try end.interval.timeOfDay()
       return Period(start, (start + length).floorDivided(by: Microseconds.day).remainder)
     }
     for first in [type, .interval] {

@@ -16,7 +16,7 @@ extension FunctionTable {
       return try .checked(formatter.format(DateTimeTemplate(Array("Dy Mon DD HH24:MI:SS.US YYYY TZ".utf8))))
     }
     add("to_char", [.interval, .text], .text, .stable) { call in
-      guard !call[1].bytes.isEmpty else { return .null }
+      guard !call[1].bytes.isEmpty, call[0].interval.isFinite else { return .null }
       return try .checked(DateTimeFormatter(call[0].interval).format(call.context.dateTimeTemplate(call[1].bytes)))
     }
     for type in [SQLType.int4, .int8, .numeric, .float4, .float8] {

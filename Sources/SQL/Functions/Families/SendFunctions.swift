@@ -8,7 +8,7 @@ extension FunctionTable {
     for type in joined + separated {
       add(type.name + (joined.contains(type) ? "send" : "_send"), [type], .bytea) { call in
         var bytes: [UInt8] = []
-        try BinaryFormat.append(call[0], as: type, to: &bytes)
+        try BinaryFormat.send(call[0], as: type, to: &bytes)
         return .bytes(bytes)
       }
     }

@@ -278,17 +278,24 @@ extension FunctionTable {
     for name in ["sha224", "sha256", "sha384", "sha512"] {
       add(name, [.bytea], .bytea) { .bytes(try digest(name, $0[0])) }
     }
-    add("to_hex", [.int4], .text) { .text(String(UInt32(truncatingIfNeeded: $0[0].int), radix: 16)) }
-    add("to_hex", [.int8], .text) { .text(String(UInt64(truncatingIfNeeded: $0[0].int), radix: 16)) }
+    addDigits("to_hex", radix: 16)
+    addNew { table in
+      table.addDigits("to_oct", radix: 8)
+      table.addDigits("to_bin", radix: 2)
+      table.add("reverse", [.bytea], .bytea) { .bytes($0[0].bytes.reversed()) }
+      CyclicRedundancyCheck.add(to: &table)
+    }
     add("encode", [.bytea, .text], .text) { try .checked(Self.encode($0[0].bytes, as: $0[1].string)) }
     add("decode", [.text, .text], .bytea) { .bytes(try Self.decode($0[0].bytes, as: $0[1].string)) }
     addEncodingFunctions()
     add("unistr", [.text], .text) { .bytes(try UnicodeEscapes.expand($0[0].bytes)) }
-    add("gen_random_uuid", [], .uuid, .volatile) { call in
-      var bytes: [UInt8] = []
-      for _ in 0..<2 { bytes.appendBigEndian(call.context.random()) }
-      return .uuid(bytes, version: 4)
-    }
+    add("gen_random_uuid", [], .uuid, .volatile) { .uuid($0.context.randomUUIDBytes(), version: 4) }
+  }
+
+  /// Adds a function that writes the two's complement of an integer.
+  private mutating func addDigits(_ name: String, radix: Int) {
+    add(name, [.int4], .text) { .text(String(UInt32(truncatingIfNeeded: $0[0].int), radix: radix)) }
+    add(name, [.int8], .text) { .text(String(UInt64(truncatingIfNeeded: $0[0].int), radix: radix)) }
   }
 
   private static func encode(_ bytes: [UInt8], as format: String) throws -> [UInt8] {

@@ -10,6 +10,22 @@ enum UnicodeFunctions {
     }
   }
 
+  static func addProperties(to table: inout FunctionTable) {
+    table.add("unicode_assigned", [.text], .bool) { call in
+      .bool(call[0].string.unicodeScalars.allSatisfy { $0.properties.generalCategory != .unassigned })
+    }
+    table.add("unicode_version", [], .text) { _ in .text(version) }
+  }
+
+  /// The version of the character data that `unicode_assigned` uses. Each version of Unicode adds characters to the first two planes.
+  private static let version: String = {
+    var newest = (major: 1, minor: 1)
+    for code in UInt32(0)..<0x2_0000 {
+      if let age = Unicode.Scalar(code)?.properties.age, age > newest { newest = age }
+    }
+    return "\(newest.major).\(newest.minor)"
+  }()
+
   private static func normalized(_ call: Call) throws -> [UInt8] {
     let form = call.optional(1)?.string.asciiLowercased ?? "nfc"
     guard form.hasPrefix("nf"), let mapping = TextMapping(rawValue: form) else {

@@ -66,15 +66,15 @@ enum SpecialScalarFunctions {
   }
 
   private static func addZonedTimes(to table: inout FunctionTable) {
-    @Sendable func shift(_ time: Datum, by interval: Datum, sign: Int64) -> Datum {
-      ZonedTime(time).adding(microseconds: interval.interval.microseconds % Microseconds.day * sign).datum
+    @Sendable func shift(_ time: Datum, by interval: Datum, sign: Int64) throws -> Datum {
+      ZonedTime(time).adding(microseconds: try interval.interval.timeOfDay() * sign).datum
     }
     @Sendable func combine(_ date: Datum, _ time: Datum) throws -> Datum {
       .int(try DateTimeValue.timestamp(days: date.int, time: ZonedTime(time).universalTime))
     }
-    table.add("+", [.timetz, .interval], .timetz) { shift($0[0], by: $0[1], sign: 1) }
-    table.add("+", [.interval, .timetz], .timetz) { shift($0[1], by: $0[0], sign: 1) }
-    table.add("-", [.timetz, .interval], .timetz) { shift($0[0], by: $0[1], sign: -1) }
+    table.add("+", [.timetz, .interval], .timetz) { try shift($0[0], by: $0[1], sign: 1) }
+    table.add("+", [.interval, .timetz], .timetz) { try shift($0[1], by: $0[0], sign: 1) }
+    table.add("-", [.timetz, .interval], .timetz) { try shift($0[0], by: $0[1], sign: -1) }
     table.add("+ timestamptz", [.date, .timetz], .timestamptz) { try combine($0[0], $0[1]) }
     table.add("+", [.timetz, .date], .timestamptz) { try combine($0[1], $0[0]) }
   }

@@ -15,8 +15,8 @@ struct DateTimeTemplateReader {
   /// Whether the current field ends at the first character that is not a digit. Otherwise it has a fixed width.
   private var isDelimited = false
 
-  /// Throws 22007 for text that does not match, 22008 or 22009 for a field that is out of range, and 0A000 for a pattern that
-  /// only `to_char` has.
+  /// Throws 22007 for text that does not match, 22008 or 22009 for a field that is out of range, and 0A000 for some
+  /// abbreviations of time zones.
   static func read(_ text: [UInt8], by template: DateTimeTemplate) throws -> TemplateFields.Value {
     var reader = DateTimeTemplateReader(text)
     let items = template.items
@@ -109,13 +109,11 @@ struct DateTimeTemplateReader {
     case .romanMonth:
       // From XII down to I, so that each numeral comes before its prefixes.
       try store(12 - takeChoice((1...12).reversed().compactMap(RomanNumeral.text), for: field), in: \.month, field)
+    case .zoneAbbreviation where scanner.next.isLetter: try readZoneAbbreviation(field)
     case .zoneAbbreviation, .offset:
-      throw SQLError(.featureNotSupported, "formatting field \"\(field.spelling)\" is only supported in to_char")
-    case .offsetHours:
-      // A minus sign may already have been skipped as a separator.
-      let followsMinus = surplus > 0 && scanner.text[scanner.offset - 1].is("-")
-      fields.offsetSign = scanner.take("-") ? -1 : scanner.take("+") || scanner.take(" ") || !followsMinus ? 1 : -1
-      try readNumber(into: \.offsetHours, width: 2, field)
+      try readOffsetHours(field)
+      if scanner.take(":") { try readNumber(into: \.offsetMinutes, width: 2, field) }
+    case .offsetHours: try readOffsetHours(field)
     case .offsetMinutes:
       fields.offsetSign = fields.offsetSign ?? 1
       try readNumber(into: \.offsetMinutes, width: 2, field)
@@ -123,6 +121,32 @@ struct DateTimeTemplateReader {
       try readNumeric(field)
       if field.ordinal != nil { scanner.offset = scanner.text.offset(ofCharacter: 2, from: scanner.offset) }
     }
+  }
+
+  private mutating func readOffsetHours(_ field: Field) throws {
+    // A minus sign may already have been skipped as a separator.
+    let followsMinus = surplus > 0 && scanner.text[scanner.offset - 1].is("-")
+    fields.offsetSign = scanner.take("-") ? -1 : scanner.take("+") || scanner.take(" ") || !followsMinus ? 1 : -1
+    try readNumber(into: \.offsetHours, width: 2, field)
+  }
+
+  /// Takes the longest abbreviation with which the text continues.
+  private mutating func readZoneAbbreviation(_ field: Field) throws {
+    let letters = scanner.text[scanner.offset...].prefix(10).prefix { $0.isLetter }
+    for length in (1...letters.count).reversed() {
+      let name = String(utf8: letters.prefix(length)).asciiLowercased
+      guard ZoneAbbreviation.names.contains(name) else { continue }
+      guard ZoneAbbreviation.isFixed(name), let zone = try ZoneAbbreviation.zone(named: name) else {
+        throw SQLError.unsupported("reading the abbreviation \"\(name)\", whose offset has changed over time,")
+      }
+      let minutes = zone.offset(at: 0) / 60
+      fields.offsetSign = minutes < 0 ? -1 : 1
+      try store(abs(minutes) / 60, in: \.offsetHours, field)
+      try store(abs(minutes) % 60, in: \.offsetMinutes, field)
+      scanner.offset += length
+      return
+    }
+    throw SQLError(.invalidDatetimeFormat, "invalid value \"\(String(utf8: letters))\" for \"\(field.spelling)\"")
   }
 
   private mutating func readNumeric(_ field: Field) throws {

@@ -31,7 +31,7 @@ extension Binder {
       }
       try count(expression)
       security.columns.note(expression)
-      if recorder != nil, let construct = expression.newBuiltIn { try noteNewConstruct(construct) }
+      if recorder != nil || isCheckingBody, let construct = expression.newBuiltIn { try noteNewFeature(construct) }
       // Each field of a row has its own collation.
       if usesCollations, !isLenient, expression.operation != .row, expression.operation != .rowComparison {
         try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit(resolver)
@@ -56,6 +56,7 @@ extension Binder {
       }
       return literal(Expression(.int(integer), type: Int32(exactly: integer) == nil ? .int8 : .int4), at: location)
     case .parameter(let number): return try variable(number: number) ?? parameter(number, at: location)
+    case .column(let parts) where parts == ["system_user"]: return try systemUser(at: location, in: scope)
     case .column(let parts): return try variable(parts) { try column(parts, at: location, in: scope) }
     case .star(let name) where try isRowVariable(name, in: scope): return try bound(Syntax.Expression(.column(name)))
     case .star(let qualifiers): return wholeRow(of: try scope.requireRange(named: qualifiers, at: location))
@@ -111,7 +112,7 @@ extension Binder {
       value.collation = try CollationBinder(self).collation(named: name, at: location)
       usesCollations = true
       return value
-    case .call(let call): return try bind(call, in: scope)
+    case .call(let call): return try mergeAction(call, in: scope) ?? bind(call, in: scope)
     case .json(let construct): return try JSONBinder(self, in: scope).bind(construct)
     case .groupingSet: throw SQLError(.syntaxError, "a grouping set is not allowed here")
     case .grouping(let arguments): return try grouping(arguments.map(bound), in: scope)
@@ -190,6 +191,16 @@ extension Binder {
       "column \(parts.count > 1 ? parts.suffix(2).joined(separator: ".") : "\"\(name)\"") does not exist")
   }
 
+  /// The keyword SYSTEM_USER is not reserved, so a column or a variable with this name takes precedence.
+  private func systemUser(at location: Int, in scope: Scope) throws -> Expression {
+    let name = "system_user"
+    do { return try variable([name]) { try column([name], at: location, in: scope) } } catch let error as SQLError
+      where error.state == .undefinedColumn || scope.level.clause == .defaultValue
+    {
+      return Expression(.keyword(name), [try call(name, [])], type: .text)
+    }
+  }
+
   func row(_ items: [Output]) -> Expression {
     var row = Expression(.row, items.map(\.value), type: .record)
     row.fields = items.map { Field($0.name, $0.value.type) }
@@ -200,7 +211,8 @@ extension Binder {
     guard !range.isScalar else { return range.columns[0].value }
     let items = security.columns.noting(range.rowFields ?? range.columns)
     // In PostgreSQL 15, a join with an alias is a row of nulls even if it is missing.
-    let presence = (range.isJoin ? nil : range.presence).map(reference) ?? Expression(.bool(true), type: .bool)
+    let marker: Expression? = range.presenceTest ?? (range.isJoin ? nil : range.presence).map(reference)
+    let presence = marker ?? Expression(.bool(true), type: .bool)
     var type = (range.relation ?? range.scan?.table.oid).flatMap(names.catalog.type(definedBy:)) ?? .record
     if type.fields?.map({ $0.type }) != items.map({ $0.value.type }) { type = .record }
     var row = Expression(.wholeRow, [presence] + items.map(\.value), type: type)

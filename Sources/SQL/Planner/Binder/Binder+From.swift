@@ -50,7 +50,8 @@ extension Binder {
       inheritedLock = scope.level.lock(for: alias.name)
       scope.level.clause = .from
       let (plan, outputs) = try materialize(
-        bind(query, in: isLateral ? lateral : scope), as: alias.name, depth: scope.depth)
+        bind(query, in: isLateral ? lateral : scope), as: alias.name.isEmpty ? FromItem.unnamedSubquery : alias.name,
+        depth: scope.depth)
       var source = BoundSource(plan, try range(outputs, named: alias.name, alias))
       source.ranges[0].isSubquery = true
       return source

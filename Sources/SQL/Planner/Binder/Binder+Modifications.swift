@@ -9,8 +9,8 @@ extension Binder {
     query: BoundQuery, verb: String
   ) {
     if case .merge(let clauses) = syntax.action {
-      var merge = try MergeBinder(self, syntax, in: parent, isTopLevel: isTopLevel)
-      return (try merge.bind(clauses), "MERGE")
+      var merge = try MergeBinder(self, syntax, clauses, in: parent, isTopLevel: isTopLevel)
+      return (try merge.bind(), "MERGE")
     }
     let outer = try bind(syntax.with, in: parent, isTopLevel: isTopLevel)
     let scope = Scope(parent: outer)
@@ -60,8 +60,14 @@ extension Binder {
         used += try assignments.flatMap(\.columns).flatMap { values[try table.position(of: $0)].assignedOperands }
       }
     }
-    let outputs = try bind(syntax.returning, in: scope, clause: .returning)
-    let reads = (used + outputs.map(\.value)).contains(where: target.isRead)
+    var outputs: [Output] = []
+    if !syntax.returning.isEmpty {
+      let returning = ReturningBinder(
+        self, target, event: change.onConflict?.values == nil ? syntax.event : nil, in: scope)
+      outputs = try returning.bind(syntax.returning)
+      change.changeColumns = returning.changeColumns
+    }
+    let reads = change.changeColumns.readsOldRow || (used + outputs.map(\.value)).contains(where: target.isRead)
     try PolicyBinder(scan, self)?.restrict(&change, input: &input, reads: reads || privileges.contains(.select))
     if change.onConflict?.values != nil { change.policyChecks += target.conflictChecks }
     if usesSystemColumns, !target.isBaseView {
@@ -129,12 +135,11 @@ extension Binder {
   }
 
   /// Plans the insertion of rows that have a value of the column's type and modifier for each of the returned `positions`. The
-  /// input is a placeholder.
-  package func bindCopy(into name: Syntax.Name, columns named: [Syntax.Name], where condition: Syntax.Expression? = nil)
-    throws -> (
-      plan: StatementPlan, table: TableDescriptor, positions: [Int]
-    )
-  {
+  /// input is a placeholder. With `marksDefaults`, it continues with a Boolean for each value, which selects the default instead.
+  package func bindCopy(
+    into name: Syntax.Name, columns named: [Syntax.Name], where condition: Syntax.Expression? = nil,
+    marksDefaults: Bool = false
+  ) throws -> (plan: StatementPlan, table: TableDescriptor, positions: [Int]) {
     let relation = try names.relation(name)
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: .insert) {
       throw SQLError(
@@ -149,16 +154,20 @@ extension Binder {
       let column = table.columns[position]
       return newColumn(column.name, type: column.type, modifier: column.modifier, depth: 0)
     }
-    let values = try table.columns.enumerated().map { position, column in
-      try positions.firstIndex(of: position).map { try checkingDomains(of: reference(ids[$0]), as: column.type) }
-        ?? defaultValue(of: column)
+    let marks: [ColumnID] = marksDefaults ? ids.map { _ in newColumn("default", type: .bool, depth: 0) } : []
+    let values = try table.columns.enumerated().map { (position, column) -> Expression in
+      guard let index = positions.firstIndex(of: position) else { return try defaultValue(of: column) }
+      let given = try checkingDomains(of: reference(ids[index]), as: column.type)
+      guard marksDefaults else { return given }
+      let branches = [reference(marks[index]), try defaultValue(of: column), given]
+      return Expression(.conditional, branches, type: column.type, modifier: column.modifier)
     }
     var change = Modification(rules: try rules(for: table), values: values)
     if relation.kind == .view { change.viewEvent = .insert }
     if table.isPartitioned {
       change.partitions = try PartitionTree(table, columns: change.columns, alias: table.name, depth: 0, self)
     }
-    var input = Plan(.values(ids, rows: []))
+    var input = Plan(.values(ids + marks, rows: []))
     if let condition {
       // The condition sees the whole row, with its defaults.
       let row = scope(for: table)
@@ -348,7 +357,7 @@ extension Binder {
       return keys.allSatisfy(wanted.contains) && wanted.allSatisfy(keys.contains)
         && predicate.allSatisfy { $0.isImplied(by: given) }
     }.map(\.index)
-    guard !matches.isEmpty || !requiresArbiter else {
+    guard !matches.isEmpty || isCheckingBody else {
       throw SQLError(
         .invalidColumnReference, "there is no unique or exclusion constraint matching the ON CONFLICT specification")
     }

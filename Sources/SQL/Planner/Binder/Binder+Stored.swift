@@ -126,6 +126,12 @@ extension Binder {
     try UpgradeGate(context)?.reject(description())
   }
 
+  /// Like `noteNewConstruct`, for a feature that release 1.1 always rejects. It also applies to the quoted body of a new routine.
+  func noteNewFeature(_ description: @autoclosure () -> String) throws {
+    guard activeRecorder != nil || isCheckingBody && !isInView && !isBindingStored else { return }
+    try UpgradeGate(context)?.reject(description())
+  }
+
   package func rule(for index: IndexDescriptor, of table: TableDescriptor, columns ids: [ColumnID]) throws -> IndexRule
   {
     let rule = IndexRule(
@@ -307,6 +313,11 @@ extension Expression {
       function.isNew || function.name == "pg_get_statisticsobjdef_expressions"
     {
       return "the \(function.isOperator ? "operator" : "function") \(function.name)"
+    }
+    if case .cast = operation, case let source = arguments[0].type,
+      Cast.isBetweenBytesAndInteger(source.element ?? source, type.element ?? type)
+    {
+      return "a cast from \(source.displayName) to \(type.displayName)"
     }
     return type.isNew ? "the type \(type.displayName)" : nil
   }

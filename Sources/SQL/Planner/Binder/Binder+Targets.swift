@@ -101,23 +101,24 @@ struct ModificationTarget {
 }
 
 extension Binder {
-  /// With `isChecked`, a view above has a cascaded check option. Throws 55000 for a view that is not updatable.
+  /// With `isChecked`, a view above has a cascaded check option. With `isRead`, even an INSERT needs the existing rows. Throws 55000
+  /// for a view that is not updatable.
   func target(
     _ relation: Relation, isOnly: Bool, for event: TriggerEvent, alias: String?, in scope: Scope,
-    isChecked: Bool = false
-  )
-    throws -> ModificationTarget
-  {
+    isChecked: Bool = false,
+    isRead: Bool = false
+  ) throws -> ModificationTarget {
     if case .view(let view) = relation, !view.hasInsteadOfTrigger(for: event) {
-      return try target(through: view, for: event, alias: alias, in: scope, isChecked: isChecked)
+      return try target(through: view, for: event, alias: alias, in: scope, isChecked: isChecked, isRead: isRead)
     }
     guard let table = relation.asTable, table.materialized == nil else {
       throw SQLError.notUpdatable(view?.name ?? relation.identity.name, event)
     }
     var source = try scan(
-      table, alias.map { Syntax.Alias(name: $0, columns: []) }, withInheritors: !isOnly && event != .insert, in: scope)
+      table, alias.map { Syntax.Alias(name: $0, columns: []) }, withInheritors: !isOnly && (event != .insert || isRead),
+      in: scope)
     guard let scan = source.ranges[0].scan else { preconditionFailure("the range of a table has its scan") }
-    if case .view(let view) = relation, event != .insert {
+    if case .view(let view) = relation, event != .insert || isRead {
       let (plan, ids) = try expand(view, as: scan.alias, depth: scope.depth)
       source.plan = plan.projecting(zip(scan.columns, ids).map { Projection(column: $0, value: reference($1)) })
     }
@@ -126,7 +127,8 @@ extension Binder {
   }
 
   private func target(
-    through named: ViewDescriptor, for event: TriggerEvent, alias: String?, in outer: Scope, isChecked: Bool
+    through named: ViewDescriptor, for event: TriggerEvent, alias: String?, in outer: Scope, isChecked: Bool,
+    isRead: Bool
   )
     throws -> ModificationTarget
   {
@@ -141,7 +143,7 @@ extension Binder {
     let (inner, reference) = try relation(name, hasAlias: innerAlias != nil)
     var target = try target(
       inner, isOnly: name.isOnly, for: event, alias: innerAlias?.name ?? name.name, in: scope,
-      isChecked: isChecked || named.checkOption == .cascaded)
+      isChecked: isChecked || named.checkOption == .cascaded, isRead: isRead)
     let source = try naming(target.source, of: inner, reference, name, innerAlias)
     scope.add(source.ranges, visible: source.visible)
     let values: [Expression] = try bind(select.targets, in: scope, clause: .select).map {

@@ -98,6 +98,9 @@ extension Binder {
     if recorder != nil, JSONPath.hasNewerSyntax(in: type == .jsonpath ? literal : value, of: type) {
       try noteNewConstruct("newer syntax of jsonpath")
     }
+    if recorder != nil || isCheckingBody, (type.element ?? type).isNumber, NumberSpelling.isNewer(literal.bytes) {
+      try noteNewFeature("a number with underscores or in a base other than 10")
+    }
     recorder?.note(literal: literal.bytes, at: location, readAs: type, modifier: modifier, value: value)
     if type.namesObject, literal.bytes.first?.isDigit == false {
       if type == .regclass {

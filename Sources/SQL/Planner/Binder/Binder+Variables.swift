@@ -49,6 +49,11 @@ extension Binder {
     return try parts[length...].reduce(parameter(for: variable)) { try field(named: $1, of: $0) }
   }
 
+  /// Whether the routine has a variable with this name, even one that cannot be used yet.
+  func hasVariable(named name: String) -> Bool {
+    do { return try visibleVariables?.variable(named: [name]) != nil } catch { return true }
+  }
+
   /// Returns whether `name.*` means a variable.
   func isRowVariable(_ name: [String], in scope: Scope) throws -> Bool {
     guard let resolver = visibleVariables, !name.isEmpty, try scope.range(named: name, at: -1) == nil else {

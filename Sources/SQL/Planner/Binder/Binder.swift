@@ -56,9 +56,9 @@ package final class Binder {
   var hasTransientValues = false
   /// Set while the text of a new view, policy or standard body is bound.
   package var recorder: DefinitionRecorder?
-  /// Whether some index must match the target of ON CONFLICT. False while the body of a new routine is checked, because a dump
-  /// adds the keys after the routines. Such a plan must not be run.
-  package var requiresArbiter = true
+  /// Whether the body of a new routine is being checked. No index then has to match the target of ON CONFLICT, because a dump adds
+  /// the keys after the routines. Such a plan must not be run.
+  package var isCheckingBody = false
   /// Whether a parameter beyond `parameterTypes` extends that list.
   package var acceptsNewParameters = true
   var volatileCalls = VolatileCalls()

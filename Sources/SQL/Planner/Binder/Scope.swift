@@ -21,6 +21,8 @@ package final class Scope {
     var relation: OID?
     /// Set if an outer join can replace its row with nulls: a column that is null exactly then.
     var presence: ColumnID?
+    /// For `old` and `new` in RETURNING: an expression that is null exactly if there is no such row.
+    var presenceTest: Expression?
     /// Whether it is a function with one column, for which the alias also stands.
     var isScalar = false
     var isSubquery = false
@@ -87,6 +89,8 @@ package final class Scope {
     var isInsertedRow = false
     /// The columns of SEARCH and CYCLE in a work table. `*` omits them, and they follow the select list.
     var carriedColumns: [ColumnID] = []
+    /// The value of `merge_action()`. Set once the RETURNING list of MERGE is reached.
+    var mergeAction: Expression?
 
     init(depth: Int) { self.depth = depth }
 
@@ -113,6 +117,8 @@ package final class Scope {
   var queries: [NamedQuery] = []
   /// The innermost query of this WITH clause whose definition is being bound.
   var currentQuery: NamedQuery?
+  /// Set while RETURNING is bound. It is called with `old` or `new` if no item has that name.
+  var rowVersion: ((String) throws -> Range?)?
 
   package init(parent: Scope? = nil, level: Level? = nil) {
     self.parent = parent
@@ -147,7 +153,8 @@ package final class Scope {
       }
       if let match = matches.first { return match }
     }
-    return nil
+    guard qualifiers == ["old"] || qualifiers == ["new"] else { return nil }
+    return try chain.compactMap { $0.rowVersion }.first?(qualifiers[0])
   }
 
   /// Throws 42P01 if there is no such item.
@@ -169,10 +176,13 @@ package final class Scope {
 
   /// Throws 42712 if two items have the same name.
   static func checkAliases(_ first: [Range], _ second: [Range]) throws {
+    // A subquery without an alias has an empty name.
     for range in second
-    where first.contains(where: {
-      $0.alias == range.alias && ($0.schema == nil || range.schema == nil || $0.schema == range.schema)
-    }) {
+    where !range.alias.isEmpty
+      && first.contains(where: {
+        $0.alias == range.alias && ($0.schema == nil || range.schema == nil || $0.schema == range.schema)
+      })
+    {
       throw SQLError(.duplicateAlias, "table name \"\(range.alias)\" specified more than once")
     }
   }

@@ -73,6 +73,9 @@ package struct CollationBinder {
     if name == "text_larger" || name == "text_smaller", let collator = try collator(of: arguments) {
       return CollatedFunctions.choosing(function, collator)
     }
+    if name == "array_sort", let collator = try collator(of: arguments) {
+      return ArrayOrder.sorting(like: function, by: collator)
+    }
     let variants =
       function.parameters.contains(.int4) && name == "substring" ? nil : Self.variants[ObjectIdentifier(function)]
     let compares: Bool =

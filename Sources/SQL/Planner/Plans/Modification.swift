@@ -34,6 +34,8 @@ package struct Modification {
   package var viewEvent: TriggerEvent?
   /// Set for MERGE, which has no `values`.
   package var merge: [MergeAction]?
+  package var markers = MergeMarkers()
+  package var changeColumns = ChangeColumns()
   /// Set for a partitioned table or a hierarchy. Then `triggers` has only those for the statement, and the leaves compute the generated columns.
   package var partitions: PartitionTree?
   /// The conditions of views that each new row must satisfy.
@@ -46,7 +48,7 @@ package struct Modification {
   /// One column for each of the table's.
   package var columns: [ColumnID] { rules.columns }
   var newColumns: [ColumnID] {
-    let visible = partitions.map { $0.columns + [$0.tableOID] } ?? columns
+    let visible = (partitions.map { $0.columns + [$0.tableOID] } ?? columns) + changeColumns.all
     return returnedHiddenColumns.map { visible + $0.all } ?? visible
   }
   /// The positions of the columns whose values an UPDATE or a DO UPDATE keeps.
@@ -89,7 +91,7 @@ package struct Modification {
   package var usedColumns: [ColumnID] {
     let stored: [ColumnID] = source.map { [$0.keyColumn, $0.rowColumn] } ?? []
     let usesRows = triggers?.usesRows == true || isRouted || isIntercepted || !viewChecks.isEmpty
-    return usesRows ? stored + columns : stored
+    return usesRows ? stored + columns + markers.columns : stored + changeColumns.old.map(\.column)
   }
 
   func updating(_ update: (Expression) throws -> Expression) rethrows -> Modification {

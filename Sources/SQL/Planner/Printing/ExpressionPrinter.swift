@@ -148,6 +148,7 @@ struct ExpressionPrinter {
   // MARK: - Calls
 
   private func call(_ syntax: Syntax.Call) throws -> Expression {
+    if let action = try binder.mergeAction(syntax, in: scope) { return action }
     var simplified = syntax
     // Only the text of a window matters here.
     if syntax.window != nil { simplified.window = .empty }
@@ -207,6 +208,7 @@ struct ExpressionPrinter {
     case ("timezone", 2):
       return try
         "(\(printer.text(arguments[1], within: .cast)) AT TIME ZONE \(printer.text(arguments[0], within: .cast)))"
+    case ("timezone", 1): return "(\(try printer.text(arguments[0], within: .cast)) AT LOCAL)"
     case ("overlaps", 4): return "((\(separated(by: [", ", ") OVERLAPS (", ", "]))))"
     case ("is_normalized", 1...2):
       return "(\(try printer.text(arguments[0], within: .cast)) IS\(normalForm(after: " ")) NORMALIZED)"

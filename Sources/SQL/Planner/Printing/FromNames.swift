@@ -53,6 +53,9 @@ final class FromItem {
   /// The types in a column definition list.
   var columnTypes: [String] = []
 
+  /// The name under which a subquery without an alias is shown.
+  static let unnamedSubquery = "unnamed_subquery"
+
   /// Chooses a name that no other item of this or an enclosing query has, and adds it to the surroundings.
   init(_ syntax: Syntax.Source, _ printer: QueryPrinter, _ surroundings: inout QueryPrinter.Surroundings) throws {
     try StackGuard.check()
@@ -77,7 +80,8 @@ final class FromItem {
     }
     writtenName = alias?.name ?? writtenName
     guard let preferred = alias?.name ?? relation?.current.identity.name ?? writtenName else { return }
-    let unique = FromNames.unique(preferred, among: Set(surroundings.rangeNames))
+    let unique = FromNames.unique(
+      preferred.isEmpty ? Self.unnamedSubquery : preferred, among: Set(surroundings.rangeNames))
     surroundings.rangeNames.append(unique)
     name = unique
   }

@@ -42,12 +42,37 @@ struct ModificationPrinter {
       let join = try from.clause("USING", sources) + expressions.clause("ON", syntax.condition, spaces: 3)
       text = "MERGE INTO \(from.text(target))\(join)\(try clauses.map(mergeClause).joined())"
     }
-    let outputs = try printer.binder.bind(syntax.returning, in: expressions.scope, clause: .select)
+    let outputs = try printer.binder.bind(syntax.returning, in: scopeOfReturning(), clause: .select)
     return PrintedQuery(outputs: outputs) { values in
       let returning: String =
         try outputs.isEmpty ? "" : TextLayout.clause("RETURNING", 2) + select.targets(outputs, values)
       return with + TextLayout.margin + TextLayout.indented(text + returning)
     }
+  }
+
+  private func scopeOfReturning() -> Scope {
+    var scope = expressions.scope
+    if case .merge = syntax.action {
+      scope.level.mergeAction = printer.placeholder(
+        "MERGE_ACTION()", .call, like: Expression(.null, type: .text), in: scope)
+      let sides = sources + [target]
+      scope = Scope(parent: scope.parent, level: scope.level)
+      scope.add(sides.flatMap { $0.ranges }, visible: sides.flatMap { $0.outputs })
+    }
+    let versions = ["old", "new"].map { range(named: $0, in: scope) }
+    scope.rowVersion = { name in versions.first { $0.alias == name } }
+    return scope
+  }
+
+  /// Returns another row of the target, such as `excluded`.
+  private func range(named name: String, in scope: Scope) -> Scope.Range {
+    let columns: [Output] = target.outputs.map {
+      Output(name: $0.name, value: printer.newColumn(named: $0.name, of: name, like: $0.value, in: scope).value)
+    }
+    var range = Scope.Range(alias: name, columns: columns)
+    range.relation = target.ranges.first?.relation
+    range.presence = printer.placeholder(name + ".*", .atom, like: Expression(.null, type: .bool), in: scope).column
+    return range
   }
 
   private func condition() throws -> String {
@@ -150,20 +175,16 @@ struct ModificationPrinter {
       text += try TextLayout.clause("WHERE ", 2) + printer.text(printer.unqualified(expressions.bind(predicate)))
     }
     guard let list = conflict.assignments else { return text + " DO NOTHING" }
-    let excluded: [Output] = target.outputs.map {
-      Output(
-        name: $0.name,
-        value: printer.newColumn(named: $0.name, of: "excluded", like: $0.value, in: expressions.scope).value)
-    }
-    let both = expressions.extended(with: [Scope.Range(alias: "excluded", columns: excluded)], visible: [])
+    let both = expressions.extended(with: [range(named: "excluded", in: expressions.scope)], visible: [])
     return try "\(text) DO UPDATE SET \(assignments(list, both))\(both.clause("WHERE", conflict.condition))"
   }
 
   private func mergeClause(_ clause: Syntax.MergeClause) throws -> String {
+    let side: [FromItem] = clause.match == .sourceOnly ? sources : [target]
     let visible =
-      clause.isMatched
-      ? expressions : independent.extended(with: sources.flatMap { $0.ranges }, visible: sources.flatMap { $0.outputs })
-    var text = TextLayout.clause(clause.isMatched ? "WHEN MATCHED" : "WHEN NOT MATCHED", 3)
+      clause.match == .both
+      ? expressions : independent.extended(with: side.flatMap { $0.ranges }, visible: side.flatMap { $0.outputs })
+    var text = TextLayout.clause("WHEN " + clause.match.rawValue, 3)
     text += try visible.clause("AND", clause.condition, spaces: 4) + TextLayout.clause("THEN ", 4)
     switch clause.action {
     case nil: return text + "DO NOTHING"

@@ -49,14 +49,17 @@ struct CallResolver {
   }
 
   /// The function table has neither names nor arrays for its parameters, so those notations use PostgreSQL's declarations.
-  mutating func addBuiltIns(of table: FunctionTable) {
+  /// A function that PostgreSQL 15 lacks is left out, so that it is called only if none of the user's routines fits.
+  mutating func addBuiltIns(of table: FunctionTable, hasRoutines: Bool) {
+    let newer = PostgresBuiltins.newerFunctions.filter { $0.name == call.name.name }
     guard call.isPositional else {
-      for function in PostgresBuiltins.functions(named: call.name.name) {
+      for function in PostgresBuiltins.functions(named: call.name.name) + (hasRoutines ? [] : newer) {
         if let routine = RoutineDescriptor(builtIn: function) { add(routine) }
       }
       return
     }
-    for candidate in Overloads(name: call.name.name, arguments: arguments, in: table).candidates {
+    for candidate in Overloads(name: call.name.name, arguments: arguments, in: table).candidates
+    where newer.isEmpty || !candidate.function.isNew {
       add(Match(types: candidate.parameters), in: SchemaDescriptor.system.oid)
     }
   }

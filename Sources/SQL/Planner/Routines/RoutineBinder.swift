@@ -62,7 +62,9 @@ struct RoutineBinder {
     var resolver = CallResolver(
       syntax, arguments: arguments.map { $0.type }, includesOutputs: kind == .procedure, searchPath: path)
     let isPinned = binder.isInDefinition && !routines.isEmpty
-    if !isPinned, path.contains(SchemaDescriptor.system.oid) { resolver.addBuiltIns(of: binder.context.functions) }
+    if !isPinned, path.contains(SchemaDescriptor.system.oid) {
+      resolver.addBuiltIns(of: binder.context.functions, hasRoutines: !routines.isEmpty)
+    }
     for routine in routines {
       try binder.context.checkInterrupt()
       resolver.add(routine)

@@ -244,6 +244,7 @@ final class Activation: ProceduralCall {
     let text: String?
     switch item {
     case .rowCount: return TypedDatum(.integer(rowCount), .int8)
+    case .routine: return TypedDatum(.integer(assigner.body.signature.oid), .oid)
     case .context: text = callStack(startingWith: contextLine)
     case .errorContext: text = callStack(startingWith: error?.context ?? "")
     case .state: text = error?.state.code

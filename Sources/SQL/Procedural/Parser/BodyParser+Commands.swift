@@ -239,9 +239,10 @@ extension BodyParser {
       guard let item = Statement.DiagnosticItem(rawValue: tokens.next.text) else {
         throw tokens.error("unrecognized GET DIAGNOSTICS item")
       }
-      guard item == .context || (item != .rowCount) == isStacked else {
+      guard item == .context || (item != .rowCount && item != .routine) == isStacked else {
         throw SQLError(.syntaxError, "diagnostics item \(item.rawValue.uppercased()) is not allowed in \(title)")
       }
+      if item == .routine { try upgradeGate?.reject("PG_ROUTINE_OID") }
       tokens.advance()
       items.append((target, item))
     } while tokens.take(",")

@@ -99,7 +99,7 @@ struct BodyParser {
   }
 
   /// Set while CREATE checks a body that nodes of release 1.1 may have to run.
-  private var upgradeGate: UpgradeGate? { isValidating ? UpgradeGate(nested.session.statement) : nil }
+  var upgradeGate: UpgradeGate? { isValidating ? UpgradeGate(nested.session.statement) : nil }
 
   // MARK: - Blocks
 
@@ -247,10 +247,11 @@ struct BodyParser {
     try nested.session.checkInterrupt()
     let start = tokens.position
     if let parts = try? tokens.qualifiedName() {
-      if tokens.take("%", "type") { return try copiedType(parts) }
+      if tokens.take("%", "type") { return try withBrackets(copiedType(parts)) }
       if tokens.take("%", "rowtype") {
         let catalogNames = try nested.names()
-        return DeclaredType(catalogNames.catalog.rowType(of: try catalogNames.relation(Parser.name(parts))))
+        let relation = try catalogNames.relation(Parser.name(parts))
+        return try withBrackets(DeclaredType(catalogNames.catalog.rowType(of: relation)))
       }
     }
     tokens.position = start
@@ -264,6 +265,22 @@ struct BodyParser {
     try Self.checkIsStorable(type, in: name)
     try upgradeGate?.check(types: [type])
     return DeclaredType(type, modifier: modifier)
+  }
+
+  /// Reads ARRAY or brackets after %TYPE or %ROWTYPE. As elsewhere, their sizes are ignored, and so is a type that is an array already.
+  private mutating func withBrackets(_ declared: DeclaredType) throws -> DeclaredType {
+    var isArray = tokens.take("array")
+    while tokens.take("[") {
+      isArray = true
+      if tokens.next.text.utf8.first?.isDigit == true { tokens.advance() }
+      try tokens.expect("]")
+    }
+    guard isArray else { return declared }
+    try upgradeGate?.reject("an array of %TYPE or %ROWTYPE")
+    guard !declared.type.isPlainArray else { return declared }
+    let type = try declared.type.arrayType()
+    try Self.checkIsStorable(type, in: type.displayName)
+    return DeclaredType(type, modifier: declared.modifier)
   }
 
   /// Resolves the name before %TYPE, which is that of a variable, a column or a type.

@@ -13,6 +13,8 @@ struct BodySignature {
   /// The name in the context of an error.
   var title = "inline_code_block"
   var kind = Kind.block
+  /// 0 for DO.
+  var oid: OID = 0
   var parameters: [RoutineDescriptor.Parameter] = []
   var result = DeclaredType(.void)
   /// Set if the result is a row with known fields.

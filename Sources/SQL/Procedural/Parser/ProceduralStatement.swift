@@ -176,7 +176,7 @@ final class ProceduralStatement {
   }
 
   enum DiagnosticItem: String {
-    case rowCount = "row_count", context = "pg_context"
+    case rowCount = "row_count", context = "pg_context", routine = "pg_routine_oid"
     case state = "returned_sqlstate", message = "message_text"
     case detail = "pg_exception_detail", hint = "pg_exception_hint", errorContext = "pg_exception_context"
     case column = "column_name", constraint = "constraint_name", datatype = "pg_datatype_name"

@@ -146,7 +146,7 @@ package final class SessionAccess {
       return cached.principal
     }
     let isAllowed =
-      identity.user == identity.loginUser || Principal(identity.loginUser, in: policy).isMember(of: identity.user)
+      identity.user == identity.loginUser || Principal(identity.loginUser, in: policy).canSetRole(identity.user)
     let principal = Principal(isAllowed ? identity.user : "", in: policy)
     cached = (principal, identity.loginUser)
     return principal
@@ -190,14 +190,14 @@ package final class SessionAccess {
   /// Requires that the current role can give an object to this one. Throws 42704 if there is no such role.
   package func requireMembership(in role: String) throws {
     guard try currentPolicy().role(named: role) != nil else { throw SQLError.noRole(role) }
-    try require("must be member of role \"\(role)\"") { $0.isMember(of: role) }
+    try require("must be member of role \"\(role)\"") { $0.canSetRole(role) }
   }
 
   /// Requires that the session user can use SET ROLE.
   package func checkSetRole(_ role: String) throws {
     let policy = try currentPolicy()
     guard policy.role(named: role) != nil else { throw SQLError.noRole(role, state: .invalidParameterValue) }
-    guard Principal(identity.sessionUser, in: policy).isMember(of: role) else {
+    guard Principal(identity.sessionUser, in: policy).canSetRole(role) else {
       throw SQLError(.insufficientPrivilege, "permission denied to set role \"\(role)\"")
     }
   }

@@ -300,7 +300,7 @@ package final class Session {
       let value = bytes.part(range.lowerBound, range.count)
       let parsed =
         formats.isBinary(position)
-        ? try BinaryFormat.parse(untrusted: value, as: type)
+        ? try BinaryFormat.receive(value, as: type, state)
         : try TextFormat.parse(untrusted: value, as: type, state)
       return type.hasDomains ? try admit(parsed, as: type) : parsed
     }

@@ -76,7 +76,7 @@ package struct ResultRows {
     if let inPlace, let format = inPlace.formats[column] {
       format.append(row: row, in: inPlace.zone, to: &out)
     } else if formats.isBinary(column) {
-      try BinaryFormat.append(self[row, column], as: columns[column].type, to: &out)
+      try BinaryFormat.send(self[row, column], as: columns[column].type, to: &out)
     } else {
       try TextFormat.append(self[row, column], as: columns[column].type, to: &out, context)
     }

@@ -405,15 +405,18 @@ final class StatementDispatcher {
       try session.node.perform(.refreshDirectory)
       let (plan, table, targets) = try withCatalog {
         let binder = Binder(session.statement, names: try session.names())
-        let (plan, table, positions) = try binder.bindCopy(into: name, columns: columns, where: copy.condition)
+        let (plan, table, positions) = try binder.bindCopy(
+          into: name, columns: columns, where: copy.condition, marksDefaults: options.defaultMarker != nil)
         try session.access.authorize(plan, of: statement)
         try session.transaction.prepare(for: plan)
         try session.transaction.checkPreconditions()
         return (plan, table, positions.map { table.columns[$0] })
       }
       progress.begin(isInput: true, table: table.oid)
-      let reader = try CopyReader(options, into: table, columns: targets, client, progress, memory: session.memory)
-      return try Execution(plan, parameters: [], input: reader, session.statement).count
+      let reader = try CopyReader(options, into: table, columns: targets, client, progress, session)
+      let count = try Execution(plan, parameters: [], input: reader, session.statement).count
+      reader.skipped?.report()
+      return count
     }
   }
 

@@ -9,6 +9,9 @@ struct CopyOptions {
   /// Whether the first line has the names of the columns, and whether they are checked.
   enum Header { case absent, present, matched }
 
+  /// Which notices report the rows that ON_ERROR skips: none, their number, or also each of them.
+  enum Verbosity: String { case silent, `default`, verbose }
+
   private(set) var format = Format.text
   private(set) var delimiter = UInt8(ascii: "\t")
   private(set) var null = Array("\\N".utf8)
@@ -17,16 +20,20 @@ struct CopyOptions {
   private(set) var escape = UInt8(ascii: "\"")
   /// Set if the data is not UTF-8.
   private(set) var transcoder: Transcoder?
+  /// The text of a field that stands for the column's default.
+  private(set) var defaultMarker: [UInt8]?
+  /// Whether rows with invalid values are skipped, and how many of them at most.
+  private(set) var skipsInvalidRows = false
+  private(set) var rejectLimit: Int?
+  private(set) var verbosity = Verbosity.default
   private let given: [Syntax.Option]
 
   /// The start of binary data. Flags and the length of a header extension follow, each in four bytes.
   static let binarySignature: [UInt8] = Array("PGCOPY\n".utf8) + [0xFF, 0x0D, 0x0A, 0]
   private static let names = [
     "format", "freeze", "encoding", "delimiter", "null", "header", "quote", "escape", "force_quote", "force_not_null",
-    "force_null",
+    "force_null", "default", "on_error", "reject_limit", "log_verbosity",
   ]
-  /// The options that PostgreSQL 16 and 17 have added.
-  private static let newerNames = ["default", "log_verbosity", "on_error"]
 
   init(_ options: [Syntax.Option], direction: Syntax.Copy.Direction, clientEncoding: Transcoder? = nil) throws {
     transcoder = clientEncoding
@@ -43,6 +50,8 @@ struct CopyOptions {
     guard format != .csv || !null.contains(quote) else {
       throw Self.unavailable("CSV quote character must not appear in the NULL specification")
     }
+    try readDefaultMarker(isInput: isInput)
+    try readErrorHandling(isInput: isInput)
   }
 
   private func option(_ name: String) -> Syntax.Option? { given.first { $0.name == name } }
@@ -58,9 +67,6 @@ struct CopyOptions {
   /// FREEZE is accepted and has no effect, because it only tunes PostgreSQL's storage.
   private func checkNames() throws {
     for (position, option) in given.enumerated() {
-      guard !Self.newerNames.contains(option.name) else {
-        throw SQLError.unsupported("the COPY option \(option.name.uppercased())", at: option.location)
-      }
       guard Self.names.contains(option.name) else {
         throw SQLError(.syntaxError, "option \"\(option.name)\" not recognized", at: option.location)
       }
@@ -134,6 +140,44 @@ struct CopyOptions {
         throw Self.unavailable("COPY \(Self.words(of: name)) only available using COPY \(isForInput ? "FROM" : "TO")")
       }
     }
+  }
+
+  private mutating func readDefaultMarker(isInput: Bool) throws {
+    guard let marker = value(of: "default").map({ Array($0.utf8) }) else { return }
+    guard format != .binary else { throw SQLError(.syntaxError, "cannot specify DEFAULT in BINARY mode") }
+    guard !marker.contains(where: { $0.is("\n") || $0.is("\r") }) else {
+      throw SQLError.invalidParameter("COPY default representation cannot use newline or carriage return")
+    }
+    guard isInput else { throw Self.unavailable("COPY DEFAULT cannot be used with COPY TO") }
+    guard !marker.contains(delimiter), format != .csv || !marker.contains(quote) else {
+      throw Self.unavailable("the delimiter and the quote character must not appear in the DEFAULT specification")
+    }
+    guard marker != null else { throw Self.unavailable("the NULL and DEFAULT specifications cannot be the same") }
+    defaultMarker = marker
+  }
+
+  private mutating func readErrorHandling(isInput: Bool) throws {
+    if let action = value(of: "on_error")?.asciiLowercased {
+      guard isInput else { throw SQLError.invalidParameter("COPY ON_ERROR cannot be used with COPY TO") }
+      guard action == "stop" || action == "ignore" else {
+        throw SQLError.invalidParameter("COPY ON_ERROR \"\(action)\" not recognized")
+      }
+      skipsInvalidRows = action == "ignore"
+    }
+    guard format != .binary || !skipsInvalidRows else {
+      throw SQLError(.syntaxError, "only ON_ERROR STOP is allowed in BINARY mode")
+    }
+    if let name = value(of: "log_verbosity") {
+      guard let known = Verbosity(rawValue: name.asciiLowercased) else {
+        throw SQLError.invalidParameter("COPY LOG_VERBOSITY \"\(name)\" not recognized")
+      }
+      verbosity = known
+    }
+    guard let text = value(of: "reject_limit") else { return }
+    let limit = try TextFormat.integer(Array(text.utf8), as: .int8)
+    guard limit > 0 else { throw SQLError.invalidParameter("REJECT_LIMIT (\(limit)) must be greater than zero") }
+    guard skipsInvalidRows else { throw SQLError.invalidParameter("COPY REJECT_LIMIT requires ON_ERROR IGNORE") }
+    rejectLimit = Int(limit)
   }
 
   private func requireCSV(for name: String) throws {

@@ -14,6 +14,8 @@ final class CopyReader: FieldSource {
   let isBinary: Bool
   let locator: CopyLocator
   private(set) var batch = FieldBatch()
+  let marksDefaults: Bool
+  let skipped: SkippedRows?
   private let input: CopyInput
   private let decoder: any CopyDecoder
   private let progress: CopyProgress
@@ -27,8 +29,10 @@ final class CopyReader: FieldSource {
   /// Asks the client for the data.
   init(
     _ options: CopyOptions, into table: TableDescriptor, columns: [ColumnDescriptor], _ client: any SessionClient,
-    _ progress: CopyProgress, memory: MemoryAccount
+    _ progress: CopyProgress, _ session: SessionState
   ) throws {
+    marksDefaults = options.defaultMarker != nil
+    skipped = options.skipsInvalidRows ? SkippedRows(options, session.notices) : nil
     self.columns = columns
     self.progress = progress
     isBinary = options.format == .binary
@@ -36,14 +40,21 @@ final class CopyReader: FieldSource {
     if isBinary, options.transcoder != nil, columns.contains(where: { Transcoder.affectsBinaryForm(of: $0.type) }) {
       throw SQLError.unsupported("binary COPY FROM of text in an encoding other than UTF8")
     }
-    input = CopyInput(client, transcoder: isBinary ? nil : options.transcoder, memory: memory)
+    input = CopyInput(client, transcoder: isBinary ? nil : options.transcoder, memory: session.memory)
     if isBinary {
       decoder = BinaryCopyDecoder(input, locator)
     } else {
-      decoder = try TextCopyDecoder(input, options, into: table, locator)
+      let catalog = session.cachedNames.catalog
+      let hasDefault: [Bool] = columns.map { column in
+        let ofDomain = column.type.isDomain ? catalog.typeDescriptor(column.type.oid)?.columns.first : nil
+        return column.defaultValue != nil || ofDomain?.defaultValue != nil
+      }
+      decoder = try TextCopyDecoder(input, options, into: table, hasDefault: hasDefault, locator)
     }
     try client.beginCopy(isInput: true, isBinary: isBinary, columnCount: columns.count)
   }
+
+  var skippedRows: (any SkippedRowLog)? { skipped }
 
   func read(wanted: Int) throws -> Bool {
     rowCount += batch.count

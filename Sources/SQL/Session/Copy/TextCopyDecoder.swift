@@ -18,6 +18,9 @@ final class TextCopyDecoder: CopyDecoder {
   private let isNullIfQuoted: [Bool]
   private let forcesAnyColumn: Bool
   private let null: UnsafeRawBufferPointer
+  private let hasDefault: [Bool]
+  /// The positions, among the batch's fields, of the current row's default markers.
+  private var defaults: [Int] = []
   private var scanner: CopyLineScanner
   private var expectsHeader: Bool
   /// The start of a line that its decoded fields overwrite. It is longer than what an error quotes.
@@ -26,7 +29,10 @@ final class TextCopyDecoder: CopyDecoder {
   /// The fields of a header are counted up to this number, for an error's message.
   private static var headerFieldsMax: Int { 10_000 }
 
-  init(_ input: CopyInput, _ options: CopyOptions, into table: TableDescriptor, _ locator: CopyLocator) throws {
+  init(
+    _ input: CopyInput, _ options: CopyOptions, into table: TableDescriptor, hasDefault: [Bool], _ locator: CopyLocator
+  ) throws {
+    self.hasDefault = hasDefault
     self.input = input
     self.options = options
     self.locator = locator
@@ -60,7 +66,7 @@ final class TextCopyDecoder: CopyDecoder {
           if options.header == .matched { try checkHeader(bytes, length: line.length) }
         } else if !line.isLast || line.length > 0 {
           batch.origins.append(FieldBatch.Origin(line: scanner.number, text: text))
-          try appendRow(bytes, length: line.length, to: &batch.fields)
+          try appendRow(bytes, length: line.length, to: &batch)
           batch.count += 1
         }
       } catch let error as SQLError { throw locator.locate(error, line: scanner.number, text: text) }
@@ -93,22 +99,35 @@ final class TextCopyDecoder: CopyDecoder {
   // MARK: - Rows
 
   /// `bytes` continues after the line, which lets the searches read whole blocks.
-  private func appendRow(_ bytes: UnsafeRawBufferPointer, length: Int, to fields: inout [UnsafeRawBufferPointer?])
-    throws
-  {
+  private func appendRow(_ bytes: UnsafeRawBufferPointer, length: Int, to batch: inout FieldBatch) throws {
     if width == 0, length == 0 { return }
-    let first = fields.count
+    let first = batch.fields.count
     do {
-      try split(bytes, length: length, countMax: width + 1, into: &fields)
-      guard fields.count - first <= width else { throw Self.badFormat("extra data after last expected column") }
+      try split(bytes, length: length, countMax: width + 1, marker: options.defaultMarker, into: &batch.fields)
+      guard batch.fields.count - first <= width else { throw Self.badFormat("extra data after last expected column") }
+      if !defaults.isEmpty { try markDefaults(in: &batch, from: first) }
     } catch {
-      fields.removeLast(fields.count - first)
+      batch.fields.removeLast(batch.fields.count - first)
       throw error
     }
-    if forcesAnyColumn { forceNulls(in: &fields, from: first) }
+    if forcesAnyColumn { forceNulls(in: &batch.fields, from: first) }
+    guard batch.fields.count - first < width else { return }
     // The fields that the row has are converted before this is reported.
-    guard fields.count - first == width else {
-      throw Self.badFormat("missing data for column \"\(locator.columns[fields.count - first])\"")
+    guard options.skipsInvalidRows || options.defaultMarker != nil else {
+      throw locator.missingData(in: batch.fields.count - first)
+    }
+    batch.marks[batch.fields.count] = .missing
+    batch.fields += repeatElement(nil, count: first + width - batch.fields.count)
+  }
+
+  private func markDefaults(in batch: inout FieldBatch, from first: Int) throws {
+    for position in exchange(&defaults, with: []) {
+      guard hasDefault[position - first] else {
+        throw SQLError(
+          .badCopyFileFormat, "unexpected default marker in COPY data",
+          detail: "Column \"\(locator.columns[position - first])\" has no default value.")
+      }
+      batch.marks[position] = .defaultValue
     }
   }
 
@@ -139,9 +158,10 @@ final class TextCopyDecoder: CopyDecoder {
 
   // MARK: - Fields
 
-  /// Appends the first `countMax` fields of a line. A null is nil.
+  /// Appends the first `countMax` fields of a line. A null is nil, and so is a field that is written as `marker`.
   private func split(
-    _ bytes: UnsafeRawBufferPointer, length: Int, countMax: Int, into fields: inout [UnsafeRawBufferPointer?]
+    _ bytes: UnsafeRawBufferPointer, length: Int, countMax: Int, marker: [UInt8]? = nil,
+    into fields: inout [UnsafeRawBufferPointer?]
   ) throws {
     let isCSV = options.format == .csv
     let delimiter = options.delimiter
@@ -149,7 +169,11 @@ final class TextCopyDecoder: CopyDecoder {
     var start = 0
     for _ in 0..<countMax {
       var end = bytes.firstOffset(from: start, to: length) { $0.lanes(delimiter) .| $0.lanes(special) }
-      if end < length, bytes[end] == special {
+      if let marker, isField(marker, at: start, of: bytes.part(0, length)) {
+        defaults.append(fields.count)
+        fields.append(nil)
+        end = start + marker.count
+      } else if end < length, bytes[end] == special {
         var field = FieldDecoder(bytes, from: start, to: length, into: try input.scratch(at: start))
         fields.append(isCSV ? try unquote(&field) : try unescape(&field))
         end = field.offset
@@ -160,6 +184,11 @@ final class TextCopyDecoder: CopyDecoder {
       guard end < length else { return }
       start = end + 1
     }
+  }
+
+  @inline(never) private func isField(_ marker: [UInt8], at start: Int, of line: UnsafeRawBufferPointer) -> Bool {
+    let end = start + marker.count
+    return line[start...].starts(with: marker) && (end == line.count || line[end] == options.delimiter)
   }
 
   /// Decodes a field of the text format, and stops at its delimiter. Throws 22021.

@@ -42,7 +42,10 @@ struct ExplainOptions {
     case "rules": showsRules = try isOn()
     case "timing": timing = try isOn()
     case "summary": summary = try isOn()
-    case "wal": if try isOn() { throw SQLError.unsupported("the EXPLAIN option WAL", at: option.location) }
+    case "serialize" where option.values == ["none"] || option.values == ["off"]: break
+    case "wal", "memory", "generic_plan", "serialize":
+      guard try option.name == "serialize" || isOn() else { break }
+      throw SQLError.unsupported("the EXPLAIN option \(option.name.uppercased())", at: option.location)
     case "format":
       guard let name = option.values.first else { throw SQLError(.syntaxError, "format requires a parameter") }
       guard let named = Format(rawValue: name) else {

@@ -78,7 +78,7 @@ private final class SQLBody: CompiledRoutine {
       columns = nil
       guard statement.kind != .utility, let syntax = statement.syntax else { continue }
       columns = try statements.binding(statement, signature) { binder in
-        binder.requiresArbiter = false
+        binder.isCheckingBody = true
         return try binder.bind(syntax).result
       }
     }

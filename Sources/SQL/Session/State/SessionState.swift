@@ -41,6 +41,7 @@ package final class SessionState: CatalogContext {
 
   /// The generator of `random()` after `setseed`. It is never used for secrets or UUIDs.
   package var seededRandom: SeededRandom?
+  package var orderedUUIDs = OrderedUUIDs()
   package var currentTransaction: SQLTransaction?
 
   private(set) lazy var regularExpressions = RegularExpressionCache(memory)
@@ -228,6 +229,8 @@ package final class SessionState: CatalogContext {
   package func require(_ version: ClusterVersion, for feature: String) throws {
     try node.require(version, for: feature)
   }
+
+  package func requireInfiniteIntervals() throws { try require(.third, for: "An infinite interval") }
 
   package func oid(named name: String, as type: SQLType) throws -> OID {
     try node.engine.builtIns.oid(named: name, as: type, using: nil, self)

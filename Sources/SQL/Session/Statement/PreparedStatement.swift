@@ -286,7 +286,7 @@ package final class PreparedStatement {
     }
     return try binding(session) { binder, syntax in
       // The arbiter of ON CONFLICT can depend on the values of parameters.
-      binder.requiresArbiter = false
+      binder.isCheckingBody = true
       let bound = try binder.bind(syntax)
       if binder.usesCatalog { try session.transaction.requireCurrentCatalog() }
       parameterTypes = binder.parameterTypes

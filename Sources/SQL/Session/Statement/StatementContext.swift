@@ -149,6 +149,8 @@ extension StatementContext: PlanningContext {
   package func require(_ version: ClusterVersion, for feature: String) throws {
     try node.require(version, for: feature)
   }
+
+  package func requireInfiniteIntervals() throws { try require(.third, for: "An infinite interval") }
   package func isSuperuser() throws -> Bool { try session.access.allows(\.isSuperuser) }
   package func makeConstantEvaluator() -> ConstantEvaluator { Evaluator(ExecutionContext(self, parameters: [])).value }
 }

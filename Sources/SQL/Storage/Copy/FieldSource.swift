@@ -10,9 +10,24 @@ package protocol FieldSource: AnyObject {
   var locator: CopyLocator { get }
   /// The rows of the last `read`. Their memory is valid until the next one.
   var batch: FieldBatch { get }
+  /// Whether fields can be marked as defaults. The plan then has a Boolean column for each field, after those of the values.
+  var marksDefaults: Bool { get }
+  /// Set if rows with invalid values are skipped.
+  var skippedRows: (any SkippedRowLog)? { get }
 
   /// Replaces `batch` with up to `wanted` rows. Returns false at the end. It must not be called after a batch with a failure.
   func read(wanted: Int) throws -> Bool
+}
+
+extension FieldSource {
+  package var marksDefaults: Bool { false }
+  package var skippedRows: (any SkippedRowLog)? { nil }
+}
+
+/// Learns of the rows that COPY FROM skips.
+package protocol SkippedRowLog: AnyObject {
+  /// `text` is the invalid field, or nil for a null. Throws 22P02 if too many rows have been skipped.
+  func noteSkipped(line: Int, column: String, text: [UInt8]?) throws
 }
 
 /// Some rows of a `FieldSource`, optionally followed by the start of a malformed row.
@@ -30,10 +45,19 @@ package struct FieldBatch {
     }
   }
 
+  /// What a nil field means if it is not a null.
+  package enum Mark {
+    case defaultValue
+    /// The line has too few fields. That is an error unless an earlier field makes COPY skip the row.
+    case missing
+  }
+
   /// The number of complete rows.
   package var count = 0
   /// One row after the other. A null is nil.
   package var fields: [UnsafeRawBufferPointer?] = []
+  /// By the position in `fields`. Never iterated.
+  package var marks: [Int: Mark] = [:]
   /// One for each row that is complete or has a field.
   package var origins: [Origin] = []
   /// The error that follows the last field.
@@ -45,6 +69,7 @@ package struct FieldBatch {
     count = 0
     fields.removeAll(keepingCapacity: true)
     origins.removeAll(keepingCapacity: true)
+    if !marks.isEmpty { marks = [:] }
   }
 }
 
@@ -59,6 +84,10 @@ package struct CopyLocator {
   package init(table: String, columns: [String]) {
     self.table = table
     self.columns = columns
+  }
+
+  package func missingData(in column: Int) -> SQLError {
+    SQLError(.badCopyFileFormat, "missing data for column \"\(columns[column])\"")
   }
 
   /// `text` is that of the field if there is a `column`, and otherwise that of the line.

@@ -84,13 +84,13 @@ final class ColumnMapping {
       value = try change.message[range].withUnsafeBytes {
         try TextFormat.parse(untrusted: $0, as: column.type, context)
       }
-    case .binary(let range): value = try binaryValue(Array(change.message[range]), of: column)
+    case .binary(let range): value = try binaryValue(Array(change.message[range]), of: column, context)
     }
     guard column.modifier >= 0 else { return value }
     return try TypeModifier.apply(column.modifier, to: value, of: column.type, isExplicit: false)
   }
 
-  private func binaryValue(_ original: [UInt8], of column: Column) throws -> Datum {
+  private func binaryValue(_ original: [UInt8], of column: Column, _ context: any TypeContext) throws -> Datum {
     let published = relation.columns[column.source]
     var bytes = original
     do {
@@ -103,7 +103,7 @@ final class ColumnMapping {
         // The third word of an array is the source's OID of its element type.
         bytes.patch(element.oid.bigEndian, at: 8)
       }
-      return try bytes.withUnsafeBytes { try BinaryFormat.parse(untrusted: $0, as: column.type) }
+      return try bytes.withUnsafeBytes { try BinaryFormat.receive($0, as: column.type, context) }
     } catch var error as SQLError {
       error.hint = "Run ALTER SUBSCRIPTION … SET (binary = false)."
       throw error

@@ -2,7 +2,7 @@ import FSCPgQuery
 import FSSQLTypes
 
 /// Finds the syntax that PostgreSQL 16 and 17 have added. Release 1.1 cannot parse it, so it is not stored before cluster version 3
-/// (Docs/Decisions/0227). Every such feature stays listed here, also once `Parser` converts it.
+/// (Docs/Decisions/0227).
 struct NewerSyntax {
   private let text: [UInt8]
   /// Some new spellings give the same tree as an old one. Only the statements that have such spellings are scanned.
@@ -21,7 +21,7 @@ struct NewerSyntax {
   /// Returns the name of one feature, or nil if the tree has none.
   static func find(in tree: ParseTree, of text: [UInt8]) -> String? {
     var syntax = NewerSyntax(text)
-    var found: String?
+    var found = syntax.numberFeature()
     tree.walk(
       nodes: { pointer in
         guard found == nil else { return }
@@ -31,13 +31,10 @@ struct NewerSyntax {
     return found
   }
 
-  /// Throws 0A000 for a feature that `Parser` does not convert.
-  static func reject(in tree: ParseTree, of text: [UInt8]) throws {
-    var syntax = NewerSyntax(text)
-    try tree.walk(nodes: { node in
-      guard let feature = syntax.queryFeature(node.pointee) ?? syntax.commandFeature(node.pointee) else { return }
-      throw SQLError.unsupported(feature)
-    })
+  private mutating func numberFeature() -> String? {
+    let numbers = tokens.list.filter { $0.kind == PG_QUERY__TOKEN__ICONST || $0.kind == PG_QUERY__TOKEN__FCONST }
+    let isNewer = numbers.contains { [text] in NumberSpelling.isNewer(text[$0.range]) }
+    return isNewer ? "a number with underscores or in a base other than 10" : nil
   }
 
   private static func jsonFeature(_ node: PgQuery__Node) -> String? {

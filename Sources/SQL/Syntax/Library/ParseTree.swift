@@ -7,13 +7,12 @@ struct ParseTree {
 
   private let root: UnsafeMutablePointer<PgQuery__ParseResult>
 
-  /// Parses a text as PostgreSQL 15 does. Throws the grammar's error, or 0A000 for `NewerSyntax`.
+  /// Parses a text as PostgreSQL 15 does. Throws the grammar's error.
   ///
   /// The caller has checked the text's `NestingEstimate`.
   static func parse(_ text: [UInt8], _ longStrings: LongStrings) throws -> ParseTree {
     let tree = try parseWithMarkers(text, longStrings)
     do {
-      try NewerSyntax.reject(in: tree, of: text)
       try longStrings.restore(in: tree)
       return tree
     } catch {

@@ -6,7 +6,7 @@ import FSSQLTypes
 /// - A word that 17 has reserved is masked: its first letter becomes a byte that UTF-8 never contains, so the scanner takes the word
 ///   for a name. The letter is put back in the tree and in messages.
 /// - `E'\v'` is the letter v.
-/// - Tokens that 15 rejects, such as `0x1F`, are rejected.
+/// - A vertical tab is not white space, and `$1a` is an error.
 ///
 /// Every token keeps its location.
 package enum Version15Lexis {
@@ -80,12 +80,7 @@ package enum Version15Lexis {
       if byte.startsWord {
         while text[offset].startsWord || text[offset].isDigit { offset += 1 }
         if mayBeMasked(start..<offset, in: text) { return true }
-      } else if byte.isDigit {
-        if byte.is("0"), text[offset].isRadixLetter { return true }
-        while text[offset].isDigit || text[offset].is(".") || text[offset].lowercased.is("e") { offset += 1 }
-        if text[offset].is("_") { return true }
       } else if byte.is("$") {
-        // The digits are read again, since they are a number if this sign closes a string.
         var end = offset
         while text[end].isDigit { end += 1 }
         if end > offset, text[end].startsWord { return true }
@@ -109,18 +104,12 @@ package enum Version15Lexis {
 
   // MARK: - Tokens that 15 rejects
 
-  /// Throws 0A000 for a form that PostgreSQL has added since 15, and 42601 for `$1a`, which only libpg_query accepts.
+  /// Throws 0A000 for a vertical tab as white space, and 42601 for `$1a`, which only libpg_query accepts.
   package static func check(_ tokens: Tokens, of text: [UInt8]) throws {
-    for (range, kind) in tokens.list {
-      switch kind {
-      case PG_QUERY__TOKEN__ICONST, PG_QUERY__TOKEN__FCONST:
-        guard text[range].contains(where: { $0.is("_") || $0.isRadixLetter }) else { continue }
-        throw SQLError.unsupported("a number with underscores or in a base other than 10", at: range.lowerBound)
-      case PG_QUERY__TOKEN__PARAM where range.upperBound < text.count && text[range.upperBound].startsWord:
-        let token = String(utf8: text[range.lowerBound...range.upperBound])
-        throw SQLError(.syntaxError, "trailing junk after parameter at or near \"\(token)\"", at: range.lowerBound)
-      default: break
-      }
+    for (range, kind) in tokens.list
+    where kind == PG_QUERY__TOKEN__PARAM && range.upperBound < text.count && text[range.upperBound].startsWord {
+      let token = String(utf8: text[range.lowerBound...range.upperBound])
+      throw SQLError(.syntaxError, "trailing junk after parameter at or near \"\(token)\"", at: range.lowerBound)
     }
     guard text.contains(verticalTab) else { return }
     // Outside strings and comments, any other control character is a token.
@@ -155,5 +144,4 @@ package enum Version15Lexis {
 
 extension UInt8 {
   fileprivate var startsWord: Bool { isLetter || self.is("_") || self >= 0x80 }
-  fileprivate var isRadixLetter: Bool { lowercased.is("x") || lowercased.is("o") || lowercased.is("b") }
 }

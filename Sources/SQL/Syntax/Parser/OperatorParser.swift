@@ -15,6 +15,9 @@ enum OperatorParser {
       var options = DefinitionOptions(alter.n_options, alter.options)
       let list = try estimators(in: &options)
       if let other = options.remaining.first {
+        guard !["commutator", "negator", "hashes", "merges"].contains(other) else {
+          throw SQLError.unsupported("changing the attribute \(other.uppercased()) of an operator")
+        }
         throw SQLError(.syntaxError, "operator attribute \"\(other)\" cannot be changed")
       }
       return .setEstimators(try name(alter.opername.pointee), list)

@@ -32,11 +32,11 @@ extension Parser {
       return .dropRoles(roles(specifiers), ifExists: drop.missing_ok != 0)
     case PG_QUERY__NODE__NODE_GRANT_ROLE_STMT:
       let grant = node.grant_role_stmt.pointee
-      // `NewerSyntax` leaves only ADMIN OPTION. PostgreSQL 15 ignores GRANTED BY in REVOKE.
+      // PostgreSQL 15 ignores GRANTED BY in REVOKE.
       return .membership(
         roles: try roleNames(grant.n_granted_roles, grant.granted_roles),
         members: roles(nodes(grant.n_grantee_roles, grant.grantee_roles)), isGrant: grant.is_grant != 0,
-        concernsOption: grant.n_opt > 0, grantor: grant.is_grant != 0 ? grant.grantor.map(role) : nil)
+        try membershipOptions(grant), grantor: grant.is_grant != 0 ? grant.grantor.map(role) : nil)
     case PG_QUERY__NODE__NODE_GRANT_STMT:
       return .grant(try grant(node.grant_stmt.pointee, on: target(node.grant_stmt.pointee)))
     case PG_QUERY__NODE__NODE_ALTER_DEFAULT_PRIVILEGES_STMT:
@@ -102,6 +102,20 @@ extension Parser {
       default: throw unsupported("the option \(name) of a role", element.location)
       }
     }
+  }
+
+  private static func membershipOptions(_ grant: PgQuery__GrantRoleStmt) throws -> MembershipOptions {
+    var result = MembershipOptions()
+    for option in try options(grant.n_opt, grant.opt) {
+      let isOn = option.values == ["true"]
+      switch option.name {
+      case "admin": result.isAdministrator = isOn
+      case "inherit": result.inherits = isOn
+      case "set": result.allowsSetRole = isOn
+      default: throw SQLError(.syntaxError, "unrecognized role option \"\(option.name)\"", at: option.location)
+      }
+    }
+    return result
   }
 
   private static func roleNames(_ count: Int, _ list: NodeList) throws -> [String] {

@@ -72,7 +72,7 @@ extension Parser {
       return try expression(value)
     }
     return Syntax.Statistics(
-      name: try name(words(create.n_defnames, create.defnames)),
+      name: try create.n_defnames == 0 ? nil : name(words(create.n_defnames, create.defnames)),
       kinds: try words(create.n_stat_types, create.stat_types),
       keys: keys, table: try name(relations[0].pointee.range_var), ifNotExists: create.if_not_exists != 0)
   }

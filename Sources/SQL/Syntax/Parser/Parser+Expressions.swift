@@ -79,6 +79,9 @@ extension Parser {
       )
     case PG_QUERY__NODE__NODE_FUNC_CALL:
       return (.call(try call(node.func_call.pointee)), node.func_call.pointee.location)
+    case PG_QUERY__NODE__NODE_MERGE_SUPPORT_FUNC:
+      let location = node.merge_support_func.pointee.location
+      return (.call(Syntax.Call(name: try name(["merge_action"], at: location), arguments: [])), location)
     case PG_QUERY__NODE__NODE_SQLVALUE_FUNCTION:
       return (try keyword(node.sqlvalue_function.pointee), node.sqlvalue_function.pointee.location)
     case PG_QUERY__NODE__NODE_A_INDIRECTION:
@@ -94,7 +97,7 @@ extension Parser {
   private static func constant(_ constant: PgQuery__AConst) throws -> Kind {
     switch constant.val_case {
     case PG_QUERY__A__CONST__VAL_IVAL: .number(String(constant.ival.pointee.ival))
-    case PG_QUERY__A__CONST__VAL_FVAL: .number(string(constant.fval.pointee.fval) ?? "")
+    case PG_QUERY__A__CONST__VAL_FVAL: .number(try number(constant.fval.pointee))
     case PG_QUERY__A__CONST__VAL_BOOLVAL: .bool(constant.boolval.pointee.boolval != 0)
     case PG_QUERY__A__CONST__VAL_SVAL: .string(bytes(constant.sval.pointee.sval))
     case PG_QUERY__A__CONST__VAL_BSVAL:

@@ -48,13 +48,13 @@ extension Parser {
       let identity = change.def.pointee.replica_identity_stmt.pointee
       return .replicaIdentity(string(identity.identity_type) ?? "d", index: string(identity.name))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetStatistics where !name.isEmpty:
-      return .columnProperty(name, .statistics, try word(change.def))
+      return .columnProperty(name, .statistics, try items(change.def).first.map(word) ?? "-1")
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetStorage: return .columnProperty(name, .storage, try word(change.def))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetCompression: return .columnProperty(name, .compression, try word(change.def))
     // These ask for what every relation has anyway.
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropOids,
       PG_QUERY__ALTER_TABLE_TYPE__AT_SetTableSpace where name == "pg_default",
-      PG_QUERY__ALTER_TABLE_TYPE__AT_SetAccessMethod where name == "heap":
+      PG_QUERY__ALTER_TABLE_TYPE__AT_SetAccessMethod where name == "heap" || name.isEmpty:
       return .parameters([])
     default: return nil
     }

@@ -9,13 +9,18 @@ extension Parser {
     return Syntax.Modification(
       with: try with(merge.with_clause), table: try name(merge.relation),
       alias: try alias(merge.relation.pointee.alias)?.name, action: .merge(clauses),
-      from: [try source(merge.source_relation)], condition: try expression(merge.join_condition), returning: [])
+      from: [try source(merge.source_relation)], condition: try expression(merge.join_condition),
+      returning: try targets(merge.n_returning_list, merge.returning_list))
   }
 
   private static func mergeClause(_ when: PgQuery__MergeWhenClause) throws -> Syntax.MergeClause {
-    var clause = Syntax.MergeClause(
-      isMatched: when.match_kind == PG_QUERY__MERGE_MATCH_KIND__MERGE_WHEN_MATCHED,
-      condition: try optionalExpression(when.condition))
+    let match: Syntax.MergeClause.Match =
+      switch when.match_kind {
+      case PG_QUERY__MERGE_MATCH_KIND__MERGE_WHEN_MATCHED: .both
+      case PG_QUERY__MERGE_MATCH_KIND__MERGE_WHEN_NOT_MATCHED_BY_SOURCE: .targetOnly
+      default: .sourceOnly
+      }
+    var clause = Syntax.MergeClause(match: match, condition: try optionalExpression(when.condition))
     switch when.command_type {
     case PG_QUERY__CMD_TYPE__CMD_UPDATE: clause.action = .update(try assignments(when.n_target_list, when.target_list))
     case PG_QUERY__CMD_TYPE__CMD_DELETE: clause.action = .delete

@@ -51,7 +51,7 @@ extension Parser {
         }))
   }
 
-  private static func targets(_ count: Int, _ items: NodeList) throws -> [Syntax.Target] {
+  static func targets(_ count: Int, _ items: NodeList) throws -> [Syntax.Target] {
     try nodes(count, items).map(\.pointee.res_target.pointee).map {
       Syntax.Target(expression: try expression($0.val), name: string($0.name))
     }

@@ -61,7 +61,6 @@ extension Parser {
       throw SQLError.unsupported(
         "COPY with a file or a program on the server", hint: "Use STDIN or STDOUT, or psql's \\copy.")
     }
-    guard copy.query?.pointee.node_case != PG_QUERY__NODE__NODE_MERGE_STMT else { throw unsupported("MERGE in COPY") }
     let options = try options(copy.n_options, copy.options)
     let columns = try words(copy.n_attlist, copy.attlist)
     guard let relation = copy.relation else {
@@ -174,7 +173,10 @@ extension Parser {
   private static func maintenance(_ vacuum: PgQuery__VacuumStmt) throws -> Syntax.Statement {
     let tag = vacuum.is_vacuumcmd != 0 ? "VACUUM" : "ANALYZE"
     // These tune how PostgreSQL removes old versions, which is automatic here.
-    let hints = ["full", "freeze", "disable_page_skipping", "index_cleanup", "process_toast", "truncate", "parallel"]
+    let hints = [
+      "full", "freeze", "disable_page_skipping", "index_cleanup", "process_toast", "process_main", "truncate",
+      "parallel", "skip_database_stats", "only_database_stats",
+    ]
     var analyzes = tag == "ANALYZE"
     for option in try options(vacuum.n_options, vacuum.options) {
       func isOn() throws -> Bool {
@@ -185,6 +187,8 @@ extension Parser {
       }
       switch option.name {
       case "verbose": _ = try isOn()
+      // It limits the part of PostgreSQL's buffer cache that the statement displaces.
+      case "buffer_usage_limit": break
       case "skip_locked": if try isOn() { throw SQLError.unsupported("\(tag) with SKIP_LOCKED", at: option.location) }
       case "analyze" where tag == "VACUUM": analyzes = try isOn()
       case let name where tag == "VACUUM" && hints.contains(name): break

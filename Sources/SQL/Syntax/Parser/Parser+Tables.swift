@@ -67,6 +67,7 @@ extension Parser {
     let type = try definition.type_name == nil ? Syntax.TypeName(name: Syntax.Name(name: "")) : collatedType(definition)
     var column = Syntax.Column(name: name, type: type)
     column.compression = string(definition.compression)
+    column.storage = string(definition.storage_name)
     guard definition.n_fdwoptions == 0 else { throw unsupported("OPTIONS for a column", definition.location) }
     for item in try columnConstraints(definition) {
       func conflict(_ message: String) -> SQLError {
@@ -269,6 +270,7 @@ extension Parser {
     case PG_QUERY__ALTER_TABLE_TYPE__AT_SetIdentity:
       let list = change.def.pointee.list.pointee
       return .setIdentity(try options(list.n_items, list.items))
+    case PG_QUERY__ALTER_TABLE_TYPE__AT_SetExpression: return .setExpression(try expression(change.def))
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropExpression: return .dropExpression(ifExists: change.missing_ok != 0)
     case PG_QUERY__ALTER_TABLE_TYPE__AT_DropIdentity: return .dropIdentity(ifExists: change.missing_ok != 0)
     default: throw unsupported("ALTER TABLE … " + FeatureNames.name(of: change.subtype))

@@ -93,6 +93,8 @@ extension Parser {
     case "T": change = .setDefault(try optionalExpression(alter.def))
     case "N": change = .setNotNull(false)
     case "O": change = .setNotNull(true)
+    case "C" where alter.def.pointee.constraint.pointee.contype == PG_QUERY__CONSTR_TYPE__CONSTR_NOTNULL:
+      change = .setNotNull(true)
     case "C":
       change = .addCheck(try constraint(alter.def.pointee.constraint.pointee, on: nil))
     case "X": change = .dropCheck(string(alter.name) ?? "", ifExists: alter.missing_ok != 0)

@@ -13,7 +13,7 @@ package enum Parser {
   /// The work to count before a text of this length is parsed, which cannot be interrupted (`WorkCounter`).
   package static func work(bytes: Int) -> Int { 8 * bytes }
 
-  /// Returns the statements in valid UTF-8 text. Throws 42601, 0A000 for `NewerSyntax`, or 54000 or 54001
+  /// Returns the statements in valid UTF-8 text. Throws 42601, or 54000 or 54001
   /// if the text is too large or too deeply nested.
   package static func parse(_ text: [UInt8]) throws -> [Syntax.Statement] {
     try parseWithSources(text).map(\.statement)
@@ -115,12 +115,18 @@ package enum Parser {
     text.map { Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))) } ?? []
   }
 
+  /// Returns a number that is not a small integer, in decimal digits. Throws 22003.
+  static func number(_ number: PgQuery__Float) throws -> String {
+    let text = bytes(number.fval)
+    return String(utf8: try NumberSpelling.decimal(text) ?? text)
+  }
+
   /// Returns the text of a node that holds a word, a number or a type's name.
   static func word(_ node: Node) throws -> String {
     switch node.pointee.node_case {
     case PG_QUERY__NODE__NODE_STRING: return string(node.pointee.string.pointee.sval) ?? ""
     case PG_QUERY__NODE__NODE_INTEGER: return String(node.pointee.integer.pointee.ival)
-    case PG_QUERY__NODE__NODE_FLOAT: return string(node.pointee.float_.pointee.fval) ?? ""
+    case PG_QUERY__NODE__NODE_FLOAT: return try number(node.pointee.float_.pointee)
     case PG_QUERY__NODE__NODE_BOOLEAN: return node.pointee.boolean.pointee.boolval != 0 ? "true" : "false"
     case PG_QUERY__NODE__NODE_A_STAR: return "*"
     case PG_QUERY__NODE__NODE_TYPE_NAME:

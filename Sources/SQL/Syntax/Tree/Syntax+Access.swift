@@ -99,8 +99,8 @@ extension Syntax {
     case createRole(String, canLogIn: Bool, [RoleOption])
     case alterRole(RoleName, [RoleOption])
     case dropRoles([RoleName], ifExists: Bool)
-    /// The option is WITH ADMIN OPTION, or ADMIN OPTION FOR.
-    case membership(roles: [String], members: [RoleName], isGrant: Bool, concernsOption: Bool, grantor: RoleName?)
+    /// REVOKE with an option only turns that off.
+    case membership(roles: [String], members: [RoleName], isGrant: Bool, MembershipOptions, grantor: RoleName?)
     /// ALTER GROUP with ADD USER or DROP USER.
     case alterGroup(RoleName, members: [RoleName], adds: Bool)
     case grant(Grant)
@@ -192,4 +192,13 @@ package enum SecurableKind: String, Codable, Sendable {
     case .function: .execute
     }
   }
+}
+
+/// The options of GRANT or REVOKE for a role. Nil stands for one that the statement does not mention.
+package struct MembershipOptions: Sendable, Equatable {
+  package var isAdministrator: Bool?
+  package var inherits: Bool?
+  package var allowsSetRole: Bool?
+
+  package init(isAdministrator: Bool? = nil) { self.isAdministrator = isAdministrator }
 }

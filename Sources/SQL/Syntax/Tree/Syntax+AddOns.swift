@@ -36,7 +36,8 @@ extension Syntax {
   }
 
   package struct Statistics: Sendable {
-    package let name: Name
+    /// Nil if it is to be made from the names of the table and its columns.
+    package let name: Name?
     package let kinds: [String]
     package let keys: [Expression]
     package let table: Name

@@ -81,6 +81,7 @@ extension Syntax {
     package var defaultValue: Expression?
     package var identity: Identity?
     package var compression: String?
+    package var storage: String?
     /// The expression of a generated column.
     package var generation: Expression?
   }
@@ -206,6 +207,7 @@ extension Syntax {
     /// The option `generated` is the character code of `a` or `d`. The others belong to the sequence.
     case setIdentity([Option])
     case dropIdentity(ifExists: Bool)
+    case setExpression(Expression)
     case dropExpression(ifExists: Bool)
   }
 

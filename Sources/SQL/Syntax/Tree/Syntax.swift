@@ -369,7 +369,14 @@ package enum Syntax {
 
   /// A WHEN clause of MERGE.
   package struct MergeClause: Sendable {
-    package var isMatched: Bool
+    /// The rows of the join to which a clause applies. The raw values are the keywords after WHEN.
+    package enum Match: String, CaseIterable, Sendable {
+      case both = "MATCHED"
+      case sourceOnly = "NOT MATCHED"
+      case targetOnly = "NOT MATCHED BY SOURCE"
+    }
+
+    package var match: Match
     package var condition: Expression?
     /// Nil for DO NOTHING.
     package var action: Modification.Action?

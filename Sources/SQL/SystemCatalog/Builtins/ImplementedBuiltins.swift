@@ -33,6 +33,11 @@ enum ImplementedBuiltins {
     return shared.map(representing) + ownFunctions
   }()
 
+  /// Those that `pg_proc` lists only if the database reports a later version than 15.
+  static let newerFunctions = PostgresBuiltins.newerFunctions.filter {
+    FunctionTable.builtIn.implements($0.name, $0.signature)
+  }
+
   /// The values of `PostgresType.functionColumns` for an enum type.
   static let enumFunctions: [OID] = PostgresType.functionColumns.map { column in
     let name = ["typinput": "enum_in", "typoutput": "enum_out", "typreceive": "enum_recv", "typsend": "enum_send"][
@@ -57,7 +62,7 @@ enum ImplementedBuiltins {
     }
   }()
 
-  private static let functionsByOID = Dictionary(grouping: functions, by: \.oid)
+  private static let functionsByOID = Dictionary(grouping: functions + newerFunctions, by: \.oid)
   private static let operatorsByOID = Dictionary(grouping: operators, by: \.oid)
 
   static func function(_ oid: OID) -> PostgresFunction? { functionsByOID[oid]?.first }

@@ -45,8 +45,9 @@ extension FunctionTable {
     }
     addInquiry("pg_has_role") { principal, values, type, request, session in
       guard let role = try principal.policy.role(values[0], type) else { return nil }
-      let adminOptions = ["usage", "member"].flatMap { [$0 + Self.grantOption, $0 + " with admin option"] }
+      let adminOptions = ["usage", "member", "set"].flatMap { [$0 + Self.grantOption, $0 + " with admin option"] }
       guard !adminOptions.contains(request) else { return principal.hasAdminOption(on: role.name) }
+      guard request != "set" else { return principal.canSetRole(role.name) }
       guard request == "usage" || request == "member" else {
         throw SQLError.invalidParameter("unrecognized privilege type: \"\(request)\"")
       }

@@ -13,6 +13,18 @@ extension FunctionTable {
     add("current_database", [], .name, .stable) { .text($0.session.identity.database.name) }
     add("current_user getpgusername", [], .name, .stable) { .text($0.session.identity.user) }
     add("session_user", [], .name, .stable) { .text($0.session.identity.sessionUser) }
+    addNew { table in
+      table.add("system_user", [], .text, .stable) { call in
+        let identity = call.session.identity
+        let method: String =
+          switch identity.credential {
+          case .password: "scram-sha-256"
+          case .certificate: "cert"
+          case .token: "token"
+          }
+        return .text("\(method):\(identity.loginUser)")
+      }
+    }
     add("current_schema", [], .name, .stable) {
       try $0.session.names().existingSchemas.first.map { .text($0.name) } ?? .null
     }

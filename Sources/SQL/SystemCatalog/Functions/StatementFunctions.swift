@@ -19,15 +19,12 @@ enum StatementFunctions {
     table.add("pg_sleep_until", [.timestamptz], .void, .volatile) { call in
       try sleep(microseconds: Double(call[0].int) - Double(call.context.clockTime), call)
     }
-
-    table.add("random", [], .float8, .volatile) { call in
-      let bits: UInt64 = call.session.seededRandom?.next() ?? call.context.random()
-      return .float(Double(bits >> 11) * 0x1p-53)
-    }
-    table.add("setseed", [.float8], .void, .volatile) { call in
-      guard abs(call[0].float) <= 1 else { throw SQLError.invalidParameter("the seed must be between -1 and 1") }
-      call.session.seededRandom = SeededRandom(seed: call[0].float.bitPattern)
-      return .bytes([])
+    RandomFunctions.add(to: &table)
+    table.addNew { table in
+      table.add("uuidv7", [.interval], .uuid, .volatile, optional: 1) {
+        try $0.session.orderedUUIDs.next(shiftedBy: $0.optional(0)?.interval, $0.context)
+      }
+      InputFunctions.add(to: &table)
     }
   }
 

@@ -24,6 +24,8 @@ extension SystemTable {
           [
             "roleid": SystemView.roleOID(membership.role), "member": SystemView.roleOID(role.name),
             "grantor": SystemView.roleOID(membership.grantor), "admin_option": .bool(membership.isAdministrator),
+            "inherit_option": .bool(role.inherits(through: membership)),
+            "set_option": .bool(membership.allowsSetRole != false),
           ]
         }
       }

@@ -10,7 +10,8 @@ extension SystemTable {
       builtInRows: { _ in ImplementedBuiltins.functions.map(functionRow) },
       rows: { view in
         let routines = view.sources.routines
-        return try routines.isEmpty ? [] : routines.map(RoutineListing(view).row)
+        let newer: [Row] = view.version == .v15 ? [] : ImplementedBuiltins.newerFunctions.map(functionRow)
+        return try routines.isEmpty ? newer : newer + routines.map(RoutineListing(view).row)
       }),
     SystemTable(
       "pg_operator", builtInRows: { _ in ImplementedBuiltins.operators.map(operatorRow) },

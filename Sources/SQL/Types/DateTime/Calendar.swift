@@ -106,6 +106,11 @@ package enum DateTimeValue {
 
   /// Adds an interval. Months and days are added to the local time in `zone`, and the rest to the absolute time.
   package static func add(_ interval: Interval, to timestamp: Int64, in zone: SQLTimeZone) throws -> Int64 {
+    guard interval.isFinite else {
+      let infinity: Int64 = interval.infiniteSign > 0 ? .max : .min
+      guard !timestamp.isInfiniteTime || timestamp == infinity else { throw SQLError.outOfRange(.timestamp) }
+      return infinity
+    }
     guard !timestamp.isInfiniteTime else { return timestamp }
     var result = timestamp
     for (months, days) in [(interval.months, 0), (0, interval.days)] where months != 0 || days != 0 {

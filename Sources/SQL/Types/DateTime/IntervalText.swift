@@ -8,6 +8,7 @@ package struct IntervalText {
   private var out: [UInt8] = []
 
   package static func format(_ interval: Interval, style: IntervalStyle) -> [UInt8] {
+    guard interval.isFinite else { return Array((interval.infiniteSign > 0 ? "infinity" : "-infinity").utf8) }
     var text = IntervalText(
       years: Int64(interval.months / 12), months: Int64(interval.months % 12), days: Int64(interval.days),
       time: interval.microseconds)

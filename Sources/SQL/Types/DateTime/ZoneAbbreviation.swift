@@ -15,7 +15,7 @@ package enum ZoneAbbreviation {
   }
 
   /// Whether `zone` knows the name's offset without `ZoneDatabase`.
-  static func isFixed(_ name: String) -> Bool { standardTimes[name] != nil || daylightSavingTimes[name] != nil }
+  package static func isFixed(_ name: String) -> Bool { standardTimes[name] != nil || daylightSavingTimes[name] != nil }
 
   /// Minutes east of Greenwich.
   private static let standardTimes: [String: Int] = [

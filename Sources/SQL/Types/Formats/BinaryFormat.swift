@@ -30,6 +30,7 @@ package enum BinaryFormat {
       out.appendBigEndian(interval.microseconds)
       out.appendBigEndian(interval.days)
       out.appendBigEndian(interval.months)
+      if !interval.isFinite { out.append(infinityMark) }
     case .jsonb(let json):
       out.append(1)
       json.appendText(to: &out)
@@ -185,7 +186,12 @@ package enum BinaryFormat {
       let time = try reader.read(Int64.self)
       let days = try reader.read(Int32.self)
       let months = try reader.read(Int32.self)
-      return .interval(try Interval(months: Int128(months), days: Int128(days), microseconds: Int128(time)))
+      let interval = try Interval(months: Int128(months), days: Int128(days), microseconds: Int128(time))
+      guard !reader.isAtEnd else { return .interval(interval) }
+      guard try reader.read(UInt8.self) == infinityMark, !interval.asInfinite.isFinite else {
+        throw BinaryReader.invalid
+      }
+      return .interval(interval.asInfinite)
     case .numeric: return .numeric(try numeric(from: &reader))
     case .record: throw SQLError.unsupported("input of anonymous composite types")
     default:

@@ -18,11 +18,12 @@ package enum TextFormat {
     case .name: return .bytes(text.truncated(toBytes: 63))
     case .byte: return SingleByte.value(SingleByte.parse(text))
     case .float4, .float8: return .float(try FloatText.parse(text, as: type))
-    case .numeric: return .numeric(try Numeric(text: text))
+    case .numeric: return .numeric(try numeric(text, context))
     case .bytea: return .bytes(try bytea(text))
     case .uuid: return .bytes(try uuid(text))
     case .date, .time, .timestamp, .timestamptz: return .int(try DateTimeParser.parse(text, as: type, context))
     case .interval:
+      if let infinity = Interval(infinity: text) { return try context.allowing(infinity) }
       return .interval(
         try IntervalParser.parse(
           text, modifier: max(modifier, type.baseModifier), style: context.dateTimeStyle.intervals))
@@ -213,8 +214,30 @@ package enum TextFormat {
         .numericValueOutOfRange, "value \"\(String(utf8: text))\" is out of range for type \(type.displayName)")
     }
     scanner.skipSpaces()
-    guard !digits.isEmpty, scanner.isAtEnd else { throw SQLError.invalidText(type, text) }
+    guard !digits.isEmpty, scanner.isAtEnd else { return try integer(spelled: text, as: type) }
     return type == .oid ? Int64(UInt32(truncatingIfNeeded: value)) : Int64(value)
+  }
+
+  /// Parses one of the forms of `NumberSpelling`.
+  private static func integer(spelled text: [UInt8], as type: SQLType) throws -> Int64 {
+    let outOfRange = SQLError(
+      .numericValueOutOfRange, "value \"\(String(utf8: text))\" is out of range for type \(type.displayName)")
+    guard type.isInteger, let plain = try NumberSpelling.decimal(text, bitsMax: 68),
+      plain.dropFirst().allSatisfy(\.isDigit)
+    else {
+      throw SQLError.invalidText(type, text)
+    }
+    do { return try integer(plain, as: type) } catch { throw outOfRange }
+  }
+
+  private static func numeric(_ text: [UInt8], _ context: any TypeContext) throws -> Numeric {
+    do { return try Numeric(text: text) } catch let error as SQLError where error.state == .invalidTextRepresentation {
+      if text.count > SQLLimits.smallValueBytes { context.leaveLane() }
+      guard let plain = try NumberSpelling.decimal(text) else { throw error }
+      do { return try Numeric(text: plain) } catch let other as SQLError where other.state == error.state {
+        throw error
+      }
+    }
   }
 
   private static func uuid(_ text: [UInt8]) throws -> [UInt8] {
@@ -305,4 +328,11 @@ package enum TextFormat {
 extension TypeContext {
   /// Only a session can choose the escape format.
   package var escapesBytes: Bool { false }
+  package func requireInfiniteIntervals() throws {}
+
+  /// Returns a newly computed interval. Throws like `requireInfiniteIntervals`.
+  package func allowing(_ interval: Interval) throws -> Datum {
+    if !interval.isFinite { try requireInfiniteIntervals() }
+    return .interval(interval)
+  }
 }

@@ -34,6 +34,7 @@ package enum Cast {
       return .assignment
     case (.int4, .bool), (.bool, .int4), (.jsonb, .bool), (.byte, .int4), (.int4, .byte): return .explicit
     case _ where target.hasRanges && target.rangeType == source: return .explicit
+    case _ where isBetweenBytesAndInteger(source, target): return .explicit
     case (.jsonb, _) where target.isNumber: return .explicit
     default:
       if let special = SpecialScalars.castContext(from: source, to: target) { return special }
@@ -41,6 +42,11 @@ package enum Cast {
       if target.category == .string { return source.category == .string ? .implicit : .assignment }
       return source.category == .string ? .explicit : nil
     }
+  }
+
+  /// These casts use the two's complement, with the most significant byte first. Release 1.1 lacks them.
+  package static func isBetweenBytesAndInteger(_ source: SQLType, _ target: SQLType) -> Bool {
+    source == .bytea && target.isInteger || source.isInteger && target == .bytea
   }
 
   /// Whether every value stays the same, so that an index on the source type can serve the target type.
@@ -94,13 +100,20 @@ package enum Cast {
     case .bool(let value): return .int(value ? 1 : 0)
     case .int(let value) where source.category == .dateTime:
       return try convertTime(value, from: source, to: target, context.timeZone)
+    case .int(let value) where target == .bytea:
+      return .bytes((0..<Int(source.length)).reversed().map { UInt8(truncatingIfNeeded: value >> (8 * $0)) })
+    case .bytes(let bytes) where source == .bytea:
+      guard bytes.count <= target.length else { throw SQLError.outOfRange(target) }
+      let unusedBits = 64 - 8 * Int(target.length)
+      let bits: Int64 = bytes.reduce(0) { $0 << 8 | Int64($1) }
+      return .int((bits << unusedBits) >> unusedBits)
     case .int(let value) where target == .byte:
       guard let byte = Int8(exactly: value) else { throw SQLError(.numericValueOutOfRange, "\"char\" out of range") }
       return SingleByte.value(UInt8(bitPattern: byte))
     case .int(let value): return try convert(value, from: source, to: target)
     case .float(let value): return try convert(value, from: source, to: target)
     case .numeric(let number): return try convert(number, to: target)
-    case .interval(let interval): return .int(interval.microseconds.floorDivided(by: Microseconds.day).remainder)
+    case .interval(let interval): return .int(try interval.timeOfDay().floorDivided(by: Microseconds.day).remainder)
     case .bytes(let text) where source == .byte: return .integer(Int8(bitPattern: text.first ?? 0))
     case .bytes(let text): return try TextFormat.parse(text, as: .jsonb, context)
     case .jsonb(let json): return try convert(json, to: target)

@@ -441,7 +441,7 @@ select '1 year 2 mons 3 days 04:05:06.789'::interval * 1.5
 > 1 year 9 mons 4 days 18:07:40.1835
 select '-00:00:01.5'::interval / 7
 > -00:00:00.214286
-select 'infinity'::timestamp - '2024-01-31 08:00'::timestamp
+select 'infinity'::timestamp - 'infinity'::timestamp
 > ERROR 22008
 select '23:59:59.999999'::time - '23:59:59.999999'::time
 > 00:00:00

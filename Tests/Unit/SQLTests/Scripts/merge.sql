@@ -73,14 +73,8 @@ merge into stock using moves m on true when matched and 1 then delete
 > ERROR 42804
 merge into stock using (select stock.n) m on true when matched then delete
 > ERROR 42P01
-with m as (merge into stock using moves on true when matched then delete) select 1
-> ERROR 0A000
 with recursive m as (select 1) merge into stock using m on true when matched then delete
 > ERROR 42601
-create view shown as select * from stock
-> CREATE VIEW
-merge into shown using moves on true when matched then delete
-> ERROR 0A000
 
 -- Triggers, foreign keys and PL/pgSQL.
 create table log (id serial, entry text)

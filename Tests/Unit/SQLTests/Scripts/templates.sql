@@ -41,8 +41,6 @@ select to_date('2023-02-29', 'YYYY-MM-DD')
 > ERROR 22008
 select to_timestamp('13', 'HH12')
 > ERROR 22007
-select to_timestamp('2024 CET', 'YYYY TZ')
-> ERROR 0A000
 
 -- to_char for numbers.
 select to_char(7, 'FM99.'), to_char(1e20::float8, '999999999999999999999D9'), to_char(1234.5678::float4, '9999.9999')

@@ -117,7 +117,8 @@ private final class InterceptedRow {
     self.values = values
     self.source = source
     oldVectors = modification.event == .insert ? nil : modification.columns.map { input.vector(of: $0) }
-    output = values.map { input.adding(modification.columns, from: $0, replaces: true) } ?? input
+    let versions = input.keepingOldValues(for: modification)
+    output = values.map { versions.adding(modification.columns, from: $0, replaces: true) } ?? input
   }
 
   func read() throws -> (old: [Datum]?, new: [Datum]?) {

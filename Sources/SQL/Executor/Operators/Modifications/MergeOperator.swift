@@ -10,24 +10,21 @@ import FSVectors
 /// 1. For each row of a batch, it chooses the first clause whose condition holds at the snapshot.
 /// 2. It locks the rows that are to be updated or deleted, and follows those with new primary keys. It fails with 40001 if one
 ///    has moved to another partition.
-/// 3. If such a row has changed since the snapshot, it chooses again for the new version. A row that is gone, or that no longer
-///    satisfies the join's condition, counts as not matched.
+/// 3. If such a row has changed since the snapshot, it chooses again for the new version. If the row is gone, its source has no
+///    match. If it no longer satisfies the join's condition, neither side has one, and each can get an action.
 /// 4. It passes the changes to a `RowWriter`.
 ///
 /// The output has the affected rows of the input, in which the table's columns have their new values.
 final class MergeOperator: ModifyOperator {
-  private struct Action {
-    let isMatched: Bool
-    let event: TriggerEvent?
-    let condition: Conjunction
-    let values: ExpressionList
-    let policies: PolicyChecker?
-
-  }
+  private typealias Action = MergeClauses.Action
 
   private let modification: Modification
-  private let actions: [Action]
+  private let clauses: MergeClauses
   private let recheck: Conjunction
+  private let rows: VectorSet
+  private let changeWriter: ChangeColumnWriter?
+  /// Has a row for each of `affected`.
+  private let changeVectors: VectorSet
   /// The target's part of the input. It is null in a row without a match.
   private let columns: [Vector]
   private let keys: Vector
@@ -46,15 +43,13 @@ final class MergeOperator: ModifyOperator {
 
   init(_ input: Operator, _ modification: Modification, _ scan: Scan, _ plans: PlanCompiler) throws {
     let rows = input.output
-    let compiler = plans.expressions(for: rows)
+    let changeVectors = VectorSet(modification.changeColumns.all)
     self.modification = modification
-    actions = try modification.actions.map { (action: MergeAction) -> Action in
-      Action(
-        isMatched: action.isMatched, event: action.event, condition: try Conjunction(action.conditions, compiler),
-        values: try ExpressionList(action.values, copiesColumns: true, compiler),
-        policies: try PolicyChecker(action.policyChecks, columns: scan.columns, plans))
-    }
-    recheck = try Conjunction(modification.recheck, compiler)
+    self.rows = rows
+    self.changeVectors = changeVectors
+    changeWriter = ChangeColumnWriter(modification)
+    clauses = try MergeClauses(modification, over: rows, plans)
+    recheck = try Conjunction(modification.recheck, plans.expressions(for: rows))
     columns = scan.columns.map { rows.vector(of: $0) }
     keys = rows.vector(of: scan.keyColumn)
     storedRows = rows.vector(of: scan.rowColumn)
@@ -63,7 +58,7 @@ final class MergeOperator: ModifyOperator {
     router = try scan.partitions.flatMap {
       $0.root.level == nil ? nil : try PartitionRouter($0, modification.rules, plans.context)
     }
-    try super.init(input, modification, output: rows)
+    try super.init(input, modification, output: rows.beside(changeVectors))
   }
 
   override func readInput(wanted: Int) throws -> Int? {
@@ -73,40 +68,43 @@ final class MergeOperator: ModifyOperator {
   override func apply(count: Int) throws -> Int {
     largeValues.release()
     affected.removeAll()
-    let chosen: [Action?] = try (0..<count).map { try action(for: $0, isMatched: !keys.isNull(at: $0)) }
+    changeVectors.vectors.removeValues()
+    let chosen: [Action?] = try (0..<count).map { try action(for: $0, as: clauses.match(of: $0)) }
     let outcomes = try lockRows(for: chosen)
     if let versions { renewed = try renew(versions, of: chosen) }
+    // The rows whose two sides have separated. Their sources are appended to the batch.
+    var separated: [(row: Int, action: Action)] = []
     try rowWriter.writeBatch(count: count) { row in
-      guard let first = chosen[row],
-        let action = try first.isMatched ? confirm(first, for: row, outcomes[row] ?? .stayed) : first,
-        let (values, leaf) = try perform(action, for: row)
-      else { return }
-      affected.append(row)
-      guard action.event == .update, modification.merge == nil else { return }
-      for (vector, value) in zip(columns, values) { vector[row] = value }
-      tableOIDs?[row] = .integer(leaf)
+      guard let first = chosen[row] else { return }
+      guard first.match != .sourceOnly else { return try perform(first, for: row) }
+      let (own, ofSource) = try confirm(first, for: row, outcomes[row] ?? .stayed)
+      if let action = own ?? ofSource { try perform(action, for: row) }
+      if own != nil, let ofSource { separated.append((row, ofSource)) }
     }
-    if affected.count < count { output.keep(affected.rows) }
+    if !separated.isEmpty {
+      for (row, _) in separated { for vector in rows.vectors { vector.append(vector[row]) } }
+      try rowWriter.writeBatch(count: separated.count) { try perform(separated[$0].action, for: count + $0) }
+    }
+    if affected.count < count + separated.count { rows.keep(affected.rows) }
     return affected.count
   }
 
   /// Returns nil if there is nothing to do.
-  private func action(for row: Int, isMatched: Bool) throws -> Action? {
-    context.environment.charge(work: 4 * actions.count)
-    let first = try actions.first { try $0.isMatched == isMatched && $0.condition.select(Rows(only: row)).count == 1 }
+  private func action(for row: Int, as match: MergeAction.Match) throws -> Action? {
+    let first = try clauses.action(for: row, as: match)
     // A row that the role may not change is not locked either.
     if let policies = first?.policies {
       if let tree = modification.partitions { context.enter(leaf: leaf(of: row), of: tree) }
       try policies.check([columns.row(row)], .existing)
     }
-    return first?.event == nil ? nil : first
+    return first
   }
 
   private func leaf(of row: Int) -> OID { tableOIDs.map { OID($0[row].int) } ?? modification.table.oid }
 
   /// Returns the outcomes of the rows that have not stayed at their keys. The result is never iterated.
   private func lockRows(for chosen: [Action?]) throws -> [Int: RowFollower.Outcome] {
-    let matches = chosen.indices.filter { chosen[$0]?.isMatched == true }
+    let matches = chosen.indices.filter { chosen[$0]?.match ?? .sourceOnly != .sourceOnly }
     if matches.count > 1, rowWriter.opensLeavesTogether { try rowWriter.lock(leaves: matches.map { leaf(of: $0) }) }
     for row in matches { try rowWriter.open(leaf(of: row)) }
     // All rows are first locked in one request, whose order avoids deadlocks between similar statements.
@@ -135,25 +133,32 @@ final class MergeOperator: ModifyOperator {
     return try versions.renewVersions(of: locked, context.environment.storage)
   }
 
-  /// Brings a locked row up to date, and returns the action that then applies. Throws 21000 or 27000.
-  private func confirm(_ first: Action, for row: Int, _ outcome: RowFollower.Outcome) throws -> Action? {
-    guard outcome != .superseded else { return try action(for: row, isMatched: false) }
+  /// Brings a locked row up to date. Returns the action that then applies to it, and that for its source if it has lost its match.
+  /// Throws 21000 or 27000.
+  private func confirm(_ first: Action, for row: Int, _ outcome: RowFollower.Outcome) throws -> (
+    own: Action?, ofSource: Action?
+  ) {
+    func actionOfSource() throws -> Action? { try first.match == .both ? action(for: row, as: .sourceOnly) : nil }
+    guard outcome != .superseded else { return (nil, try actionOfSource()) }
     let key = keys[row].bytes
     guard !context.changedKeys.contains(key) else {
       try checkRepeatedRow()
-      return nil
+      return (nil, nil)
     }
     let scanned = storedRows[row].bytes
     let latest = try context.writes.lock(key, .noKeyUpdate)
     if outcome == .stayed {
-      guard latest != scanned || renewed?.contains(row) == true else { return first }
+      guard latest != scanned || renewed?.contains(row) == true else { return (first, nil) }
       try checkUnchangedByRoutines(key, scanned: scanned, locked: latest)
     }
-    guard let latest else { return try action(for: row, isMatched: false) }
+    guard let latest else { return (nil, try actionOfSource()) }
     let values = try rowWriter.decode(key: key, stored: latest, in: leaf(of: row), largeValues)
     for (vector, value) in zip(columns, values) { vector[row] = value }
     storedRows[row] = .bytes(latest)
-    return try action(for: row, isMatched: recheck.select(Rows(only: row)).count == 1)
+    if first.match == .both, try recheck.select(Rows(only: row)).count == 1 {
+      return (try action(for: row, as: .both), nil)
+    }
+    return (try action(for: row, as: .targetOnly), try actionOfSource())
   }
 
   /// UPDATE and DELETE skip a row that the statement has already changed.
@@ -164,18 +169,31 @@ final class MergeOperator: ModifyOperator {
       hint: "Remove the duplicates from the source, so that each row of the target has at most one match.")
   }
 
-  private func perform(_ action: Action, for row: Int) throws -> RowWriter.Result? {
-    try action.values.evaluate(Rows(only: row))
-    let new = action.values.vectors.row(0)
-    guard action.isMatched else { return try rowWriter.insert(new) }
+  /// Makes a change, and adds its row to the output unless it was cancelled.
+  private func perform(_ action: Action, for row: Int) throws {
+    guard let event = action.event else { preconditionFailure("a chosen clause does something") }
+    let new = try action.newRow(for: row)
+    let old: [Datum]? = event == .insert ? nil : columns.row(row)
+    let written: RowWriter.Result? =
+      if let old { try change(row, from: old, to: event == .delete ? nil : new) } else { try rowWriter.insert(new) }
+    guard let (values, leaf) = written else { return }
+    affected.append(row)
+    if let changeWriter { changeVectors.append(row: changeWriter.values(old: old, event)) }
+    // Without RETURNING and check options, nothing reads the rows of MERGE.
+    guard event != .delete, modification.merge == nil || changeWriter != nil else { return }
+    for (vector, value) in zip(columns, values) { vector[row] = value }
+    tableOIDs?[row] = .integer(leaf)
+  }
+
+  private func change(_ row: Int, from values: [Datum], to new: [Datum]?) throws -> RowWriter.Result? {
     let old = RowWriter.LockedRow(
-      leaf: leaf(of: row), key: keys[row].bytes, stored: storedRows[row].bytes, values: columns.row(row))
+      leaf: leaf(of: row), key: keys[row].bytes, stored: storedRows[row].bytes, values: values)
     // The new values can run a query of WITH that changes the same row.
     guard !context.changedKeys.contains(old.key) else {
       try checkRepeatedRow()
       return nil
     }
-    let result = try action.event == .delete ? rowWriter.delete(old) : rowWriter.update(old, to: new)
+    let result: RowWriter.Result? = if let new { try rowWriter.update(old, to: new) } else { try rowWriter.delete(old) }
     if result != nil { _ = try claim(old.key) }
     return result
   }
@@ -186,6 +204,7 @@ final class MergeOperator: ModifyOperator {
     if follower.hasFollowed { follower = RowFollower() }
     largeValues.release()
     affected.reset()
-    for action in actions { action.values.reset() }
+    changeVectors.vectors.reset()
+    clauses.reset()
   }
 }

@@ -52,7 +52,10 @@ final class UpdateOperator: ModifyOperator {
     unreadDecoder = TupleDecoder(scan.table, positions: unread)
     try super.init(
       input, modification, unchanged: unchanged,
-      output: values.map { rows.adding(assigned.map { modification.columns[$0] }, from: $0, replaces: true) } ?? rows)
+      output: values.map {
+        rows.keepingOldValues(for: modification).adding(
+          assigned.map { modification.columns[$0] }, from: $0, replaces: true)
+      } ?? rows)
   }
 
   override func apply(count inputCount: Int) throws -> Int {

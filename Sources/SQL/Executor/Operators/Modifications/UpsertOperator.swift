@@ -45,6 +45,7 @@ final class UpsertOperator: ModifyOperator {
   /// Nil for DO NOTHING.
   private let update: Update?
   private let largeValues = LargeValueReader()
+  private let changeWriter: ChangeColumnWriter?
   /// For a partition: the triggers of the table that the statement names, which collect its transition tables.
   var partitionedTable: (triggers: TriggerRunner, columns: PartitionColumns)?
   /// Whether the current batch's changes may be pending.
@@ -71,7 +72,8 @@ final class UpsertOperator: ModifyOperator {
         used: TupleDecoder(modification.table, positions: conflict.usedPositions ?? Array(values.indices)),
         mode: keepsKeys ? .noKeyUpdate : .update)
     }
-    try super.init(input, modification, output: VectorSet(modification.columns))
+    changeWriter = ChangeColumnWriter(modification)
+    try super.init(input, modification, output: VectorSet(modification.columns + modification.changeColumns.all))
   }
 
   override func readInput(wanted: Int) throws -> Int? { try input.next(isIntercepted || hasExclusion ? 1 : wanted) }
@@ -192,7 +194,7 @@ final class UpsertOperator: ModifyOperator {
     return nil
   }
 
-  /// Returns the row that was inserted or updated, if any.
+  /// Returns the row that was inserted or updated, if any, followed by its `ChangeColumns`.
   private func write(_ candidate: Candidate) throws -> [Datum]? {
     var conflict = try conflictingRow(candidate)
     if !pendingKeys.isEmpty,
@@ -205,7 +207,8 @@ final class UpsertOperator: ModifyOperator {
     if let conflict { return try update.flatMap { try apply($0, to: conflict, excluded: candidate.row) } }
     if hasExclusion, try !admit(candidate.row) { return nil }
     try write(TableWriter.Change(new: candidate.row), becoming: candidate)
-    return candidate.row
+    guard let changeWriter else { return candidate.row }
+    return candidate.row + changeWriter.values(old: nil, .insert)
   }
 
   /// Returns false if one of the arbiters that are exclusion constraints rejects a row.
@@ -256,7 +259,8 @@ final class UpsertOperator: ModifyOperator {
     // The condition or the new values have run a query of WITH that changed this row.
     guard !context.changedKeys.contains(key) else { return nil }
     try write(change, becoming: try candidate(change.new ?? new))
-    return new
+    guard let changeWriter else { return new }
+    return new + changeWriter.values(old: old, .update)
   }
 
   private func write(_ change: TableWriter.Change, becoming new: @autoclosure () throws -> Candidate) throws {
