@@ -410,6 +410,21 @@ class UpgradeFromPreviousRelease(Case):
                           "create function n() returns pg_lsn return pg_lsn('0/1')", "create extension ltree", "create extension intarray",
                           "create table n () inherits (t)", "create table n (like t); alter table n inherit t"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
+        merge = "merge into t using (select 1 as k) s on a = k when"
+        values = ["uuidv7()", "to_bin(1)", "random(1, 2)", "1::bytea", "system_user", "now() at local", "array_sort('{1}'::int[])"]
+        queries = [f"select {value} as v" for value in values + ["0x1F", "'1_0'::int", "any_value(1)", "(select * from (select 1))"]]
+        writes = ["delete from t returning old.a", f"{merge} not matched by source then delete", f"{merge} matched then delete returning a",
+                  f"with m as ({merge} matched then delete) select 1"]
+        for statement in queries + writes:
+            new.execute(statement)
+        stored = [f"create view n as {query}" for query in queries] + [f"create table n (a text default ({value})::text)" for value in values]
+        for body in queries + writes:
+            stored += [f"create function n() returns void language sql {form}" for form in (f"as $${body}$$", f"begin atomic {body}; end")]
+        for block in "begin perform uuidv7(); end", "begin perform 1_0; end", "declare v t.a%type[]; begin end":
+            stored.append(f"create function n() returns void language plpgsql as $${block}$$")
+        for statement in stored + ["select 'infinity'::interval", "create role n; grant n to admin with set false"]:
+            with self.subTest(statement):
+                self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
 
 
 class ClusterAtVersion1(Cluster):

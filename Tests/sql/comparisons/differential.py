@@ -19,6 +19,7 @@ import script_forms  # noqa: E402
 from connection import Connection, Result  # noqa: E402
 from generator import TABLES, BatchGenerator, Generator  # noqa: E402
 from grammar import TYPES  # noqa: E402
+from newer_forms import NewerGenerator  # noqa: E402
 
 MODIFICATIONS = ("merge", "insert", "update", "correlated_update", "delete", "partition_join_write", "exclusion", *script_forms.SCRIPTS)
 # The forms for which the layout of the tables does not matter.
@@ -95,13 +96,14 @@ def show(result, other):
     return f"{result.names} {result.types} {len(result.rows)} rows {rows[:3]}"[:400]
 
 
-def compare(server, reference, seed, count, extra_variants=(), kernels=False):
+def compare(server, reference, seed, count, extra_variants=(), kernels=False, newer=False):
     """Runs `count` statements. Prints the problems, and returns them.
 
     `extra_variants` holds pairs of a name and a function. It receives a function that creates the tables and returns the
-    connection, and must return that connection. With `kernels`, each variant also runs without kernels.
+    connection, and must return that connection. With `kernels`, each variant also runs without kernels. With `newer`, the
+    statements are those that PostgreSQL 16 to 18 have added.
     """
-    generator = (BatchGenerator if kernels else Generator)(seed)
+    generator = (NewerGenerator if newer else BatchGenerator if kernels else Generator)(seed)
     tables, indexes = generator.schema()
     postgres = prepare(reference, "differential", tables)
     variants = {"plain": prepare(server, "plain", tables), "indexed": prepare(server, "indexed", tables + indexes)}
@@ -157,8 +159,9 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=5000, help="the number of statements")
     parser.add_argument("--kernels", action="store_true", help="use larger tables, and run with the kernels on and off")
+    parser.add_argument("--newer", action="store_true", help="generate what PostgreSQL 16 to 18 have added; the reference must be 18")
     options = parser.parse_args()
-    problems = compare(options.server, options.reference, options.seed, options.count, kernels=options.kernels)
+    problems = compare(options.server, options.reference, options.seed, options.count, kernels=options.kernels, newer=options.newer)
     return bool(problems)
 
 

@@ -60,6 +60,11 @@ class Compatibility(unittest.TestCase):
         self.assertTrue(sqllogictest.is_acceptable(counts), counts)
 
     @marks.full
+    @unittest.skipUnless(os.environ.get("POSTGRES_18"), "POSTGRES_18 is not set to the connection string of such a server")
+    def test_random_statements_of_later_versions(self):
+        self.assertEqual(len(differential.compare(self.server, os.environ["POSTGRES_18"], seed=0, count=3000, newer=True)), 0)
+
+    @marks.full
     def test_random_statements(self):
         problems = []
         for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):

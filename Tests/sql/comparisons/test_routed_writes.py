@@ -176,6 +176,23 @@ class RoutedWrites(Scenarios, unittest.TestCase):
     def connect(cls):
         return postgres.connect(cls.database.cluster, 1)
 
+    def test_both_sides_get_an_action_if_a_concurrent_change_breaks_their_match(self):
+        merge = """merge into {} using (values (1)) v (k) on id = k and n < 100 when matched then update set n = n + 1
+            when not matched then insert values (2, 0) when not matched by source then update set n = -n
+            returning merge_action(), old.n, new.n"""
+        cases = {"update {} set n = 5": [("UPDATE", 5, 6)], "update {} set n = 500": [("UPDATE", 500, -500), ("INSERT", None, 0)],
+                 "delete from {}": [("INSERT", None, 0)]}
+        for table in ("plain", "whole"):
+            for change, expected in cases.items():
+                with self.subTest(change.format(table)):
+                    self.reset()
+                    self.assertEqual(self.after_waiting(change.format(table), merge.format(table)).fetchall(), expected)
+
+    def test_the_old_row_is_the_one_that_a_concurrent_change_has_left(self):
+        for table in ("plain", "whole"):
+            returned = self.after_waiting(f"update {table} set n = 5", f"update {table} set n = n + 1 where n >= 0 returning old.n, new.n")
+            self.assertEqual(returned.fetchall(), [(5, 6)])
+
     def test_a_statement_outside_a_block_is_repeated_if_its_row_has_moved(self):
         self.after_waiting("update whole set id = 10000", "update whole set n = n + 1")
         self.assertEqual(self.rows("whole"), [(10000, 1)])

@@ -11,6 +11,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 from connection import Connection  # noqa: E402
 from generator import Generator  # noqa: E402
 from grammar import TYPES  # noqa: E402
+from newer_forms import NewerGenerator  # noqa: E402
 
 SCRIPTS = sorted((Path(__file__).resolve().parents[2] / "Unit/SQLTests/Scripts").glob("*.sql"))
 assert SCRIPTS, "the scripts of the unit tests are missing"
@@ -26,6 +27,7 @@ LITERALS = [f"'{value}'" for _, values in TYPES.values() for value in values] + 
 class Mutator:
     def __init__(self, seed):
         self.random, self.generator = random.Random(seed), Generator(seed)
+        self.generators = [self.generator] * 4 + [NewerGenerator(seed)]
         lines = (line for path in SCRIPTS for line in path.read_text().splitlines())
         self.scripted = [line for line in lines if line and line[0] not in ">-"]
         self.words = sorted({token for line in self.scripted for token in TOKEN.findall(line) if token[0] != "'"})
@@ -44,7 +46,7 @@ class Mutator:
         return f"c_{pick(list(TYPES))}" if token.startswith("c_") else token
 
     def statement(self):
-        original = self.random.choice(self.scripted) if self.random.random() < 0.6 else self.generator.statement()[1]
+        original = self.random.choice(self.scripted) if self.random.random() < 0.6 else self.random.choice(self.generators).statement()[1]
         tokens = TOKEN.findall(original.replace(Generator.IN_ORDER, ""))
         values = [position for position, token in enumerate(tokens) if token[0] == "'" or token.isdigit()]
         for _ in range(self.random.randint(1, 3)):
