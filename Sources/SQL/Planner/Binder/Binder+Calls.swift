@@ -155,6 +155,17 @@ extension Binder {
     return value
   }
 
+  /// Binds `merge_action()`. Returns nil for any other call. Throws 42601 outside the RETURNING list of MERGE.
+  func mergeAction(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression? {
+    guard syntax.arguments.isEmpty, syntax.name.name == "merge_action", syntax.name.schema == nil, !syntax.hasStar,
+      syntax.window == nil, syntax.filter == nil, try routines(named: syntax.name).isEmpty
+    else { return nil }
+    guard let action = scope.chain.compactMap({ $0.level.mergeAction }).first else {
+      throw SQLError(.syntaxError, "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command")
+    }
+    return action
+  }
+
   /// Binds `GROUPING(…)`.
   func grouping(_ arguments: [Expression], in scope: Scope) throws -> Expression {
     guard arguments.count < 32 else { throw SQLError(SQLState("54023"), "GROUPING must have fewer than 32 arguments") }

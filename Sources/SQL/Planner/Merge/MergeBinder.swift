@@ -241,16 +241,3 @@ extension Syntax.MergeClause {
     }
   }
 }
-
-extension Binder {
-  /// Binds `merge_action()`. Returns nil for any other call. Throws 42601 outside the RETURNING list of MERGE.
-  func mergeAction(_ syntax: Syntax.Call, in scope: Scope) throws -> Expression? {
-    guard syntax.arguments.isEmpty, syntax.name.name == "merge_action", syntax.name.schema == nil, !syntax.hasStar,
-      syntax.window == nil, syntax.filter == nil, try routines(named: syntax.name).isEmpty
-    else { return nil }
-    guard let action = scope.chain.compactMap({ $0.level.mergeAction }).first else {
-      throw SQLError(.syntaxError, "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command")
-    }
-    return action
-  }
-}

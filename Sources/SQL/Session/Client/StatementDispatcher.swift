@@ -413,7 +413,9 @@ final class StatementDispatcher {
         return (plan, table, positions.map { table.columns[$0] })
       }
       progress.begin(isInput: true, table: table.oid)
-      let reader = try CopyReader(options, into: table, columns: targets, client, progress, session)
+      let reader = try CopyReader(
+        options, into: table, columns: targets, client, progress, session.notices, catalog: session.cachedNames.catalog,
+        memory: session.memory)
       let count = try Execution(plan, parameters: [], input: reader, session.statement).count
       reader.skipped?.report()
       return count

@@ -29,10 +29,10 @@ final class CopyReader: FieldSource {
   /// Asks the client for the data.
   init(
     _ options: CopyOptions, into table: TableDescriptor, columns: [ColumnDescriptor], _ client: any SessionClient,
-    _ progress: CopyProgress, _ session: SessionState
+    _ progress: CopyProgress, _ notices: Notices, catalog: CatalogSnapshot, memory: MemoryAccount
   ) throws {
     marksDefaults = options.defaultMarker != nil
-    skipped = options.skipsInvalidRows ? SkippedRows(options, session.notices) : nil
+    skipped = options.skipsInvalidRows ? SkippedRows(options, notices) : nil
     self.columns = columns
     self.progress = progress
     isBinary = options.format == .binary
@@ -40,11 +40,10 @@ final class CopyReader: FieldSource {
     if isBinary, options.transcoder != nil, columns.contains(where: { Transcoder.affectsBinaryForm(of: $0.type) }) {
       throw SQLError.unsupported("binary COPY FROM of text in an encoding other than UTF8")
     }
-    input = CopyInput(client, transcoder: isBinary ? nil : options.transcoder, memory: session.memory)
+    input = CopyInput(client, transcoder: isBinary ? nil : options.transcoder, memory: memory)
     if isBinary {
       decoder = BinaryCopyDecoder(input, locator)
     } else {
-      let catalog = session.cachedNames.catalog
       let hasDefault: [Bool] = columns.map { column in
         let ofDomain = column.type.isDomain ? catalog.typeDescriptor(column.type.oid)?.columns.first : nil
         return column.defaultValue != nil || ofDomain?.defaultValue != nil
