@@ -40,7 +40,7 @@ class ToolViews(unittest.TestCase):
 
     def test_a_view_keeps_the_columns_of_its_version(self):
         sessions = self.connect(15), self.connect(17)
-        query = "select attstattarget, a.* from (select attname, attndims from pg_attribute) a join pg_attribute using (attname, attndims)"
+        query = "select attstattarget, a.* from (select distinct attname, attndims from pg_attribute) a join pg_attribute using (attname, attndims)"
         for session, name in zip(sessions, ("old", "new")):
             session.execute(f"create view {name} as {query} where attrelid = 1262 and attname = 'datname'")
         sessions[1].execute("create view checkpoints as select num_timed from pg_stat_checkpointer")
