@@ -70,6 +70,8 @@ class Version17(unittest.TestCase):
             text = re.sub(r"SCRAM-SHA-256\$[^']+", "verifier", text)
             return re.findall(r"(?m)^(?:.* ROLE (?:keeper|staff)|GRANT staff|\w.* DATABASE tools).*$", text)
 
+        for server in self.server, self.original:
+            server.psql("create role chief superuser; create role helper; set role chief; grant staff to helper")
         self.assertEqual(statements(self.server), statements(self.original))
 
     def test_maintain_allows_maintenance_and_nothing_else(self):

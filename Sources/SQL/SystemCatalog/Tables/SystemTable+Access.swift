@@ -18,18 +18,7 @@ extension SystemTable {
       try view.policy.roles.filter(\.canLogIn).map { try userRow($0, password: hiddenPassword, view) }
     },
     SystemTable("pg_group", rows: groups),
-    SystemTable("pg_auth_members") { view in
-      try view.policy.roles.flatMap { role in
-        role.memberships.map { membership -> Row in
-          [
-            "roleid": SystemView.roleOID(membership.role), "member": SystemView.roleOID(role.name),
-            "grantor": SystemView.roleOID(membership.grantor), "admin_option": .bool(membership.isAdministrator),
-            "inherit_option": .bool(role.inherits(through: membership)),
-            "set_option": .bool(membership.allowsSetRole != false),
-          ]
-        }
-      }
-    },
+    SystemTable("pg_auth_members", rows: memberships),
     SystemTable("pg_default_acl") { view in
       try view.policy.defaultLists(in: view.identity.database).map { oid, list -> Row in
         [
@@ -67,6 +56,31 @@ extension SystemTable {
       "userepl": .bool(role.replicates == true), "usebypassrls": .bool(role.bypassesRowSecurity == true),
       "passwd": password.map(Datum.text) ?? .null, "valuntil": role.validUntil.map(Datum.int) ?? .null,
     ]
+  }
+
+  /// Memberships have no stored OID, so they are numbered.
+  ///
+  /// From version 16, a grantor must be the bootstrap superuser or have the admin option, and pg_dumpall fails for any other. So those
+  /// versions show the bootstrap superuser in place of a role that has granted by another right.
+  @Sendable private static func memberships(_ view: SystemView) throws -> [Row] {
+    let policy = try view.policy
+    var rows: [Row] = []
+    for role in policy.roles {
+      for membership in role.memberships {
+        let ofGrantor = policy.role(named: membership.grantor)?.memberships.first { $0.role == membership.role }
+        // Two roles can have given each other the option, so such a grant is never shown as theirs.
+        let isValid: Bool = ofGrantor?.isAdministrator == true && !membership.isAdministrator
+        let grantor: String = view.version < .v16 || isValid ? membership.grantor : Role.administratorName
+        rows.append([
+          "oid": .integer(0x5400_0000 + rows.count), "roleid": SystemView.roleOID(membership.role),
+          "member": SystemView.roleOID(role.name), "grantor": SystemView.roleOID(grantor),
+          "admin_option": .bool(membership.isAdministrator),
+          "inherit_option": .bool(role.inherits(through: membership)),
+          "set_option": .bool(membership.allowsSetRole != false),
+        ])
+      }
+    }
+    return rows
   }
 
   @Sendable private static func groups(_ view: SystemView) throws -> [Row] {
