@@ -39,6 +39,20 @@ import Testing
     #expect(node.run(statement).last?.hasPrefix("CREATE") == true)
   }
 
+  @Test(arguments: [
+    "create view n as table pg_stat_bgwriter", "create view n as select name from pg_show_all_settings()",
+    "create table n (a aclitem)", "grant maintain on t to public",
+    "alter database filestore set filestore.postgres_version = 17",
+  ])
+  func whatToolsNeedIsNotStoredBeforeClusterVersion3(statement: String) {
+    let node = MemoryNode(isFinalized: false)
+    node.run("create table t ()")
+    #expect(node.run("select count(*) from pg_stat_bgwriter") == ["1"])
+    #expect(node.run(statement).last == "ERROR 55000")
+    node.raiseClusterVersion(to: .third)
+    #expect(node.run(statement).last?.hasPrefix("ERROR") == false)
+  }
+
   @Test func aTransactionThatCannotBePreparedIsRolledBack() {
     let results = MemoryNode().run(["begin", "create table t ()", "prepare transaction 'p'", "select from t"])
     #expect(results.suffix(2) == [["ERROR 0A000"], ["ERROR 42P01"]])

@@ -19,6 +19,7 @@ LITERALS = {
     "cid": ["0", "8", "0x8"],
     "pg_snapshot": ["12:13:", "12:16:13,13,15", "1:9223372036854775809:8,4294967297"],
     "txid_snapshot": ["1:1:", "2:33:3,24"],
+    "aclitem": ["=r/admin", "admin=wr*/admin", "user admin=r/admin", '"pg_monitor"=/admin', " admin =arwdDxt*/pg_monitor"],
     "hstore": ["", "a=>1", "b => NULL, a=>1, a=>2", r'"a\"b"=>"NULL", aa=>t,', "é=>-1.5e3,b=>01"],
     "text": ["a", "b", "aa", ""],
     "texts": ["{}", "{a}", "{b,a}", "{a,NULL}", "{{a,1},{b,2}}"],
@@ -53,6 +54,7 @@ EXPRESSIONS = """
     (select count(distinct v::text) from (select distinct v from unnest(array[{xid}, {xid}, {xid}]) v) s); pg_snapshot_send({pg_snapshot})
     pg_snapshot_xmax({pg_snapshot}); array(select pg_snapshot_xip({pg_snapshot})); pg_visible_in_snapshot({xid8}, {pg_snapshot})
     txid_snapshot_xmin({txid_snapshot}); txid_visible_in_snapshot({int4}, {txid_snapshot})
+    {aclitem}::text; {aclitem} = {aclitem}; array[{aclitem}, {aclitem}] @> {aclitem}; to_json({aclitem})
     {hstore} -> {text}; {hstore} -> {texts}; {hstore} ? {text}; {hstore} ?| {texts}; {hstore} ?& {texts}; {hstore} @> {hstore}
     ({hstore} || {hstore})::text; ({hstore} - {hstore})::text; ({hstore} - {texts})::text; slice({hstore}, {texts})::text; %# {hstore}
     hstore({texts})::text; hstore({text}, {text})::text; avals({hstore}); hstore_to_json_loose({hstore}); to_jsonb({hstore})
