@@ -12,24 +12,24 @@ final class ExpiryWorkload {
   private var lastID = 0
   private var extended: [Int] = []
 
-  static let tables = ["tickets", "ticket_parts", "ticket_log"]
+  static let tables = ["permits", "permit_parts", "permit_log"]
   /// With the registry.
   static let storedTables = tables.count + 1
 
   /// The row 0 is always the first that is due, and cannot be deleted.
   private static let schema = """
-    create table if not exists tickets (id integer primary key, ends timestamptz) with (expiry_column = 'ends');
-    create table if not exists ticket_parts (id integer primary key references tickets on delete cascade,
-      needs integer references tickets);
-    create table if not exists ticket_log (id integer primary key);
-    create or replace function log_ticket() returns trigger language plpgsql as $$
+    create table if not exists permits (id integer primary key, ends timestamptz) with (expiry_column = 'ends');
+    create table if not exists permit_parts (id integer primary key references permits on delete cascade,
+      needs integer references permits);
+    create table if not exists permit_log (id integer primary key);
+    create or replace function log_permit() returns trigger language plpgsql as $$
     begin
-      insert into ticket_log values (old.id);
+      insert into permit_log values (old.id);
       return null;
     end $$;
-    create or replace trigger logged after delete on tickets for each row execute function log_ticket();
-    insert into tickets values (-1, null), (0, '-infinity') on conflict do nothing;
-    insert into ticket_parts values (-1, 0) on conflict do nothing
+    create or replace trigger logged after delete on permits for each row execute function log_permit();
+    insert into permits values (-1, null), (0, '-infinity') on conflict do nothing;
+    insert into permit_parts values (-1, 0) on conflict do nothing
     """
 
   init(_ clients: SQLClients) { self.clients = clients }
@@ -50,8 +50,8 @@ final class ExpiryWorkload {
     lastID = max(lastID + 2, Int(clients.world.now.nanoseconds / 100_000))
     let id = lastID
     try connection.query(
-      "insert into tickets values (\(id), 'epoch'), (\(id + 1), 'epoch'); insert into ticket_parts values (\(id + 1))")
-    let rows = try connection.query("begin; update tickets set ends = 'infinity' where id = \(id) returning id")
+      "insert into permits values (\(id), 'epoch'), (\(id + 1), 'epoch'); insert into permit_parts values (\(id + 1))")
+    let rows = try connection.query("begin; update permits set ends = 'infinity' where id = \(id) returning id")
     clients.inAnotherSession { [self] in expire($0, polls: 1) }
     connection.sleep(.microseconds(clients.random.below(30_000)))
     try connection.query("commit")
@@ -74,28 +74,28 @@ final class ExpiryWorkload {
 
   private func check(_ connection: SQLConnection) throws(SQLError) {
     let acknowledged = extended
-    let found = Set(try connection.query("select id from tickets").compactMap { Int($0[0]) })
+    let found = Set(try connection.query("select id from permits").compactMap { Int($0[0]) })
     // With a second cluster, a promotion may lose commits.
     if clients.world.site == nil, let lost = acknowledged.first(where: { !found.contains($0) }) {
-      clients.world.fail("an extended row is never deleted", "ticket \(lost)")
+      clients.world.fail("an extended row is never deleted", "permit \(lost)")
     }
     let wrong = try connection.query(
       """
-      select id from ticket_parts where id not in (select id from tickets)
-      union all select id from ticket_log where id in (select id from tickets)
+      select id from permit_parts where id not in (select id from permits)
+      union all select id from permit_log where id in (select id from permits)
       """)
-    if !wrong.isEmpty { clients.world.fail("an expiry is an ordinary deletion", "tickets \(wrong)") }
+    if !wrong.isEmpty { clients.world.fail("an expiry is an ordinary deletion", "permits \(wrong)") }
   }
 
   func checkAtTheEnd(_ connection: SQLConnection) throws(SQLError) {
     var left: [[String]] = []
     for _ in 0..<10 {
       expire(connection, polls: 3)
-      left = try connection.query("select id from tickets where ends < now() order by 1")
+      left = try connection.query("select id from permits where ends < now() order by 1")
       if left.count <= 1 { break }
       connection.sleep(.seconds(1))
     }
-    if left != [["0"]] { clients.world.fail("every expired row is deleted that can be", "tickets \(left)") }
+    if left != [["0"]] { clients.world.fail("every expired row is deleted that can be", "permits \(left)") }
     try check(connection)
   }
 }
