@@ -106,6 +106,7 @@ import Testing
     for statement in ["create table u (k int) with (partition = hash)", "alter table t set (replicas = 5)"] {
       #expect(node.run(statement) == ["ERROR 55000"])
     }
+    #expect(node.run("create table v (ends timestamptz) with (expiry_column = ends)") == ["ERROR 55000"])
   }
 
   @Test func longNamesOfGroupsStayDistinct() throws {

@@ -23,9 +23,11 @@ PAST, FUTURE = "now() - interval '1 hour'", "now() + interval '1 hour'"
 
 
 class Case(TransactionCase):
+    settings = {}
+
     @classmethod
     def setUpClass(cls):
-        cls.database = Database(cls.addClassCleanup)
+        cls.database = Database(cls.addClassCleanup, dict.fromkeys(NODES, cls.settings))
         cls.cluster, cls.client = cls.database.cluster, cls.database.client
         cls.sql = cls.enterClassContext(postgres.connect(cls.cluster, 2))
 
@@ -228,26 +230,39 @@ class Deletions(Case):
 
 class Cost(Case):
     ROWS = 1_000_000 if os.environ.get("FS_LONG") else 20_000
+    settings = {"FILESTORED_LOG_LIMIT": "32MiB", "FILESTORED_AUTO_ANALYZE": "off"}
 
     def test_the_job_reads_almost_nothing_while_no_row_is_due(self):
-        self.sql.execute(f"create table large {COLUMNS} {EXPIRING}")
+        def pages_read(work):
+            before = self.database.metrics("pages_read_total")[0]
+            work()
+            return self.database.metrics("pages_read_total")[0] - before
+
+        def expire_one_row():
+            self.await_poll(sql)
+            sql.execute("update large set ends = now() where k = 77")
+            self.cluster.wait(lambda: not self.column("select k from large where k = 77", sql), "the row has expired", pause=0.5)
+
+        self.sql.execute(f"create table large {COLUMNS} {EXPIRING}; create table filler (k int primary key, v bytea)")
         for first in range(0, self.ROWS, 2000):
             self.sql.execute(f"insert into large select k, {FUTURE} from generate_series({first + 1}, {first + 2000}) k")
-        # The job then starts without any state, and with no page in the cache.
+        # More than a whole log follows the rows, so that a restart does not bring their pages into the cache.
+        for key in range(36):
+            self.sql.execute("insert into filler values (%s, %b)", [key, os.urandom(1 << 20)])
         for node in NODES:
             self.cluster.stop(node)
         self.cluster.start()
         self.cluster.wait_ready()
         sql = self.connect()
-        before = self.database.metrics("pages_read_total", "reads_total")
-        self.await_poll(sql)
-        sql.execute("update large set ends = now() where k = 77")
-        self.cluster.wait(lambda: not self.column("select k from large where k = 77", sql), "the row has expired", pause=0.5)
-        pages, reads = (new - old for new, old in zip(self.database.metrics("pages_read_total", "reads_total"), before))
-        sql.execute("select count(*) from large where ends > now() and k % 2 = 0")
-        scanned = self.database.metrics("pages_read_total")[0] - before[0] - pages
-        print(f"the job and its test read {pages:.0f} pages with {reads:.0f} reads, and a scan {scanned:.0f} pages")
-        self.assertLess(pages, 150)
+        by_job = pages_read(expire_one_row)
+        # These scans find in the cache whatever the job has read, also before the count began.
+        sql.execute("set enable_seqscan = off")
+        of_index = pages_read(lambda: sql.execute("select count(ends) from large where ends > now()"))
+        of_table = pages_read(lambda: sql.execute("select count(ends) from large where k > 0"))
+        counts = f"{by_job:.0f} pages for the job, {of_index:.0f} for the index and {of_table:.0f} for the table"
+        print(counts)
+        self.assertLess(by_job, 150, counts)
+        self.assertGreater(min(of_index, of_table), self.ROWS / 1000, counts)
 
 
 class Failures(Case):
