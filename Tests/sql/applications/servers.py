@@ -23,7 +23,8 @@ def application(packages, database=""):
     """Registers a generator that migrates, yields, and then does a job and checks its result.
 
     `packages` are from PyPI, unless they begin with `conda:`, `debian:`, or `unpacked:` for Debian's packages that are
-    only unpacked. `database` has clauses for CREATE DATABASE.
+    only unpacked. After `unstable:`, the first is unpacked from Debian unstable, and the others are from PyPI.
+    `database` has clauses for CREATE DATABASE.
     """
     def register(steps):
         APPLICATIONS[steps.__name__] = (packages, database, steps)
@@ -300,6 +301,27 @@ def postgres_fdw(run):
         assert local.execute("update stock set amount = sales.amount from sales where sales.amount = stock.item and random() < 2").rowcount == 3
     assert run.query("select count(*), min(item), sum(amount) from stock") == "151|-1|1639"
     assert run.query("select (select count(*) from log), count(*) filter (where item = 1), count(*) from sales") == "5|4|6"
+
+
+@application("""unstable:odoo-19 asn1crypto==1.5.1 babel==2.19.0 cbor2==6.4.0 chardet==7.8.0 cryptography==51.0.1 docutils==0.23.2 geoip2==5.4.0
+    jinja2==3.1.6 libsass==0.23.0 lxml==6.2.1 lxml-html-clean==0.4.9 num2words==0.5.14 openpyxl==3.1.5 passlib==1.10.0 pillow==13.0.0 polib==1.2.0
+    psutil==7.2.2 psycopg2-binary==2.9.13 pyopenssl==26.5.1 pypdf==7.4.2 python-dateutil==4.0.0 python-stdnum==2.2 pytz==2026.6 qrcode==8.3.1
+    reportlab==5.2.0 requests==2.34.2 rjsmin==1.3.0 vobject==0.9.15 werkzeug==3.0.6 xlrd==2.0.2 xlsxwriter==3.3.8 xlwt==1.3.0 zeep==5.0.0""")
+def odoo(run):
+    run.env["PYTHONPATH"] = f"{run.installation}/usr/lib/python3/dist-packages"
+    options = "-d $PGDATABASE --data-dir data --no-http"
+    run.sh(f"python -m odoo {options} --init base --skip-auto-install --stop-after-init", seconds=1800)
+    yield
+    # The kinds of actions are the children of one table.
+    run.write("job.py", """
+        partner = env["res.partner"].create({"name": "Orchard", "child_ids": [(0, 0, {"name": "Ann"})]})
+        assert env["res.partner"].search([("id", "child_of", partner.id)], order="name").mapped("name") == ["Ann", "Orchard"]
+        action = env["ir.actions.act_url"].create({"name": "Pears", "url": "/fruit"})
+        env["ir.actions.actions"].search([("name", "=", "Pears")]).name = "Apples"
+        env.cr.commit()""")
+    run.sh(f"python -m odoo shell {options} <job.py")
+    assert run.query("select name ->> 'en_US' from ir_act_url where url = '/fruit'") == "Apples"
+    assert not re.search(r"^\S+ \S+ \d+ (ERROR|CRITICAL) ", run.log.read_text(), re.M), "the log has errors"
 
 
 @application("dbt-core==1.10.23 dbt-postgres==1.9.1")
