@@ -21,9 +21,16 @@ package enum IntarrayFunctions {
     func add(_ names: String, _ result: SQLType, _ body: @escaping @Sendable (Set<Int64>, Set<Int64>) -> Datum) {
       table.add(names, [.int4Array, .int4Array], result) { body(Set(try numbers($0[0])), Set(try numbers($0[1]))) }
     }
-    add("@> _int_contains", .bool) { .bool($0.isSuperset(of: $1)) }
-    add("<@ _int_contained", .bool) { .bool($0.isSubset(of: $1)) }
-    add("&& _int_overlap", .bool) { .bool(!$0.isDisjoint(with: $1)) }
+    for (symbol, name) in zip(hidingOperators, ["_int_contains", "_int_contained", "_int_overlap"]) {
+      guard
+        case .scalar(let hidden)? = FunctionTable.standard.named(symbol).first(where: { $0.parameters[0] == .anyArray }
+        )?.body
+      else { preconditionFailure("the operator exists for any array") }
+      table.add("\(symbol) \(name)", [.int4Array, .int4Array], .bool) { call in
+        for operand in call.values { _ = try operand.array.elementsWithoutNulls }
+        return try hidden(call)
+      }
+    }
     add("& _int_inter", .int4Array) { list($0.intersection($1).sorted()) }
     add("- intset_subtract", .int4Array) { list($0.subtracting($1).sorted()) }
     table.add("| _int_union", [.int4Array, .int4Array], .int4Array) {

@@ -37,6 +37,8 @@ final class GroupingBinder {
   private let computed: Set<ColumnID>
   /// A subquery refers to a key by its source, so that column is defined again above the aggregation.
   private var redefinitions: [Projection] = []
+  /// The aggregates that choose a value for a column that the primary key of an inheritance parent is taken to determine.
+  private var choices: [AggregateCall] = []
 
   init(_ groups: GroupingSets, over plan: Plan, in scope: Scope, _ binder: Binder) {
     self.binder = binder
@@ -108,12 +110,29 @@ final class GroupingBinder {
         index.columns.allSatisfy({ columns.contains(scan.columns[scan.table.position(ofColumn: $0.id)]) })
       else { continue }
       if binder.view == nil { binder.primaryKeys.insert(constraint) }
-      return columns.append(id)
+      return scan.partitions != nil && scan.table.hasChildren
+        ? try chooseValue(of: id, at: location) : columns.append(id)
     }
     let name = [binder.columns[id].qualifier, binder.columns[id].name].compactMap { $0 }.joined(separator: ".")
     throw SQLError(
       .groupingError, "column \"\(name)\" must appear in the GROUP BY clause or be used in an aggregate function",
       at: location)
+  }
+
+  /// The inheritors of a table can repeat its key. As in PostgreSQL, such rows still form one group, which shows any of their values.
+  private func chooseValue(of id: ColumnID, at location: Int) throws {
+    guard !redefinitions.contains(where: { $0.column == id }) else { return }
+    guard sets.isEmpty else {
+      throw SQLError.unsupported(
+        "grouping sets that rely on the primary key of a table with children", hint: "Use ONLY.", at: location)
+    }
+    let value = binder.reference(id)
+    guard let function = binder.context.functions.named("any_value").first else {
+      preconditionFailure("the aggregate is built in")
+    }
+    let column = binder.newColumn(binder.columns[id].name, like: value, depth: scope.depth)
+    choices.append(AggregateCall(column: column, function: function, arguments: [value], type: value.type))
+    redefinitions.append(Projection(column: id, value: binder.reference(column)))
   }
 
   /// Returns the aggregation. All expressions above it must have been rewritten, because they can add keys.
@@ -136,7 +155,7 @@ final class GroupingBinder {
     }
     // With only HAVING, the one group does not depend on any row, so none is read.
     let rows = columns.isEmpty && calls.isEmpty ? input.filtered(by: [Expression(.bool(false), type: .bool)]) : input
-    return Plan(.aggregate(keys: columns, calls), rows).projecting(zeros)
+    return Plan(.aggregate(keys: columns, calls + choices), rows).projecting(zeros + redefinitions)
   }
 
   /// Returns the result of GROUPING for each set. It has a bit for each argument that the set lacks.

@@ -37,6 +37,8 @@ package struct InvertedTerms {
 
   private let scheme: TermScheme
   private let isOrdered: Bool
+  /// As in PostgreSQL, only a GiST index does.
+  private let rejectsNullElements: Bool
   /// Whether the bounds of the indexed ranges are ranges themselves.
   private let hasNestedRanges: Bool
   /// The position of the column, if the index has several, or has the entries of a `ConflictGroup`.
@@ -44,7 +46,7 @@ package struct InvertedTerms {
 
   /// The bytes of a lexeme that an ordered code has before its hash.
   private static let orderedBytes = 8
-  /// The term of an empty array of integers. No number has this encoding.
+  /// The term of an array of integers that is empty, or has only nulls. No number has this encoding.
   private static let emptyArrayTerm: [UInt8] = []
 
   package init(_ index: IndexDescriptor, column: Int, type: SQLType) throws {
@@ -52,6 +54,7 @@ package struct InvertedTerms {
       throw SQLError.invalidCatalog
     }
     self.scheme = scheme
+    rejectsNullElements = index.method == .gist
     isOrdered = index.columns[column].hasOrderedTerms == true || scheme == .paths
     hasNestedRanges = type.rangeSubtype?.hasRanges == true
     start = index.columns.count > 1 || index.isExclusion ? [UInt8(truncatingIfNeeded: column + 1)] : []
@@ -90,14 +93,18 @@ package struct InvertedTerms {
     case .elements: value.array.elements.filter { !$0.isNull }.map(KeyCodec.encode)
     case .json: Self.terms(of: value.jsonb)
     case .paths: try LabelTerms.terms(of: value, context)
-    case .integers:
-      value.array.elements.isEmpty ? [Self.emptyArrayTerm] : try value.array.elementsWithoutNulls.map(KeyCodec.encode)
+    case .integers: try terms(ofIntegers: value.array)
     case .pairs: Self.terms(of: try HStore(value).json)
     case .lexemes: TSVector(value).entries.map { $0.lexeme }
     case .trigrams: try Trigrams(value.bytes, context).distinct
     case .extent: [Extent(value.ranges)?.code ?? Extent.emptyCode]
     case .scalar: [KeyCodec.encode(value)]
     }
+  }
+
+  private func terms(ofIntegers array: SQLArray) throws -> [[UInt8]] {
+    let numbers: [Datum] = try rejectsNullElements ? array.elementsWithoutNulls : array.elements.filter { !$0.isNull }
+    return numbers.isEmpty ? [Self.emptyArrayTerm] : numbers.map(KeyCodec.encode)
   }
 
   private func code(of term: [UInt8]) -> [UInt8] {

@@ -105,6 +105,10 @@ select min(id), max(id), count(*), count(distinct id), sum(size) from place
 > 1|4|5|4|212
 select count(*) from town t left join place p on p.id = t.id - 1
 > 4
+select id, name in ('moor', 'Lacock'), count(*) from place group by id having name <> 'York' order by id
+> 1|t|2
+> 2|f|1
+> 4|f|1
 select distinct id from place order by id
 > 1
 > 2
@@ -389,6 +393,8 @@ alter table place drop constraint known
 > ALTER TABLE
 alter table place drop area
 > ALTER TABLE
+alter table only place drop constraint place_code_check
+> ALTER TABLE
 alter table only place drop code
 > ALTER TABLE
 alter table place drop name cascade
@@ -403,8 +409,8 @@ select * from checks order by 1, 2
 > capital|above|t|0|t
 > capital|place_code_check|f|1|t
 > place|small|t|0|t
-> town|place_code_check|f|1|t
-> village|place_code_check|f|1|t
+> town|place_code_check|t|0|t
+> village|place_code_check|t|0|t
 
 -- A diamond
 create table top (a int constraint odd check (a % 2 = 1))

@@ -37,6 +37,8 @@ select * from after
 > ERROR 22004
 create index on post using gin (tags gin__int_ops)
 > CREATE INDEX
+create index on post using gist (tags)
+> ERROR 22004
 delete from post
 > DELETE 1
 alter table post add constraint after check (tags <@ '{1,2,3,4}')
