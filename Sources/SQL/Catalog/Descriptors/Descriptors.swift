@@ -180,6 +180,8 @@ package struct ViewDescriptor: Codable, Sendable {
     package var hasAlias = false
     /// Set for the name of a type, unless that is an enum type: whether it names the array type.
     package var isArrayType: Bool?
+    /// See `SQLType.memberName`.
+    package var memberName: String?
     /// The ids of the columns that the query uses.
     package var usedColumns: [UInt16] = []
     /// Nil for an ordinary use of the name.

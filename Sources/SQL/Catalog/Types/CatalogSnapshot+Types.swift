@@ -18,11 +18,22 @@ extension CatalogSnapshot {
     return SQLType(definition, isArray: definition.oid != oid)
   }
 
-  /// Returns the type whose `dependency` is this object.
+  /// Returns the type whose `dependency` is this object. For an extension, that is its first type (see `SQLType.memberName`).
   package func type(definedBy object: OID) -> SQLType? {
     if let provided = SQLType.ofExtensions.first(where: { $0.dependency == object }) { return type(provided.oid) }
     if let definition = stored.index[object]?.type { return SQLType(definition) }
     return relation(object).map(rowType(of:)).flatMap { $0 == .record ? nil : $0 }
+  }
+
+  /// Returns the type that a name in a view or a routine means.
+  package func type(of reference: ViewDescriptor.Reference) -> SQLType? {
+    let type = reference.memberName.map(providedType(named:)) ?? type(definedBy: reference.oid)
+    return reference.isArrayType == true ? type?.array : type
+  }
+
+  /// Returns nil unless an installed extension has a type with this name.
+  package func providedType(named name: String) -> SQLType? {
+    SQLType.ofExtensions.first { $0.name == name }.flatMap { type($0.oid) }
   }
 
   /// Returns the current version of a type, which may have been decoded.

@@ -179,7 +179,7 @@ final class RestoredDefinitions {
 
   private func isSame(_ old: SQLType, _ new: SQLType) -> Bool {
     guard let own = old.dependency, let other = new.dependency else { return old.oid == new.oid }
-    return old.isArrayOfDefinition == new.isArrayOfDefinition && bind(own) == other
+    return old.isArrayOfDefinition == new.isArrayOfDefinition && old.memberName == new.memberName && bind(own) == other
   }
 
   /// Leaves out the objects that lack a dependency, and then those that depend on them. A table is never left out.

@@ -236,15 +236,16 @@ extension Binder {
   /// Returns nil unless the name is that of a type.
   func baseType(_ name: Syntax.Name) throws -> SQLType? {
     // A later release may have a built-in type with the name of the user's.
-    if let reference = storedReference(at: name.location) {
-      let type = names.catalog.type(definedBy: reference.oid)
-      return reference.isArrayType == true ? type?.array : type
-    }
+    if let reference = storedReference(at: name.location) { return names.catalog.type(of: reference) }
     if name.schema ?? "pg_catalog" == "pg_catalog", let builtIn = SQLType(name: name.name) { return builtIn }
-    if isBindingStored { return OID(name.name).flatMap(names.catalog.type(definedBy:)) }
+    if isBindingStored {
+      return OID(name.name).flatMap(names.catalog.type(definedBy:))
+        ?? name.schema.flatMap { OID($0) }.flatMap { _ in names.catalog.providedType(named: name.name) }
+    }
     guard view == nil, let type = try names.findType(name), let object = type.dependency else { return nil }
     var reference = ViewDescriptor.Reference(location: name.location, oid: object)
     if !type.isEnum || type.isDomain { reference.isArrayType = type.isArrayOfDefinition }
+    reference.memberName = type.memberName
     references.append(reference)
     return type
   }

@@ -148,9 +148,7 @@ extension Binder {
 
   /// Types a literal of `regtype`. A view depends on the type, and keeps it when it is renamed.
   private func typeConstant(_ text: [UInt8], at location: Int) throws -> Datum {
-    if let known = storedReference(at: location), let type = names.catalog.type(definedBy: known.oid) {
-      return .integer(try known.isArrayType == true ? type.arrayType().oid : type.oid)
-    }
+    if let known = storedReference(at: location), let type = names.catalog.type(of: known) { return .integer(type.oid) }
     let value = try TextFormat.parse(text, as: .regtype, literalContext(for: .regtype))
     guard !isInDefinition else { return value }
     if let type = resolver.catalog.type(OID(value.int)), !type.isPolymorphic, type != .trigger,
@@ -158,6 +156,7 @@ extension Binder {
     {
       var reference = ViewDescriptor.Reference(location: location, oid: object)
       reference.isArrayType = type.isArrayOfDefinition
+      reference.memberName = type.memberName
       references.append(reference)
     }
     return value

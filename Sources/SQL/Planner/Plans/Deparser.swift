@@ -80,7 +80,8 @@ package struct Deparser {
       return expression.type.displayName(modifier: expression.modifier)
     }
     guard isStored else { return context.cachedNames.displayName(expression.type, modifier: -1) }
-    return "\"\(object)\"" + (expression.type.isArrayOfDefinition ? "[]" : "")
+    let member: String = expression.type.memberName.map { "." + $0 } ?? ""
+    return "\"\(object)\"" + member + (expression.type.isArrayOfDefinition ? "[]" : "")
   }
 
   package func name(of column: ColumnID) -> String {

@@ -82,6 +82,9 @@ extension SQLType {
     if baseOID >= Self.ltree.baseOID { return isOfLtree ? .ltree : .intarray }
     return baseOID < Self.hstore.baseOID ? .citext : .hstore
   }
+
+  /// The name of the type or of its elements, if its extension has several types. A definition stores it beside the extension's OID.
+  package var memberName: String? { provider == .ltree ? (element ?? self).name : nil }
 }
 
 extension OID {

@@ -13,7 +13,7 @@ package struct PortableHash {
     if let fields = type.fields { return fields.allSatisfy { supports($0.type) } }
     let others: [SQLType] = [.bool, .byte, .bytea, .uuid, .jsonb, .interval, .inet, .cidr, .macaddr, .macaddr8, .lsn]
     return type.isNumber || type.isOID || type.isEnum || type.category == .string || type.category == .dateTime
-      || others.contains(type)
+      || type == .ltree || others.contains(type)
   }
 
   /// Returns the hash of a key with one value for each type. Nulls do not contribute.

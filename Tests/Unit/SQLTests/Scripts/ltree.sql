@@ -122,6 +122,27 @@ select pg_get_viewdef('roots')
 >  SELECT topic.path,\n    ('x'::ltree || topic.path) AS longer\n   FROM topic\n  WHERE ((topic.path ~ '*{1}'::lquery) AND (NOT (topic.path @ 'a0'::ltxtquery)));
 alter table topic add check (path ^<@ '')
 > ALTER TABLE
+create table rule (pattern lquery default 'a.*', patterns lquery[] default '{*}', words ltxtquery default 'a|b' check ('b'::ltree @ words and 'b'::ltree ? patterns))
+> CREATE TABLE
+insert into rule default values returning *
+> a.*|{*}|a | b
+> INSERT 0 1
+create view typed as select '*'::lquery as a, '{a}'::_lquery as b, '{a&b}'::ltxtquery[] as c, 'lquery[]'::regtype as d, f from unnest(array['!a'::lquery]) f
+> CREATE VIEW
+select *, pg_typeof(a), pg_typeof(b), pg_typeof(c), pg_typeof(f) from typed
+> *|{a}|{"a & b"}|lquery[]|!a|lquery|lquery[]|ltxtquery[]|lquery
+select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'rule'::regclass order by adnum
+> 'a.*'::lquery
+> '{*}'::lquery[]
+> 'a | b'::ltxtquery
+create domain pattern as lquery check ('a'::ltree ~ value)
+> CREATE DOMAIN
+select 'b'::pattern
+> ERROR 23514
+create function below(ltree) returns lquery return ($1::text || '.*')::lquery
+> CREATE FUNCTION
+select below('a'), 'a.b'::ltree ~ below('a')
+> a.*|t
 select * from roots order by 1
 > Top|x.Top
 > Top0|x.Top0
