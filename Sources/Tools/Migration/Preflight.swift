@@ -98,11 +98,5 @@ final class Preflight {
         note(label, "Its MD5 password is not copied. Set a password in FileStore.")
       }
     }
-    let memberships = try source.column(
-      """
-      SELECT format('MEMBERSHIP %s in %s', r.rolname, m.roleid::regrole) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.member
-      WHERE NOT \(RoleDefinitions.isPortableMembership) ORDER BY 1
-      """)
-    for label in memberships { note(label, "It is not copied, because FileStore lacks the options INHERIT and SET.") }
   }
 }

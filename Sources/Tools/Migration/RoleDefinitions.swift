@@ -8,11 +8,6 @@ struct RoleDefinitions {
 
   private let entries: [Entry]
 
-  /// Holds for a membership `m` of the role `r` that means the same in version 15, which lacks the options INHERIT and SET.
-  static let isPortableMembership = """
-    coalesce((to_jsonb(m) ->> 'set_option')::bool AND (to_jsonb(m) ->> 'inherit_option')::bool = r.rolinherit, true)
-    """
-
   // Each query returns the role, the label and the statement.
   private static let roles = """
     SELECT rolname, 'ROLE ' || rolname, concat_ws(' ', 'CREATE ROLE', quote_ident(rolname),
@@ -25,11 +20,16 @@ struct RoleDefinitions {
       format('; COMMENT ON ROLE %I IS ', rolname) || quote_literal(shobj_description(oid, 'pg_authid')))
     FROM pg_authid WHERE rolname !~ '^pg_' ORDER BY 2
     """
+  /// From version 16 on, a member can have a role from several grantors, and has an option if any of them gave it. The options INHERIT
+  /// and SET are written only if they differ from the meaning in version 15.
   private static let memberships = """
     SELECT r.rolname, format('MEMBERSHIP %s in %s', r.rolname, g.rolname),
-      format('GRANT %I TO %I%s', g.rolname, r.rolname, CASE WHEN m.admin_option THEN ' WITH ADMIN OPTION' END)
+      format('GRANT %I TO %I%s', g.rolname, r.rolname, ' WITH ' || nullif(concat_ws(', ',
+        CASE WHEN bool_or(m.admin_option) THEN 'ADMIN OPTION' END,
+        'INHERIT ' || nullif(bool_or((to_jsonb(m) ->> 'inherit_option')::bool), r.rolinherit),
+        'SET ' || nullif(bool_or((to_jsonb(m) ->> 'set_option')::bool), true)), ''))
     FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.member JOIN pg_roles g ON g.oid = m.roleid
-    WHERE r.rolname !~ '^pg_' AND \(isPortableMembership) ORDER BY 2, 3
+    WHERE r.rolname !~ '^pg_' GROUP BY r.rolname, r.rolinherit, g.rolname ORDER BY 2, 3
     """
   /// A search path is stored as a list of identifiers, and each needs a literal of its own. The settings of all roles become those
   /// of the database, and come first so that the database's own replace them.
