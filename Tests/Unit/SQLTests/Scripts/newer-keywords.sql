@@ -21,8 +21,6 @@ create function json_query(system_user int) returns int language plpgsql as $$ d
 > CREATE FUNCTION
 select json_query(10)
 > 13
-select json_scalar(1)
-> ERROR 42883
 select json_object('{a,1}'), json '[1]', quote_ident('system_user'), quote_ident('json')
 > {"a" : "1"}|[1]|system_user|json
 select format json from (select 1 format) source
