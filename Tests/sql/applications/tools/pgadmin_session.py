@@ -106,7 +106,7 @@ call("POST", f"/sqleditor/initialize/sqleditor/1/1/{server_id}/{database_id}", {
 query(1, "update owner set name = 'Cy' where id = 2")
 result = query(1, "select id, name from owner order by id")
 assert result["result"] == [[1, "Ann"], [2, "Cy"]], result
-assert result["can_edit"] and [column["name"] for column in result["colinfo"]] == ["id", "name"], result
+assert list(result["primary_keys"]) == ["id"] and [column["name"] for column in result["colinfo"]] == ["id", "name"], result
 plan = query(1, "explain (format json, analyze) select * from pet")["result"][0][0]
 assert "Plan" in json.loads(plan)[0], plan
 assert "weight" in call("POST", "/sqleditor/autocomplete/1", ["select p. from pet p", "select p."])["data"]["result"]
