@@ -8,7 +8,9 @@ import FSSQLTypes
 /// The functions that examine the name of a type, or test whether a text is valid input for it.
 enum InputFunctions {
   static func add(to table: inout FunctionTable) {
-    table.add("pg_input_is_valid", [.text, .text], .bool, .stable) { .bool(try inputError($0) == nil) }
+    // The check of a domain can call a function that reads tables.
+    let traits: Function.Traits = [.stable, .runsStatements]
+    table.add("pg_input_is_valid", [.text, .text], .bool, traits) { .bool(try inputError($0) == nil) }
     let fields = ["message", "detail", "hint", "sql_error_code"].map { Field($0, .text) }
     let details = Function.Body.rows(fields: fields) { call in
       let error = try inputError(call)
@@ -16,7 +18,7 @@ enum InputFunctions {
       var rows = [texts.map { $0.map(Datum.text) ?? Datum.null }].makeIterator()
       return { rows.next() }
     }
-    table.add("pg_input_error_info", [.text, .text], .record, .stable, body: details)
+    table.add("pg_input_error_info", [.text, .text], .record, traits, body: details)
     table.add("to_regtypemod", [.text], .int4, .stable) { call in
       do { return .integer(try type(named: call[0].string, call).modifier) } catch let error as SQLError
         where error.state == .undefinedObject || error.state == .invalidSchemaName
