@@ -1725,7 +1725,7 @@ paths:
                              table_limit: {type: string},
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
-                             most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList,
+                             most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
 

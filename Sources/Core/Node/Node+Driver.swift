@@ -69,6 +69,7 @@ extension Node {
   package var scrubStatus: ScrubStatus { scrubber.scrubStatus }
   package var transactionGauges: TransactionGauges { transactions.monitor.gauges }
   package var clientLeaseGauges: ClientLeaseGauges { clientLeases.gauges }
+  package var stuckClientLeases: [[UInt8]] { clientLeases.stuckLeases }
   package var diskStatus: DiskStatus { statusCollector.diskStatus }
   package var health: NodeHealth { statusCollector.health }
   package func ownStatus() -> NodeStatus { statusCollector.ownStatus() }

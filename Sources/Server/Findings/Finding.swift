@@ -15,6 +15,7 @@ package struct Finding: Encodable, Equatable {
     case laggingConsumer = "lagging-consumer"
     case subscription
     case expiry
+    case stuckLease = "stuck-lease"
     case containedTrap = "contained-trap"
     case nearLimit = "near-limit"
     case hotKey = "hot-key"

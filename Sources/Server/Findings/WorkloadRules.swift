@@ -9,6 +9,7 @@ package struct WorkloadRules {
   private let limits: LimitRules
   private let subscriptions: [FailingSubscription]
   private let expiry: [FailingExpiry]
+  private let leases: [StuckLease]
   private let traps: [Finding]
 
   /// The reports may lack some nodes, and need not be from the same instant.
@@ -19,6 +20,7 @@ package struct WorkloadRules {
     // Each node lists those of the whole cluster.
     subscriptions = reports.compactMap { $0.failingSubscriptions }.first ?? []
     expiry = reports.flatMap { $0.failingExpiry ?? [] }
+    leases = reports.flatMap { $0.stuckLeases ?? [] }
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
     self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
   }
@@ -26,7 +28,8 @@ package struct WorkloadRules {
   package var findings: [Finding] {
     let byRule = [
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
-      limits.largeDatabases, limits.nearlyFullDisks, subscriptions.map { $0.finding }, expiry.map { $0.finding }, traps,
+      limits.largeDatabases, limits.nearlyFullDisks, subscriptions.map { $0.finding }, expiry.map { $0.finding },
+      leases.map { $0.finding }, traps,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

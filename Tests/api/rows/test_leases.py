@@ -7,6 +7,8 @@ import signal
 import subprocess
 import time
 
+import psycopg
+
 import marks
 import postgres
 import test_restore
@@ -242,6 +244,18 @@ class Leases(Case):
 
         self.cluster.wait(lambda: recorded() == {("table-access", "kim"), ("cluster-operation", "admin")}, "both are recorded")
 
+    def test_the_lease_of_a_dropped_role_ends_and_does_not_pass_to_its_successor(self):
+        table = self.sql_table(f"create role joe login; grant all on {self.name} to joe")
+        joe = self.user("joe")
+        lease = Lease(joe)
+        lease.attaching(joe).put(1, 1)
+        self.sql("drop owned by joe; drop role joe")
+        with self.assertRaisesRegex(psycopg.errors.ObjectNotInPrerequisiteState, f"still owns lease {lease.id}"):
+            self.sql("create role joe login")
+        table.call("DELETE", f"{lease.path}?all=true")
+        self.assertEqual(table.scan(), [])
+        self.sql("create role joe login")
+
     def test_tables_whose_deletes_can_fail_are_refused(self):
         table = self.sql_table("""create function refuse() returns trigger language plpgsql as $$ begin raise 'kept for %', current_user; end $$""")
         self.sql(f"create role eve login; grant all on {self.name} to eve")
@@ -254,9 +268,10 @@ class Leases(Case):
         self.sql(f"drop table referring; create trigger guard before delete on {self.name} for each row execute function refuse()")
         self.assertIn("trigger guard", self.fails("invalid-argument", leased.put, 2, 1).json["detail"])
         # A row that was attached earlier is deleted as by the lease's owner.
-        revocation = self.threads.submit(lease.revoke)
+        revocation = self.threads.submit(eve.using({"fs-timeout-ms": "120000"}).call, "DELETE", lease.path)
         self.cluster.wait(lambda: "kept for eve" in lease.describe().get("waits_for", ""), "the failure is reported")
         self.assertEqual(self.database.metrics("client_leases_ended"), [1])
+        self.cluster.wait(lambda: f"Lease {lease.id} of role eve" in self.client.call("GET", "/v1/warnings").body.decode(), "a warning names it", pause=0.5)
         self.sql(f"drop trigger guard on {self.name}")
         revocation.result()
         self.assertEqual(table.scan(), [])

@@ -51,6 +51,9 @@ final class ClientLeaseService {
     ClientLeaseGauges(leases: current?.keeper.ledger?.count ?? 0, ended: current?.keeper.ledger?.endedCount ?? 0)
   }
 
+  /// The member `stuck_leases` of `GET /v1/diagnostics`, as JSON objects.
+  var stuckLeases: [[UInt8]] { current?.keeper.stuckLeases ?? [] }
+
   // MARK: - Tenures
 
   /// Called when the catalog has changed, and when a replica has gained or lost its leadership.

@@ -56,6 +56,9 @@ final class LeaseKeeper {
   private static let deletionTime = Nanoseconds.seconds(30)
   private static let retryPause = Nanoseconds.milliseconds(100)
   private static let retryPauseMax = Nanoseconds.seconds(1)
+  /// The pauses between this many attempts add up to 4.5 s.
+  private static let failuresWhenStuck = 10
+  private static let reportedLeasesMax = 20
 
   init(lane: Lane, router: RequestRouter, replica: Replica, log: LeaseLog, epoch: UInt64) {
     self.lane = lane
@@ -262,6 +265,17 @@ final class LeaseKeeper {
   }
 
   // MARK: - Deleting ended leases
+
+  /// The oldest leases whose deletion keeps failing. The error is left out, because it can contain row data.
+  var stuckLeases: [[UInt8]] {
+    let ids = pending.filter { $0.value.failedDeletions >= Self.failuresWhenStuck }.keys.sorted()
+    return ids.prefix(Self.reportedLeasesMax).map { id in
+      var json = JSONObjectWriter()
+      json.add("id", id.description)
+      json.add("owner", ledger?[id]?.record.owner ?? "")
+      return json.finish()
+    }
+  }
 
   private func startDeletions() {
     while !isStopped, deletionCount < Self.deletionsMax, let lease = undeleted.popFirst() {

@@ -1,6 +1,7 @@
 import FSAPI
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 import FSSchema
@@ -39,6 +40,11 @@ struct RoleEditor {
       throw SQLError(
         .objectNotInPrerequisiteState, "a dropped role named \"\(name)\" still owns subscription \"\(subscription)\"",
         hint: "Choose another name, or drop the subscription with DELETE /v1/subscriptions/\(subscription).")
+    }
+    if let lease = try clientLease(ownedBy: name) {
+      throw SQLError(
+        .objectNotInPrerequisiteState, "a dropped role named \"\(name)\" still owns lease \(lease)",
+        hint: "Wait until the lease expires, or revoke it with DELETE /v1/leases/\(lease)?all=true.")
     }
     var role = Role(name: name, incarnation: session.node.host.random(), canLogIn: canLogIn)
     try apply(options, to: &role)
@@ -308,6 +314,22 @@ struct RoleEditor {
   /// must then not pass to a new role of that name.
   private func feedSubscription(ownedBy role: String) throws -> String? {
     try session.node.readRetention().subscriptions.first { $0.owner.utf8.elementsEqual(role.utf8) }?.name
+  }
+
+  /// Returns the ID of a client's lease that has this owner. A lease outlasts its role until it expires, and has only the role's name too.
+  private func clientLease(ownedBy role: String) throws -> String? {
+    if ServiceTable(ClientLeaseTable.name, session.node) == nil { try session.node.perform(.refreshDirectory) }
+    guard let table = ServiceTable(ClientLeaseTable.name, session.node) else { return nil }
+    return try session.node.autonomously { storage -> String? in
+      var found: String?
+      try storage.scan(table.range(ClientLeaseTable.leasePrefix), .never) { rows in
+        for (key, value) in rows.map(table.decode)
+        where ClientLeaseRecord(value: value)?.owner.utf8.elementsEqual(role.utf8) == true {
+          found = String(key.dropFirst(ClientLeaseTable.leasePrefix.count))
+        }
+      }
+      return found
+    }
   }
 
   private func databaseThatDepends(on role: String) throws -> String? {
