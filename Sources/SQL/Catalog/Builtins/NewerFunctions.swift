@@ -21,6 +21,14 @@ extension PostgresBuiltins {
     6223;date_subtract;f;s;s;t;f;f;1;0;1184;0;;1184,1186
     6273;date_subtract;f;i;s;t;f;f;1;0;1184;0;;1184,1186,25
     6274;generate_series;f;i;s;t;f;t;1;1000;1184;0;;1184,1184,1186,25
+    6276;json_agg_strict;a;s;s;f;f;f;1;0;114;0;;2283
+    6280;json_object_agg_strict;a;s;s;f;f;f;1;0;114;0;;2276,2276
+    6281;json_object_agg_unique;a;s;s;f;f;f;1;0;114;0;;2276,2276
+    6282;json_object_agg_unique_strict;a;s;s;f;f;f;1;0;114;0;;2276,2276
+    6284;jsonb_agg_strict;a;s;s;f;f;f;1;0;3802;0;;2283
+    6288;jsonb_object_agg_strict;a;i;s;f;f;f;1;0;3802;0;;2276,2276
+    6289;jsonb_object_agg_unique;a;i;s;f;f;f;1;0;3802;0;;2276,2276
+    6290;jsonb_object_agg_unique_strict;a;i;s;f;f;f;1;0;3802;0;;2276,2276
     6291;any_value;a;i;s;f;f;f;1;0;2283;0;;2283
     6311;system_user;f;s;s;t;f;f;1;0;25;0;;
     6315;pg_basetype;f;s;s;t;f;f;1;0;2206;0;;2206
@@ -32,6 +40,7 @@ extension PostgresBuiltins {
     6334;timezone;f;s;s;t;f;f;1;0;1114;0;;1184
     6335;timezone;f;s;s;t;f;f;1;0;1184;0;;1114
     6336;timezone;f;s;s;t;f;f;1;0;1266;0;;1266
+    6338;jsonb_populate_record_valid;f;s;s;f;f;f;1;0;16;0;;2283,3802
     6339;random;f;v;r;t;f;f;1;0;23;0;;23:i:min,23:i:max
     6340;random;f;v;r;t;f;f;1;0;20;0;;20:i:min,20:i:max
     6341;random;f;v;r;t;f;f;1;0;1700;0;;1700:i:min,1700:i:max

@@ -47,6 +47,19 @@ package enum JSONRecords {
     }
   }
 
+  /// Whether `jsonb_populate_record` would accept the same arguments.
+  fileprivate static func isValid(_ call: Call) throws -> Datum {
+    let populating = Call(values: call.values, types: call.types, resultType: call.types[0], context: call.context)
+    let wanted = try fields(of: populating, nil)
+    guard case .jsonb(let json) = call[1] else { return .null }
+    do {
+      _ = try json.withView { try row(record($0, wanted, populating), populating) }
+    } catch let error as SQLError where error.isInvalidValue {
+      return .bool(false)
+    }
+    return .bool(true)
+  }
+
   private static func document(of call: Call) throws -> JSONDocument? {
     guard let value = call.values.last, !value.isNull else { return nil }
     return try JSONDocument(call.types.last == .jsonb ? value.jsonb.text : value.bytes)
@@ -160,6 +173,11 @@ package enum JSONRecords {
 
 extension FunctionTable {
   mutating func addJSONRecordFunctions() {
+    addNew { table in
+      table.add("jsonb_populate_record_valid", [.anyElement, .jsonb], .bool, [.stable, .acceptsNull]) {
+        try JSONRecords.isValid($0)
+      }
+    }
     for type in [SQLType.json, .jsonb] {
       for noun in ["record", "recordset"] {
         let body = JSONRecords.body(returnsSet: noun == "recordset", nil)
@@ -168,4 +186,9 @@ extension FunctionTable {
       }
     }
   }
+}
+
+extension SQLError {
+  /// Whether a type or a domain has rejected a value, as opposed to an error that a routine in a domain's check has raised.
+  var isInvalidValue: Bool { !isRaised && (isDataException || state == .checkViolation || state == .notNullViolation) }
 }
