@@ -9,7 +9,7 @@ package final class ParsedArguments {
   fileprivate let numberTemplates = RecentValues<NumberTemplate>()
   fileprivate let fields = RecentValues<DateTimeField>()
   fileprivate let zones = RecentValues<SQLTimeZone>()
-  fileprivate let paths = RecentValues<JSONPath>()
+  fileprivate let paths = RecentValues<PreparedPath>()
   fileprivate let queries = RecentValues<SearchQuery?>()
   fileprivate let pathPatterns = RecentValues<PathPattern>()
   fileprivate let labelQueries = RecentValues<BooleanQuery<LabelPattern>>()
@@ -66,8 +66,8 @@ extension FunctionContext {
     }
   }
 
-  func path(_ text: [UInt8]) throws -> JSONPath {
-    try parsedArguments.paths.value(for: text, self) { try JSONPath(text: text) }
+  package func path(_ text: [UInt8]) throws -> PreparedPath {
+    try parsedArguments.paths.value(for: text, self) { try PreparedPath(text) }
   }
 
   func pathPattern(_ value: Datum) throws -> PathPattern {

@@ -3,7 +3,7 @@ import FSSQLStorage
 import FSSQLTypes
 import FSVectors
 
-/// JSON_EXISTS, JSON_VALUE or JSON_QUERY. Unlike `CallNode`, it prepares the path once for a batch, and evaluates an expression
+/// JSON_EXISTS, JSON_VALUE or JSON_QUERY. Unlike `CallNode`, it looks up the path once for a batch, and evaluates an expression
 /// after DEFAULT only for the rows that need it.
 final class JSONQueryNode: ExpressionNode {
   private let query: JSONQuery
@@ -31,7 +31,7 @@ final class JSONQueryNode: ExpressionNode {
       try environment.checkInterruptOccasionally()
       for position in arguments.indices { call.values[position] = arguments[position][row] }
       if row == 0 || !operands[1].isUniform {
-        path = try call.values[1].isNull ? nil : PreparedPath(call.values[1].bytes, environment)
+        path = try call.values[1].isNull ? nil : environment.path(call.values[1].bytes)
       }
       let value = try query.value(of: call, path: path, input) { try operands[$0].value(at: rows[row]) }
       try context.count(value)

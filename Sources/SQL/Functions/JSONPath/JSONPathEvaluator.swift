@@ -7,7 +7,7 @@ import FSSQLTypes
 ///
 /// In lax mode, a step that expects no array applies to each element of one, and a subscript treats any other item as an array of
 /// one element. A *structural error*, such as a missing key, then yields no item. It fails in strict mode, except after `.**`.
-struct JSONPathEvaluator {
+struct JSONPathEvaluator: JSONPathResults {
   private typealias Item = JSONPathItem
   private typealias Visitor = (Item) throws -> Void
 
@@ -17,25 +17,17 @@ struct JSONPathEvaluator {
     var lastIndex = -1
     var ignoresStructuralErrors: Bool
 
-    func structuralError(_ kind: JSONPathFailure.Kind, _ message: @autoclosure () -> String) throws {
-      if !ignoresStructuralErrors { throw JSONPathFailure(kind, message()) }
+    func structuralError(_ kind: JSONPathFailure.Kind, in item: Item, key: [UInt8] = []) throws {
+      if !ignoresStructuralErrors { throw JSONPathFailure(structural: kind, in: item.json.kind, key: key) }
     }
   }
 
   /// Ends a test for existence.
   private struct Found: Error {}
 
-  enum Variables {
-    /// For the operators, all of whose variables are null.
-    case null
-    case members(of: JSONB)
-    /// The clause PASSING. A value is converted only if the path uses it. Of several with one name, the first counts.
-    case passed(names: [[UInt8]], values: ArraySlice<Datum>, types: ArraySlice<SQLType>)
-  }
-
   let path: JSONPath
   let document: JSONBSlice
-  let variables: Variables
+  let variables: JSONPathVariables
   /// Whether the result may depend on the session's time zone.
   let usesZone: Bool
   let context: any FunctionContext
@@ -82,43 +74,13 @@ struct JSONPathEvaluator {
   }
 
   private func variable(_ name: [UInt8]) throws -> Item {
-    var found: (position: Int, item: Item)?
-    switch variables {
-    case .null: return Item(.null)
-    case .members(let object):
-      let members = JSONBSlice(object)
-      found = members.position(ofKey: name).map { ($0, Item(part: members[$0])) }
-    case .passed(let names, let values, let types):
-      found = try names.firstIndex(of: name).map {
-        ($0, try item(for: values[values.startIndex + $0], of: types[types.startIndex + $0]))
-      }
-    }
-    guard let (position, value) = found else {
+    guard let (position, value) = try variables.find(name, context) else {
       throw SQLError(.undefinedObject, "could not find jsonpath variable \"\(String(utf8: name))\"")
     }
     // No child of the document has such a position.
     var result = Item(part: document).child(value.json, at: Int(UInt32.max) + position)
     result.dateTime = value.dateTime
     return result
-  }
-
-  /// Converts a value of PASSING. Throws 22023 for a type that has no counterpart.
-  private func item(for value: Datum, of type: SQLType) throws -> Item {
-    guard !value.isNull else { return Item(.null) }
-    switch type {
-    case .jsonb: return Item(value.jsonb)
-    case .json: return Item(try JSONB(text: value.bytes))
-    case .bool: return Item(.bool(value.isTrue))
-    case .text, .varchar: return Item(.string(value.bytes))
-    case _ where type.category == .dateTime: return try Item(JSONPathDateTime(value, of: type), context)
-    case _ where type.isNumber:
-      guard case .numeric(let number) = try Cast.convert(value, from: type, to: .numeric, context), number.isFinite
-      else {
-        throw SQLError.unsupported("infinity or NaN as the value of a jsonpath variable")
-      }
-      return Item(.number(number))
-    default: throw SQLError.invalidParameter("could not convert value of type \(type.displayName) to jsonpath")
-    }
   }
 
   private func compute(_ a: Numeric, _ symbol: JSONPath.Operator, _ b: Numeric) throws -> Numeric {
@@ -192,13 +154,12 @@ struct JSONPathEvaluator {
     switch step {
     case .member(let key):
       guard let position = item.json.position(ofKey: key) else {
-        return try scope.structuralError(
-          .memberNotFound, "JSON \(item.json.kind.name) does not contain key \"\(String(utf8: key))\"")
+        return try scope.structuralError(.memberNotFound, in: item, key: key)
       }
       try visit(item.child(item.json[position], at: position))
     case .allMembers:
       guard item.json.kind == .object else {
-        return try scope.structuralError(.objectNotFound, "the jsonpath accessor .* needs an object")
+        return try scope.structuralError(.objectNotFound, in: item)
       }
       try item.forEachChild(visit)
     case .allElements where item.isArray: try item.forEachChild(visit)
@@ -235,7 +196,7 @@ struct JSONPathEvaluator {
 
   private func length(of item: Item, _ scope: Scope) throws -> Int? {
     if item.isArray { return item.json.count }
-    try scope.structuralError(.arrayNotFound, "the jsonpath accessor needs an array, not a JSON \(item.json.kind.name)")
+    try scope.structuralError(.arrayNotFound, in: item)
     return isLax ? 1 : nil
   }
 
@@ -250,7 +211,7 @@ struct JSONPathEvaluator {
       let first = try index(range.first, inner)
       let last = try range.last.map { try index($0, inner) } ?? first
       if first < 0 || first > last || last > inner.lastIndex {
-        try scope.structuralError(.invalidSubscript, "jsonpath array subscript is out of bounds")
+        try scope.structuralError(.invalidSubscript, in: item)
       }
       for position in stride(from: max(first, 0), through: min(last, inner.lastIndex), by: 1) {
         try visit(item.isArray ? item.child(item.json[position], at: position) : item)
@@ -352,23 +313,10 @@ struct JSONPathEvaluator {
   }
 
   private func compare(_ a: Item, _ relation: JSONPath.Relation, _ b: Item) throws -> Bool? {
-    let order: Int?
-    switch (a.json.kind, b.json.kind) {
-    case (.null, .null): order = 0
-    case (.null, _), (_, .null): return relation == .notEqual
-    case _ where a.dateTime != nil || b.dateTime != nil:
-      order = try b.dateTime.flatMap { try a.dateTime?.compare($0, usesZone: usesZone, context) }
-    case (.number, .number), (.string, .string), (.boolean, .boolean): order = a.json.compare(b.json)
-    default: order = nil
+    guard a.dateTime != nil || b.dateTime != nil, a.json.kind != .null, b.json.kind != .null else {
+      return a.withView { first in b.withView { relation.holds(first, $0) } }
     }
-    guard let order else { return nil }
-    switch relation {
-    case .equal: return order == 0
-    case .notEqual: return order != 0
-    case .lessOrEqual: return order <= 0
-    case .greaterOrEqual: return order >= 0
-    case .less: return order < 0
-    case .greater: return order > 0
-    }
+    let order = try b.dateTime.flatMap { try a.dateTime?.compare($0, usesZone: usesZone, context) }
+    return order.map(relation.holds(for:))
   }
 }

@@ -30,50 +30,73 @@ enum JSONPathFunctions {
 }
 
 private struct Query {
-  private let evaluator: JSONPathEvaluator
+  private let path: PreparedPath
+  private let document: JSONB
+  private let variables: JSONPathVariables
+  private let usesZone: Bool
+  private let context: any FunctionContext
   private let isSilent: Bool
 
   init(_ call: Call, variables: JSONB?, isSilent: Bool, usesZone: Bool) throws {
     guard (variables?.kind ?? .object) == .object else {
       throw SQLError.invalidParameter("\"vars\" argument is not an object")
     }
-    evaluator = JSONPathEvaluator(
-      path: try call.context.path(call[1].bytes), document: JSONBSlice(call[0].jsonb),
-      variables: variables.map { .members(of: $0) } ?? .null, usesZone: usesZone,
-      context: call.context)
+    path = try call.context.path(call[1].bytes)
+    document = call[0].jsonb
+    self.variables = variables.map { .members(of: $0) } ?? .null
+    self.usesZone = usesZone
+    context = call.context
     self.isSilent = isSilent
   }
 
   init(operator call: Call) throws { try self.init(call, variables: nil, isSilent: true, usesZone: false) }
 
+  private func evaluator() -> JSONPathEvaluator {
+    path.evaluator(of: JSONBSlice(document), variables, usesZone: usesZone, context)
+  }
+
   private func report(_ failure: JSONPathFailure) throws { if !isSilent { throw failure.error } }
 
-  /// Evaluates the whole path, and keeps the first results. A silent failure leaves those that have preceded it.
+  /// Evaluates the whole path. A silent failure leaves the results that have preceded it.
+  private func forEachResult(_ visit: (JSONBView) throws -> Void) throws {
+    do {
+      let walked: Void? = try document.withView {
+        try path.walk($0, variables, context) { try $0.forEachResult(visit) }
+      }
+      if walked == nil { try evaluator().forEachResult { try $0.withView(visit) } }
+    } catch let failure as JSONPathFailure { try report(failure) }
+  }
+
+  /// Keeps the first results.
   func results(countMax: Int = .max) throws -> [JSONB] {
     var results: [JSONB] = []
     var bytes = 0
-    do {
-      try evaluator.forEachResult { (result: JSONPathItem) in
-        guard results.count < countMax else { return }
-        bytes += 48 + result.json.byteCount
-        try SQLLimits.checkMemory(bytes)
-        results.append(result.json.copy)
-      }
-    } catch let failure as JSONPathFailure { try report(failure) }
+    try forEachResult { result in
+      guard results.count < countMax else { return }
+      bytes += 48 + result.bytes.count
+      try SQLLimits.checkMemory(bytes)
+      results.append(JSONB(result))
+    }
     return results
   }
 
   func array() throws -> Datum {
     let array = try JSONB.build { builder in
       let container = builder.begin(.array)
-      for result in try results() { builder.append(result) }
+      try forEachResult { result in
+        builder.append(result)
+        try builder.checkSize()
+      }
       try builder.end(container)
     }
     return .jsonb(array)
   }
 
   func exists() throws -> Datum {
-    do { return .bool(try evaluator.hasResult()) } catch let failure as JSONPathFailure { try report(failure) }
+    do {
+      let walked = try document.withView { try path.walk($0, variables, context) { try $0.hasResult() } }
+      return .bool(try walked ?? evaluator().hasResult())
+    } catch let failure as JSONPathFailure { try report(failure) }
     return .null
   }
 

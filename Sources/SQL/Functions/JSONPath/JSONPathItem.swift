@@ -84,6 +84,16 @@ struct JSONPathFailure: Error {
   init(_ kind: Kind, _ message: String) { error = SQLError(SQLState(kind.rawValue), message) }
   init(_ error: SQLError) { self.error = error }
 
+  /// The error of an accessor that does not fit its item. The key is that of a missing member.
+  init(structural kind: Kind, in item: JSONB.Kind, key: [UInt8] = []) {
+    switch kind {
+    case .memberNotFound: self.init(kind, "JSON \(item.name) does not contain key \"\(String(utf8: key))\"")
+    case .objectNotFound: self.init(kind, "the jsonpath accessor .* needs an object")
+    case .arrayNotFound: self.init(kind, "the jsonpath accessor needs an array, not a JSON \(item.name)")
+    default: self.init(kind, "jsonpath array subscript is out of bounds")
+    }
+  }
+
   /// Turns data exceptions into failures, but not interruptions or the lack of memory.
   static func converting<Result>(_ body: () throws -> Result) throws -> Result {
     do { return try body() } catch let error as SQLError where error.isDataException { throw JSONPathFailure(error) }

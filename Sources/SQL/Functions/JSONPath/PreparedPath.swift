@@ -2,101 +2,66 @@ import FSSQLTypes
 
 /// A parsed `jsonpath` that is applied to many documents.
 ///
-/// Most paths, such as `$.order.items[0]`, only lead to one place. `follow` finds that place within the document's bytes, and
-/// allocates nothing. It declines whatever needs the rules of `JSONPathEvaluator`.
+/// Most paths only select parts of a document. `JSONPathWalker` follows those, and `JSONPathEvaluator` all others.
 package final class PreparedPath: Equatable, Sendable {
-  enum Place {
-    case found(JSONBView)
-    case missing
-    case declined
-  }
-
-  private enum Turn: Sendable {
-    case member([UInt8])
-    case element(Int)
-  }
-
   /// In the normalized form.
   package let text: [UInt8]
-  private let path: JSONPath
-  /// Nil unless the path has only keys and constant subscripts, apart from a final `[*]`.
-  private let turns: [Turn]?
-  private let endsWithElements: Bool
+  let parsed: JSONPath
+  /// Nil if the path needs the evaluator.
+  private let program: JSONPathProgram?
 
   /// `text` is a value of the type `jsonpath`.
-  package convenience init(_ text: [UInt8], _ context: any FunctionContext) throws {
-    self.init(text, parsed: try context.path(text))
-  }
-
-  package init(_ text: [UInt8], parsed path: JSONPath) {
+  package init(_ text: [UInt8]) throws {
     self.text = text
-    self.path = path
-    var steps: [JSONPath.Step]?
-    if case .root = path.expression { steps = [] }
-    if case .path(.root, let following) = path.expression { steps = following }
-    endsWithElements = if case .allElements? = steps?.last { true } else { false }
-    if endsWithElements { steps?.removeLast() }
-    turns = steps.flatMap(Self.turns)
+    parsed = try JSONPath(text: text)
+    program = try JSONPathProgram(parsed)
   }
 
   package static func == (a: PreparedPath, b: PreparedPath) -> Bool { a.text == b.text }
 
-  private static func turns(of steps: [JSONPath.Step]) -> [Turn]? {
-    let turns = steps.compactMap { (step: JSONPath.Step) -> Turn? in
-      if case .member(let key) = step { return .member(key) }
-      guard case .elements(let ranges) = step, ranges.count == 1, ranges[0].last == nil,
-        case .literal(let literal) = ranges[0].first, let index = Int32(String(utf8: literal.text)), index >= 0
-      else { return nil }
-      return .element(Int(index))
+  /// Calls `body` with a walker of the document. Returns nil if the path or its variables need the evaluator.
+  @inline(__always) func walk<Result>(
+    _ document: JSONBView, _ variables: JSONPathVariables, _ context: any FunctionContext,
+    _ body: (JSONPathWalker) throws -> Result
+  ) rethrows -> Result? {
+    guard let program else { return nil }
+    guard !program.variableNames.isEmpty else {
+      return try program.walk(document, variables: document, context, body)
     }
-    return turns.count == steps.count ? turns : nil
-  }
-
-  @inline(__always) func follow(in document: JSONBView) -> Place {
-    guard let turns, !endsWithElements else { return .declined }
-    var place = document
-    for turn in turns {
-      let next: JSONBView?
-      switch turn {
-      case .member(let key):
-        guard place.kind != .array else { return .declined }
-        next = place[key: key]
-      case .element(let index):
-        guard place.kind == .array else { return .declined }
-        next = place[index: index]
-      }
-      guard let next else { return path.isStrict ? .declined : .missing }
-      place = next
+    return try variables.object(with: program.variableNames, context)?.withView {
+      try program.walk(document, variables: $0, context, body)
     }
-    return .found(place)
   }
 
-  /// Returns the array whose elements are the items of a path such as `$.items[*]`, or nil to decline.
-  func array(in document: JSONBSlice) -> JSONBSlice? {
-    guard let turns, endsWithElements else { return nil }
-    var place = document
-    for turn in turns {
-      guard case .member(let key) = turn, let position = place.position(ofKey: key) else { return nil }
-      place = place[position]
-    }
-    return place.kind == .array ? place : nil
-  }
-
-  func timeUse(_ input: JSONInput, variableTypes: [SQLType]) throws -> JSONPathTimeUse {
-    try JSONPathTimeUse(of: path) { name in input.names.firstIndex(of: name).map { variableTypes[$0] } }
-  }
-
-  /// Whether the items can depend on the session's time zone.
-  package func usesZone(_ input: JSONInput, variableTypes: [SQLType]) throws -> Bool {
-    try timeUse(input, variableTypes: variableTypes).usesZone
-  }
-
-  /// SQL/JSON may always use the session's time zone.
-  func evaluator(of document: JSONBSlice, _ variables: JSONPathEvaluator.Variables, _ context: any FunctionContext)
-    -> JSONPathEvaluator
-  {
+  func evaluator(
+    of document: JSONBSlice, _ variables: JSONPathVariables, usesZone: Bool, _ context: any FunctionContext
+  ) -> JSONPathEvaluator {
     // A regular expression or the rules of a zone can take long.
     context.leaveLane()
-    return JSONPathEvaluator(path: path, document: document, variables: variables, usesZone: true, context: context)
+    return JSONPathEvaluator(
+      path: parsed, document: document, variables: variables, usesZone: usesZone, context: context)
   }
+}
+
+/// The items that a path finds in one document.
+protocol JSONPathResults {
+  associatedtype Result: JSONPathResult
+
+  /// Both throw `JSONPathFailure` or `SQLError`, possibly after some results.
+  func forEachResult(_ visit: (Result) throws -> Void) throws
+  func hasResult() throws -> Bool
+}
+
+protocol JSONPathResult {
+  var dateTime: JSONPathDateTime? { get }
+  func withView<Value>(_ body: (JSONBView) throws -> Value) rethrows -> Value
+}
+
+extension JSONPathItem: JSONPathResult {
+  func withView<Value>(_ body: (JSONBView) throws -> Value) rethrows -> Value { try json.withView(body) }
+}
+
+extension JSONBView: JSONPathResult {
+  var dateTime: JSONPathDateTime? { nil }
+  func withView<Value>(_ body: (JSONBView) throws -> Value) rethrows -> Value { try body(self) }
 }

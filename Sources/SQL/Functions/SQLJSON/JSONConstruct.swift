@@ -63,7 +63,7 @@ package indirect enum JSONConstruct: Equatable, Sendable {
     case .aggregate(let container): body = container.aggregate
     case .query(let query, let input):
       body = .scalar { call in
-        let path = try call[1].isNull ? nil : PreparedPath(call[1].bytes, call.context)
+        let path = try call[1].isNull ? nil : call.context.path(call[1].bytes)
         return try query.value(of: call, path: path, input) { call[$0] }
       }
     case .table(let table, let input):
@@ -165,8 +165,17 @@ package struct JSONInput: Equatable, Sendable {
     return try TextFormat.parse(type == .bytea ? value.bytes.validatedText() : value.bytes, as: .jsonb, context).jsonb
   }
 
+  func timeUse(of path: PreparedPath, variableTypes: [SQLType]) throws -> JSONPathTimeUse {
+    try JSONPathTimeUse(of: path.parsed) { name in names.firstIndex(of: name).map { variableTypes[$0] } }
+  }
+
+  /// Whether the items of a path can depend on the session's time zone.
+  package func usesZone(in path: PreparedPath, variableTypes: [SQLType]) throws -> Bool {
+    try timeUse(of: path, variableTypes: variableTypes).usesZone
+  }
+
   /// Returns the variables, which are the arguments from `start` on.
-  func variables(of call: Call, from start: Int) throws -> JSONPathEvaluator.Variables {
+  func variables(of call: Call, from start: Int) throws -> JSONPathVariables {
     guard !names.isEmpty else { return .members(of: .emptyObject) }
     var values = call.values[start..<start + names.count]
     var types = call.types[start..<start + names.count]

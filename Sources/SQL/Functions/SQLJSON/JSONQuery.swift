@@ -33,7 +33,7 @@ package struct JSONQuery: Equatable, Sendable {
   package func isStable(path: PreparedPath?, _ input: JSONInput, variableTypes: [SQLType]) throws -> Bool {
     let type = returning.type
     guard let path, !type.hasDomains, !Cast.isStable(from: .text, to: type) else { return true }
-    let use = try path.timeUse(input, variableTypes: variableTypes)
+    let use = try input.timeUse(of: path, variableTypes: variableTypes)
     // JSON_VALUE writes a date in the session's style.
     return use.usesZone || use.returnsTimes && kind == .value && !isJSON
   }
@@ -48,42 +48,37 @@ package struct JSONQuery: Equatable, Sendable {
   }
 
   func value(
-    in document: JSONBSlice, path: PreparedPath, _ variables: JSONPathEvaluator.Variables,
+    in document: JSONBSlice, path: PreparedPath, _ variables: JSONPathVariables,
     _ context: any FunctionContext,
     defaults: Defaults
   ) throws -> Datum {
     try handlingErrors(context, defaults) {
-      try document.withView { (view: JSONBView) -> Datum? in
-        switch path.follow(in: view) {
-        case .found(let item) where wrapper != .unconditional:
-          return try kind == .exists ? convert(exists: true, context) : convert(item, context)
-        case .missing: return kind == .exists ? try convert(exists: false, context) : nil
-        case .found, .declined: return try evaluate(path.evaluator(of: document, variables, context))
-        }
-      }
+      let walked = try document.withView { try path.walk($0, variables, context) { try evaluate($0, context) } }
+      if let walked { return walked }
+      // SQL/JSON may always use the session's time zone.
+      return try evaluate(path.evaluator(of: document, variables, usesZone: true, context), context)
     }
   }
 
   // MARK: - Items
 
   /// Returns nil if there is no item. Throws `JSONPathFailure` for an error that ON ERROR handles.
-  private func evaluate(_ evaluator: JSONPathEvaluator) throws -> Datum? {
-    let context = evaluator.context
-    guard kind != .exists else { return try convert(exists: evaluator.hasResult(), context) }
-    var first: JSONPathItem?
+  private func evaluate<Results: JSONPathResults>(_ results: Results, _ context: any FunctionContext) throws -> Datum? {
+    guard kind != .exists else { return try convert(exists: results.hasResult(), context) }
+    var first: Results.Result?
     var count = 0
-    func note(_ item: JSONPathItem) {
+    func note(_ item: Results.Result) {
       count += 1
       if count == 1 { first = item }
     }
     if wrapper == .without {
-      try evaluator.forEachResult(note)
+      try results.forEachResult(note)
     } else {
       let array = try JSONB.build { builder in
         let container = builder.begin(.array)
-        try evaluator.forEachResult { item in
+        try results.forEachResult { item in
           note(item)
-          item.json.withView { builder.append($0) }
+          item.withView { builder.append($0) }
           try builder.checkSize()
         }
         try builder.end(container)
@@ -99,7 +94,7 @@ package struct JSONQuery: Equatable, Sendable {
     if kind == .value, let time = first.dateTime, !isJSON, !returning.type.hasDomains {
       return try parse(TextFormat.format(time.datum(), as: time.type, context), context)
     }
-    return try first.json.withView { try convert($0, context) }
+    return try first.withView { try convert($0, context) }
   }
 
   private var subject: String { column.map { "column \"\($0)\"" } ?? kind.rawValue.uppercased() }
@@ -157,8 +152,7 @@ package struct JSONQuery: Equatable, Sendable {
   }
 
   private func isInvalidInput(_ error: SQLError) -> Bool {
-    guard !error.isRaised else { return false }
-    if error.isDataException || error.state == .checkViolation || error.state == .notNullViolation { return true }
+    guard !error.isInvalidValue else { return true }
     let type = returning.type.element ?? returning.type
     return error.state.code.hasPrefix("42") && error.state != .insufficientPrivilege
       && (type.isOID || type.isTextSearch || type == .jsonpath)

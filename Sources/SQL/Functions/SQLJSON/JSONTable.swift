@@ -68,11 +68,10 @@ private final class JSONTableReader {
   /// An open level.
   private struct Frame {
     let level: Int
-    /// The items are the elements of `array` if that is set. Otherwise they are in `items`, for which `memory` pays.
-    var array: JSONBSlice?
     var items: [JSONBSlice] = []
+    /// The size of the items, of which `memory` pays for all but a small rest.
+    var bytes = 0
     var memory: MemoryReservation?
-    var count = 0
     /// The current item, and its number, counted from 1.
     var item: JSONBSlice?
     var ordinal = 0
@@ -83,7 +82,7 @@ private final class JSONTableReader {
 
   private let table: JSONTable
   private let context: any FunctionContext
-  private let variables: JSONPathEvaluator.Variables
+  private let variables: JSONPathVariables
   private let defaults: JSONQuery.Defaults
   /// From the root downwards.
   private var frames: [Frame] = []
@@ -91,8 +90,10 @@ private final class JSONTableReader {
   private var row: [Datum]
   private var rowCount = 0
 
+  private static var unchargedBytesMax: Int { 4 << 10 }
+
   init(
-    _ table: JSONTable, _ context: any FunctionContext, _ variables: JSONPathEvaluator.Variables,
+    _ table: JSONTable, _ context: any FunctionContext, _ variables: JSONPathVariables,
     _ defaults: @escaping JSONQuery.Defaults
   ) {
     self.table = table
@@ -105,22 +106,29 @@ private final class JSONTableReader {
   func open(level: Int, in parent: JSONBSlice) throws {
     let path = table.levels[level].path
     var frame = Frame(level: level)
-    frame.array = path.array(in: parent)
-    if frame.array == nil {
-      let memory = MemoryReservation(context.memory)
-      frame.memory = memory
-      do {
-        try path.evaluator(of: parent, variables, context).forEachResult { item in
-          // An item that is not a part of the document is a scalar, or has been copied.
-          try memory.add(64 + item.copiedBytes + (item.json.kind.isScalar ? item.json.byteCount : 0))
-          frame.items.append(item.json)
-        }
-      } catch let failure as JSONPathFailure {
-        guard !table.raisesErrors else { throw failure.error }
-        frame.items = []
-      }
+    func add(_ item: JSONBSlice, copiedBytes: Int) throws {
+      frame.items.append(item)
+      frame.bytes += 2 * MemoryLayout<JSONBSlice>.stride + copiedBytes
+      guard frame.bytes > (frame.memory?.bytes ?? 0) + Self.unchargedBytesMax else { return }
+      frame.memory = frame.memory ?? MemoryReservation(context.memory)
+      try frame.memory?.resize(to: frame.bytes)
     }
-    frame.count = frame.array?.count ?? frame.items.count
+    do {
+      let walked: Void? = try parent.withView { whole in
+        try path.walk(whole, variables, context) { walker in
+          try walker.forEachResult { try add(parent.keeping($0, of: whole), copiedBytes: 0) }
+        }
+      }
+      if walked == nil {
+        // An item that is not a part of the document is a scalar, or has been copied.
+        try path.evaluator(of: parent, variables, usesZone: true, context).forEachResult {
+          try add($0.json, copiedBytes: $0.copiedBytes + ($0.json.kind.isScalar ? 32 + $0.json.byteCount : 0))
+        }
+      }
+    } catch let failure as JSONPathFailure {
+      guard !table.raisesErrors else { throw failure.error }
+      frame.items = []
+    }
     frames.append(frame)
   }
 
@@ -151,12 +159,12 @@ private final class JSONTableReader {
     let position = frames[top].ordinal
     context.charge(work: 2 * columns.count)
     try context.checkInterruptOccasionally()
-    guard position < frames[top].count else {
+    guard position < frames[top].items.count else {
       for column in columns { row[column] = .null }
       frames.removeLast().memory?.releaseAll()
       return
     }
-    let item = frames[top].array?[position] ?? frames[top].items[position]
+    let item = frames[top].items[position]
     frames[top].item = item
     frames[top].ordinal = position + 1
     frames[top].openedChildren = 0

@@ -143,7 +143,7 @@ struct JSONBinder {
     arguments.insert(path, at: 1)
     let query = try query(clauses, addingDefaultsTo: &arguments)
     var known: PreparedPath?
-    if case .bytes(let text)? = path.constant { known = PreparedPath(text, parsed: try JSONPath(text: text)) }
+    if case .bytes(let text)? = path.constant { known = try PreparedPath(text) }
     let isStable = try query.isStable(path: known, input, variableTypes: given.dropFirst().map { $0.type })
     return try call(.query(query, input), arguments, isStable: isStable)
   }

@@ -42,7 +42,7 @@ struct JSONTableBinder {
     }
     let types = given.dropFirst().map { $0.type }
     let isStable =
-      try table.levels.contains { try $0.path.usesZone(input, variableTypes: types) }
+      try table.levels.contains { try input.usesZone(in: $0.path, variableTypes: types) }
       || table.columns.contains { try $0.query?.isStable(path: $0.path, input, variableTypes: types) == true }
     var result = try json.call(.table(table, input), arguments, isStable: isStable)
     result.fields = table.fields
@@ -108,7 +108,7 @@ struct JSONTableBinder {
     do {
       let value = try TextFormat.parse(text.validatedText(), as: .jsonpath, binder.context)
       try binder.count(Expression(value, type: .jsonpath))
-      return PreparedPath(value.bytes, parsed: try JSONPath(text: value.bytes))
+      return try PreparedPath(value.bytes)
     } catch let error as SQLError { throw error.located(at: location) }
   }
 }

@@ -108,11 +108,17 @@ package struct JSONBSlice {
   package var count: Int { withView { $0.count } }
   package func key(at position: Int) -> [UInt8] { withView { [UInt8](copying: $0.key(at: position)) } }
   package func position(ofKey key: [UInt8]) -> Int? { withView { view in key.withBytes { view.position(ofKey: $0) } } }
-  package func compare(_ other: JSONBSlice) -> Int { withView { a in other.withView { a.compare($0) } } }
 
   package subscript(position: Int) -> JSONBSlice {
     let part = withView { $0.range(ofValue: position) }
     return JSONBSlice(document, range.lowerBound + part.lowerBound..<range.lowerBound + part.upperBound)
+  }
+
+  /// Keeps a part of the view that `withView` has passed.
+  package func keeping(_ part: JSONBView, of whole: JSONBView) -> JSONBSlice {
+    let start = Int(bitPattern: part.bytes.baseAddress) - Int(bitPattern: whole.bytes.baseAddress)
+    precondition(start >= 0 && start + part.bytes.count <= range.count, "the part is within the slice")
+    return JSONBSlice(document, range.lowerBound + start..<range.lowerBound + start + part.bytes.count)
   }
 
   package var byteCount: Int { range.count }

@@ -338,7 +338,7 @@ import FSEncoding
   /// The rank of a whole value. In PostgreSQL, an empty array sorts before all scalars, but only at the top level.
   var documentRank: Int { kind == .array && count == 0 ? -1 : rank }
 
-  func compare(_ other: JSONBView) -> Int {
+  package func compare(_ other: JSONBView) -> Int {
     guard kind == other.kind else { return rank - other.rank }
     if kind == .number { return Numeric.compare(canonical: payload, other.payload) }
     if kind.isScalar { return payload.order(other.payload) }
