@@ -2,6 +2,7 @@
 
 from generator import TABLES, Generator
 from grammar import ORDERED, TYPES
+from json_forms import JSONForms
 
 INTERVALS = ["'infinity'::interval", "'-infinity'::interval", "<interval>", "<interval>"]
 EXPRESSIONS = """
@@ -14,12 +15,12 @@ EXPRESSIONS = """
     {number}; -{number}; '{number}'::int4; ' -{number}'::numeric; pg_input_is_valid('{damaged}', 'int8'); pg_input_is_valid('{damaged}', 'numeric')"""
 
 
-class NewerGenerator(Generator):
+class NewerGenerator(JSONForms, Generator):
     """Its forms replace those of the same name, so that the caller treats them alike."""
 
     def __init__(self, seed):
         super().__init__(seed)
-        self.forms = {name[5:]: getattr(self, name) for name in vars(NewerGenerator) if name.startswith("form_")}
+        self.forms = {name[5:]: getattr(self, name) for name in (*vars(NewerGenerator), *vars(JSONForms)) if name.startswith("form_")}
 
     def statement(self):
         self.aliases = []
