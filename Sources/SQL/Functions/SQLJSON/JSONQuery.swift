@@ -139,8 +139,18 @@ package struct JSONQuery: Equatable, Sendable {
 
   @inline(__always) private func fit(_ value: Datum, _ context: any FunctionContext) throws -> Datum {
     guard returning.modifier >= 0 || returning.type.definition != nil else { return value }
-    return try converting { try returning.fit(value, context) }
+    do {
+      return try returning.fit(value, context)
+    } catch let error as SQLError where !error.isRaised && Self.misfits.contains(error.state) {
+      throw JSONPathFailure(error)
+    }
   }
+
+  /// The errors of a modifier or a constraint. Any other one comes from the expression of a domain's check, and is not handled.
+  private static let misfits: [SQLState] = [
+    .checkViolation, .notNullViolation, .stringDataRightTruncation, .stringDataLengthMismatch, .numericValueOutOfRange,
+    .datetimeFieldOverflow,
+  ]
 
   /// Turns the errors of invalid input into failures.
   @inline(__always) private func converting(_ body: () throws -> Datum) throws -> Datum {
@@ -187,9 +197,7 @@ package struct JSONQuery: Equatable, Sendable {
         let empty = try JSONB(text: Array((behavior == .emptyObject ? "{}" : "[]").utf8))
         return try empty.withView { try convert(document: $0, context) }
       case .default:
-        let value = try defaults(position)
-        guard case .jsonb(let document) = value, returning.type != .jsonb else { return try fit(value, context) }
-        return try document.withView { try convert(document: $0, context) }
+        return try defaultValue(at: position, context, defaults)
       case .error: preconditionFailure("the caller raises the error")
       }
     } catch let failure as JSONPathFailure {
@@ -198,5 +206,22 @@ package struct JSONQuery: Equatable, Sendable {
         .datatypeMismatch, "could not coerce ON \(condition) expression (\(behavior.rawValue)) to the RETURNING type",
         detail: failure.error.message)
     }
+  }
+
+  private func defaultValue(at position: Int, _ context: any FunctionContext, _ defaults: Defaults) throws -> Datum {
+    let value: Datum
+    do {
+      value = try defaults(position)
+    } catch let error as SQLError
+      where [SQLState.invalidTextRepresentation, .checkViolation, .notNullViolation].contains(error.state)
+    {
+      throw JSONPathFailure(error)
+    }
+    if case .jsonb(let document) = value, returning.type != .jsonb {
+      return try document.withView { try convert(document: $0, context) }
+    }
+    // As in PostgreSQL, a default that does not fit the modifier raises that error itself.
+    let modifier = max(returning.modifier, returning.type.baseModifier)
+    return try fit(TypeModifier.apply(modifier, to: value, of: returning.type, isExplicit: false), context)
   }
 }

@@ -212,11 +212,9 @@ struct JSONBinder {
   /// The result has the base type or `jsonb`. The function applies the modifier and the domains if it uses the value.
   private func defaultValue(_ syntax: Syntax.Expression, for returning: JSONReturning) throws -> Expression {
     let value = try binder.bind(syntax, in: scope)
-    let isAllowed: Bool =
-      switch value.operation {
-      case .constant, .call, .cast, .domainCheck: true
-      default: value.literals != nil
-      }
+    var operand = value
+    while OperandForm(operand) == .cast { operand = operand.arguments[0] }
+    let isAllowed = operand.constant != nil || operand.literals != nil || operand.function != nil
     guard isAllowed, value.freeColumns.isEmpty, !value.returnsSet else {
       throw SQLError(
         .datatypeMismatch,
@@ -224,7 +222,8 @@ struct JSONBinder {
         at: syntax.location)
     }
     guard value.type != .jsonb else { return value }
-    guard let converted = try binder.coerce(value, to: returning.type.base, in: .explicit) else {
+    let castContext: Cast.Context = returning.type.category == .bitString ? .assignment : .explicit
+    guard let converted = try binder.coerce(value, to: returning.type.base, in: castContext) else {
       throw SQLError(
         .cannotCoerce,
         "cannot cast behavior expression of type \(value.type.displayName) to \(returning.type.displayName)",
