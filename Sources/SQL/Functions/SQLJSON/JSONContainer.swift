@@ -45,7 +45,7 @@ package struct JSONContainer: Equatable, Sendable {
     for start in stride(from: 0, to: arguments.count, by: width) {
       try call.context.checkInterruptOccasionally()
       let last = start + width - 1
-      let isOmitted = options.omitsNulls && arguments[last].isNull
+      let isOmitted = options.omitsNulls && isNull(arguments[last], at: last % formats.count, call)
       // Only the plain constructor of `json` ignores the key of an omitted member.
       if options.isObject, !isOmitted || options.hasUniqueKeys || isAggregate || returning.isBinary {
         let key = try key(arguments[start], of: call.types[start % formats.count], call.context)
@@ -63,6 +63,14 @@ package struct JSONContainer: Equatable, Sendable {
     let document =
       try returning.isBinary ? binary(items, call.context) : text(items, isAggregate: isAggregate, call.context)
     return try returning.convert(document, from: returning.isBinary ? .jsonb : .json, call.context)
+  }
+
+  /// As in PostgreSQL, an object of `jsonb` also omits the null of JSON.
+  private func isNull(_ value: Datum, at position: Int, _ call: Call) -> Bool {
+    guard options.isObject, returning.isBinary, !value.isNull else { return value.isNull }
+    if case .jsonb(let document) = value { return document.kind == .null }
+    guard call.types[position] == .json || formats[position] != nil else { return false }
+    return value.bytes.trimmed.elementsEqual("null".utf8)
   }
 
   private func key(_ value: Datum, of type: SQLType, _ context: any FunctionContext) throws -> [UInt8] {

@@ -10,6 +10,8 @@ select json_object('b': 1, 'a': '[1,2]'::jsonb), pg_typeof(json_array('1'::jsonb
 > {"a": [1, 2], "b": 1}|jsonb|{"a" : [1,  2]}|\x5b315d
 select json_object('a': 1, 'a': null absent on null with unique keys)
 > ERROR 22030
+select json_object('a': 'null'::jsonb, 'b': ' null' format json, 'c': '{"x": null}'::json absent on null), json_object('a': 'null'::json absent on null), json_array('null'::jsonb)
+> {"c": {"x": null}}|{"a" : null}|[null]
 select json_object(null: 1)
 > ERROR 22004
 select json_object(null: 1 returning jsonb)
@@ -101,6 +103,16 @@ select jsonb_populate_record_valid(null::item, doc) from unnest(array['{"n": 1}'
 > f
 > f
 > NULL
+select json_value('{}', '$.a' returning varchar(2) default 'long' on empty)
+> ERROR 22001
+select json_value('{}', '$.a' returning positive default (-1)::positive on empty)
+> ERROR 42804
+select json_value('{}', '$.a' returning int default (select '1')::int on empty)
+> ERROR 42804
+create domain inverse as int check (1 / value >= 0)
+> CREATE DOMAIN
+select json_value('0', '$' returning inverse)
+> ERROR 22012
 -- A default is evaluated each time that it is needed, and only then.
 create sequence numbers
 > CREATE SEQUENCE
