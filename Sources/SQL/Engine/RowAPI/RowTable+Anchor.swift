@@ -23,6 +23,9 @@ extension RowTable {
       default: .null
       }
     }
-    return try layout().key(values)
+    var anchor: [UInt8] = []
+    // The null that stands for any other type must end like a value, which it would not in the key of an index entry.
+    guard try layout().encodeUniqueKey(values, in: &anchor) else { return try layout().key(values) }
+    return anchor
   }
 }
