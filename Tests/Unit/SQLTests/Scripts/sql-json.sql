@@ -124,6 +124,28 @@ select * from json_table('[{}, {"a": 70}, {}]', '$[*]' columns (a int default ne
 > 3
 > 70
 > 4
+-- Paths that only select: unwrapping in lax mode, errors in strict mode, and unknown tests.
+select path, json_query('{"a": [{"b": 1}, {"b": [2, "x"]}, [{"b": 3}], null], "c": 2}', path passing 2 as x, '[1, 3]'::jsonb as list with wrapper default '"error"' on error) from unnest(array['$.a.b', 'strict $.a.b', '$.a[*].b', '$.a.*', 'strict $.*', '$.c[*]', 'strict $.c[*]', '$.c[last]', '$.a[2 to 9]', 'strict $.a[2 to 9]', '$.a[-1]', '$.a ? (@.b == $x)', 'strict $.a[*] ? (@.b == $x)', '$.a ? (@.b == $list)', '$.a ? (!(@.b > $.c))', '$.a ? (@ == null || exists (@.b[1]))', 'strict $.a[*] ? (!(exists (@.b)))', 'strict $.a[1] ? (!(@.b[*] == 3))', 'strict $.a[0] ? (!(@.b ? (@ > 5) == @.none))', '$.a ? (@ != null && @.b < 2)']::jsonpath[]) path
+> $."a"."b"|[1, [2, "x"]]
+> strict $."a"."b"|"error"
+> $."a"[*]."b"|[1, [2, "x"], 3]
+> $."a".*|[1, [2, "x"]]
+> strict $.*|[[{"b": 1}, {"b": [2, "x"]}, [{"b": 3}], null], 2]
+> $."c"[*]|[2]
+> strict $."c"[*]|"error"
+> $."c"[last]|[2]
+> $."a"[2 to 9]|[[{"b": 3}], null]
+> strict $."a"[2 to 9]|"error"
+> $."a"[-1]|NULL
+> $."a"?(@."b" == $"x")|[{"b": [2, "x"]}]
+> strict $."a"[*]?(@."b" == $"x")|NULL
+> $."a"?(@."b" == $"list")|[{"b": 1}, [{"b": 3}]]
+> $."a"?(!(@."b" > $."c"))|[{"b": 1}, null]
+> $."a"?(@ == null || exists (@."b"[1]))|[{"b": [2, "x"]}, null]
+> strict $."a"[*]?(!(exists (@."b")))|NULL
+> strict $."a"[1]?(!(@."b"[*] == 3))|NULL
+> strict $."a"[0]?(!(@."b"?(@ > 5) == @."none"))|NULL
+> $."a"?(@ != null && @."b" < 2)|[{"b": 1}]
 -- JSON_TABLE.
 select id, j.* from orders left join json_table(doc, '$' columns (nested '$.items[*]' columns (line for ordinality, sku text, n int default 0 on error), who text, paid int exists, nested '$.notes[*]' columns (note jsonb path '$'))) j on true order by id, line
 > 1|Ann|1|1|a|2|NULL
@@ -186,6 +208,15 @@ create function first_sku(doc jsonb, minimum int) returns text language plpgsql 
 > CREATE FUNCTION
 select first_sku(doc, 0), first_sku(doc, 3) from orders where id = 1
 > a|none0
+create function labels(doc jsonb, fallback text) returns setof text language sql stable as $$ select a from json_table(doc, '$[*]' columns (a text default upper(fallback) on empty)) $$
+> CREATE FUNCTION
+select id, label from orders, labels('[{}, {"a": "given"}]', 'order ' || id) label order by 1, 2
+> 1|ORDER 1
+> 1|given
+> 2|ORDER 2
+> 2|given
+> 3|ORDER 3
+> 3|given
 -- Methods and literals of jsonpath.
 select '$.a[0x1F, 0o17, 0b11, 1_000] ? (@ > 1_0.0_1e1_0).decimal(+6, -2).time_tz(3).date.date()'::jsonpath
 > $."a"[31,15,3,1000]?(@ > 100100000000).decimal(6,-2).time_tz(3)."date".date()

@@ -12,7 +12,7 @@ final class SetReturningCalls {
     var site: CallSite?
     /// The arguments of the function, or the expression itself.
     let arguments: ExpressionList
-    /// For JSON_TABLE: the further arguments, which it evaluates when it needs them. They use no columns.
+    /// For JSON_TABLE: the further arguments, which it evaluates when it needs them.
     var defaults: [CompiledExpression] = []
   }
 
@@ -81,7 +81,7 @@ final class SetReturningCalls {
     call.values = values
     guard case .table(let table, let input)? = site.function.construct else { return try start(call) }
     let defaults = sources[position].defaults
-    return try table.rows(of: call, input) { try defaults[$0 - values.count].value(at: 0) }
+    return try table.rows(of: call, input) { try defaults[$0 - values.count].value(at: row) }
   }
 
   func beginBatch() { batchBytes = 0 }
