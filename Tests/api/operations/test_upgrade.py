@@ -411,8 +411,10 @@ class UpgradeFromPreviousRelease(Case):
                           "create table n () inherits (t)", "create table n (like t); alter table n inherit t"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
         merge = "merge into t using (select 1 as k) s on a = k when"
-        values = ["uuidv7()", "to_bin(1)", "random(1, 2)", "1::bytea", "system_user", "now() at local", "array_sort('{1}'::int[])"]
+        values = ["uuidv7()", "to_bin(1)", "random(1, 2)", "1::bytea", "system_user", "now() at local", "array_sort('{1}'::int[])",
+                  "json_value('1', '$')", "json_object('a': 1)", "'1' is json"]
         queries = [f"select {value} as v" for value in values + ["0x1F", "'1_0'::int", "any_value(1)", "(select * from (select 1))"]]
+        queries += ["select json_agg_strict(1)", "select * from json_table('1', '$' columns (a int))"]
         writes = ["delete from t returning old.a", f"{merge} not matched by source then delete", f"{merge} matched then delete returning a",
                   f"with m as ({merge} matched then delete) select 1"]
         for statement in queries + writes:
@@ -422,6 +424,9 @@ class UpgradeFromPreviousRelease(Case):
             stored += [f"create function n() returns void language sql {form}" for form in (f"as $${body}$$", f"begin atomic {body}; end")]
         for block in "begin perform uuidv7(); end", "begin perform 1_0; end", "declare v t.a%type[]; begin end":
             stored.append(f"create function n() returns void language plpgsql as $${block}$$")
+        new.execute("create table paths (p jsonpath, ps jsonpath[]); insert into paths values ('$[0x1]'); select '$.number()'::jsonpath")
+        stored += ["insert into paths values ('$.number()')", "update paths set ps = '{$.date()}'", "create view n as select '1_0'::jsonpath",
+                   "alter table paths alter p set default '$.string()'"]
         for statement in stored + ["select 'infinity'::interval", "create role n; grant n to admin with set false"]:
             with self.subTest(statement):
                 self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)

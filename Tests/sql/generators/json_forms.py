@@ -9,7 +9,7 @@ STEPS = """.a .a .b .c [0] [1] [*] [*] [last] .* .**{1} .size() .type()""".split
 METHODS = """bigint() boolean() decimal() decimal(3,1) decimal(+2,-1) integer() number() string() double() datetime() date() time() time(1)
     timestamp() timestamp(0) timestamp_tz() timestamp_tz(2) datetime().string() date().type()""".split()
 # For each type that can be returned: a default.
-SCALAR_TYPES = {"text": "'none'", "int": "-1", "int2": "1 + 1", "numeric(4,1)": "0.25", "bool": "false", "float8": "'NaN'", "varchar(3)": "'x'",
+SCALAR_TYPES = {"text": "'none'", "int": "-1", "int2": "1 + 1", "numeric(4,1)": "0.5", "bool": "false", "float8": "'NaN'", "varchar(3)": "'x'",
                 "char(4)": "'y'", "date": "'2000-01-01'", "timestamptz": "'2000-01-01'", "time(0)": "'12:00'"}
 DOCUMENT_TYPES = {"jsonb": "'{}'", "json": "'[ ]'", "text": "'none'", "varchar(8)": "'x'", "int[]": "'{0}'", "text[]": "null", "int": "0"}
 VALUE_KINDS = "int4 text bool numeric date timestamptz ints jsonb uuid".split()
