@@ -176,10 +176,10 @@ class Names(unittest.TestCase):
         for query in (
                 "select oid, proname, prokind, proretset, provolatile, pronargs, proargnames, proargmodes, oid::regproc from pg_proc "
                 "where proname !~ '^fs_'",
-                # FileStore stores expressions as text.
+                # FileStore stores expressions and access lists as text.
                 "select oid, oid::regprocedure, replace(pg_get_function_arguments(oid), 'pg_node_tree', 'text'), "
                 "pg_get_function_result(oid) from pg_proc "
-                "where proname !~ '^fs_' and proname not in ('pg_get_expr', 'acldefault', 'aclexplode')",
+                "where proname !~ '^fs_' and proname not in ('pg_get_expr', 'aclcontains', 'acldefault', 'aclexplode')",
                 "select oid, oid::regoperator, oid::regoper, oprkind, oprresult, oprcode from pg_operator",
                 "select * from pg_cast", "select oid, lanname, lanispl, lanpltrusted from pg_language",
                 "select oid, typname, typlen, typbyval, typtype, typcategory, typispreferred, typelem, typinput, typoutput, typreceive, "

@@ -20,8 +20,8 @@ final class RowTables {
 
     init(_ descriptor: TableDescriptor) {
       self.descriptor = descriptor
-      isSelfContained =
-        descriptor.typedStorage == nil && !descriptor.columns.contains { ($0.type.element ?? $0.type).isOID }
+      let types: [SQLType] = descriptor.columns.map { $0.type.element ?? $0.type }
+      isSelfContained = descriptor.typedStorage == nil && !types.contains { $0.isOID || $0 == .aclitem }
     }
 
     func table(for statements: StatementStack) throws -> RowTable {
