@@ -2,6 +2,7 @@ import FSAPI
 import FSSQLCatalog
 import FSSQLSession
 import FSSQLSyntax
+import FSSQLTypes
 import FSSchema
 import FSTables
 
