@@ -95,17 +95,19 @@ struct PGOutputWriter {
         continue
       }
       let type = columns[position].type
-      out.append(UInt8(ascii: isBinary ? "b" : "t"))
+      // PostgreSQL cannot receive an `aclitem` in binary.
+      let sendsBinary: Bool = isBinary && (type.element ?? type) != SQLType.aclitem
+      out.append(UInt8(ascii: sendsBinary ? "b" : "t"))
       out.appendBigEndian(Int32(0))
       let start = out.count
-      if isBinary {
+      if sendsBinary {
         try BinaryFormat.send(row[position], as: type, to: &out)
       } else {
         try TextFormat.append(row[position], as: type, to: &out, statement)
       }
       statement.charge(work: 4 + (out.count - start) / 4)
       if let transcoder {
-        let converted = try transcoder.convert(binary: Array(out[start...]), of: isBinary ? type : .text, .encoding)
+        let converted = try transcoder.convert(binary: Array(out[start...]), of: sendsBinary ? type : .text, .encoding)
         out.replaceSubrange(start..., with: converted)
       }
       guard out.count - first <= SQLLimits.messageBytesMax else {
