@@ -84,6 +84,7 @@ extension SimulationOptions {
     if let changes { words.append(changes ? "--changes" : "--no-changes") }
     if let electionTimeouts { words.append(electionTimeouts ? "--election-timeouts" : "--no-election-timeouts") }
     if sql { words.append("--sql") }
+    if watches { words.append("--watches") }
     if let focus { words.append("--focus \(focus.rawValue)") }
     if let spreadsSessions { words.append(spreadsSessions ? "--spread-sessions" : "--no-spread-sessions") }
     if let drainsLocks { words.append(drainsLocks ? "--lock-drain" : "--no-lock-drain") }
