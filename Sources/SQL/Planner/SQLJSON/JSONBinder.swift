@@ -215,7 +215,8 @@ struct JSONBinder {
     var operand = value
     while OperandForm(operand) == .cast { operand = operand.arguments[0] }
     let isAllowed = operand.constant != nil || operand.literals != nil || operand.function != nil
-    guard isAllowed, value.freeColumns.isEmpty, !value.returnsSet else {
+    // A definition was checked when it was created. While it is printed, placeholder columns stand for some of its parts.
+    guard binder.isInDefinition || isAllowed && value.freeColumns.isEmpty && !value.returnsSet else {
       throw SQLError(
         .datatypeMismatch,
         "DEFAULT must be a constant, or a call or an operation that uses no columns and returns no set",

@@ -217,6 +217,10 @@ select id, label from orders, labels('[{}, {"a": "given"}]', 'order ' || id) lab
 > 2|given
 > 3|ORDER 3
 > 3|given
+create function label(doc jsonb, fallback text) returns text return json_value(doc, '$.a' default trim(fallback) on empty)
+> CREATE FUNCTION
+select label('{}', ' x '), pg_get_function_sqlbody('label'::regproc)
+> x|RETURN JSON_VALUE(doc, '$."a"' RETURNING text DEFAULT TRIM(BOTH FROM fallback) ON EMPTY)
 -- Methods and literals of jsonpath.
 select '$.a[0x1F, 0o17, 0b11, 1_000] ? (@ > 1_0.0_1e1_0).decimal(+6, -2).time_tz(3).date.date()'::jsonpath
 > $."a"[31,15,3,1000]?(@ > 100100000000).decimal(6,-2).time_tz(3)."date".date()
