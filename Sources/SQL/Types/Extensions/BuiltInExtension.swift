@@ -48,12 +48,11 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   /// Whether release 1.1 lacks it.
   package var isNew: Bool { self == .ltree || self == .intarray }
 
-  /// Whether any extension has an operator with this symbol, which a dump qualifies with the extension's schema.
+  /// Whether an extension other than `ltree` and `intarray` has an operator with this symbol, which a dump qualifies with the extension's schema.
   package static func hasOperator(_ symbol: String) -> Bool {
     """
     = <> < <= > >= ~ ~* !~ !~* ~~ ~~* !~~ !~~* % <% %> <<% %>> <-> <<-> <->> <<<-> <->>>
     -> - || ? ?| ?& @> <@ #= %% %# #<# #<=# #># #>=#
-      @ ^@> ^<@ ^~ ^? ^@ ?@> ?<@ ?~ ?@ && @@ # + | &
     """.split(whereSeparator: \.isWhitespace).contains(symbol[...])
   }
 
