@@ -30,6 +30,7 @@
 // - Inlining/: replaces calls of functions in SQL by their bodies.
 // - Triggers/: the arguments of a trigger function, and the rules for triggers.
 // - SystemColumns/: `tableoid`, `ctid`, `xmin` and `xmax`.
+// - SQLJSON/: binds and prints the constructs of SQL/JSON.
 // - Security/: row security policies, and the columns on which a statement needs privileges.
 // - Printing/: prints stored definitions as PostgreSQL does.
 //
