@@ -44,13 +44,15 @@ package enum LtreeFunctions {
   ]
 
   private static func matching(anyOf patterns: [Datum], _ call: Call) throws -> Predicate {
-    { path in
+    call.prepareToMatch()
+    return { path in
       let labels = path.labels
       return try patterns.contains { try call.context.pathPattern($0).matches(labels, call.letters, step: call.step) }
     }
   }
 
   @Sendable private static func matching(query value: Datum, _ call: Call) throws -> Predicate {
+    call.prepareToMatch()
     let query = try call.context.labelQuery(value)
     return { path in
       let labels = path.labels
@@ -189,6 +191,11 @@ package enum LtreeFunctions {
 }
 
 extension Call {
+  /// A step on long labels takes much longer than the unit of work that it counts, so large operands are matched on a worker thread.
+  fileprivate func prepareToMatch() {
+    if values.contains(where: { $0.byteCount > 1_024 }) { context.leaveLane() }
+  }
+
   /// Counts one step of a match, and lets the statement be cancelled.
   fileprivate func step() throws {
     context.charge(work: 1)

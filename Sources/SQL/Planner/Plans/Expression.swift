@@ -227,7 +227,8 @@ package struct Expression: Equatable {
       case .and, .or, .not, .isNull, .isTruth, .isDistinct, .conditional, .coalesce: true
       case .cast: modifier < 0 && isWideningCast
       case .arrayComparison(let function, _): function.comparison != nil
-      case .call(let function) where function.name == "~~" || function.name == "!~~": arguments[1].isKnown
+      case .call(let function) where function.name == "~~" || function.name == "!~~":
+        arguments[1].isKnown && arguments[1].type != .int4Array
       case .call(let function): function.comparison != nil || isBoundedArithmetic
       default: false
       }
