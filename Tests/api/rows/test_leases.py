@@ -68,7 +68,7 @@ class Case(TransactionCase):
         return keepers()[0]
 
     def lease_shard(self):
-        return self.client.using({"fs-schema": "fs_storage"}).call("GET", "/v1/shards?table=sql.leases").json["shards"][0]["id"]
+        return retrying(self.client.using({"fs-schema": "fs_storage"}).call, "GET", "/v1/shards?table=sql.leases").json["shards"][0]["id"]
 
     def move_keeper(self):
         target = self.keeper() % 3 + 1
