@@ -29,14 +29,14 @@ final class RowVersionOperator: UnaryOperator {
     super.release()
     versions.reset()
   }
-}
 
-extension Vector {
   /// Brings a vector of `HiddenColumns.version` up to date for rows that have been locked, and returns those whose version has
   /// changed. A commit changes the version even if it leaves the same values. The result is never iterated.
   ///
   /// A row is left alone unless it is the latest one, because FOR KEY SHARE can keep an earlier one.
-  func renewVersions(of locked: [(row: Int, key: [UInt8], stored: [UInt8])], _ storage: StorageTransaction) throws
+  static func renew(
+    _ versions: Vector, of locked: [(row: Int, key: [UInt8], stored: [UInt8])], _ storage: StorageTransaction
+  ) throws
     -> Set<Int>
   {
     #if PLANTED_BUGS
@@ -44,8 +44,8 @@ extension Vector {
     #endif
     var renewed: Set<Int> = []
     for (entry, latest) in zip(locked, try storage.versions(of: locked.map { $0.key }, .latest)) {
-      guard latest.row == entry.stored, RowVersion(self[entry.row]) != latest.version else { continue }
-      self[entry.row] = latest.version.datum
+      guard latest.row == entry.stored, RowVersion(versions[entry.row]) != latest.version else { continue }
+      versions[entry.row] = latest.version.datum
       renewed.insert(entry.row)
     }
     return renewed

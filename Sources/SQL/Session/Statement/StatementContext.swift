@@ -134,7 +134,7 @@ extension StatementContext: PlanningContext {
   package var disabledRules: RuleSet { settings.current.disabledRules }
   package var nextIdentity: Function { Sequences.nextIdentity }
   package var currentRowKey: Function { Cursors.currentRowKey }
-  package var systemColumns: SystemColumnFunctions { .ofSessions }
+  package var systemColumns: SystemColumnFunctions { SessionSystemColumns.functions }
   package var routineInvoker: any RoutineInvoker { SessionRoutines() }
 
   package func policies(of table: TableDescriptor, for role: String?) throws -> [OID]? {

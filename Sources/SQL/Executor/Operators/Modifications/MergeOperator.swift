@@ -130,7 +130,7 @@ final class MergeOperator: ModifyOperator {
     let locked = chosen.indices.filter { chosen[$0] != nil && !keys.isNull(at: $0) }.compactMap { row in
       context.writes[keys[row].bytes].map { (row: row, key: keys[row].bytes, stored: $0) }
     }
-    return try versions.renewVersions(of: locked, context.environment.storage)
+    return try RowVersionOperator.renew(versions, of: locked, context.environment.storage)
   }
 
   /// Brings a locked row up to date. Returns the action that then applies to it, and that for its source if it has lost its match.

@@ -120,7 +120,7 @@ final class RowRefresher {
     kept.removeAll()
     let renewed = try versions.map { versions in
       let locked = latest.indices.compactMap { row in latest[row].map { (row: row, key: keys[row].bytes, stored: $0) } }
-      return try versions.renewVersions(of: locked, context.environment.storage)
+      return try RowVersionOperator.renew(versions, of: locked, context.environment.storage)
     }
     for row in latest.indices {
       guard let stored = latest[row] else { continue }

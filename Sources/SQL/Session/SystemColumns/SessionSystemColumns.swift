@@ -3,9 +3,9 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
 
-extension SystemColumnFunctions {
-  /// The implementation, which uses the session's `RowHandles` and `TransactionIDs`.
-  static let ofSessions = SystemColumnFunctions(
+/// Computes the system columns with the session's `RowHandles` and `TransactionIDs`.
+enum SessionSystemColumns {
+  static let functions = SystemColumnFunctions(
     ctid: function("ctid", [.bytea, .bytea], .tid) {
       try $0.session.rowHandles.handle(key: $0[0].bytes, row: $0[1].bytes, in: $0.session.transaction)
     },
