@@ -282,8 +282,10 @@ def postgres_fdw(run):
         create table sales (item int, amount int)""")
     with contextlib.ExitStack() as stack:
         local = stack.enter_context(psycopg.connect(reference.start(stack.callback), autocommit=True))
+        # The server may be unable to read the home directory, in which libpq looks for certificates.
         local.execute(f"""create extension postgres_fdw;
-            create server remote foreign data wrapper postgres_fdw options (host '{run.host}', port '{run.port}', dbname '{run.database}');
+            create server remote foreign data wrapper postgres_fdw
+              options (host '{run.host}', port '{run.port}', dbname '{run.database}', sslcert 'none', sslrootcert 'none');
             create user mapping for admin server remote options (user '{run.user}', password '{run.password}');
             import foreign schema public from server remote into public;
             create table wanted as select g as item from generate_series(2, 300, 2) g""")
