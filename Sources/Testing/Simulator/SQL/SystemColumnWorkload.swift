@@ -40,9 +40,12 @@ final class SystemColumnWorkload {
     if !holds, clients.world.site == nil { clients.world.fail(rule, detail()) }
   }
 
+  /// A connection returns JSON, in which a `tid` or an `xid` is a string.
+  private func unquoted(_ rows: [[String]]) -> [[String]] { rows.map { row in row.map { $0.filter { $0 != "\"" } } } }
+
   private func useHandles(_ id: UInt64, _ connection: SQLConnection) throws(SQLError) {
     let level = clients.pick(["read committed", "read committed", "repeatable read", "serializable"])
-    let shown = try connection.query("begin isolation level \(level); select ctid, id, stamp from stamps")
+    let shown = try unquoted(connection.query("begin isolation level \(level); select ctid, id, stamp from stamps"))
     let list = staleHandles.map { "\"\($0)\"" }.joined(separator: ",")
     let stale = try connection.query("select id from stamps where ctid = any ('{\(list)}'::tid[])")
     require(stale.isEmpty, "a stale ctid matches nothing", "\(list) finds \(stale)")
@@ -65,7 +68,8 @@ final class SystemColumnWorkload {
   }
 
   private func compareAndSet(_ id: UInt64, _ connection: SQLConnection) throws(SQLError) {
-    guard let version = try connection.query("select id, xmin from stamps where id = \(id)").first else { return }
+    let versions = try unquoted(connection.query("select id, xmin from stamps where id = \(id)"))
+    guard let version = versions.first else { return }
     clients.inAnotherSession { [self] (other) throws(SQLError) in try update(requiring: version, other) }
     try update(requiring: version, connection)
   }
