@@ -259,7 +259,8 @@ class SystemColumns(Scenarios, unittest.TestCase):
     def test_what_cannot_be_answered_is_rejected(self):
         for statement in ("select from plain where ctid between '(0,0)' and '(4294967295,0)'",
                           "select from (select ctid as place from whole) s where (place, 1) > ('(0,0)', 1)",
-                          "select from keyless where ctid < any ('{\"(9,9)\"}')", "select cmin from plain", "select ctid from pg_class",
+                          "select from keyless where ctid < any ('{\"(9,9)\"}')", "select cmin from plain",
+                          "update plain set n = 1 returning old.xmin", "select ctid from pg_class",
                           "create policy own on plain using (xmin = '1')", "create index on plain (ctid)",
                           "insert into plain values (1) on conflict (id) do update set n = 1 where plain.xmin = '1'",
                           "create temporary table scratch as select 1; select xmin from scratch"):
@@ -274,6 +275,15 @@ class SystemColumns(Scenarios, unittest.TestCase):
     def test_partitioned_tables_return_xmax(self):
         self.assertEqual(self.rows("insert into whole values (5), (1), (0), (3) on conflict (id) do update set n = 1 returning id, xmax = 0"),
                          [(5, True), (1, False), (0, True), (3, False)])
+
+    def test_merge_returns_the_system_columns_of_each_action(self):
+        merge = """merge into {} t using (values (1), (2), (9)) v (k) on id = k when matched and id = 2 then delete
+            when matched then update set id = 7 when not matched then insert values (k) returning id, t.ctid, t.xmin, t.xmax = 0"""
+        for table in TABLES:
+            with self.subTest(table), self.a.transaction():
+                deleted = self.rows(f"select id, ctid, xmin, false from {table} where id = 2")
+                returned = sorted(self.rows(merge.format(table)))
+                self.assertEqual(returned, deleted + self.rows(f"select id, ctid, xmin, true from {table} where {OWN} order by id"))
 
     def test_handles_and_versions_survive_a_split_and_new_leaders(self):
         self.b.execute("create table moving as table plain with no data; alter table moving add primary key (id); insert into moving table plain")

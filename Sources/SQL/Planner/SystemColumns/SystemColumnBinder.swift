@@ -64,6 +64,9 @@ struct SystemColumnBinder {
       let columns = try ranges.compactMap { try value(of: name, in: $0) }.map { Output(name: name, value: $0) }
       if let found = try Scope.find(name, in: columns, at: location) { return found }
     }
+    guard qualifiers.isEmpty || levels[0][0].presenceTest == nil else {
+      throw SQLError.unsupported("the system column \(name) of this row in RETURNING")
+    }
     let written = qualifiers.last.map { "\($0).\(name)" } ?? "\"\(name)\""
     throw SQLError(.undefinedColumn, "column \(written) does not exist")
   }
