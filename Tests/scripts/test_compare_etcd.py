@@ -388,8 +388,9 @@ class Options(unittest.TestCase):
             self.assertEqual(caught.exception.code, 2)
 
     def test_thresholds_apply_to_the_requested_parts(self):
-        self.assertEqual(self.parts(), ["write/", "read/", "forwarded/", "tls/", "keys/", "half-load/"])
-        self.assertEqual(self.parts("--no-tls", "--keys", "0"), ["write/", "read/", "forwarded/"])
+        self.assertEqual(self.parts(), ["write/", "read/", "forwarded/", "renew/", "tls/", "keys/", "half-load/"])
+        self.assertEqual(self.parts("--no-tls", "--keys", "0"), ["write/", "read/", "forwarded/", "renew/"])
+        self.assertEqual(self.parts("--only-watches"), ["watch/"])
         self.assertEqual(self.parts("--only-keys"), ["keys/", "half-load/"])
 
 
