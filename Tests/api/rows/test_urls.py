@@ -38,7 +38,7 @@ class URLs(unittest.TestCase):
         table = self.create("normalized", ["", ".", ".."], k="text")
         self.assertIn("?confirm=normalized", self.expect(400, "DELETE", table).json["detail"])
         # How clients and proxies normalize rows/.. and rows/., and what they send if they do not.
-        for suffix, status in (("/", 404), ("/rows", 405), ("/rows/", 400), ("/rows/.", 400), ("/rows/..", 400), ("/rows/%2E%2e", 400)):
+        for suffix, status in (("/", 404), ("/rows", 400), ("/rows/", 400), ("/rows/.", 400), ("/rows/..", 400), ("/rows/%2E%2e", 400)):
             self.expect(status, "DELETE", table + suffix)
         self.expect(400, "GET", table + "/rows/")
         self.expect(400, "DELETE", table + "?confirm=true")
