@@ -169,6 +169,7 @@ class Sweep(Case):
     COMMANDS = [
         "status --verbose", "status --json", "tables", "tables describe orders", "tables describe orders --json", "get orders eu 1",
         "scan orders", """put orders '{"region":"eu","id":99}'""",
+        """increment orders eu 99 --by '{"total":1}'""", """insert orders '{"region":"zz","id":1}'""", "delete-range orders --prefix zz",
         "delete orders eu 99", "sql -c 'table fs_lock_waits'", "sql -c 'table fs_events'",
         "export orders orders.csv", "import imported orders.csv --create --key id", "backup create saved", "backup list saved",
         "backup verify saved", "restore saved --table orders --as copy", "watch --subscription everything --no-follow",
@@ -176,7 +177,7 @@ class Sweep(Case):
         "grant select --table orders --to public", "revoke select --table orders --from public", "audit", "compliance", "dc status", "snapshots",
         "transactions", "transactions --json", "leader", "shards", "shards --json", "jobs --ended", "jobs --ended --json", "members",
         "remove n3 --plan", "recover --plan", "doctor", "doctor --json", "top --once", "top --once --json", "upgrade status",
-        "backup contents saved", "debug-bundle --output bundle.tar.gz"]
+        "backup contents saved", "replicas", "settings", "lock sweep -- true", "debug-bundle --output bundle.tar.gz"]
 
     def test_no_command_or_endpoint_shows_a_stored_name(self):
         holder, waiter = self.connect(), self.connect(3)
