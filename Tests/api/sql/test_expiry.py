@@ -199,7 +199,9 @@ class Deletions(Case):
         self.assertEqual(self.column("select k from items union all select k from notes", sql), [3, None])
         self.assertEqual(
             self.column("select line from log where line not like 'BEFORE 3 %' order by 1", sql), ["AFTER 1 keeper", "AFTER 2 keeper", "BEFORE 1 keeper"])
-        sql.execute(f"revoke delete on orders from keeper; insert into orders values (5, {PAST})")
+        # A revocation is in force when its statement returns, which is later than its commit.
+        sql.execute("revoke delete on orders from keeper")
+        sql.execute(f"insert into orders values (5, {PAST})")
         self.wait_for_warning("shop.keeper.orders cannot be deleted: error 42501")
         self.wait_for("orders", [3, 4, 5], sql)
         sql.execute("grant delete on orders to keeper")
