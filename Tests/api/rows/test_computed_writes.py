@@ -307,6 +307,15 @@ class Calls(Case):
         self.fails("idempotency-mismatch", execute, once, "update recorded set v = 1")
         self.assertEqual(self.sql("select v from recorded"), [(0,)])
 
+    def test_a_result_is_not_replayed_to_a_user_who_has_lost_the_privilege(self):
+        self.sql("create table lent (k integer primary key); insert into lent values (1); create role lee login; grant select on lent to lee")
+        once = keyed(self.user("lee", "lent"))
+        self.assertEqual(execute(once, "table lent").json["rows"], [[1]])
+        self.sql("revoke select on lent from lee")
+        with self.assertRaises(Problem) as caught:
+            execute(once, "table lent")
+        self.assertEqual(caught.exception.json["sqlstate"], "42501")
+
     def test_a_replayed_statement_notifies_nobody(self):
         with postgres.connect(self.cluster) as listener:
             received = []

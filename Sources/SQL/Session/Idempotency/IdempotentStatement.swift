@@ -75,8 +75,8 @@ package struct IdempotentStatement {
   }
 
   private func earlierResponse(of write: IdempotentWrite, orThrow error: SQLError) throws -> Response {
-    // A statement that was canceled or terminated has to end now.
-    guard !error.state.code.hasPrefix("57") else { throw error }
+    // A statement that was canceled or terminated has to end now. A user who has lost a privilege must not see the result.
+    guard !error.state.code.hasPrefix("57"), error.state != .insufficientPrivilege else { throw error }
     defer { blocks.rollBack() }
     guard let earlier = try blocks.transaction.earlierResult(of: write) else { throw error }
     return try response(to: earlier)
