@@ -87,6 +87,25 @@ class LaterVersions(unittest.TestCase):
         self.sql.execute("alter role ann noinherit; grant holder to ann with inherit true")
         ann.execute("table held")
 
+    def test_the_admin_option_needs_a_membership_that_can_be_used(self):
+        self.sql.execute("""create role inner_circle; create role wardens; create role bea; grant inner_circle to wardens with admin option;
+            grant wardens to bea with inherit false, set false""")
+        self.sql.execute("set role bea")
+        self.assertRaises(errors.InsufficientPrivilege, self.sql.execute, "grant inner_circle to bea")
+        self.assertRaises(errors.InsufficientPrivilege, self.sql.execute, "drop owned by wardens")
+        self.sql.execute("reset role; grant wardens to bea with inherit true")
+        self.sql.execute("set role bea; grant inner_circle to bea; drop owned by wardens")
+
+    def test_maintain_does_not_run_the_owner_s_functions_with_the_caller_s_search_path(self):
+        self.sql.execute("""create role janitor; create table swept (k int primary key, v int); create index on swept (v);
+            create function path_in_use() returns text language plpgsql as 'begin return current_setting(''search_path''); end';
+            create materialized view paths as select path_in_use(); grant maintain on paths, swept to janitor""")
+        self.sql.execute("set role janitor; refresh materialized view paths; reindex table swept; reset role")
+        self.assertEqual(self.rows("table paths"), [("pg_catalog, pg_temp",)])
+        self.sql.execute("""create function twice(int) returns int immutable language plpgsql as 'begin return 2 * $1; end';
+            create index on swept (twice(v)); set role janitor""")
+        self.assertRaises(errors.InsufficientPrivilege, self.sql.execute, "reindex table swept")
+
     def test_the_old_row_needs_the_privilege_to_read_it(self):
         self.sql.execute("""create role writer; create table guarded (k int primary key, secret int); insert into guarded values (1, 7);
             grant insert, update, select (k) on guarded to writer; set role writer""")

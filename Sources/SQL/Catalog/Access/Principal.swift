@@ -42,12 +42,14 @@ package final class Principal {
     isSuperuser || policy.roles(of: name, onlyInherited: false).contains(role)
   }
 
-  /// Whether it may grant a role to others because of WITH ADMIN OPTION, which needs no inheritance.
+  /// Whether it may grant a role to others because of WITH ADMIN OPTION. It must be able to become the role with that option, or to
+  /// use its privileges.
   package func hasAdminOption(on role: String) -> Bool {
-    isSuperuser
-      || policy.roles(of: name, onlyInherited: false).contains { member in
-        policy.role(named: member)?.memberships.contains { $0.role == role && $0.isAdministrator } == true
-      }
+    guard !isSuperuser else { return true }
+    let assumable = policy.roles(of: name, following: { $1.allowsSetRole != false })
+    return assumable.flatMap { policy.roles(of: $0, onlyInherited: true) }.contains { member in
+      policy.role(named: member)?.memberships.contains { $0.role == role && $0.isAdministrator } == true
+    }
   }
 
   package func inherits(_ role: String, in database: OID) -> Bool {

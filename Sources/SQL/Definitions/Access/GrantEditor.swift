@@ -179,10 +179,16 @@ struct GrantEditor {
       }
       let places: [OID?] = try schemas.isEmpty ? [nil] : schemas.map { try schema($0).oid }
       return try (owners.isEmpty ? [.current] : owners).map { $0.name(in: session.identity) }.flatMap { owner in
-        try session.access.requireMembership(in: owner)
+        try requireRights(of: owner)
         return places.map { ($0, Securable(defaultsOf: owner, kind, schema: $0, in: session.transaction.database)) }
       }
     }
+  }
+
+  /// Requires that the role exists, and that the user inherits its privileges or can become it.
+  private func requireRights(of role: String) throws {
+    guard try !session.access.allows({ !$0.isSuperuser && $0.inherits(role) }) else { return }
+    try session.access.requireMembership(in: role)
   }
 
   // MARK: - Everything that a role owns
@@ -200,7 +206,7 @@ struct GrantEditor {
   /// Returns the objects of the current database that some roles own. A column's sequence follows its table.
   private func objects(of roles: [String]) throws -> [(oid: OID, object: Syntax.Object)] {
     for role in roles {
-      try session.access.requireMembership(in: role)
+      try requireRights(of: role)
       guard role != Role.administratorName, PredefinedRole(rawValue: role) == nil else {
         throw SQLError(.dependentObjectsStillExist, "the objects of role \(role) are required by the database system")
       }

@@ -72,6 +72,11 @@ struct MaterializedViewEditor {
       editor.settings.values = settings
       editor.settings.version += 1
     }
+    // A role that only has MAINTAIN must not choose what the names in the owner's functions mean.
+    let object = editor.access.securable(.table(table))
+    if try !editor.access.allows({ $0.owns(object) }) {
+      try editor.session.set("search_path", to: "pg_catalog, pg_temp", isLocal: true)
+    }
     let count = try editor.access.acting(asOwnerOf: table) { () -> Int in
       let bound = try Binder(editor.statement, names: editor.names).bindRefresh(of: table)
       let plan = try Optimizer.optimize(bound, editor.statement)
