@@ -13,7 +13,7 @@ package enum PeerMessage: Equatable, Sendable {
   /// A client's request for a shard that the sender does not lead. `remaining` is the time until the deadline, because
   /// the clocks of two machines are never compared. `responseBytesMax` is that of the `Request`; `.max` means no limit.
   case forward(ShardID, id: UInt64, remaining: Nanoseconds, responseBytesMax: UInt32 = .max, Operation)
-  case forwardReply(id: UInt64, ForwardOutcome)
+  indirect case forwardReply(id: UInt64, ForwardOutcome)
   /// The sender still waits for the replies to these forwarded requests (`ForwardAudit`).
   case forwardsPending([UInt64])
   /// The sender is not executing these requests: it has replied already, or has never received them.
