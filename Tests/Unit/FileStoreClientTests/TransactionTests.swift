@@ -188,6 +188,8 @@ private func cancelCurrentTask() { withUnsafeCurrentTask { if let task = $0 { ta
   @Test func anOlderNodeGetsSeparateCallsToBeginAndCommit() async throws {
     let paths = Locked<[String]>([])
     let server = try LoopbackServer { request in
+      // The client looks for the leader of the first read in the background.
+      guard !request.path.hasPrefix("/v1/shards") else { return .init(status: 404, body: #"{"code":"not-found"}"#) }
       let isFirst: Bool = paths.withLock { all in
         all.append(request.path.hasPrefix("/v1/tables") ? request.method : request.path)
         return all.count == 1
