@@ -195,7 +195,7 @@ private func cancelCurrentTask() { withUnsafeCurrentTask { if let task = $0 { ta
         return all.count == 1
       }
       guard !isFirst else { return .init(status: 404, body: #"{"code":"transaction-not-found","retry":"never"}"#) }
-      return .init(status: 200, body: request.method == "GET" ? #"{"count":1}"# : #"{"id":"1"}"#)
+      return .init(status: 200, body: request.method == "get" ? #"{"count":1}"# : #"{"id":"1"}"#)
     }
     defer { server.stop() }
     let client = try await Observed(plain: server.port)
@@ -205,7 +205,7 @@ private func cancelCurrentTask() { withUnsafeCurrentTask { if let task = $0 { ta
       try await counters.put(1, CounterRow(count: 2), commit: true)
     }
     await client.store.close()
-    #expect(paths.withLock { $0 } == ["GET", "/v1/transactions", "GET", "PUT", "/v1/transactions/1/commit"])
+    #expect(paths.withLock { $0 } == ["get", "/v1/transactions", "get", "put", "/v1/transactions/1/commit"])
   }
 
   @Test func theServerComputesIncrementsKeysAndRanges() async throws {

@@ -308,10 +308,10 @@ class Calls(Case):
         self.assertEqual(self.sql("select v from recorded"), [(0,)])
 
     def test_a_result_is_not_replayed_to_a_user_who_has_lost_the_privilege(self):
-        self.sql("create table lent (k integer primary key); insert into lent values (1); create role lee login; grant select on lent to lee")
-        once = keyed(self.user("lee", "lent"))
+        self.sql("create table lent (k integer primary key); insert into lent values (1); create role lou login; grant select on lent to lou")
+        once = keyed(self.user("lou", "lent"))
         self.assertEqual(execute(once, "table lent").json["rows"], [[1]])
-        self.sql("revoke select on lent from lee")
+        self.sql("revoke select on lent from lou")
         with self.assertRaises(Problem) as caught:
             execute(once, "table lent")
         self.assertEqual(caught.exception.json["sqlstate"], "42501")
