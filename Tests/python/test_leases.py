@@ -73,7 +73,7 @@ class Leases(ClusterCase):
         asyncio.run(run())
         self.assertEqual((len(tokens), tokens), (8, sorted(set(tokens))))
 
-    def test_a_waiter_can_give_up(self):
+    def test_a_waiter_can_stop_waiting(self):
         with self.client.lock("taken", ttl=60):
             for wait in (0, 0.2):
                 with self.assertRaises(filestore.LockTaken), self.client.lock("taken", wait=wait):

@@ -64,11 +64,11 @@ class Case(TransactionCase):
 class Definitions(Case):
     def test_bad_definitions(self):
         self.sql.execute(f"""create table good {COLUMNS} {EXPIRING}; create materialized view frozen as select * from good;
-                             create domain moment as timestamptz; create role stranger""")
+                             create domain end_time as timestamptz; create role stranger""")
         for code, statement in (
             ("42703", f"create table bad (k int) {EXPIRING}"),
             ("42804", f"create table bad (ends timestamp) {EXPIRING}"),
-            ("42804", f"create table bad (ends moment) {EXPIRING}"),
+            ("42804", f"create table bad (ends end_time) {EXPIRING}"),
             ("22023", "alter table good set (expiry_column = ends, expiry_column = ends)"),
             ("0A000", f"create temporary table bad {COLUMNS} {EXPIRING}"),
             ("42809", "alter materialized view frozen set (expiry_column = ends)"),

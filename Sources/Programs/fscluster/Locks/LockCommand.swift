@@ -30,7 +30,7 @@ struct LockCommand: ParsableCommand {
     guard let seconds = Lifetime.seconds(ttl), seconds <= 7 * 86_400 else {
       throw .usage("--ttl must be a time from 1s to 7d, not `\(ttl)`")
     }
-    let patience = try wait.map { (text) throws(CommandError) -> Duration in
+    let waitTime = try wait.map { (text) throws(CommandError) -> Duration in
       guard let seconds = text == "0" ? 0 : Lifetime.seconds(text) else {
         throw .usage("--wait must be 0 or a time such as 30s, not `\(text)`")
       }
@@ -38,7 +38,7 @@ struct LockCommand: ParsableCommand {
     }
     let signals = try SignalQueue()
     let lock = try LockRow(name, in: table, scope.applied(to: connection.clientConfiguration()))
-    let (lease, token) = try acquire(lock, seconds: seconds, until: patience.map { .now + $0 }, signals)
+    let (lease, token) = try acquire(lock, seconds: seconds, until: waitTime.map { .now + $0 }, signals)
     let code: Int32
     do {
       defer { lease.revoke() }

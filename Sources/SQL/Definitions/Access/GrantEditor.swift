@@ -84,7 +84,7 @@ struct GrantEditor {
     func change(_ list: inout AccessList) throws {
       for item in items {
         try session.checkInterrupt()
-        // In version 17, an owner who gives up another privilege keeps MAINTAIN, which the list has only implied.
+        // In version 17, an owner who loses another privilege keeps MAINTAIN, which the list has only implied.
         if !grant.isGrant, item.grantee == list.owner {
           for shown in list.shownItems(on: nil, in: session.postgresVersion) { list.add(shown) }
         }

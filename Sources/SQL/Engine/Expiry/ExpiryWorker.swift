@@ -103,7 +103,7 @@ package final class ExpiryWorker {
       let cause = SQLError(error)
       guard let rows = attempted?.keys.count, rows > 0, session.node.host.interruption == nil else { throw error }
       result.progress.noteWaste(now - start)
-      // A single row is given up only after an attempt with the longer timeout.
+      // A single row is skipped only after an attempt with the longer timeout.
       guard rows == 1, result.progress.batchRows == 1 else {
         result.progress.narrow(from: rows)
         return true
@@ -119,7 +119,7 @@ package final class ExpiryWorker {
     return false
   }
 
-  /// Throws 42501 if the owner has given up the privilege DELETE, and 55P03 during a schema change.
+  /// Throws 42501 if the owner lacks the privilege DELETE, and 55P03 during a schema change.
   private func lockTable() throws -> (TableDescriptor, IndexDescriptor) {
     let transaction = session.transaction
     guard !session.node.isStandby, transaction.stored.table(target.table) != nil else { throw TargetChanged() }

@@ -36,7 +36,7 @@ package struct SQLRequest: Equatable, Sendable {
     return .sql(self)
   }
 
-  /// A hash of all that determines the response, by which a retry is told from another use of its idempotency key.
+  /// A hash of all that determines the response, which distinguishes a retry from another use of its idempotency key.
   package var fingerprint: UInt64 {
     var writer = ByteWriter()
     writer.write(format.rawValue)

@@ -156,7 +156,7 @@ final class TransactionCalls {
       finish(Problem(.transactionBusy, "A transaction runs one request at a time. Wait for the other one, then retry."))
     case .execute(let operation, let lock):
       execute(operation, lock, in: transaction, handle, request) { [self] reply in
-        // A request that has ended may have told its client that nothing was executed.
+        // A request that has ended may have reported to its client that nothing was executed.
         guard commits, reply.problem == nil, router.requests[handle] != nil else { return router.finish(handle, reply) }
         commit(transaction, after: reply, handle, until: request.deadline)
       }
