@@ -18,6 +18,11 @@ extension InvariantTracker {
     return truncates ? stillOnQuorum(from: index, through: last, because: "\(node) truncated its log at \(index)") : nil
   }
 
+  mutating func sent(_ node: NodeID, _ index: LogIndex, _ entry: LogFact, _ previousTerm: Term) -> Violation? {
+    matchOrigin(node, index, entry, before: LogFact(term: previousTerm, checksum: 0))
+      ?? followsLeader(node, index, entry)
+  }
+
   /// LogMatchingInv.
   private mutating func matchOrigin(
     _ node: NodeID, _ index: LogIndex, _ entry: LogFact, before: LogFact?

@@ -106,6 +106,7 @@ package struct InvariantTracker: Sendable {
   package mutating func observe(_ fact: RaftFact) -> Violation? {
     switch fact {
     case .appended(let node, let index, let entry): appended(slot(of: node), node, index, entry)
+    case .sent(let node, let index, let entry, let previousTerm): sent(node, index, entry, previousTerm)
     case .logPersisted(let node, let index): logPersisted(slot(of: node), node, index)
     case .votePersisted(let node, let term, let vote): votePersisted(slot(of: node), node, term, vote)
     case .becameLeader(let node, let term): becameLeader(slot(of: node), node, term)

@@ -6,6 +6,9 @@ package enum RaftFact: Equatable, Sendable {
   /// The replica's log now ends with `entry` at `index`. Any previous entries from that index on were truncated. Not
   /// reported for entries that were already in the log.
   case appended(NodeID, LogIndex, LogFact)
+  /// A leader sent `entry` of its own term, which follows one of `previousTerm`. It is needed only for an entry that the leader
+  /// appended, sent and truncated between two observations.
+  case sent(NodeID, LogIndex, LogFact, previousTerm: Term)
   /// The current log is durable through the given index.
   case logPersisted(NodeID, through: LogIndex)
   /// Term and vote are on the replica's disk.

@@ -111,6 +111,14 @@ import Testing
     #expect(rule(held([n2], 1, entry(1, 10))) == "ElectionSafetyInv")
   }
 
+  @Test func anEntryThatItsLeaderSentAndTruncated() {
+    let leader = elected(n1, 1, by: [n1, n2])
+    func sent(by node: NodeID) -> [RaftFact] { [.sent(node, i(1), entry(1, 10), previousTerm: .zero)] }
+    #expect(rule(leader + sent(by: n1) + held([n2], 1, entry(1, 10))) == nil)
+    #expect(rule(leader + sent(by: n1) + held([n2], 1, entry(1, 11))) == "LogMatchingInv")
+    #expect(rule(leader + sent(by: n2)) == "ElectionSafetyInv")
+  }
+
   @Test func oneIndexAndTermWithTwoContents() {
     let facts = elected(n1, 1, by: [n1, n2]) + held([n1], 1, entry(1, 10)) + held([n2], 1, entry(1, 11))
     #expect(rule(facts) == "LogMatchingInv")

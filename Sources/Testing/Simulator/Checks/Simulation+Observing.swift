@@ -67,6 +67,29 @@ extension Simulation {
     }
   }
 
+  /// Reports the entries that a leader has sent in the turn in which it stepped down.
+  ///
+  /// One step handles all messages of a payload. The first may make the leader append an entry and send it, and the next may come
+  /// from its successor and truncate that entry. No observation of the leader's log shows it, but its followers receive it.
+  func observeLastAppends(of machine: Machine, in shard: ShardID, term: Term, _ effects: NodeEffects) {
+    guard machine.original == nil else { return }
+    let messages = effects.sends.flatMap {
+      (try? PeerMessage.decodeAll($0.payload, from: PayloadEnvelope.byteCount)) ?? []
+    }
+    for case .raft(let message) in messages where message.shard == shard && message.term == term {
+      guard case .append(let append) = message.body else { continue }
+      var (index, previousTerm) = (append.previousIndex, append.previousTerm)
+      for entry in append.entries {
+        index = index.next
+        if entry.term == term {
+          trace.log(now, "\(machine.id) sent \(index) of \(shard) before it stepped down")
+          note(.sent(machine.tracked, index, fact(entry), previousTerm: previousTerm), of: shard)
+        }
+        previousTerm = entry.term
+      }
+    }
+  }
+
   /// Reports the recovered state of a replica that is observed for the first time in this process.
   private func begin(_ sample: ReplicaSample) {
     let (machine, raft) = (sample.machine, sample.raft)

@@ -153,6 +153,9 @@ extension Simulation {
 
   private func perform(_ effects: NodeEffects, of machine: Machine) {
     for notice in effects.notices { noticed(notice, by: machine) }
+    for case .steppedDown(let shard, let term) in effects.notices {
+      observeLastAppends(of: machine, in: shard, term: term, effects)
+    }
     for effect in effects.journal { performJournal(effect, of: machine) }
     for effect in effects.checkpoint { performCheckpoint(effect, of: machine) }
     for read in effects.pageReads { submitPageRead(read, of: machine) }
