@@ -28,6 +28,7 @@
 // - Hashing/: keys in a normal form, and the hash table that numbers them (Docs/Decisions/0100).
 // - Aggregates/: counts, exact sums and extremes for each group.
 // - Sorting/: a radix sort of the positions of rows.
+// - Embeddings/: the stored form of SQL's `vector`, `halfvec` and `sparsevec`, and their distances.
 //
 // # Invariants
 //

@@ -30,7 +30,7 @@ enum BoundedFunctions {
     avg bool_and bool_or count every max min sum dense_rank rank row_number
     current_database current_schema current_setting current_user pg_backend_pid pg_is_in_recovery session_user version
     collation_key collation_pair collation_value
-    icount idx intset ltree2text nlevel subltree subpath text2ltree
+    icount idx intset ltree2text nlevel subltree subpath text2ltree binary_quantize l2_norm l2_normalize subvector vector_dims vector_norm
     any_value date_add date_subtract to_bin to_oct crc32 crc32c uuidv4 uuidv7 uuid_extract_timestamp uuid_extract_version
     currval lastval nextval pg_notify pg_sleep pg_trigger_depth
     """)

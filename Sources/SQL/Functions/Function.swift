@@ -1,4 +1,5 @@
 import FSSQLTypes
+import FSVectors
 
 /// One signature of a built-in function, operator, aggregate or window function. Operators are named by their symbols.
 package final class Function: Sendable, Equatable {
@@ -52,6 +53,8 @@ package final class Function: Sendable, Equatable {
   package let isBounded: Bool
   /// Computes the same results as `body` for a batch of typed values.
   package let kernel: ScalarKernel?
+  /// Set for a distance of the extension `vector`, both as an operator and as a function.
+  package let metric: Metric?
   /// For a user-defined function: its `BoundRoutine`, which this module cannot name.
   package let definition: (any AnyObject & Sendable)?
   /// Set for one of the `CollatedFunctions`.
@@ -80,7 +83,8 @@ package final class Function: Sendable, Equatable {
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
     needsRange = parameters.contains { $0.isPolymorphicRange }
-    isBounded = countsOwnWork || BoundedFunctions.contains(name, parameters)
+    metric = definition == nil ? EmbeddingFunctions.metric(of: name, parameters) : nil
+    isBounded = countsOwnWork || metric != nil || BoundedFunctions.contains(name, parameters)
   }
 
   /// A signature of the function table exists once. The binder makes the others for each call.

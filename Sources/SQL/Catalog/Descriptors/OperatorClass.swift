@@ -72,6 +72,7 @@ package struct OperatorClass {
     add("gist__int", .gist, .int4Array)
     add("gist__intbig", .gist, .int4Array, isDefault: false)
     add("gin__int", .gin, .int4Array, isDefault: false)
+    for type in [SQLType.vector, .halfvec, .sparsevec] { add(type.name, .btree, type) }
     return all
   }()
 

@@ -295,7 +295,10 @@ final class RowTable {
     guard type != .text else { return .text(datum.bytes) }
     if let typed { return try typed.value(datum, at: position) }
     guard shown != .json else {
-      let json = try JSONWriter.text(datum, of: type, statement)
+      // The text of a dense embedding is an array of numbers. `to_json` would make a string of it.
+      let json =
+        try type.isEmbedding
+        ? TextFormat.format(datum, as: type, statement) : JSONWriter.text(datum, of: type, statement)
       return Value(json: json) ?? .json(json.map { $0.is("\n") || $0.is("\r") ? UInt8(ascii: " ") : $0 })
     }
     // A real keeps its shortest form.
@@ -408,7 +411,7 @@ extension SQLType {
     case .bytea: .bytes
     case .timestamp, .timestamptz: .timestamp
     case .uuid: .uuid
-    case .json, .jsonb, .hstore: .json
+    case .json, .jsonb, .hstore, .vector, .halfvec: .json
     default: element == nil && !isComposite ? .text : .json
     }
   }

@@ -79,9 +79,11 @@ package struct Deparser {
     guard let object = expression.type.dependency else {
       return expression.type.displayName(modifier: expression.modifier)
     }
-    guard isStored else { return context.cachedNames.displayName(expression.type, modifier: -1) }
+    guard isStored else { return context.cachedNames.displayName(expression.type, modifier: expression.modifier) }
     let member: String = expression.type.memberName.map { "." + $0 } ?? ""
-    return "\"\(object)\"" + member + (expression.type.isArrayOfDefinition ? "[]" : "")
+    let hasDimensions = expression.modifier >= 0 && expression.type.provider == .vector
+    let dimensions: String = hasDimensions ? "(\(expression.modifier))" : ""
+    return "\"\(object)\"" + member + dimensions + (expression.type.isArrayOfDefinition ? "[]" : "")
   }
 
   package func name(of column: ColumnID) -> String {

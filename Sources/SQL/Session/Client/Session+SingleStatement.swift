@@ -20,7 +20,8 @@ extension UntypedParameter {
     if let element = type.element, case .array(let items) = document.content {
       for item in items {
         if !out.isEmpty { out.append(",") }
-        if case .array = item.content, element != .json, element != .jsonb, element.element == nil {
+        if case .array = item.content, element != .json, element != .jsonb, !element.isEmbedding, element.element == nil
+        {
           out += try text(of: item, as: type) ?? []
         } else {
           try append(text(of: item, as: element), null: "NULL", to: &out)

@@ -77,6 +77,7 @@ struct BatchCodec {
         writer.write(UInt32(truncatingIfNeeded: dimension.lowerBound))
       }
       try append(array.elements, shape: [Field("", array.elementType)], to: &writer)
+    case .embedding(let embedding): write(15, embedding.bytes)
     case .ranges(let list):
       write(14, list.cuts.map { $0.side.rawValue })
       for cut in list.cuts { try append(cut.value, to: &writer) }
@@ -147,6 +148,7 @@ struct BatchCodec {
     case 7: return try RowCodec.value(reader.readSized(limit: .max), .numeric)
     case 8: return try RowCodec.value(reader.readSized(limit: .max), .interval)
     case 9: return try RowCodec.value(reader.readSized(limit: .max), .jsonb)
+    case 15: return .embedding(try Embedding(cell: reader.readSized(limit: .max)))
     case 14:
       let sides: [RangeList.Cut.Side] = try reader.readSized(limit: .max).compactMap { .init(rawValue: $0) }
       guard sides.count.isMultiple(of: 2) else { throw Self.damaged }

@@ -2,6 +2,7 @@ import FSEncoding
 import FSPrimitives
 import FSSQLTypes
 import FSTables
+import FSVectors
 
 /// Encodes the values in the rows of tables that were created through SQL. Docs/Internals/Formats-sql.md has the layout.
 ///
@@ -23,6 +24,7 @@ package enum RowCodec {
       guard let (coefficient, scale) = number.small else { return try BinaryFormat.append(value, as: type, to: &cell) }
       cell += [StoredCell.smallDecimalTag, scale]
       return append(coefficient, to: &cell)
+    case .embedding(let embedding): return embedding.bytes.withBytes { cell.appendBytes($0) }
     case .array, .record, .ranges: try StoredFormat.append(value, as: type, to: &cell)
     default: try BinaryFormat.append(value, as: type, to: &cell)
     }
@@ -94,6 +96,9 @@ package enum RowCodec {
     case .oid, .regproc, .regprocedure, .regoper, .regoperator, .regclass, .regtype, .regnamespace, .regrole,
       .regconfig, .regdictionary, .xid, .cid:
       return .integer(OID(truncatingIfNeeded: try integer(cell)))
+    case .vector, .halfvec, .sparsevec:
+      guard cell.first == type.embeddingKind?.rawValue else { throw BinaryReader.invalid }
+      return .embedding(try Embedding(cell: cell))
     default:
       if type.definition == nil, !type.hasRanges { return try BinaryFormat.parse(untrusted: cell, as: type) }
       return type.isEnum ? .int(try integer(cell)) : try StoredFormat.parse([UInt8](copying: cell), as: type)

@@ -10,6 +10,7 @@ extension FunctionTable {
     extensions[.hstore] = HStoreFunctions.members
     extensions[.ltree] = LtreeFunctions.members
     extensions[.intarray] = IntarrayFunctions.members
+    extensions[.vector] = EmbeddingFunctions.members
     extensions[.statementStatistics] = StatementStatisticsExtension.functions
   }
 

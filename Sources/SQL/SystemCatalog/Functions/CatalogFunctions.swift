@@ -18,7 +18,7 @@ extension FunctionTable {
       guard let type = names?.catalog.type(call.oid) ?? SQLType(oid: call.oid) else {
         return .text(call.oid == 0 ? "-" : PostgresBuiltins.type(call.oid)?.displayName ?? "???")
       }
-      if let names { return .text(names.displayName(type, modifier: -1)) }
+      if let names { return .text(names.displayName(type, modifier: call[1].isNull ? -1 : Int32(call[1].int))) }
       return .text(call[1].isNull ? type.displayName : type.displayName(modifier: Int32(call[1].int)))
     }
     let absent: [SQLState] = [

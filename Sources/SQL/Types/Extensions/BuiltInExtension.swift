@@ -15,6 +15,7 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
   case hstore
   case ltree
   case intarray
+  case vector
 
   package init?(oid: OID) {
     guard let found = Self.allCases.first(where: { $0.oid == oid }) else { return nil }
@@ -38,21 +39,23 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
     case .pgcrypto: ["1.3"]
     case .ltree: ["1.1", "1.2"]
     case .intarray: ["1.2", "1.3", "1.4", "1.5"]
+    case .vector: ["0.8.1"]
     }
   }
 
   package var defaultVersion: String { versions[versions.count - 1] }
   /// Whether a role other than a superuser may install it.
-  package var isTrusted: Bool { self != .statementStatistics }
+  package var isTrusted: Bool { self != .statementStatistics && self != .vector }
   package var isRelocatable: Bool { self != .plpgsql }
   /// Whether release 1.1 lacks it.
-  package var isNew: Bool { self == .ltree || self == .intarray }
+  package var isNew: Bool { self == .ltree || self == .intarray || self == .vector }
 
-  /// Whether an extension other than `ltree` and `intarray` has an operator with this symbol, which a dump qualifies with the extension's schema.
+  /// Whether an extension has an operator with this symbol, which a dump qualifies with the extension's schema. Those on the types of
+  /// `ltree`, `intarray` and `vector` are recognized by their operands instead.
   package static func hasOperator(_ symbol: String) -> Bool {
     """
     = <> < <= > >= ~ ~* !~ !~* ~~ ~~* !~~ !~~* % <% %> <<% %>> <-> <<-> <->> <<<-> <->>>
-    -> - || ? ?| ?& @> <@ #= %% %# #<# #<=# #># #>=#
+    -> - || ? ?| ?& @> <@ #= %% %# #<# #<=# #># #>=# <~> <%>
     """.split(whereSeparator: \.isWhitespace).contains(symbol[...])
   }
 
@@ -70,6 +73,7 @@ package enum BuiltInExtension: String, CaseIterable, Sendable {
     case .pgcrypto: "hashes, password hashes and random bytes"
     case .ltree: "a type for paths in a tree"
     case .intarray: "functions, operators and indexes for arrays of integers"
+    case .vector: "types and indexes for vectors, with their distances"
     }
   }
 }
@@ -78,12 +82,13 @@ extension SQLType {
   /// The extension that has to be installed before a statement can name this type.
   package var provider: BuiltInExtension? {
     guard definition == nil, baseOID >= Self.citext.baseOID else { return nil }
+    if baseOID >= Self.vector.baseOID { return .vector }
     if baseOID >= Self.ltree.baseOID { return isOfLtree ? .ltree : .intarray }
     return baseOID < Self.hstore.baseOID ? .citext : .hstore
   }
 
   /// The name of the type or of its elements, if its extension has several types. A definition stores it beside the extension's OID.
-  package var memberName: String? { provider == .ltree ? (element ?? self).name : nil }
+  package var memberName: String? { provider == .ltree || provider == .vector ? (element ?? self).name : nil }
 }
 
 extension OID {

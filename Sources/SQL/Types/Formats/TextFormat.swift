@@ -144,6 +144,7 @@ package enum TextFormat {
     case .numeric(let number): return number.text
     case .interval(let interval): return IntervalText.format(interval, style: context.dateTimeStyle.intervals)
     case .jsonb(let json): return json.text
+    case .embedding(let embedding): return embedding.text
     case .ranges(let list): return try RangeFormat(type).text(of: list, context)
     case .record(let record):
       return try ArrayText.formatRecord(formatAll(record.values, as: record.fields.map(\.type), context))

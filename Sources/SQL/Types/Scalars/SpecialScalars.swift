@@ -20,20 +20,21 @@ extension SQLType {
     case .xid8, .snapshot, .txidSnapshot: return true
     case .cidr, .macaddr8, .money, .macaddr, .inet, .timetz, .bit, .varbit, .lsn, .jsonpath, .hstore: return true
     case .aclitem: return true
-    default: return baseOID >= Self.ltree.baseOID && isExtensionScalar
+    default: return baseOID >= Self.ltree.baseOID && (isExtensionScalar || isEmbedding)
     }
   }
 }
 
 /// The formats and casts of the special-purpose types (Docs/Decisions/0146).
 ///
-/// None has a case of `Datum` to itself. `money`, `xid` and `cid` are integers, and each of the others is a string of bytes that
+/// Only the embeddings have a case of `Datum` to themselves. `money`, `xid` and `cid` are integers, and each of the others is a string of bytes that
 /// compares as the values do. Sorting, hashing, keys and spilling therefore need not know these types.
 package enum SpecialScalars {
   // MARK: Formats
 
   static func parse(_ text: [UInt8], as type: SQLType, _ context: any TypeContext) throws -> Datum {
     context.charge(work: text.count)
+    if let kind = type.embeddingKind { return .embedding(try Embedding(text: text, kind)) }
     switch type {
     case .inet, .cidr: return try IPAddress(text: text, as: type).datum
     case .macaddr, .macaddr8: return .bytes(try MACAddress.parse(text, as: type))
@@ -90,6 +91,7 @@ package enum SpecialScalars {
   }
 
   static func read(_ type: SQLType, from reader: inout BinaryReader) throws -> Datum {
+    if let kind = type.embeddingKind { return .embedding(try Embedding(from: &reader, kind)) }
     switch type {
     case .inet, .cidr: return try IPAddress(from: &reader, as: type).datum
     case .money: return .int(try reader.read(Int64.self))
@@ -114,6 +116,7 @@ package enum SpecialScalars {
   /// Returns the first context that allows a cast from or to one of the types, apart from those through the text form.
   static func castContext(from source: SQLType, to target: SQLType) -> Cast.Context? {
     guard source.isSpecialScalar || target.isSpecialScalar else { return nil }
+    if source.isEmbedding || target.isEmbedding { return Embedding.castContext(from: source, to: target) }
     switch (source, target) {
     case (.cidr, .inet), (.bit, .varbit), (.varbit, .bit), (.macaddr, .macaddr8), (.macaddr8, .macaddr),
       (.time, .timetz):
@@ -135,6 +138,7 @@ package enum SpecialScalars {
     _ value: Datum, from source: SQLType, to target: SQLType, modifier: Int32, _ context: any TypeContext
   ) throws -> Datum {
     if source == .aclitem { return value }
+    if source.isEmbedding || target.isEmbedding { return try Embedding.convert(value, to: target, context) }
     switch target {
     case .xid: return .integer(UInt32(truncatingIfNeeded: TransactionTypes.number(value)))
     case .cidr: return IPAddress(value).network.datum

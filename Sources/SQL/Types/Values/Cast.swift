@@ -133,7 +133,7 @@ package enum Cast {
       return .array(array)
     case .ranges: return value
     case .record(let record): return .record(try convert(record, to: target, context))
-    case .null, .caseless, .collated, .padded: preconditionFailure("the cast exists")
+    case .null, .caseless, .collated, .padded, .embedding: preconditionFailure("the cast exists")
     }
   }
 

@@ -27,6 +27,8 @@ import FSEncoding
   indirect case collated(Datum, key: Datum)
   /// A range or a multirange.
   indirect case ranges(RangeList)
+  /// A `vector`, a `halfvec` or a `sparsevec`.
+  case embedding(Embedding)
 
   package static func text(_ text: String) -> Datum { .bytes(Array(text.utf8)) }
   @inlinable package static func integer(_ value: some BinaryInteger) -> Datum { .int(Int64(value)) }
@@ -54,6 +56,7 @@ import FSEncoding
   package var array: SQLArray { if case .array(let value) = self { value } else { mismatch() } }
   package var record: Record { if case .record(let value) = self { value } else { mismatch() } }
   package var ranges: RangeList { if case .ranges(let value) = self { value } else { mismatch() } }
+  package var embedding: Embedding { if case .embedding(let value) = self { value } else { mismatch() } }
   package var string: String { String(utf8: bytes) }
   @inlinable package var bytes: [UInt8] {
     switch self {
@@ -76,6 +79,7 @@ import FSEncoding
     case .record(let record): record.byteCount
     case .collated(let value, let key): 48 + value.byteCount + key.byteCount
     case .ranges(let list): list.byteCount
+    case .embedding(let value): 48 + value.bytes.count
     }
   }
 
@@ -98,6 +102,7 @@ import FSEncoding
     case (.array(let a), .array(let b)): Datum.compare(a.elements, b.elements).or(a.compareDimensions(b))
     case (.record(let a), .record(let b)): Datum.compare(a.values, b.values)
     case (.ranges(let a), .ranges(let b)): a.compare(b)
+    case (.embedding(let a), .embedding(let b)): a.compare(b)
     case (.collated(_, let a), .collated(_, let b)): a.compare(b)
     // Only the fields of anonymous records can differ, because their types are not known in advance.
     default: rank - other.rank
@@ -120,6 +125,7 @@ import FSEncoding
     case .caseless: 11
     case .collated(_, let key): key.rank
     case .ranges: 13
+    case .embedding: 14
     }
   }
 
@@ -144,6 +150,7 @@ import FSEncoding
     case (.record(let a), .record(let b)): a.values.elementsEqual(b.values) { $0.isIdentical(to: $1) }
     case (.ranges(let a), .ranges(let b)):
       a.cuts.elementsEqual(b.cuts) { $0.side == $1.side && $0.value.isIdentical(to: $1.value) }
+    case (.embedding(let a), .embedding(let b)): a.bytes == b.bytes
     case (.collated(let a, _), .collated(let b, _)): a.isIdentical(to: b)
     default: self == other
     }
@@ -173,6 +180,7 @@ extension Datum: Hashable, Comparable {
     case .record(let record): hasher.combine(record.values)
     case .collated(_, let key): hasher.combine(key)
     case .ranges(let list): hasher.combine(list.cuts)
+    case .embedding: KeyCodec.encode(self).withUnsafeBytes { hasher.combine(bytes: $0) }
     }
   }
 }

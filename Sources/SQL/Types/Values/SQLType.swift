@@ -266,9 +266,15 @@
     Info(SQLType(15_509), "_ltxtquery", "ltxtquery[]", -1, .array, element: .ltxtquery),
     Info(.integerQuery, "query_int", nil, -1, .user, array: 15_511),
     Info(SQLType(15_511), "_query_int", "query_int[]", -1, .array, element: .integerQuery),
+    Info(.vector, "vector", nil, -1, .user, array: 15_541),
+    Info(SQLType(15_541), "_vector", "vector[]", -1, .array, element: .vector),
+    Info(.halfvec, "halfvec", nil, -1, .user, array: 15_543),
+    Info(SQLType(15_543), "_halfvec", "halfvec[]", -1, .array, element: .halfvec),
+    Info(.sparsevec, "sparsevec", nil, -1, .user, array: 15_545),
+    Info(SQLType(15_545), "_sparsevec", "sparsevec[]", -1, .array, element: .sparsevec),
   ]
 
-  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_512)) {
+  private static let byOID: [Info?] = (all + extensionInfos).reduce(into: Array(repeating: nil, count: 15_546)) {
     $0[Int($1.type.oid)] = $1
   }
 
@@ -351,7 +357,7 @@
     case .numeric:
       let (precision, scale) = TypeModifier.numeric(modifier)
       return "numeric(\(precision),\(scale))"
-    case .bit, .varbit: return "\(displayName)(\(modifier))"
+    case .bit, .varbit, .vector, .halfvec, .sparsevec: return "\(displayName)(\(modifier))"
     case .timetz: return "time(\(modifier)) with time zone"
     case .time: return "time(\(modifier)) without time zone"
     case .timestamp: return "timestamp(\(modifier)) without time zone"

@@ -1,3 +1,5 @@
+import FSVectors
+
 /// Type modifiers, such as the length in `varchar(10)`, encoded as in PostgreSQL's `atttypmod`. -1 means none.
 package enum TypeModifier {
   /// Validates and encodes the numbers that follow a type's name.
@@ -23,6 +25,12 @@ package enum TypeModifier {
       guard numbers.count == 1, (1...BitString.lengthMax).contains(first) else {
         throw invalid("length for type \(type.name) must be one number from 1 to \(BitString.lengthMax)")
       }
+      return Int32(first)
+    case .vector, .halfvec, .sparsevec:
+      let limit = type.embeddingKind?.dimensionsMax ?? 0
+      guard numbers.count == 1 else { throw invalid("invalid type modifier") }
+      guard first >= 1 else { throw invalid("dimensions for type \(type.name) must be at least 1") }
+      guard first <= limit else { throw invalid("dimensions for type \(type.name) cannot exceed \(limit)") }
       return Int32(first)
     case .time, .timetz, .timestamp, .timestamptz:
       guard numbers.count == 1, first >= 0 else { throw invalid("invalid type modifier") }
@@ -72,6 +80,9 @@ package enum TypeModifier {
       let rounded = try round(time, digits: Int(modifier), type)
       return .int(type == .time ? rounded : try DateTimeValue.timestamp(Int128(rounded)))
     case .interval(let value): return .interval(try value.fitted(to: modifier))
+    case .embedding(let embedding):
+      try embedding.require(dimensions: Int(modifier))
+      return value
     default: return value
     }
   }
