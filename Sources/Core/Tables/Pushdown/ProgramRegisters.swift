@@ -37,6 +37,8 @@ final class ProgramRegisters {
   private var registers: [Register]
   /// For each instruction, its pattern if it is `like` and has one that the kernel supports.
   private let patterns: [LikeKernel?]
+  /// For each instruction, its kernel if it is a distance from a valid query. Empty if there is no distance.
+  private var distances: [DistanceKernel?] = []
   private let constantCells = RowBlock(keepsKeys: false)
   private let selection = Selection()
   private lazy var survivors = Selection()
@@ -57,7 +59,13 @@ final class ProgramRegisters {
     registers = (0..<program.registerCount).map { Register(source: $0) }
     findUses()
     for constant in program.constants {
-      (constant.cell ?? []).withBytes { constantCells.append(key: $0, row: $0) }
+      let cell: [UInt8]? = constant.encoding == .query ? nil : constant.cell
+      (cell ?? []).withBytes { constantCells.append(key: $0, row: $0) }
+    }
+    guard instructions.contains(where: { $0.opcode.metric != nil }) else { return }
+    distances = instructions.map { (instruction: ScanProgram.Instruction) -> DistanceKernel? in
+      guard let metric = instruction.opcode.metric, let query = program.query(of: instruction)?.cell else { return nil }
+      return DistanceKernel(metric, from: query)
     }
   }
 
@@ -166,6 +174,7 @@ final class ProgramRegisters {
       LogicKernels.isNull(operand, isNegated: false, into: result(target))
       return true
     }
+    guard instruction.opcode.metric == nil else { return measure(number) }
     guard let left = values(of: instruction.left) else { return false }
     switch instruction.opcode {
     case .require:
@@ -173,7 +182,7 @@ final class ProgramRegisters {
       keepRows(where: left, after: number)
       return true
     case .keepLeast, .keepGreatest:
-      guard let count = values(of: instruction.right), count.type.isExact, left.type.isExact else { return false }
+      guard let count = values(of: instruction.right), count.type.isExact, !left.type.hasBytes else { return false }
       keepFirst(Int(count.word(at: 0)), by: left, isDescending: instruction.opcode == .keepGreatest, after: number)
       return true
     case .checkInt16: return left.type.isExact && NumberKernels.fit(left, in: Int64(Int16.min)...Int64(Int16.max))
@@ -190,6 +199,30 @@ final class ProgramRegisters {
       guard let right = values(of: instruction.right) else { return false }
       return Self.apply(instruction.opcode, left, right, into: result(target))
     }
+  }
+
+  /// Computes a distance from the cells where they lie. A value that is outside its row, or does not match the query, has no result.
+  private func measure(_ number: Int) -> Bool {
+    let instruction = instructions[number]
+    guard let query = program.query(of: instruction) else { return false }
+    let results = result(firstInstruction + number)
+    results.begin(.float)
+    guard let kernel = distances[number] else {
+      results.appendNulls(count: rows.count)
+      return query.cell == nil
+    }
+    let column = cells[instruction.left]
+    results.reserve(rows.count)
+    for index in 0..<rows.count {
+      switch column[rows[index]] {
+      case .null: results.appendNull()
+      case .pointer: return false
+      case .value(let cell):
+        guard let distance = kernel.distance(to: cell) else { return false }
+        results.append(word: distance.word)
+      }
+    }
+    return true
   }
 
   private func result(_ register: Int) -> ColumnVector {
@@ -213,7 +246,8 @@ final class ProgramRegisters {
     case .remainder: return ArithmeticKernel.remainder.apply(a, b, into: result)
     case .and: LogicKernels.and(a, b, into: result)
     case .or: LogicKernels.or(a, b, into: result)
-    case .isNull, .not, .checkInt16, .checkInt32, .require, .like, .keepLeast, .keepGreatest:
+    case .isNull, .not, .checkInt16, .checkInt32, .require, .like, .keepLeast, .keepGreatest, .euclidean,
+      .negativeInnerProduct, .cosine, .taxicab, .hamming, .jaccard, .innerProduct, .squaredEuclidean:
       preconditionFailure("the operation has two operands")
     }
     return true
@@ -226,7 +260,10 @@ final class ProgramRegisters {
 
   /// Keeps the nulls, the first `count` other values in an order, and their ties. The words of a column have one scale.
   private func keepFirst(_ count: Int, by values: ColumnView, isDescending: Bool, after number: Int) {
-    func rank(_ row: Int) -> Int64 { isDescending ? ~values.word(at: row) : values.word(at: row) }
+    func rank(_ row: Int) -> Int64 {
+      let key = values.type == .float ? FloatOrder.key(values.word(at: row)) : values.word(at: row)
+      return isDescending ? ~key : key
+    }
     guard count > 0, count < values.count else { return }
     // The best ranks so far, in ascending order.
     var best: [Int64] = []
@@ -267,7 +304,7 @@ final class ProgramRegisters {
 extension ScanProgram.Encoding {
   fileprivate var vectorType: VectorType? {
     switch self {
-    case .opaque: nil
+    case .opaque, .query: nil
     case .integer: .integer
     case .decimal: .decimal
     case .float: .float

@@ -41,6 +41,9 @@ extension ScanProgram {
       return Instruction(
         try reader.readCase(), try reader.readIndex(below: defined), try reader.readIndex(below: defined))
     }
+    guard hasSmallQueries, !columns.contains(where: { $0.missing.encoding == .query }) else {
+      throw .invalid("a query that is too long or not a constant")
+    }
     guard try reader.readBool() else { return }
     let width = columns.count
     let keys = try reader.readList(counts) { (reader) throws(DecodeError) in try reader.readIndex(below: width) }
@@ -60,7 +63,7 @@ extension ScanProgram.Value {
 
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
     encoding = try reader.readCase()
-    cell = try reader.readBool() ? Array(try reader.readSized(limit: ScanProgram.cellBytesMax)) : nil
+    cell = try reader.readBool() ? Array(try reader.readSized(limit: encoding.cellBytesMax)) : nil
   }
 }
 

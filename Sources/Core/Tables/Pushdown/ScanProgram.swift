@@ -1,5 +1,6 @@
 import FSEncoding
 import FSPrimitives
+import FSVectors
 
 /// What a shard computes from the rows of a table or an index: a filter, a choice of columns, and optionally partial
 /// aggregates (Docs/Decisions/0057).
@@ -29,6 +30,10 @@ package struct ScanProgram: Equatable, Sendable {
     case bytes
     /// Bytes whose trailing spaces are ignored.
     case padded
+    /// A constant that is the right operand of a distance, and nothing else. It needs cluster version 3.
+    case query
+
+    package var cellBytesMax: Int { self == .query ? ScanProgram.queryBytesMax : ScanProgram.cellBytesMax }
   }
 
   package struct Value: Equatable, Sendable {
@@ -64,9 +69,20 @@ package struct ScanProgram: Equatable, Sendable {
     /// The right operand is a constant count. Skips the row if that many rows of its block have a smaller, or a greater, value of the left
     /// operand. A null is never skipped. These need cluster version 3.
     case keepLeast, keepGreatest
+    /// The distance of a column from a constant `query`, as a float. They follow the order of `Metric`, and need cluster version 3.
+    case euclidean, negativeInnerProduct, cosine, taxicab, hamming, jaccard, innerProduct, squaredEuclidean
+
+    package init(_ metric: Metric) {
+      guard let opcode = Opcode(rawValue: Opcode.euclidean.rawValue + metric.rawValue) else {
+        preconditionFailure("every metric has an opcode")
+      }
+      self = opcode
+    }
+
+    var metric: Metric? { Metric(rawValue: rawValue &- Opcode.euclidean.rawValue) }
 
     /// Whether the instruction skips rows.
-    var selectsRows: Bool { self == .require || self == .keepLeast || self == .keepGreatest }
+    package var selectsRows: Bool { self == .require || self == .keepLeast || self == .keepGreatest }
   }
 
   package struct Instruction: Equatable, Sendable {
@@ -107,6 +123,8 @@ package struct ScanProgram: Equatable, Sendable {
   /// The limit on each of the lists, and on the size of a constant or a missing value in bytes.
   package static let listMax = 128
   package static let cellBytesMax = 256
+  /// The limit on all `query` constants together, in bytes. The largest embedding has 128,005.
+  package static let queryBytesMax = 128 << 10
 
   package init(_ source: Source, columns: [Column]) {
     self.source = source
@@ -117,14 +135,35 @@ package struct ScanProgram: Equatable, Sendable {
 
   /// Returns the program with a last instruction that is `keepLeast` or `keepGreatest` on a column. Nil if it is too long for that.
   package func keeping(_ count: Int, _ opcode: Opcode, of column: Int) -> ScanProgram? {
-    precondition(grouping == nil && column < columns.count, "the rows of a result are selected by one of their columns")
+    precondition(column < columns.count, "the rows of a result are selected by one of their columns")
+    return appending(opcode, column, Self.constant(count))
+  }
+
+  /// Like the other `keeping`, but ranks the rows by the distance of a column from the cell of a query.
+  package func keeping(_ count: Int, _ opcode: Opcode, of column: Int, by metric: Metric, from query: [UInt8])
+    -> ScanProgram?
+  {
+    precondition(column < columns.count, "a distance is that of a column")
+    guard let measured = appending(Opcode(metric), column, Value(.query, cell: query)), measured.hasSmallQueries else {
+      return nil
+    }
+    return measured.appending(opcode, measured.registerCount - 1, Self.constant(count))
+  }
+
+  private static func constant(_ integer: Int) -> Value {
+    Value(.integer, cell: withUnsafeBytes(of: Int64(integer).littleEndian) { Array($0) })
+  }
+
+  /// Adds an instruction whose right operand is a new constant. Returns nil if a list is full.
+  private func appending(_ opcode: Opcode, _ left: Int, _ right: Value) -> ScanProgram? {
+    precondition(grouping == nil, "no aggregate refers to a register")
     guard max(constants.count, instructions.count) < Self.listMax else { return nil }
     let constant = columns.count + constants.count
     func shifted(_ register: Int) -> Int { register < constant ? register : register + 1 }
     var program = self
-    program.constants.append(Value(.integer, cell: withUnsafeBytes(of: Int64(count).littleEndian) { Array($0) }))
+    program.constants.append(right)
     program.instructions = instructions.map { Instruction($0.opcode, shifted($0.left), shifted($0.right)) }
-    program.instructions.append(Instruction(opcode, column, constant))
+    program.instructions.append(Instruction(opcode, shifted(left), constant))
     return program
   }
 
@@ -134,11 +173,30 @@ package struct ScanProgram: Equatable, Sendable {
     return instruction.opcode == .like && constants.indices.contains(position) ? constants[position].cell : nil
   }
 
+  /// Returns the constant of a distance. Returns nil for any other instruction, and unless the operands are a column and a `query`.
+  func query(of instruction: Instruction) -> Value? {
+    let position = instruction.right - columns.count
+    guard instruction.opcode.metric != nil, instruction.left < columns.count, constants.indices.contains(position),
+      constants[position].encoding == .query
+    else { return nil }
+    return constants[position]
+  }
+
+  /// Whether the `query` constants are within `queryBytesMax`.
+  package var hasSmallQueries: Bool {
+    constants.reduce(0) { $0 + ($1.encoding == .query ? $1.cell?.count ?? 0 : 0) } <= Self.queryBytesMax
+  }
+
+  /// The bytes of queries that the program reads for each row. A sparse one can be much longer than the row.
+  package var queryBytesPerRow: Int { instructions.reduce(0) { $0 + (query(of: $1)?.cell?.count ?? 0) } }
+
   /// How often the program looks at a stored byte, at worst. A pattern can be tried at every offset.
   package var passesPerByte: Int { instructions.reduce(8) { $0 + 1 + (pattern(of: $1)?.count ?? 0) } }
 
   /// The rows and the stored bytes that one request may examine. Longer programs get fewer.
-  var rowsPerRequest: Int { 100_000 / (8 + registerCount + 2 * (grouping?.aggregates.count ?? 0)) }
+  var rowsPerRequest: Int {
+    max(1, 100_000 / (8 + registerCount + 2 * (grouping?.aggregates.count ?? 0) + queryBytesPerRow / 32))
+  }
   package var bytesPerRequest: Int { (16 << 20) / passesPerByte }
 }
 

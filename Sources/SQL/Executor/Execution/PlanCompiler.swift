@@ -129,7 +129,7 @@ final class PlanCompiler {
       }
       if scan.access.isOnePrimaryKey { pointScans.insert(scan.keyColumn) }
       let result = try TableScanOperator(scan, isReadToEnd: readsToEnd, expressions(for: VectorSet([])))
-      result.join(fanOut, topN: topN, as: scan)
+      try result.join(fanOut, topN: topN, as: scan)
       return result
     case .catalogScan(let scan): return try CatalogScanOperator(scan, expressions(for: VectorSet([])))
     case .functions(let calls, let ordinality):

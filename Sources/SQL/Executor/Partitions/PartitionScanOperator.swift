@@ -224,7 +224,7 @@ final class PartitionScanOperator: Operator, PartialRowSource {
       case .rows(let topN, let isReadToEnd):
         let rows = try TableScanOperator(
           plan, isPartition: true, isReadToEnd: isReadToEnd, plans.expressions(for: VectorSet([])))
-        rows.join(fanOut, topN: topN, as: plan, isPartition: true)
+        try rows.join(fanOut, topN: topN, as: plan, isPartition: true)
         return Leaf(plan, rows, vectors: columns.map { rows.output.vector(of: $0) })
       }
     }

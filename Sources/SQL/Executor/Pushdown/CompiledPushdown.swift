@@ -19,19 +19,26 @@ final class CompiledPushdown {
   func program() throws -> ScanProgram? {
     var program = template
     for (position, constant) in constants.enumerated() {
-      var cell: [UInt8] = []
-      do {
-        let value = try constant.value.value()
-        guard !value.isNull else { continue }
-        try RowCodec.append(value, as: constant.type, to: &cell)
-      } catch let error as SQLError
-        where error.cause == nil && error.state != .queryCanceled && error.severity == .error && !error.requiresRollback
-      {
-        return nil
-      }
-      guard cell.count <= ScanProgram.cellBytesMax else { return nil }
-      program.constants[position].cell = cell
+      guard try Self.fill(&program.constants[position], with: constant.value, of: constant.type) else { return nil }
     }
-    return program
+    return program.hasSmallQueries ? program : nil
+  }
+
+  /// Gives a null constant the value of an expression. Returns false if the value is too large, or raises an error.
+  static func fill(_ constant: inout ScanProgram.Value, with expression: ScalarExpression, of type: SQLType) throws
+    -> Bool
+  {
+    var cell: [UInt8] = []
+    do {
+      let value = try expression.value()
+      guard !value.isNull else { return true }
+      try RowCodec.append(value, as: type, to: &cell)
+    } catch let error as SQLError
+      where error.cause == nil && error.state != .queryCanceled && error.severity == .error && !error.requiresRollback
+    {
+      return false
+    }
+    constant.cell = cell
+    return cell.count <= constant.encoding.cellBytesMax
   }
 }

@@ -54,7 +54,7 @@ final class PartialRowsOperator: Operator, PartialRowSource {
 
     scan = try TableScanOperator(
       plan, isPartition: isPartition, isReadToEnd: true, plans.expressions(for: VectorSet([])))
-    scan.join(fanOut, topN: nil, as: plan, isPartition: isPartition)
+    try scan.join(fanOut, topN: nil, as: plan, isPartition: isPartition)
     let rows = plans.expressions(for: scan.output)
     rowConditions = try Conjunction(partial.conditions, rows)
     rowArguments = try ExpressionList(partial.partials.map { $0.argument }, rows)

@@ -2,6 +2,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
 import FSTables
+import FSVectors
 
 /// Translates expressions on the columns of one scan to the instructions of a `ScanProgram`.
 struct ProgramCompiler {
@@ -51,7 +52,10 @@ struct ProgramCompiler {
     let source: ScanProgram.Source =
       scan.access.index?.storage != nil ? .indexEntries : scan.table.typedStorage != nil ? .typedRows : .rows
     var program = ScanProgram(source, columns: stored)
-    program.constants = constants.map { ScanProgram.Value($0.type.scanEncoding, cell: nil) }
+    // Only a distance takes a constant whose type is otherwise opaque.
+    program.constants = constants.map {
+      ScanProgram.Value($0.type.scanEncoding == .opaque ? .query : $0.type.scanEncoding, cell: nil)
+    }
     program.instructions = instructions.map {
       ScanProgram.Instruction($0.opcode, number(of: $0.left), number(of: $0.right))
     }
@@ -80,7 +84,9 @@ struct ProgramCompiler {
       return nil
     }
     if let position = expression.column.flatMap(columns.firstIndex) { return .column(position) }
-    guard expression.contains(where: { $0.column.map(columns.contains) ?? false }) else { return constant(expression) }
+    guard expression.contains(where: { $0.column.map(columns.contains) ?? false }) else {
+      return expression.type.scanEncoding == .opaque ? nil : constant(expression)
+    }
     let arguments = expression.arguments
     switch expression.operation {
     case .and, .or: return combine(arguments, with: expression.operation == .and ? .and : .or)
@@ -93,6 +99,7 @@ struct ProgramCompiler {
     case .call(let function) where arguments.count == 2 && (function.name == "~~" || function.name == "!~~"):
       guard let test = like(arguments[0], pattern: arguments[1]) else { return nil }
       return function.name == "~~" ? test : emit(.not, test)
+    case .call(let function) where function.metric != nil: return distance(expression)
     case .call(let function) where arguments.count == 2: return call(function, arguments[0], arguments[1])
     case .arrayComparison(let function, let isAll):
       guard let elements = arguments[1].listElements, (1...ScanProgram.listMax).contains(elements.count) else {
@@ -104,8 +111,7 @@ struct ProgramCompiler {
     }
   }
 
-  private mutating func constant(_ expression: Expression) -> Operand? {
-    guard expression.type.scanEncoding != .opaque else { return nil }
+  private mutating func constant(_ expression: Expression) -> Operand {
     if let known = constants.firstIndex(where: expression.hasSameLiterals) { return .constant(known) }
     constants.append(expression)
     return .constant(constants.count - 1)
@@ -125,6 +131,13 @@ struct ProgramCompiler {
       let left = compile(text), case .column = left, let right = compile(pattern), case .constant = right
     else { return nil }
     return emit(.like, left, right)
+  }
+
+  private mutating func distance(_ expression: Expression) -> Operand? {
+    guard let distance = ColumnDistance(expression, ofOneOf: columns),
+      let position = columns.firstIndex(of: distance.column)
+    else { return nil }
+    return emit(ScanProgram.Opcode(distance.metric), .column(position), constant(distance.query))
   }
 
   private mutating func call(_ function: Function, _ first: Expression, _ second: Expression) -> Operand? {

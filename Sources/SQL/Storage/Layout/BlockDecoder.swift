@@ -84,7 +84,7 @@ package final class BlockDecoder {
     self.usesKernels = usesKernels
     guard let program else { return }
     runner = ScanRunner(program, cells: cells, limit: ScanResult.countMax, seed: seed)
-    programWork = (program.registerCount / 8, program.passesPerByte)
+    programWork = (program.registerCount / 8 + program.queryBytesPerRow / 128, program.passesPerByte)
   }
 
   /// Ends a run, and frees large buffers.

@@ -54,7 +54,7 @@ final class RangeScan {
     let storage = environment.storage
     reader.begin(&ranges, validation, storage)
     self.program = program
-    guard let program, program.grouping != nil || program.instructions.contains(where: { $0.opcode == .require }) else {
+    guard let program, program.grouping != nil || program.instructions.contains(where: { $0.opcode.selectsRows }) else {
       return decoder.begin(usesKernels: environment.usesKernels)
     }
     runsProgram = true

@@ -58,8 +58,8 @@ final class TableScanOperator: Operator {
   /// Set below an Append. The scan's requests then take the reads of the other inputs along.
   private var fanOut: FanOut?
   private var earlyStart = FanOut.EarlyStart.never
-  /// Set below a sort whose first key is at this position of the program's columns.
-  private var topN: (rule: ShardTopN, position: Int)?
+  /// Set below a sort whose first key is at this position of the program's columns, or is the distance of that column from the query.
+  private var topN: (rule: ShardTopN, position: Int, query: ScalarExpression?)?
 
   private var state = State.starting
   /// Blocks start small, in case the consumer stops early, and then grow.
@@ -118,10 +118,14 @@ final class TableScanOperator: Operator {
   }
 
   /// Connects the scan to the operators above it. `scan` is its plan.
-  func join(_ fanOut: FanOut?, topN rule: ShardTopN?, as scan: Scan, isPartition: Bool = false) {
+  func join(_ fanOut: FanOut?, topN rule: ShardTopN?, as scan: Scan, isPartition: Bool = false) throws {
     self.fanOut = fanOut
     if fanOut != nil, source == nil { earlyStart = scan.mayStartEarly ? .harmless : isPartition ? .repeated : .never }
-    if let rule, let position = rule.position(in: scan) { topN = (rule, position) }
+    guard let rule, let position = rule.position(in: scan) else { return }
+    let query = try rule.distance.map {
+      try ScalarExpression($0.query, ExpressionCompiler(for: VectorSet([]), context))
+    }
+    topN = (rule, position, query)
   }
 
   override func start() throws {
@@ -226,9 +230,14 @@ final class TableScanOperator: Operator {
       let decoder = try blockDecoder()
       let scan = rangeScan ?? RangeScan(decoder, isReadToEnd: isReadToEnd)
       rangeScan = scan
-      scan.begin(&keys.ranges, program: program, .ifSerializable, environment)
-      if let topN, let program {
-        scan.shardProgram = topN.rule.narrow(program, at: topN.position, environment.clusterVersion)
+      if let topN, let program,
+        let narrowed = try topN.rule.narrow(program, at: topN.position, query: topN.query, environment.clusterVersion)
+      {
+        // Unlike a number, an embedding costs more to decode than to rank, so direct reads drop rows too.
+        scan.begin(&keys.ranges, program: topN.query == nil ? program : narrowed, .ifSerializable, environment)
+        scan.shardProgram = narrowed
+      } else {
+        scan.begin(&keys.ranges, program: program, .ifSerializable, environment)
       }
       state = .ranges(scan)
     }
