@@ -6,7 +6,7 @@ import FSPrimitives
 /// - No lease expires early: nothing shows its end before its time has passed since the request of an acknowledged renewal.
 /// - No lease outlives its time by more than the documented bound.
 /// - The rows of a lease vanish together.
-/// - Fencing tokens increase.
+/// - Fencing tokens increase, and each is the etag of the row that its holder has written.
 final class LeaseChecker {
   /// What is known about one lease.
   final class Lease {
@@ -99,12 +99,16 @@ final class LeaseChecker {
     steadyPeriods.append(start...world.now)
   }
 
-  /// Checks a lease that was still active at `time`, or later.
-  func checkActive(_ lease: Lease, at time: Instant) {
+  /// Checks a lease that was still active at `time` or later, and then had some time `remaining`.
+  ///
+  /// The bound must also hold in the future in which the leader stays and lets that time pass. A run is rarely long enough for
+  /// a lease to exceed the bound across leaders, but the remaining time shows early that it would.
+  func checkActive(_ lease: Lease, at time: Instant, remaining: Nanoseconds) {
     guard let start = lease.renewedBy else { return }
     let periods = steadyPeriods.filter { $0.upperBound > start && $0.lowerBound < time }
     let isUninterrupted = periods.first.map { $0.lowerBound <= start && periods.count == 1 } ?? false
-    let lengths = periods.map { min($0.upperBound, time) - max($0.lowerBound, start) }
+    var lengths = periods.map { min($0.upperBound, time) - max($0.lowerBound, start) }
+    if !isUninterrupted { lengths.append(remaining) }
     let loss = isUninterrupted ? 0 : Self.interruptionLoss.rawValue
     let counted = lengths.reduce(0) { $0 + $1.rawValue - min($1.rawValue, loss) }
     // The lease's 2 % are measured on a clock that can be 1 % slow.
@@ -115,7 +119,7 @@ final class LeaseChecker {
     world.fail(
       "no lease outlives its time by more than the bound",
       "lease \(lease.id) for \(lease.timeToLive.wholeMilliseconds) ms was last renewed by \(start), and is active at \(time) "
-        + "after the steady periods \(periods)")
+        + "with \(remaining.wholeMilliseconds) ms left, after the steady periods \(periods)")
   }
 
   // MARK: - Rows vanish together
@@ -154,5 +158,17 @@ final class LeaseChecker {
     if !acquisitions.isEmpty { world.counters.count(.fencingTokenChecked) }
     acquisitions.append(new)
     return new
+  }
+
+  /// Checks a read of the lock's row that has followed an acquisition.
+  ///
+  /// Concurrent acquisitions can succeed in either order, so their requests say nothing about their tokens. The row's etags do.
+  func checkRow(after acquisition: Acquisition, holder: ClientLeaseID, etag: Timestamp) {
+    let isOwn = holder == acquisition.lease.id
+    guard isOwn ? etag != acquisition.token : etag <= acquisition.token else { return }
+    world.fail(
+      "a fencing token is the etag of its holder's row",
+      "lease \(acquisition.lease.id) got the token \(acquisition.token), and the row then had lease \(holder) and the etag \(etag)"
+    )
   }
 }

@@ -10,6 +10,7 @@ import FSTables
 /// The clients of `simulate --leases`. `LeaseChecker` judges what they see.
 ///
 /// - *Holders* attach rows of two tables to a lease, and renew it at irregular times. They then revoke it, or watch it expire.
+/// - The *deserter* never renews its leases, which are long enough to meet several leaders.
 /// - *Contenders* compete for one lock, which is a row under a lease.
 /// - The *observer* reads all attached rows at one snapshot.
 /// - The *prober* finds the periods in which the leases' shard is available, for the bound on a lease's life.
@@ -23,6 +24,7 @@ final class LeaseWorkload {
   private static let lockTable = "leased_lock"
   private static let holders = 4
   private static let contenders = 3
+  private static let desertedTime = Nanoseconds.seconds(7)
   private static let probeInterval = Nanoseconds.milliseconds(100)
 
   private unowned let clients: SQLClients
@@ -60,6 +62,7 @@ final class LeaseWorkload {
       }
     }
     for _ in 0..<Self.holders { repeating(hold) }
+    repeating(desert)
     for _ in 0..<Self.contenders { repeating(contend) }
     repeating { [self] coroutine in _ = clients.connected(coroutine, observe) }
     clients.spawn(after: .zero, probe)
@@ -85,8 +88,9 @@ final class LeaseWorkload {
     return reply
   }
 
-  private func grant(_ coroutine: Coroutine) -> Lease? {
-    let timeToLive = Nanoseconds.milliseconds(clients.pick([1_000, 2_000, 3_000, 4_000]))
+  private func grant(_ coroutine: Coroutine) -> Lease? { grant(for: .seconds(1 + below(4)), coroutine) }
+
+  private func grant(for timeToLive: Nanoseconds, _ coroutine: Coroutine) -> Lease? {
     let sentAt = world.now
     guard let reply = call(.grant(timeToLive: timeToLive), coroutine),
       let id = TransactionClients.json(reply)?["id"]?.text.flatMap({ UInt64($0) })
@@ -127,6 +131,10 @@ final class LeaseWorkload {
     if below(4) == 0 { revoke(lease, coroutine) } else { watchExpiry(of: lease, coroutine) }
   }
 
+  private func desert(_ coroutine: Coroutine) {
+    if let lease = grant(for: Self.desertedTime, coroutine) { watchExpiry(of: lease, coroutine) }
+  }
+
   private static func name(_ table: String, _ slot: UInt64, _ lease: ClientLeaseID) -> String {
     "\(table) \(slot) \(lease)"
   }
@@ -163,8 +171,14 @@ final class LeaseWorkload {
       clients.sleep(.milliseconds(100), coroutine)
       let sentAt = world.now
       guard let reply = call(.describe(lease.id), coroutine) else { continue }
-      let state = TransactionClients.json(reply)?["state"]?.text
-      if state == "active" { checker.checkActive(lease, at: sentAt) }
+      let description = TransactionClients.json(reply)
+      let state = description?["state"]?.text
+      if state == "active" {
+        guard let remaining = description?["remaining_ms"]?.unsigned else {
+          return world.fail("an active lease has a remaining time", "lease \(lease.id)")
+        }
+        checker.checkActive(lease, at: sentAt, remaining: .milliseconds(remaining))
+      }
       if state == "ended" || reply.problem?.code == .leaseNotFound {
         return checker.ended(lease, by: world.now, "its description")
       }
@@ -178,6 +192,7 @@ final class LeaseWorkload {
     let path = RowPath(table: Self.lockTable, key: Array("1".utf8))
     while clients.isActive, below(25) > 0, renew(lease, coroutine) {
       if let acquisition = acquire(path, under: lease, coroutine) {
+        read(path, after: acquisition, coroutine)
         clients.sleep(.milliseconds(below(600)), coroutine)
         // The others then wait for the lease to expire.
         guard below(8) > 0 else { return }
@@ -200,10 +215,18 @@ final class LeaseWorkload {
       guard let reply = write(.idempotent(key, put), under: lease, coroutine), reply.problem?.retry != .unknown else {
         continue
       }
-      guard reply.problem == nil, let token = reply.etag else { return nil }
-      return checker.acquired(token: token, under: lease, sentAt: sentAt)
+      guard reply.problem == nil else { return nil }
+      return checker.acquired(token: reply.etag ?? .zero, under: lease, sentAt: sentAt)
     }
     return nil
+  }
+
+  private func read(_ path: RowPath, after acquisition: LeaseChecker.Acquisition, _ coroutine: Coroutine) {
+    guard let reply = call(.get(path, columns: nil), coroutine), reply.problem == nil else { return }
+    guard let etag = reply.etag, let holder = TransactionClients.json(reply)?["lease"]?.unsigned else {
+      return world.fail("the row of a lock has an etag and a lease", String(decoding: reply.body, as: UTF8.self))
+    }
+    checker.checkRow(after: acquisition, holder: ClientLeaseID(holder), etag: etag)
   }
 
   // MARK: - The observer and the prober
@@ -302,5 +325,11 @@ final class LeaseWorkload {
     if let lost = detached.first(where: { !kept.contains($0) }) {
       world.fail("a row that was written without its lease remains", lost)
     }
+  }
+}
+
+extension JSONValue {
+  fileprivate var unsigned: UInt64? {
+    if case .number(let digits) = self { UInt64(String(decoding: digits, as: UTF8.self)) } else { nil }
   }
 }
