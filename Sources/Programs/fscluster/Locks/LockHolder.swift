@@ -18,6 +18,8 @@ struct LockHolder {
 
   /// Returns the exit code. Throws if the command cannot be started, or the lock is lost.
   func hold(running command: [String]) throws(CommandError) -> Int32 {
+    // A terminal's signal during the acquisition has not reached the command, and would not be passed on.
+    if let signal = signals.next(within: .zero) { return 128 + signal.number }
     let child = try command.isEmpty ? nil : start(command)
     if child == nil { Console.out("acquired  epoch \(token.epoch)  etag \(token.etag)") }
     var renewal = lease.renewedAt + lease.timeToLive / 3
