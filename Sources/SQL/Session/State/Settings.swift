@@ -156,6 +156,7 @@ package final class Settings {
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("filestore.disabled_rules", "") { $0 },
+    Definition("filestore.dump_expiry", "on", boolean),
     Definition("filestore.dump_sharding", "off", boolean),
     Definition(PostgresVersion.parameterName, "15") { PostgresVersion(setting: $0).map { String($0.rawValue) } },
     Definition(ShardBy.limitName, String(ShardBy.defaultLimit), groupCount),
@@ -453,6 +454,7 @@ package final class Settings {
   package var shardBy: ShardBy { values[ShardBy.parameterName].flatMap { ShardBy(rawValue: $0) } ?? .database }
 
   /// Whether `pg_class.reloptions` has the options for sharding.
+  package var dumpsExpiry: Bool { values["filestore.dump_expiry"] != "off" }
   package var dumpsSharding: Bool { values["filestore.dump_sharding"] == "on" }
 
   /// The value of `filestore.max_groups`.

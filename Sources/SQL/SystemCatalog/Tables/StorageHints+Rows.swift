@@ -23,13 +23,14 @@ extension StorageHints {
 
 extension Relation {
   /// Completes a row of `pg_class`.
-  func addHints(to row: inout SystemTable.Row, withSharding: Bool) {
+  func addHints(to row: inout SystemTable.Row, withSharding: Bool, withExpiry: Bool) {
     var isUnlogged = false
     switch self {
     case .table(let table):
       isUnlogged = table.hints?[.persistence] != nil
       let sharding: [String] = withSharding ? ShardingListing.parameters(of: table.sharding) : []
-      let expiry: [String] = table.expiryColumn.map { ["expiry_column=" + table.column($0).name] } ?? []
+      let expiryColumn = withExpiry ? table.expiryColumn : nil
+      let expiry: [String] = expiryColumn.map { ["expiry_column=" + table.column($0).name] } ?? []
       let texts: [String] = (table.hints?.texts ?? []) + expiry + sharding
       if !texts.isEmpty { row["reloptions"] = StorageHints.options(texts) }
       if let letter = table.hints?[.replicaIdentity] { row["relreplident"] = .text(letter) }

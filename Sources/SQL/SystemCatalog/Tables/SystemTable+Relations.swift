@@ -127,7 +127,8 @@ extension SystemTable {
       row["relkind"] = .text(table.isView ? "v" : "r")
       row["relfilenode"] = .int(0)
     }
-    relation.addHints(to: &row, withSharding: view.session.settings.current.dumpsSharding)
+    let settings = view.session.settings.current
+    relation.addHints(to: &row, withSharding: settings.dumpsSharding, withExpiry: settings.dumpsExpiry)
     PartitionListing.describe(relation, in: &row, view.catalog)
     if case .table(let table) = relation, table.hasChildren { row["relhassubclass"] = .bool(true) }
     return row
