@@ -7,6 +7,7 @@ struct FailingExpiry: Decodable {
   var finding: Finding {
     Finding(
       kind: .expiry, nodes: [], cause: "Expired rows of table \(table) cannot be deleted: error \(code).",
-      remedy: "As the table's owner, delete its expired rows with SQL, which shows the whole error.", table: table)
+      remedy: "As the table's owner, delete its expired rows with SQL, which shows the whole error."
+        + (code == "42501" ? " If it is a partition, give it the owner of its parent." : ""), table: table)
   }
 }

@@ -98,6 +98,13 @@ class Definitions(Case):
             self.assertEqual((self.indexes("indexed"), self.column("select reloptions from pg_class where relname = 'indexed'")),
                              (indexes, [options]), statement)
 
+    def test_a_dump_for_postgresql_has_only_the_index(self):
+        self.sql.execute(f"create table dumped {COLUMNS} with (expiry_column = ends, fillfactor = 50)")
+        for value, options in (("on", "WITH (fillfactor='50', expiry_column=ends);"), ("off", "WITH (fillfactor='50');")):
+            dump = postgres.run(self.cluster, "pg_dump", "-t", "dumped", f"dbname=filestore options='-c filestore.dump_expiry={value}'")
+            self.assertIn(options, dump)
+            self.assertIn("CREATE INDEX dumped_ends_expiry_idx", dump)
+
     def test_the_row_api_and_fscluster(self):
         def rows(table):
             return [row["k"] for row in self.client.call("GET", f"/v1/tables/{table}/rows").json["rows"]]
@@ -206,6 +213,29 @@ class Deletions(Case):
         self.wait_for("orders", [3, 4, 5], sql)
         sql.execute("grant delete on orders to keeper")
         self.wait_for("orders", [3, 4], sql)
+
+    def test_no_owner_in_a_partitioned_table_gains_the_rights_of_another(self):
+        self.sql.execute(f"""
+            create role app; create role tenant; grant create on schema public to app, tenant;
+            create table deleters (k int, name text); grant insert on deleters to public;
+            create function note_deleter() returns trigger language plpgsql as $$
+            begin
+              insert into deleters values (old.k, session_user);
+              return null;
+            end $$;
+            create table of_app {COLUMNS} partition by list (k) {EXPIRING}; alter table of_app owner to app;
+            create table of_admin {COLUMNS} partition by list (k) {EXPIRING};
+            create trigger note after delete on of_app for each row execute function note_deleter();
+            create trigger note after delete on of_admin for each row execute function note_deleter();
+            create table added_by_admin partition of of_app for values in (1);
+            create table unrelated partition of of_app for values in (2); alter table unrelated owner to tenant;
+            create table given_away partition of of_admin for values in (3); alter table given_away owner to tenant;
+            insert into of_app values (1, {PAST}), (2, {PAST}); insert into of_admin values (3, {PAST})""")
+        self.wait_for("deleters", [1, 3])
+        self.wait_for_warning("table unrelated cannot be deleted: error 42501")
+        self.sql.execute("grant tenant to app")
+        self.wait_for("deleters", [1, 2, 3])
+        self.assertEqual(self.column("select name from deleters order by k"), ["app", "tenant", "tenant"])
 
     def warnings(self):
         return [one["cause"] for one in self.client.call("GET", "/v1/warnings").json["warnings"] if one["kind"] == "expiry"]

@@ -35,6 +35,7 @@ package struct ExpiryPoll {
       if ExpiryRegistry(node) == nil { try node.perform(.refreshDirectory) }
       return try node.isStandby ? [] : ExpiryRegistry(node)?.databases() ?? []
     }
+    var policy: AccessPolicy?
     for database in databases {
       let start = node.host.now
       let catalog: StoredCatalog
@@ -48,15 +49,16 @@ package struct ExpiryPoll {
       result.workTime = result.workTime + (node.host.now - start)
       for table in catalog.expiringLeaves {
         let name = RelationName(table.name, schema: catalog.schemaName(table.schema) ?? "", in: database).text
+        let role = deletingRole(of: table, in: catalog, &policy)
         for column in catalog.expiryColumns(of: table) {
           let target = ExpiryTarget(database: database, table: table.oid, column: column)
           guard !busy.contains(target), let index = table.expiryIndex(on: column), let storage = index.storage else {
             continue
           }
-          var progress = ExpiryProgress(name: name, owner: table.owner, indexStorage: storage)
+          var progress = ExpiryProgress(name: name, role: role, indexStorage: storage)
           if let earlier = known[target], earlier.indexStorage == storage { progress = earlier }
           progress.name = name
-          progress.owner = table.owner
+          progress.role = role
           if progress.wake(at: node.host.now), isDue(table, index, &progress, time: &result.workTime) {
             result.due.append(target)
           }
@@ -80,6 +82,18 @@ package struct ExpiryPoll {
       if transaction.stored.tablesWithExpiry.isEmpty { try ExpiryRegistry(node)?.removeIfUnused(in: transaction) }
       return transaction.stored
     }
+  }
+
+  /// The worker checks this choice, and reports a table that has no such role. `policy` is read when it is first needed.
+  private func deletingRole(of table: TableDescriptor, in catalog: StoredCatalog, _ policy: inout AccessPolicy?)
+    -> String
+  {
+    func readPolicy() -> AccessPolicy {
+      let current = policy ?? (try? limited(to: Self.readTime, session.access.read)) ?? AccessPolicy()
+      policy = current
+      return current
+    }
+    return (ExpiryRights(of: table, in: catalog).actingTable(under: readPolicy()) ?? table).owner
   }
 
   private func isDue(

@@ -33,9 +33,9 @@ package struct ExpiryProgress: Sendable {
     package var isLasting: Bool { lastAt - firstAt >= ExpiryProgress.retryTime }
   }
 
-  /// The table's name as users know it, and its owner.
+  /// The table's name as users know it, and the role that deletes its rows (`ExpiryRights`).
   package var name: String
-  var owner: String
+  var role: String
   /// The stored table of the index.
   let indexStorage: String
   /// Nil if the last complete pass had no error, and there has been none since.
@@ -58,9 +58,9 @@ package struct ExpiryProgress: Sendable {
   private static let restTimeMax = Nanoseconds.seconds(60)
   private static let restPerWastedTime: UInt64 = 10
 
-  init(name: String, owner: String, indexStorage: String) {
+  init(name: String, role: String, indexStorage: String) {
     self.name = name
-    self.owner = owner
+    self.role = role
     self.indexStorage = indexStorage
   }
 

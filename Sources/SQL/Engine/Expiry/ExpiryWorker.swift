@@ -9,7 +9,7 @@ import FSSQLSyntax
 import FSSQLTypes
 import FSTables
 
-/// Deletes the expired rows of one table for a short time, as its owner (Docs/Decisions/0220).
+/// Deletes the expired rows of one table for a short time, as the owner that `ExpiryRights` chooses (Docs/Decisions/0220).
 ///
 /// Each batch is one transaction, and to triggers one DELETE:
 ///
@@ -54,7 +54,7 @@ package final class ExpiryWorker {
   ]
 
   package init(_ target: ExpiryTarget, from progress: ExpiryProgress, engine: SQLEngine, host: any SessionHost) {
-    session = SessionState(engine: engine, host: host, user: progress.owner, processID: 0)
+    session = SessionState(engine: engine, host: host, user: progress.role, processID: 0)
     session.nested.host = .withoutClient
     session.identity.database = target.database
     self.target = target
@@ -119,16 +119,22 @@ package final class ExpiryWorker {
     return false
   }
 
-  /// Throws 42501 if the owner lacks the privilege DELETE, and 55P03 during a schema change.
+  /// Throws 42501 if no owner can delete the rows, and 55P03 during a schema change.
   private func lockTable() throws -> (TableDescriptor, IndexDescriptor) {
     let transaction = session.transaction
     guard !session.node.isStandby, transaction.stored.table(target.table) != nil else { throw TargetChanged() }
     try transaction.lockDescriptors([target.table])
-    guard let table = transaction.stored.table(target.table), table.owner == result.progress.owner,
+    guard let table = transaction.stored.table(target.table),
       transaction.stored.expiryColumns(of: table).contains(target.column),
       let index = table.expiryIndex(on: target.column), index.storage == result.progress.indexStorage
     else { throw TargetChanged() }
-    try session.access.authorize([Requirement(object: session.access.securable(.table(table)), privileges: .delete)])
+    let access = session.access
+    let rights = ExpiryRights(of: table, in: transaction.stored)
+    guard let acting = try rights.actingTable(under: access.currentPolicy()) else {
+      throw SQLError(.insufficientPrivilege, "partition \"\(table.name)\" and its parent have unrelated owners")
+    }
+    guard acting.owner == result.progress.role else { throw TargetChanged() }
+    try access.authorize([Requirement(object: access.securable(.table(acting)), privileges: .delete)])
     return (table, index)
   }
 
