@@ -879,7 +879,8 @@ paths:
       summary: Stream the changes of one table or of all tables
       parameters:
         - {name: table, in: query, schema: *text, example: packages}
-        - {name: subscription, in: query, schema: *text}
+        - {name: bookmark, in: query, schema: *text}
+        - {name: subscription, in: query, deprecated: true, description: The name of `bookmark` in release 1.1., schema: *text}
         - {name: after, in: query, description: The `resolved` of a checkpoint., schema: *version}
         - {name: snapshot, in: query, allowEmptyValue: true, schema: {type: boolean, default: false}}
         - {name: follow, in: query, allowEmptyValue: true, schema: {type: boolean, default: true}}
@@ -954,10 +955,10 @@ paths:
         "410": *problem
         "422": *problem
 
-  /v1/subscriptions:
+  /v1/bookmarks:
     parameters: *common
-    post:
-      operationId: createSubscription
+    post: &createBookmark
+      operationId: createBookmark
       summary: Retain changes until they are acknowledged
       requestBody:
         required: true
@@ -973,16 +974,56 @@ paths:
         <<: *adminErrors
         "201":
           description: Created.
-          content: &subscription
+          content: &bookmark
             application/json:
-              schema: &Subscription
+              schema: &Bookmark
                 type: object
                 required: [name, table, cursor, owner]
                 properties: {name: *text, table: {type: [string, "null"]}, cursor: *version, owner: *text}
         "410": *problem
     get:
+      operationId: listBookmarks
+      summary: List the bookmarks
+      responses:
+        <<: *errors
+        "200":
+          description: Sorted by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [bookmarks, retained_bytes]
+                properties: {bookmarks: {type: array, items: *Bookmark}, retained_bytes: *count}
+
+  /v1/bookmarks/{bookmark}:
+    parameters: [{name: bookmark, in: path, required: true, schema: *Name, example: search}, *timeout, *route]
+    get: &getBookmark
+      operationId: getBookmark
+      summary: Describe a bookmark
+      responses: {<<: *errors, "200": {description: The bookmark., content: *bookmark}, "404": *problem}
+    patch: &acknowledgeBookmark
+      operationId: acknowledgeBookmark
+      summary: Move a bookmark's cursor forward to a checkpoint
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [cursor], properties: {cursor: *version}}
+            example: {cursor: "1048577"}
+      responses: {<<: *adminErrors, "200": {description: The bookmark., content: *bookmark}}
+    delete: &dropBookmark
+      operationId: dropBookmark
+      summary: Drop a bookmark and release its changes
+      responses: {<<: *errors, "204": *done, "404": *problem}
+
+  /v1/subscriptions:
+    description: The path of /v1/bookmarks in release 1.1.
+    parameters: *common
+    post: {<<: *createBookmark, operationId: createSubscription, deprecated: true}
+    get:
       operationId: listSubscriptions
-      summary: List the subscriptions
+      deprecated: true
+      summary: List the bookmarks
       responses:
         <<: *errors
         "200":
@@ -992,28 +1033,13 @@ paths:
               schema:
                 type: object
                 required: [subscriptions, retained_bytes]
-                properties: {subscriptions: {type: array, items: *Subscription}, retained_bytes: *count}
+                properties: {subscriptions: {type: array, items: *Bookmark}, retained_bytes: *count}
 
   /v1/subscriptions/{subscription}:
     parameters: [{name: subscription, in: path, required: true, schema: *Name, example: search}, *timeout, *route]
-    get:
-      operationId: getSubscription
-      summary: Describe a subscription
-      responses: {<<: *errors, "200": {description: The subscription., content: *subscription}, "404": *problem}
-    patch:
-      operationId: acknowledgeChanges
-      summary: Move a subscription's cursor forward to a checkpoint
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema: {type: object, additionalProperties: false, required: [cursor], properties: {cursor: *version}}
-            example: {cursor: "1048577"}
-      responses: {<<: *adminErrors, "200": {description: The subscription., content: *subscription}}
-    delete:
-      operationId: dropSubscription
-      summary: Drop a subscription and release its changes
-      responses: {<<: *errors, "204": *done, "404": *problem}
+    get: {<<: *getBookmark, operationId: getSubscription, deprecated: true}
+    patch: {<<: *acknowledgeBookmark, operationId: acknowledgeChanges, deprecated: true}
+    delete: {<<: *dropBookmark, operationId: dropSubscription, deprecated: true}
 
   /v1/shards:
     parameters: *common

@@ -183,6 +183,6 @@ extension Problem {
   package static let droppedChangesAreGone = cursorTooOld(because: "a table was dropped and its changes were removed")
 
   package static func subscriptionNotFound(_ name: String) -> Problem {
-    Problem(.subscriptionNotFound, "There is no subscription \(name). GET /v1/subscriptions lists them.")
+    Problem(.subscriptionNotFound, "There is no bookmark \(name). GET /v1/bookmarks lists them.")
   }
 }

@@ -120,8 +120,8 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .idempotencyMismatch: "The idempotency key belongs to another request"
     case .nodeInUse: "The node name or address is already in use"
     case .cursorTooOld: "The changes after the cursor are not available"
-    case .subscriptionNotFound: "Subscription not found"
-    case .subscriptionExists: "The subscription already exists"
+    case .subscriptionNotFound: "Bookmark not found"
+    case .subscriptionExists: "The bookmark already exists"
     case .standby: "The cluster is not the primary"
     case .leaseNotFound: "Lease not found"
     }

@@ -109,7 +109,7 @@ struct LimitRules {
     case "watch-readers":
       ("readers for watches in one lane", "Watch fewer tables, use fewer roles, or use other nodes.")
     case "pinned-snapshots": ("pinned snapshots", "Release unused ones with `fscluster snapshots release`.")
-    case "subscriptions": ("subscriptions", "Drop unused ones with `fscluster subscriptions drop`.")
+    case "subscriptions": ("bookmarks", "Drop unused ones with `fscluster bookmarks drop`.")
     case "shards": ("shards", "Drop unused tables, or merge shards.")
     default: (limit, "See the documentation of that node's release.")
     }

@@ -79,7 +79,7 @@ struct RetentionRules {
 
   private static func consumer(of backlog: Backlog) -> (subject: String, remedy: String) {
     let name = backlog.subscription
-    let drop = "If it is no longer needed, run `fscluster subscriptions drop \(name)`."
+    let drop = "If it is no longer needed, run `fscluster bookmarks drop \(name)`."
     if backlog.isStandby {
       return (
         "The standby", "Run `fscluster dc status` on the standby. If it is gone for good, run `fscluster dc unlink`."
@@ -89,10 +89,10 @@ struct RetentionRules {
       return ("The \(backlog.owner)", "Start its consumer. If it is no longer needed, call `pg_drop_replication_slot`.")
     }
     if backlog.isBackup {
-      return ("The backup of user \(backlog.owner) (subscription \(name))", "Take the next backup now. \(drop)")
+      return ("The backup of user \(backlog.owner) (bookmark \(name))", "Take the next backup now. \(drop)")
     }
     return (
-      "Subscription \(name) of user \(backlog.owner)", "Make its consumer read and acknowledge the changes. \(drop)"
+      "Bookmark \(name) of user \(backlog.owner)", "Make its consumer read and acknowledge the changes. \(drop)"
     )
   }
 }

@@ -23,12 +23,12 @@ import Testing
     }
   }
 
-  @Test func aSubscriptionContinuesThroughARestartWithoutRepeats() async throws {
+  @Test func aBookmarkContinuesThroughARestartWithoutRepeats() async throws {
     try await withCluster { cluster, client in
-      let created = try await client.store.createSubscription("copy")
+      let created = try await client.store.createBookmark("copy")
       try await client.counters.put(1, CounterRow(count: 1))
       var (counts, checkpoint) = ([Int](), UInt64(0))
-      for try await event in client.store.changes(subscription: "copy") {
+      for try await event in client.store.changes(bookmark: "copy") {
         if case .checkpoint(let timestamp, _) = event, counts.count == 2 {
           checkpoint = timestamp
           break
@@ -41,11 +41,11 @@ import Testing
         try await client.counters.put(2, CounterRow(count: 2))
       }
       #expect(counts == [1, 2] && checkpoint > created.cursor)
-      try await client.store.acknowledge(checkpoint, subscription: "copy")
-      #expect(try await client.store.subscriptions().map(\.cursor) == [checkpoint])
-      let error = await failure { for try await _ in client.store.changes(subscription: "copy", from: .after(1)) {} }
+      try await client.store.acknowledge(checkpoint, bookmark: "copy")
+      #expect(try await client.store.bookmarks().map(\.cursor) == [checkpoint])
+      let error = await failure { for try await _ in client.store.changes(bookmark: "copy", from: .after(1)) {} }
       #expect(error?.problem?.code == "cursor-too-old")
-      try await client.store.dropSubscription("copy")
+      try await client.store.dropBookmark("copy")
     }
   }
 

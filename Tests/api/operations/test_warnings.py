@@ -12,7 +12,7 @@ import postgres
 from client import NODES, Database, TransactionCase, retrying
 from cluster import FSCLUSTER
 
-# Creating a subscription leaves a temporary one with an older cursor, which lasts for `change-retention`.
+# Creating a bookmark leaves a temporary one with an older cursor, which lasts for `change-retention`.
 SETTINGS = {"FILESTORED_CHANGE_RETENTION": "5s", "FILESTORED_CHANGE_RETENTION_SIZE": "1MiB",
             "FILESTORED_CONNECTIONS": "100", "FILESTORED_AUTO_ANALYZE": "off"}
 KINDS = ("lock-contention", "old-snapshot", "lagging-consumer", "near-limit")
@@ -73,8 +73,8 @@ class Case(TransactionCase):
                 time.sleep(0.2)
 
     def subscribe(self, name, table):
-        self.client.call("POST", "/v1/subscriptions", {"name": name, "table": table})
-        self.addCleanup(self.cluster.call, "DELETE", f"/v1/subscriptions/{name}")
+        self.client.call("POST", "/v1/bookmarks", {"name": name, "table": table})
+        self.addCleanup(self.cluster.call, "DELETE", f"/v1/bookmarks/{name}")
 
     @staticmethod
     def fill(table):
@@ -136,22 +136,22 @@ class Warnings(Case):
         reading.exception()
 
     @marks.full
-    def test_only_the_subscription_that_is_furthest_behind_is_named(self):
+    def test_only_the_bookmark_that_is_furthest_behind_is_named(self):
         table = self.database.create("events")
         self.subscribe("backup-1", "events")
         self.subscribe("search", "events")
         table.put(100, 1)
         self.assertEqual(self.api(600), [])
         self.fill(table)
-        self.shows(r"The backup of user admin \(subscription backup-1\) retains \d+ KiB .* Beyond 1024 KiB")
-        self.fscluster("subscriptions", "drop", "backup-1", codes=(0,))
-        self.shows("Subscription search of user admin retains .*subscriptions drop search")
+        self.shows(r"The backup of user admin \(bookmark backup-1\) retains \d+ KiB .* Beyond 1024 KiB")
+        self.fscluster("bookmarks", "drop", "backup-1", codes=(0,))
+        self.shows("Bookmark search of user admin retains .*bookmarks drop search")
 
-    def test_a_subscription_that_retains_a_truncated_table(self):
+    def test_a_bookmark_that_retains_a_truncated_table(self):
         session, _ = self.connect(1, "create table carts (k int primary key)")
         self.subscribe("billing", "carts")
         session.execute("truncate carts")
-        self.shows("Subscription billing of user admin has blocked the garbage collection of 1 dropped or truncated table", age=1)
+        self.shows("Bookmark billing of user admin has blocked the garbage collection of 1 dropped or truncated table", age=1)
         self.assertEqual(self.api(600), [])
 
     def test_connections_near_their_limit(self):

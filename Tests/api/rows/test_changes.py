@@ -1,4 +1,4 @@
-"""Tests change feeds and subscriptions over HTTP and with `fscluster`."""
+"""Tests change feeds and bookmarks over HTTP and with `fscluster`."""
 
 import contextlib
 import datetime
@@ -107,42 +107,62 @@ class Changes(TransactionCase):
         self.assertEqual(sorted(brief(events)), [("c", A, None, 1), ("c", B, None, 2), ("d", C, 3, None)])
         self.assertEqual({one["timestamp"] for one in events}, {timestamp})
 
-    def test_a_subscription_has_the_whole_life_of_a_table(self):
-        path, name = f"/v1/subscriptions/{self.name}", self.name + "_new"
-        created = self.table.call("POST", "/v1/subscriptions", {"name": self.name})
+    def test_a_bookmark_has_the_whole_life_of_a_table(self):
+        path, name = f"/v1/bookmarks/{self.name}", self.name + "_new"
+        created = self.table.call("POST", "/v1/bookmarks", {"name": self.name})
         self.assertEqual((created.status, created.headers["location"], created.json["table"]), (201, path, None))
-        self.fails("subscription-exists", self.table.call, "POST", "/v1/subscriptions", {"name": self.name})
+        self.fails("subscription-exists", self.table.call, "POST", "/v1/bookmarks", {"name": self.name})
         self.database.create(name).put(1, 1)
         self.table.call("DELETE", f"/v1/tables/{name}?confirm={name}")
-        events, checkpoint = self.feed(f"subscription={self.name}").through(etag(self.table.put(A, 1)))
+        events, checkpoint = self.feed(f"bookmark={self.name}").through(etag(self.table.put(A, 1)))
         self.assertEqual([(one.get("op") or one["schema"], one["table"]) for one in events], [
             ("create", name), ("c", name), ("drop", name), ("c", self.name)])
         self.assertEqual(events[0]["description"]["primary_key"], ["k"])
         self.assertEqual(self.table.call("PATCH", path, {"cursor": checkpoint}).json["cursor"], checkpoint)
-        self.assertIn(self.table.via(3).call("GET", path).json, self.table.call("GET", "/v1/subscriptions").json["subscriptions"])
-        self.assertEqual(self.fails("cursor-too-old", self.table.call, "GET", f"/v1/changes?subscription={self.name}&after=1&follow=false").status, 410)
+        self.assertIn(self.table.via(3).call("GET", path).json, self.table.call("GET", "/v1/bookmarks").json["bookmarks"])
+        self.assertEqual(self.fails("cursor-too-old", self.table.call, "GET", f"/v1/changes?bookmark={self.name}&after=1&follow=false").status, 410)
         self.table.call("DELETE", path)
         self.fails("subscription-not-found", self.table.call, "GET", path)
 
+    def test_the_names_of_release_1_1_reach_the_same_bookmarks(self):
+        path, other = f"/v1/subscriptions/{self.name}", self.name + "_other"
+        created = self.table.call("POST", "/v1/subscriptions", {"name": self.name, "table": self.name})
+        self.assertEqual(created.headers["location"], path)
+        self.assertEqual(self.table.call("GET", f"/v1/bookmarks/{self.name}").json, created.json)
+        self.assertEqual(self.fscluster("subscriptions", "create", other).returncode, 0)
+        for term in ("bookmarks", "subscriptions"):
+            for listing in (self.table.via(2).call("GET", f"/v1/{term}").json, json.loads(self.fscluster(term, "list", "--json").stdout)):
+                self.assertEqual(set(listing), {term, "retained_bytes"})
+                self.assertLessEqual({self.name, other}, {one["name"] for one in listing[term]})
+        self.assertEqual(self.fscluster("subscriptions", "drop", other).returncode, 0)
+        events, checkpoint = self.feed(f"subscription={self.name}").through(etag(self.table.put(A, 1)))
+        self.assertEqual([one["op"] for one in events], ["c"])
+        self.assertEqual(self.table.call("PATCH", path, {"cursor": checkpoint}).json["cursor"], checkpoint)
+        self.table.put(A, 2)
+        watched = self.fscluster("watch", "--subscription", self.name, "--no-follow").stdout.splitlines()
+        self.assertEqual([line["op"] for line in map(json.loads, watched) if "op" in line], ["u"])
+        self.table.call("DELETE", path)
+        self.fails("subscription-not-found", self.table.call, "GET", f"/v1/bookmarks/{self.name}")
+
     def test_bad_requests(self):
         for query in ("after=x", "after=-1", f"after={2**63}", f"after={2**62}", "after=1&snapshot=true", "snapshot=maybe", "tables=t",
-                      "table=t&subscription=s", "table=fs_tables"):
+                      "table=t&bookmark=s", "table=fs_tables"):
             with self.subTest(query):
                 self.fails("invalid-argument", self.table.call, "GET", f"/v1/changes?{query}&follow=false")
         self.fails("table-not-found", self.table.call, "GET", "/v1/changes?table=absent")
         self.fails("cursor-too-old", self.table.call, "GET", "/v1/changes?table=early&after=1&follow=false")
         self.fails("method-not-allowed", self.table.call, "POST", "/v1/changes", {})
-        self.fails("table-not-found", self.table.call, "POST", "/v1/subscriptions", {"name": "s", "table": "absent"})
+        self.fails("table-not-found", self.table.call, "POST", "/v1/bookmarks", {"name": "s", "table": "absent"})
         for body in ({}, {"name": ""}, {"name": "fs_mine"}, {"name": ".."}, {"name": "x" * 64}, {"name": "s", "tables": "t"}):
-            self.fails("invalid-argument", self.table.call, "POST", "/v1/subscriptions", body)
+            self.fails("invalid-argument", self.table.call, "POST", "/v1/bookmarks", body)
 
-    def test_fscluster_reads_and_acknowledges_a_subscription(self):
-        self.assertEqual(self.fscluster("subscriptions", "create", self.name, "--table", self.name).returncode, 0)
-        self.assertEqual(self.fscluster("subscriptions", "create", self.name).returncode, 5)
-        self.assertIn(self.name, self.fscluster("subscriptions").stdout)
+    def test_fscluster_reads_and_acknowledges_a_bookmark(self):
+        self.assertEqual(self.fscluster("bookmarks", "create", self.name, "--table", self.name).returncode, 0)
+        self.assertEqual(self.fscluster("bookmarks", "create", self.name).returncode, 5)
+        self.assertIn(self.name, self.fscluster("bookmarks").stdout)
         self.table.put(A, 1)
         self.table.call("DELETE", f"/v1/tables/{self.name}?confirm={self.name}")
-        watched = self.fscluster("watch", "--subscription", self.name)
+        watched = self.fscluster("watch", "--bookmark", self.name)
         lines = [line for line in map(json.loads, watched.stdout.splitlines()) if "resolved" not in line]
         self.assertEqual((watched.returncode, [line.get("op") or line["schema"] for line in lines]), (0, ["c", "drop"]), watched.stderr)
         self.assertEqual(self.fscluster("watch", "absent").returncode, 4)

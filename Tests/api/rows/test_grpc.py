@@ -248,24 +248,37 @@ class Rows(Case):
         self.fails("NOT_FOUND", "lease-not-found", leases.Renew, fs.RenewLeaseRequest(id=lease.id))
         self.fails("INVALID_ARGUMENT", "invalid-argument", leases.Grant, fs.GrantLeaseRequest())
 
-    def test_a_change_feed_and_its_subscription(self):
-        changes, name = nodes[2].changes, fs.SubscriptionName(name="copy")
+    def test_a_change_feed_and_its_bookmark(self):
+        changes, name = nodes[2].changes, fs.BookmarkName(name="copy")
         self.tables.Create(described("fed", int64="int64"))
-        created = changes.CreateSubscription(fs.CreateSubscriptionRequest(name="copy", table="fed"))
-        self.fails("ALREADY_EXISTS", "subscription-exists", changes.CreateSubscription, fs.CreateSubscriptionRequest(name="copy"))
-        self.assertEqual(list(changes.ListSubscriptions(fs.Empty()).subscriptions), [created])
-        self.assertEqual(changes.Acknowledge(fs.AcknowledgeRequest(name="copy", cursor=created.cursor)), changes.GetSubscription(name))
+        created = changes.CreateBookmark(fs.CreateBookmarkRequest(name="copy", table="fed"))
+        self.fails("ALREADY_EXISTS", "subscription-exists", changes.CreateBookmark, fs.CreateBookmarkRequest(name="copy"))
+        self.assertEqual(list(changes.ListBookmarks(fs.Empty()).bookmarks), [created])
+        self.assertEqual(changes.AcknowledgeBookmark(fs.AcknowledgeRequest(name="copy", cursor=created.cursor)), changes.GetBookmark(name))
         etags = [self.rows.Put(write("a", table="fed", int64=number)).etag for number in (1, 2)]
         self.tables.Drop(fs.TableName(name="fed"))
-        *events, last = changes.Watch(fs.WatchRequest(subscription="copy"))
+        *events, last = changes.Watch(fs.WatchRequest(bookmark="copy"))
         first, second, dropped = (event for event in events if event.WhichOneof("kind") != "checkpoint")
         self.assertEqual([first.timestamp, second.timestamp], etags)
         self.assertEqual(second.change, fs.RowChange(
             operation="UPDATE", table="fed", key=key("a"), before=first.change.after, after=second.change.after))
         self.assertEqual((second.change.after.columns["int64"].int64_value, first.change.HasField("before")), (2, False))
         self.assertEqual((dropped.dropped.name, last.WhichOneof("kind")), ("fed", "checkpoint"))
-        changes.DropSubscription(name)
+        changes.DropBookmark(name)
         self.fails("OUT_OF_RANGE", "cursor-too-old", changes.Watch, fs.WatchRequest(table="t", after=1))
+
+    def test_the_names_of_release_1_1_reach_the_same_bookmarks(self):
+        changes, name = nodes[2].changes, fs.SubscriptionName(name="former")
+        self.tables.Create(described("formerly_fed", int64="int64"))
+        created = changes.CreateSubscription(fs.CreateSubscriptionRequest(name="former", table="formerly_fed"))
+        self.assertEqual(changes.GetBookmark(fs.BookmarkName(name="former")).SerializeToString(), created.SerializeToString())
+        self.assertIn(created, changes.ListSubscriptions(fs.Empty()).subscriptions)
+        self.assertEqual(changes.Acknowledge(fs.AcknowledgeRequest(name="former", cursor=created.cursor)), changes.GetSubscription(name))
+        etag = self.rows.Put(write("a", table="formerly_fed", int64=1)).etag
+        events = changes.Watch(fs.WatchRequest(subscription="former", no_follow=True))
+        self.assertEqual([event.timestamp for event in events if event.HasField("change")], [etag])
+        changes.DropSubscription(name)
+        self.fails("NOT_FOUND", "subscription-not-found", changes.GetSubscription, name)
 
     def test_a_watch_of_keys(self):
         self.tables.Create(described("watched", int64="int64"))

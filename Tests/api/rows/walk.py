@@ -14,7 +14,8 @@ ORDER = """createTable listTables getTable putRow updateRow getRow scan lookup b
 putRowByPath updateRowByPath getRowByPath incrementRow incrementRowByPath deleteRowByPath insertRow deleteRange
 beginTransaction listTransactions setSavepoint rollbackToSavepoint
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
-releaseSnapshot createSubscription listSubscriptions getSubscription readChanges watchKeys acknowledgeChanges dropSubscription
+releaseSnapshot createBookmark listBookmarks getBookmark readChanges watchKeys acknowledgeBookmark dropBookmark
+createSubscription listSubscriptions getSubscription acknowledgeChanges dropSubscription
 grantLease listLeases getLease renewLease revokeLease
 transferLeadership listShards splitShard mergeShard moveShard changeTable dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster getNodeMetrics recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
@@ -49,12 +50,12 @@ operations = {
     one["operationId"]: (path, method, one)
     for path, methods in description["paths"].items() for method, one in methods.items() if method not in ("parameters", "description")}
 assert sorted(operations) == sorted(set(ORDER)), "each operation has its place in the order"
-segments = {"database": "filestore", "table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "subscription": "search"}
+segments = {"database": "filestore", "table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "bookmark": "search", "subscription": "search"}
 segments["setting"] = "dead-after"
 QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "incrementRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
 QUERIES["deleteRange"] = {"all": "true"}
 QUERIES["profileNode"] = {"seconds": 1}
-QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}
+QUERIES["readChanges"] = {"bookmark": "search", "follow": "false"}
 QUERIES["watchKeys"] = {"table": "packages", "key": '"bash"', "follow": "false"}
 
 for name in ORDER:

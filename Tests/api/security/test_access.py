@@ -70,6 +70,10 @@ ROUTES = {
     "PATCH /v1/snapshots/{snapshot}": ({"backup"}, {"keep": "1s"}), "DELETE /v1/snapshots/{snapshot}": ({"backup", "operator"},),
     "GET /v1/changes": (CONSUMERS, "table={table}&follow=false"),
     "GET /v1/watch": (CONSUMERS, "table={table}&key=1&follow=false"),
+    "POST /v1/bookmarks": (CONSUMERS, {"name": "taken", "table": "{table}"}),
+    "GET /v1/bookmarks": (SUBSCRIBERS | MONITORS,), "GET /v1/bookmarks/{bookmark}": (SUBSCRIBERS | MONITORS,),
+    "PATCH /v1/bookmarks/{bookmark}": (SUBSCRIBERS | OPERATORS, {"cursor": "1"}),
+    "DELETE /v1/bookmarks/{bookmark}": (SUBSCRIBERS | OPERATORS,),
     "POST /v1/subscriptions": (CONSUMERS, {"name": "taken", "table": "{table}"}),
     "GET /v1/subscriptions": (SUBSCRIBERS | MONITORS,), "GET /v1/subscriptions/{subscription}": (SUBSCRIBERS | MONITORS,),
     "PATCH /v1/subscriptions/{subscription}": (SUBSCRIBERS | OPERATORS, {"cursor": "1"}),
@@ -100,8 +104,8 @@ ROUTES = {
     "POST /v1/replication/standby": NO_USER, "GET /v1/join": NO_USER, "POST /v1/join": NO_USER,
     **{f"POST /v1/join/{step}": NO_USER for step in ("certificate", "member", "jobs")},
 }
-PLACEHOLDERS = {"key": "9", "shard": "9999", "job": "9999", "node": "n9", "snapshot": "1", "subscription": "missing", "serial": "00",
-                "savepoint": "s", "setting": "dead-after", "database": "filestore", "lease": "1"}
+PLACEHOLDERS = {"key": "9", "shard": "9999", "job": "9999", "node": "n9", "snapshot": "1", "bookmark": "missing", "subscription": "missing",
+                "serial": "00", "savepoint": "s", "setting": "dead-after", "database": "filestore", "lease": "1"}
 
 KEY, ROW = {"values": [{"int64Value": 9}]}, {"columns": {"v": {"int64Value": 1}}}
 METHODS = {
@@ -124,6 +128,10 @@ METHODS = {
     **{f"Transactions.{name}": "own" for name in ("Commit", "Rollback", "Status", "Savepoint", "RollbackToSavepoint", "ReleaseSavepoint")},
     "Changes.Watch": (CONSUMERS, {"table": "{table}", "noFollow": True}),
     "Changes.WatchKeys": (CONSUMERS, {"table": "{table}", "noFollow": True}),
+    "Changes.CreateBookmark": (CONSUMERS, {"name": "taken", "table": "{table}"}),
+    "Changes.GetBookmark": (SUBSCRIBERS | MONITORS, {"name": "missing"}), "Changes.ListBookmarks": (SUBSCRIBERS | MONITORS, {}),
+    "Changes.AcknowledgeBookmark": (SUBSCRIBERS | OPERATORS, {"name": "missing", "cursor": 1}),
+    "Changes.DropBookmark": (SUBSCRIBERS | OPERATORS, {"name": "missing"}),
     "Changes.CreateSubscription": (CONSUMERS, {"name": "taken", "table": "{table}"}),
     "Changes.GetSubscription": (SUBSCRIBERS | MONITORS, {"name": "missing"}), "Changes.ListSubscriptions": (SUBSCRIBERS | MONITORS, {}),
     "Changes.Acknowledge": (SUBSCRIBERS | OPERATORS, {"name": "missing", "cursor": 1}),

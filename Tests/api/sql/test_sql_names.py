@@ -65,12 +65,12 @@ class Case(TransactionCase):
 class RenamedTypedStorage(Case):
     def test_it_shows_and_accepts_its_new_name(self):
         self.database.create("former_rows").write({1: 1, 9: 9})
-        self.client.call("POST", "/v1/subscriptions", {"name": "reader", "table": "former_rows"})
+        self.client.call("POST", "/v1/bookmarks", {"name": "reader", "table": "former_rows"})
         holder = self.connect()
         holder.execute("alter table former_rows rename to stock")
         self.fscluster("split", "stock", "--at", "5")
         self.assertEqual(self.starts("stock"), [("stock", None), ("stock", "5")])
-        for command in (["shards"], ["tables", "list"], ["subscriptions", "list"]):
+        for command in (["shards"], ["tables", "list"], ["bookmarks", "list"]):
             self.assertIn("stock", self.fscluster(*command))
         self.assertEqual(self.fscluster("shards").count(" pg_catalog.catalog"), 1)
         self.fscluster("status", "--json", codes=(0, 3))
@@ -111,8 +111,8 @@ class Names(Case):
 
     def test_the_commands_for_rows_reach_other_databases_and_schemas(self):
         shop, sales = ("--database", "shop"), ("--in-schema", "sales")
-        self.fscluster("subscriptions", "create", "shop", "--table", "items", *shop)
-        self.assertIn("shop.public.items", self.fscluster("subscriptions"))
+        self.fscluster("bookmarks", "create", "shop", "--table", "items", *shop)
+        self.assertIn("shop.public.items", self.fscluster("bookmarks"))
         self.fscluster("put", "items", '{"id":41}', *shop)
         self.assertIn('"after":{"id":41}', self.fscluster("watch", "items", "--snapshot", "--no-follow", *shop))
         self.fscluster("export", "items", "items.csv", *shop)
@@ -172,8 +172,8 @@ class Sweep(Case):
         """increment orders eu 99 --by '{"total":1}'""", """insert orders '{"region":"zz","id":1}'""", "delete-range orders --prefix zz",
         "delete orders eu 99", "sql -c 'table fs_lock_waits'", "sql -c 'table fs_events'",
         "export orders orders.csv", "import imported orders.csv --create --key id", "backup create saved", "backup list saved",
-        "backup verify saved", "restore saved --table orders --as copy", "watch --subscription everything --no-follow",
-        "watch orders --snapshot --no-follow", "subscriptions", "subscriptions create other --table orders", "users", "roles",
+        "backup verify saved", "restore saved --table orders --as copy", "watch --bookmark everything --no-follow",
+        "watch orders --snapshot --no-follow", "bookmarks", "bookmarks create other --table orders", "users", "roles",
         "grant select --table orders --to public", "revoke select --table orders --from public", "audit", "compliance", "dc status", "snapshots",
         "transactions", "transactions --json", "leader", "shards", "shards --json", "jobs --ended", "jobs --ended --json", "members",
         "remove n3 --plan", "recover --plan", "doctor", "doctor --json", "top --once", "top --once --json", "upgrade status",
@@ -182,8 +182,8 @@ class Sweep(Case):
     def test_no_command_or_endpoint_shows_a_stored_name(self):
         holder, waiter = self.connect(), self.connect(3)
         self.fscluster("audit", "enable")
-        self.fscluster("subscriptions", "create", "everything")
-        self.fscluster("subscriptions", "create", "one", "--table", "orders")
+        self.fscluster("bookmarks", "create", "everything")
+        self.fscluster("bookmarks", "create", "one", "--table", "orders")
         job = json.loads(self.fscluster("detach", "orders", "--json"))
         self.fscluster("detach", "shop.public.items")
         self.fscluster("split", "orders", "--at", "f")
@@ -197,7 +197,7 @@ class Sweep(Case):
             self.cluster.wait(lambda: b"a row of table orders" in self.client.call("GET", "/v1/warnings").body, "the wait is reported")
             self.assertEqual([(wait["table"], wait["key"]) for wait in self.database.lock_waits()], [("orders", "eu,7")])
             self.assertIn("the key `eu,7` of table orders", " ".join(self.fscluster("doctor", "--keys", codes=(3,)).split()))
-            self.sweep_endpoints({"table": "orders", "key": "eu,1", "job": job["id"], "subscription": "one", "name": "one", "node": "n2"})
+            self.sweep_endpoints({"table": "orders", "key": "eu,1", "job": job["id"], "bookmark": "one", "subscription": "one", "name": "one", "node": "n2"})
             self.sweep_commands()
         finally:
             holder.execute("rollback")

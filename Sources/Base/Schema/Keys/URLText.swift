@@ -17,6 +17,7 @@ package enum URLText {
   /// Returns `/v1/tables/{table}` with the name percent-encoded.
   package static func tablePath(_ table: String) -> String { "/v1/tables/" + encoded(table) }
 
+  /// The path of a bookmark in release 1.1, which later releases serve too.
   package static func subscriptionPath(_ name: String) -> String { "/v1/subscriptions/" + encoded(name) }
 
   /// Returns the path and query of the DELETE request that drops a table.

@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-// Change feeds and subscriptions (Docs/API/Changes.md), and watches (Docs/API/Watches.md).
+// Change feeds and bookmarks (Docs/API/Changes.md), and watches (Docs/API/Watches.md).
 
 extension FileStore {
   /// Returns the changes of one table, or of all tables. The sequence for one table ends when that table is dropped.
@@ -10,22 +10,22 @@ extension FileStore {
   ///     }
   ///
   /// A checkpoint can be resumed from for the nodes' `change-retention`, five minutes by default. For longer, use a
-  /// subscription.
+  /// bookmark.
   public func changes(of table: String? = nil, from start: ChangeStart = .default) -> ChangeFeed {
     var feed = ChangeFeed(self, start)
     feed.options.table = table
     return feed
   }
 
-  /// Returns the changes of a subscription. Call ``acknowledge(_:subscription:)`` to release those that were processed.
-  public func changes(subscription: String, from start: ChangeStart = .default) -> ChangeFeed {
+  /// Returns the changes after a bookmark. Call ``acknowledge(_:bookmark:)`` to release those that were processed.
+  public func changes(bookmark: String, from start: ChangeStart = .default) -> ChangeFeed {
     var feed = ChangeFeed(self, start)
-    feed.options.subscription = subscription
+    feed.options.subscription = bookmark
     return feed
   }
 
   public enum ChangeStart: Sendable {
-    /// After the subscription's cursor or, without a subscription, now.
+    /// After the bookmark's cursor or, without a bookmark, now.
     case `default`
     /// With the current rows, as changes with the operation `read`.
     case snapshot
@@ -119,10 +119,10 @@ extension FileStore {
     }
   }
 
-  // MARK: Subscriptions
+  // MARK: Bookmarks
 
   /// A named claim on changes, which are retained until they are acknowledged or exceed `change-retention-size`.
-  public struct Subscription: Equatable, Sendable {
+  public struct Bookmark: Equatable, Sendable {
     public let name: String
     /// Nil stands for all tables.
     public let table: String?
@@ -130,33 +130,36 @@ extension FileStore {
     public let cursor: UInt64
   }
 
-  /// Creates a subscription to the changes from now on. Throws `subscription-exists`, also if an earlier attempt of this
+  /// Creates a bookmark that retains the changes from now on. Throws `subscription-exists`, also if an earlier attempt of this
   /// call has succeeded.
   @discardableResult
-  public func createSubscription(_ name: String, table: String? = nil) async throws(FileStoreError) -> Subscription {
-    let request = ClientRequest(.post, "/v1/subscriptions", body: try RowCoding.encode(["name": name, "table": table]))
-    return try RowCoding.decode(SubscriptionJSON.self, await send("createSubscription", request).body).subscription
+  public func createBookmark(_ name: String, table: String? = nil) async throws(FileStoreError) -> Bookmark {
+    let request = ClientRequest(.post, Self.bookmarksPath, body: try RowCoding.encode(["name": name, "table": table]))
+    return try RowCoding.decode(BookmarkJSON.self, await send("createBookmark", request).body).bookmark
   }
 
-  public func subscriptions() async throws(FileStoreError) -> [Subscription] {
-    struct List: Decodable { var subscriptions: [SubscriptionJSON] }
-    let response = try await send("subscriptions", ClientRequest(.get, "/v1/subscriptions"))
-    return try RowCoding.decode(List.self, response.body).subscriptions.map(\.subscription)
+  public func bookmarks() async throws(FileStoreError) -> [Bookmark] {
+    struct List: Decodable { var subscriptions: [BookmarkJSON] }
+    let response = try await send("bookmarks", ClientRequest(.get, Self.bookmarksPath))
+    return try RowCoding.decode(List.self, response.body).subscriptions.map(\.bookmark)
   }
 
-  /// Moves a subscription's cursor forward to a checkpoint's timestamp. Throws `subscription-not-found`.
-  public func acknowledge(_ checkpoint: UInt64, subscription: String) async throws(FileStoreError) {
+  /// Moves a bookmark's cursor forward to a checkpoint's timestamp. Throws `subscription-not-found`.
+  public func acknowledge(_ checkpoint: UInt64, bookmark: String) async throws(FileStoreError) {
     let body = try RowCoding.encode(["cursor": String(checkpoint)])
-    let request = ClientRequest(.patch, Self.path(ofSubscription: subscription), body: body, isSafeToRetry: true)
+    let request = ClientRequest(.patch, Self.path(ofBookmark: bookmark), body: body, isSafeToRetry: true)
     _ = try await send("acknowledge", request)
   }
 
-  /// Drops a subscription and releases its changes. Throws `subscription-not-found`.
-  public func dropSubscription(_ name: String) async throws(FileStoreError) {
-    _ = try await send("dropSubscription", ClientRequest(.delete, Self.path(ofSubscription: name)))
+  /// Drops a bookmark and releases its changes. Throws `subscription-not-found`.
+  public func dropBookmark(_ name: String) async throws(FileStoreError) {
+    _ = try await send("dropBookmark", ClientRequest(.delete, Self.path(ofBookmark: name)))
   }
 
-  private static func path(ofSubscription name: String) -> String { "/v1/subscriptions/" + name.percentEncoded }
+  /// The path of release 1.1, so that the client also works during an upgrade.
+  private static var bookmarksPath: String { "/v1/subscriptions" }
+
+  private static func path(ofBookmark name: String) -> String { bookmarksPath + "/" + name.percentEncoded }
 }
 
 extension FileStore.Table {
@@ -191,12 +194,12 @@ extension FileStore.Table {
   }
 }
 
-private struct SubscriptionJSON: Decodable {
+private struct BookmarkJSON: Decodable {
   var name: String
   var table: String?
   var cursor: String
 
-  var subscription: FileStore.Subscription { .init(name: name, table: table, cursor: UInt64(cursor) ?? 0) }
+  var bookmark: FileStore.Bookmark { .init(name: name, table: table, cursor: UInt64(cursor) ?? 0) }
 }
 
 extension FileStore.ChangeEvent {

@@ -162,7 +162,7 @@ final class ChangeFeeds {
     }
     (cursor.table, cursor.subscription) = (subscription.table, name)
     guard options.after ?? subscription.cursor >= subscription.cursor else {
-      throw .cursorTooOld(because: "the subscription has acknowledged a later checkpoint")
+      throw .cursorTooOld(because: "the bookmark has acknowledged a later checkpoint")
     }
     return options.startsWithSnapshot ? nil : options.after ?? subscription.cursor
   }
@@ -476,6 +476,6 @@ extension FeedCursor.Round {
 
 extension Problem {
   static func subscriptionExists(_ name: String) -> Problem {
-    Problem(.subscriptionExists, "A subscription named \(name) already exists. Drop it, or choose another name.")
+    Problem(.subscriptionExists, "A bookmark named \(name) already exists. Drop it, or choose another name.")
   }
 }

@@ -33,7 +33,7 @@ struct ChangeReader {
     switch covering(span, at: replica) {
     case .failed(let reply): return reply
     case .here where index.catalogVersion < created: return nil
-    case .here where !index.isCapturing: return Reply(.cursorTooOld(because: "the subscription has ended"))
+    case .here where !index.isCapturing: return Reply(.cursorTooOld(because: "the recording of changes has ended"))
     case .here(let covered): return Reply(outcome: .result, body: ChangeResponse(covered: covered).encoded)
     }
   }
@@ -65,7 +65,7 @@ struct ChangeReader {
           .snapshotTooOld, "The feed's snapshot was released, or a table in it was dropped. Start the feed again.")
       } else {
         Problem.cursorTooOld(
-          because: "shard \(replica.shard.rawValue) had no subscriber at that time, or has reached the limit of "
+          because: "shard \(replica.shard.rawValue) had no consumer at that time, or has reached the limit of "
             + "`change-retention` or `change-retention-size`, or was short of disk space")
       }
     problem.table = lane.catalog.table(request.span.tables[0])?.name

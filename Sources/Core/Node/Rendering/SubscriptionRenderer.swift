@@ -14,7 +14,7 @@ struct SubscriptionRenderer {
   func reply(_ result: SubscriptionResult, to command: SubscriptionCommand) -> Reply {
     switch (result, command) {
     case (.tooMany, _):
-      return Reply(Problem(.tooLarge, "The limit of \(Subscription.countMax) subscriptions is reached. Drop one."))
+      return Reply(Problem(.tooLarge, "The limit of \(Subscription.countMax) bookmarks is reached. Drop one."))
     case (.exists, .create(let name, _, _)): return Reply(.subscriptionExists(name))
     case (.notFound, .acknowledge(let name, _)), (.notFound, .drop(let name)), (.notFound, .move(let name, _)):
       return Reply(.subscriptionNotFound(name))

@@ -3,6 +3,7 @@ import FSPrimitives
 import FSSchema
 
 /// A consumer's claim on the changes of one table or of all tables. It is a row of `fs_subscriptions`.
+/// Users know a named one as a *bookmark* (Docs/Decisions/0247).
 ///
 /// A named subscription lasts until it is dropped, and its consumer moves the cursor. Feeds without one share a
 /// *temporary* subscription for their table, which they renew, and whose cursor follows them at a distance.

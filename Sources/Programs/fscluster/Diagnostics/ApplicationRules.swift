@@ -43,7 +43,7 @@ struct ApplicationRules {
       Finding(
         kind: .tableLimit, nodes: [], cause: "The number of tables is near its limit: \($0).",
         remedy: "Drop tables, indexes or databases. Dropped ones count until no transaction, pinned snapshot or "
-          + "subscription can read them.")
+          + "bookmark can read them.")
     }
   }
 

@@ -38,8 +38,8 @@ struct RoleEditor {
     }
     if let subscription = try feedSubscription(ownedBy: name) {
       throw SQLError(
-        .objectNotInPrerequisiteState, "a dropped role named \"\(name)\" still owns subscription \"\(subscription)\"",
-        hint: "Choose another name, or drop the subscription with DELETE /v1/subscriptions/\(subscription).")
+        .objectNotInPrerequisiteState, "a dropped role named \"\(name)\" still owns bookmark \"\(subscription)\"",
+        hint: "Choose another name, or drop the bookmark with DELETE /v1/bookmarks/\(subscription).")
     }
     if let lease = try clientLease(ownedBy: name) {
       throw SQLError(
@@ -276,8 +276,8 @@ struct RoleEditor {
     if let subscription = try feedSubscription(ownedBy: name) {
       throw SQLError(
         .dependentObjectsStillExist, "role \"\(name)\" cannot be dropped because some objects depend on it",
-        detail: "It owns subscription \"\(subscription)\" to a change feed.",
-        hint: "Drop the subscription with DELETE /v1/subscriptions/\(subscription).")
+        detail: "It owns bookmark \"\(subscription)\" of a change feed.",
+        hint: "Drop the bookmark with DELETE /v1/bookmarks/\(subscription).")
     }
     if session.transaction.storage.isolation != .readCommitted,
       let table = CatalogTable(session.transaction.database, in: session.node.engine.directory)

@@ -179,7 +179,7 @@ struct FeedOpener {
     let stored = try FeedOpener.storedTable(id, call.node)
     guard forSnapshot, let successor = try successor(of: stored, retention) else { return try access.authorize(stored) }
     try access.authorize(successor)
-    try call.access.require("must be owner of subscription \(name) to start it again") {
+    try call.access.require("must be owner of bookmark \(name) to start it again") {
       Name($0.name) == Name(subscription.owner) || $0.has(.administration)
     }
     if let problem = try call.passToNode(.feed(.resubscribe(name: name, table: successor.name))).problem {
@@ -200,7 +200,7 @@ struct FeedOpener {
     }
     try call.node.perform(.refreshDirectory)
     guard let successor = table.flatMap({ call.node.engine.directory.table(named: $0.storage) }) else {
-      throw Problem(.tableNotFound, "The subscription's table was dropped. Drop the subscription too.")
+      throw Problem(.tableNotFound, "The bookmark's table was dropped. Drop the bookmark too.")
     }
     return successor
   }

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-/// Routes for `/v1/changes`, `/v1/watch` and `/v1/subscriptions`.
+/// Routes for `/v1/changes`, `/v1/watch` and `/v1/bookmarks`. Release 1.1 has the last one as `/v1/subscriptions`.
 enum ChangeRoutes {
   static func feed(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .get else { return Router.notAllowed("GET") }
@@ -24,7 +24,7 @@ enum ChangeRoutes {
   /// Throws `invalid-argument` for options that contradict each other.
   static func checked(_ options: FeedOptions) throws(Problem) -> FeedOptions {
     guard options.table == nil || options.subscription == nil else {
-      throw Problem(.invalidArgument, "Give either `table` or `subscription`. A subscription has its own table.")
+      throw Problem(.invalidArgument, "Give either `table` or `bookmark`. A bookmark has its own table.")
     }
     guard options.after == nil || !options.startsWithSnapshot else {
       throw Problem(
@@ -45,7 +45,7 @@ enum ChangeRoutes {
     Problem(.invalidArgument, "`\(name)` must be a timestamp, such as the `resolved` of a checkpoint.")
   }
 
-  static func subscriptions(_ head: RequestHead, _ target: Target) -> Route {
+  static func bookmarks(_ head: RequestHead, _ target: Target) -> Route {
     do throws(Problem) {
       switch target.count {
       case 2 where head.method == .post: return try created(head, target)
@@ -53,7 +53,7 @@ enum ChangeRoutes {
         return Router.bodiless(head, target, .listSubscriptions(name: nil))
       case 2: return Router.notAllowed("GET, HEAD, POST")
       case 3: return try one(head, target)
-      default: throw Problem(.notFound, "The path of a subscription is /v1/subscriptions/NAME.")
+      default: throw Problem(.notFound, "The path of a bookmark is /v1/bookmarks/NAME.")
       }
     } catch { return .rejected(error) }
   }
@@ -79,10 +79,10 @@ enum ChangeRoutes {
     guard let name = decodedText(target[2]) else { throw .badEncoding }
     guard name != LinkRecord.subscription else {
       throw Problem(
-        .forbidden, "The subscription \(name) belongs to the link to a standby. `fscluster dc unlink` removes it.")
+        .forbidden, "The bookmark \(name) belongs to the link to a standby. `fscluster dc unlink` removes it.")
     }
     guard !Subscription.isSlotName(name) else {
-      throw Problem(.forbidden, "This subscription belongs to a replication slot. Use pg_drop_replication_slot.")
+      throw Problem(.forbidden, "This bookmark belongs to a replication slot. Use pg_drop_replication_slot.")
     }
     guard Subscription.isValidName(name) else { throw .subscriptionNotFound(String(name.prefix(128))) }
     switch head.method {

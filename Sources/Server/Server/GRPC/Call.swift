@@ -37,8 +37,8 @@ struct Call {
       case .jobs: return MessageShape.jobList.message(json)
       case .events: return MessageShape.eventList.message(json)
       case .getJob, .cancelJob, .drain: return MessageShape.job.message(json)
-      case .subscribe, .getSubscription, .acknowledge: return MessageShape.subscription.message(json)
-      case .listSubscriptions: return MessageShape.subscriptionList.message(json)
+      case .createBookmark, .getBookmark, .acknowledge: return MessageShape.bookmark.message(json)
+      case .listBookmarks: return MessageShape.bookmarkList.message(json)
       case .grantLease, .renewLease, .getLease: return MessageShape.lease.message(json)
       case .listLeases: return MessageShape.leaseList.message(json)
       case .watch, .watchKeys: preconditionFailure("the events of a feed are translated one by one")
@@ -46,7 +46,7 @@ struct Call {
       case .begin: return transaction(json)
       case .commit, .rollback, .transactionStatus: return MessageShape.transactionStatus.message(json)
       case .delete, .dropTable, .transferLeadership, .savepoint, .rollbackToSavepoint, .releaseSavepoint,
-        .dropSubscription, .revokeLease:
+        .dropBookmark, .revokeLease:
         return ProtoWriter()
       }
     }

@@ -16,11 +16,11 @@ enum CallMethod: String, CaseIterable {
   case scan = "/filestore.v1.Rows/Scan"
   case watch = "/filestore.v1.Changes/Watch"
   case watchKeys = "/filestore.v1.Changes/WatchKeys"
-  case subscribe = "/filestore.v1.Changes/CreateSubscription"
-  case getSubscription = "/filestore.v1.Changes/GetSubscription"
-  case listSubscriptions = "/filestore.v1.Changes/ListSubscriptions"
-  case acknowledge = "/filestore.v1.Changes/Acknowledge"
-  case dropSubscription = "/filestore.v1.Changes/DropSubscription"
+  case createBookmark = "/filestore.v1.Changes/CreateBookmark"
+  case getBookmark = "/filestore.v1.Changes/GetBookmark"
+  case listBookmarks = "/filestore.v1.Changes/ListBookmarks"
+  case acknowledge = "/filestore.v1.Changes/AcknowledgeBookmark"
+  case dropBookmark = "/filestore.v1.Changes/DropBookmark"
   case grantLease = "/filestore.v1.Leases/Grant"
   case renewLease = "/filestore.v1.Leases/Renew"
   case getLease = "/filestore.v1.Leases/Get"
@@ -48,8 +48,15 @@ enum CallMethod: String, CaseIterable {
   case releaseSavepoint = "/filestore.v1.Transactions/ReleaseSavepoint"
   case execute = "/filestore.v1.SQL/Execute"
 
+  /// The paths of release 1.1, whose messages have the same fields.
+  private static let deprecated: [String: CallMethod] = [
+    "/filestore.v1.Changes/CreateSubscription": .createBookmark, "/filestore.v1.Changes/GetSubscription": .getBookmark,
+    "/filestore.v1.Changes/ListSubscriptions": .listBookmarks, "/filestore.v1.Changes/Acknowledge": .acknowledge,
+    "/filestore.v1.Changes/DropSubscription": .dropBookmark,
+  ]
+
   init(path: UnsafeRawBufferPointer) throws(Problem) {
-    guard let method = CallMethod(rawValue: path.text) else {
+    guard let method = CallMethod(rawValue: path.text) ?? Self.deprecated[path.text] else {
       throw Problem(.notSupported, "The method `\(path.text)` is not supported by this version.")
     }
     self = method
@@ -58,11 +65,11 @@ enum CallMethod: String, CaseIterable {
   /// The highest field number in the method's request.
   var knownFields: Int {
     switch self {
-    case .listTables, .status, .nodes, .jobs, .events, .listSubscriptions: 0
+    case .listTables, .status, .nodes, .jobs, .events, .listBookmarks: 0
     case .getTable, .dropTable, .shards, .getJob, .cancelJob, .drain, .commit, .rollback, .transactionStatus,
-      .multiLookup, .getSubscription, .dropSubscription:
+      .multiLookup, .getBookmark, .dropBookmark:
       1
-    case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint, .subscribe,
+    case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint, .createBookmark,
       .acknowledge:
       2
     case .grantLease, .renewLease: 1
@@ -71,7 +78,8 @@ enum CallMethod: String, CaseIterable {
     case .insert, .deleteRange: 2
     case .delete: 4
     case .increment: 5
-    case .put, .update, .watch: 5
+    case .put, .update: 5
+    case .watch: 6
     case .scan, .watchKeys: 8
     case .createTable: 9
     }

@@ -24,18 +24,18 @@ struct JSONRequest {
     case .execute: preconditionFailure("`SQLRequest` translates statements")
     case .watch: target = "/v1/changes" + Self.query(try Self.feedParameters(message))
     case .watchKeys: target = "/v1/watch" + Self.query(try Self.watchParameters(message))
-    case .subscribe:
+    case .createBookmark:
       var json = JSONObjectWriter()
       json.add("name", try message.string(1))
       if case let table = try message.string(2), !table.isEmpty { json.add("table", table) }
       post("/v1/subscriptions", json.finish())
-    case .getSubscription: target = URLText.subscriptionPath(try message.string(1))
-    case .listSubscriptions: target = "/v1/subscriptions"
+    case .getBookmark: target = URLText.subscriptionPath(try message.string(1))
+    case .listBookmarks: target = "/v1/subscriptions"
     case .acknowledge:
       var json = JSONObjectWriter()
       json.add("cursor", "\(try message.unsigned(2))")
       (method, target, body) = (.patch, URLText.subscriptionPath(try message.string(1)), json.finish())
-    case .dropSubscription: (method, target) = (.delete, URLText.subscriptionPath(try message.string(1)))
+    case .dropBookmark: (method, target) = (.delete, URLText.subscriptionPath(try message.string(1)))
     case .grantLease:
       var json = JSONObjectWriter()
       let milliseconds = try message.unsigned(1)
@@ -100,10 +100,10 @@ struct JSONRequest {
   }
 
   private static func feedParameters(_ message: ProtoMessage) throws(Problem) -> [String] {
-    let (table, subscription) = (try message.string(1), try message.string(2))
+    let (table, subscription, bookmark) = (try message.string(1), try message.string(2), try message.string(6))
     let (after, isSnapshot) = (try message.unsigned(3), try message.bool(4))
     let flags = ["snapshot=\(isSnapshot)", "follow=\(try !message.bool(5))"] + (after > 0 ? ["after=\(after)"] : [])
-    return parameter("table", table) + parameter("subscription", subscription) + flags
+    return parameter("table", table) + parameter("bookmark", bookmark.isEmpty ? subscription : bookmark) + flags
   }
 
   private static func watchParameters(_ message: ProtoMessage) throws(Problem) -> [String] {

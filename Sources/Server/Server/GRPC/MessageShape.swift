@@ -42,8 +42,9 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   ]
   static let tableList: Self = ["tables": .message(table)]
 
-  static let subscription: Self = ["name": .string, "table": .string, "cursor": .unsigned, "owner": .string]
-  static let subscriptionList: Self = ["subscriptions": .message(subscription), "retained_bytes": .unsigned]
+  static let bookmark: Self = ["name": .string, "table": .string, "cursor": .unsigned, "owner": .string]
+  /// The member has its name of release 1.1 (`BookmarkNames`).
+  static let bookmarkList: Self = ["subscriptions": .message(bookmark), "retained_bytes": .unsigned]
 
   static let lease: Self = [
     "id": .unsigned, "owner": .string, "state": .string, "ttl_ms": .unsigned, "remaining_ms": .unsigned,

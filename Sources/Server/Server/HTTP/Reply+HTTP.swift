@@ -2,6 +2,7 @@ import FSAPI
 import FSEncoding
 import FSSchema
 import FSTables
+import FSTransport
 
 // How HTTP presents the node's replies: status codes, `location` and the results of a batch.
 
@@ -52,14 +53,14 @@ extension Reply {
 }
 
 extension Reply.Resource {
-  /// The value of the `location` header.
-  var location: [UInt8] {
+  /// Returns the value of the `location` header for the request on this stream.
+  func location(for handle: StreamHandle, of session: ServerSession) -> [UInt8] {
     switch self {
     case .row(let path): URLText.rowTarget(table: path.table, pathKey: path.key)
     case .table(let name): Array(URLText.tablePath(name).utf8)
     case .snapshot(let timestamp): Array("/v1/snapshots/\(timestamp.rawValue)".utf8)
     case .transaction(let id): Array("/v1/transactions/\(id)".utf8)
-    case .subscription(let name): Array(URLText.subscriptionPath(name).utf8)
+    case .subscription(let name): BookmarkNames.location(of: name, for: session.request(handle))
     }
   }
 }

@@ -156,11 +156,11 @@ extension Router {
     try eachParameter(target) { (name, value) throws(Problem) in
       switch name {
       case "table": options.table = try text(value)
-      case "subscription": options.subscription = try text(value)
+      case "bookmark", "subscription": options.subscription = try text(value)
       case "after": options.after = try ChangeRoutes.timestamp(text(value), name: name)
       case "snapshot": options.startsWithSnapshot = try flag(value, name: name)
       case "follow": options.follows = try flag(value, name: name)
-      default: throw unknownParameter(name, "table, subscription, after, snapshot and follow")
+      default: throw unknownParameter(name, "table, bookmark, after, snapshot and follow")
       }
     }
     return options

@@ -40,16 +40,19 @@ final class NameService {
 
   /// Responds to a request for a report. Returns false, and does nothing, if the reply needs no translation.
   @inline(never) func present(_ reply: Reply, to request: PendingRequest, _ session: ServerSession) -> Bool {
-    guard translator.mentionsStorage(reply.body), session.request(request.stream)?.inspectsStorage == false else {
-      return false
-    }
-    translate(reply.body) { [lanes] body in
+    guard let view = session.request(request.stream) else { return false }
+    let renamed = BookmarkNames.renamedListing(reply.body, for: view)
+    let hasStoredNames = translator.mentionsStorage(reply.body) && !view.inspectsStorage
+    guard hasStoredNames || renamed != nil else { return false }
+    let respond: ([UInt8]) -> Void = { [lanes] body in
       var translated = reply
       translated.body = body
       var finished = request
       finished.reportsTables = false
       lanes.respond(translated, to: finished)
     }
+    let body = renamed ?? reply.body
+    if hasStoredNames { translate(body, then: respond) } else { respond(body) }
     return true
   }
 

@@ -82,7 +82,7 @@ struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Back up all tables, while the cluster serves requests.",
       discussion: """
-        An interrupted backup is resumed by the same command. From the first backup on, a subscription retains the \
+        An interrupted backup is resumed by the same command. From the first backup on, a bookmark retains the \
         cluster's changes for the next one.
         """)
 

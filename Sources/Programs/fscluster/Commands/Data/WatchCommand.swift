@@ -22,15 +22,17 @@ struct WatchCommand: ParsableCommand {
   @Option(help: ArgumentHelp("Start after this checkpoint (default: now).", valueName: "timestamp")) var after: UInt64?
   @Flag(help: "Start with the current rows.") var snapshot = false
   @Flag(inversion: .prefixedNo, help: "Wait for further changes after the present ones.") var follow = true
-  @Option(help: ArgumentHelp("Read this subscription, and acknowledge what was printed.", valueName: "name"))
-  var subscription: String?
+  @Option(help: ArgumentHelp("Continue from this bookmark, and acknowledge what was printed.", valueName: "name"))
+  var bookmark: String?
+  /// The name of `--bookmark` in release 1.1.
+  @Option(help: .private) var subscription: String?
   @OptionGroup var scope: ScopeOptions
   @OptionGroup var connection: ConnectionOptions
 
   private static let acknowledgementInterval = Duration.seconds(1)
 
   func validate() throws {
-    if table != nil, subscription != nil { throw ValidationError("A subscription has its own table: omit the table.") }
+    if table != nil, (bookmark ?? subscription) != nil { throw ValidationError("A bookmark has its own table: omit the table.") }
     if after != nil, snapshot { throw ValidationError("--after and --snapshot cannot be combined.") }
     if table == nil, !key.isEmpty || !bounds.isEmpty {
       throw ValidationError("--key, --prefix, --start and --end need a table.")
@@ -41,7 +43,7 @@ struct WatchCommand: ParsableCommand {
   func run() throws(CommandError) {
     var options = ChangeStream.Options()
     (options.table, options.subscription, options.after, options.startsWithSnapshot) = (
-      table, subscription, after, snapshot
+      table, bookmark ?? subscription, after, snapshot
     )
     options.follows = follow
     let parameters = try key.isEmpty ? bounds.parameters() : ["key=\(bounds.syntax.key(key).inQuery)"]
@@ -66,9 +68,9 @@ struct WatchCommand: ParsableCommand {
   }
 
   private func acknowledge(_ checkpoint: UInt64, _ cluster: Cluster) throws(CommandError) {
-    guard let subscription else { return }
+    guard let name = bookmark ?? subscription else { return }
     let body = Array(Console.json(["cursor": String(checkpoint)]).utf8)
-    _ = try cluster.send(ClientRequest(.patch, URLText.subscriptionPath(subscription), body: body, isSafeToRetry: true))
+    _ = try cluster.send(ClientRequest(.patch, URLText.subscriptionPath(name), body: body, isSafeToRetry: true))
   }
 
   private static func reporting<Value>(_ body: () throws(FileStoreError) -> Value) throws(CommandError) -> Value {

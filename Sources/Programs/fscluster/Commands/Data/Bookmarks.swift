@@ -3,16 +3,17 @@ import FSAdmin
 import FSSchema
 import FileStoreClient
 
-/// `fscluster subscriptions`: manages the named subscriptions, which retain changes while their consumers are away.
-struct Subscriptions: ParsableCommand {
+/// `fscluster bookmarks`: manages the bookmarks, which retain changes while their consumers are away.
+struct Bookmarks: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "List, create or drop subscriptions to changes.",
-    discussion: "`fscluster watch --subscription NAME` reads one.", subcommands: [List.self, Create.self, Drop.self],
+    abstract: "List, create or drop the bookmarks of change feeds.",
+    discussion: "`fscluster watch --bookmark NAME` reads one.", subcommands: [List.self, Create.self, Drop.self],
     defaultSubcommand: List.self)
 
+  /// The path of release 1.1, so that the command also works during an upgrade.
   private static let path = "/v1/subscriptions"
 
-  /// One entry of `GET /v1/subscriptions`, and the response to `POST /v1/subscriptions`.
+  /// One entry of the listing, and the response to a creation.
   private struct Entry: Codable {
     var name: String
     var table: String?
@@ -21,25 +22,36 @@ struct Subscriptions: ParsableCommand {
   }
 
   private struct Listing: Codable {
-    var subscriptions: [Entry]
+    var bookmarks: [Entry]
     var retainedBytes: UInt64
 
     enum CodingKeys: String, CodingKey {
-      case subscriptions
+      case bookmarks = "subscriptions"
       case retainedBytes = "retained_bytes"
     }
 
     var lines: [String] {
-      let rows = subscriptions.map { [$0.name, $0.table ?? "(all)", $0.cursor, $0.owner] }
+      let rows = bookmarks.map { [$0.name, $0.table ?? "(all)", $0.cursor, $0.owner] }
       let table = Pretty.table([["name", "table", "cursor", "owner"]] + rows, right: [2]) + [""]
-      return (rows.isEmpty ? ["No subscriptions."] : table) + ["Retained changes: \(Pretty.bytes(retainedBytes))"]
+      return (rows.isEmpty ? ["No bookmarks."] : table) + ["Retained changes: \(Pretty.bytes(retainedBytes))"]
     }
   }
 
-  /// `fscluster subscriptions list`
-  struct List: ParsableCommand {
+  private struct Output: Encodable {
+    var bookmarks: [Entry]
+    var retainedBytes: UInt64
+  }
+
+  /// `fscluster subscriptions`: the name of this command in release 1.1.
+  struct Deprecated: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "list", abstract: "List the subscriptions, and the space that changes use on the catalog's leader.")
+      commandName: "subscriptions", abstract: "The former name of `fscluster bookmarks`.", shouldDisplay: false,
+      subcommands: [DeprecatedList.self, Create.self, Drop.self], defaultSubcommand: DeprecatedList.self)
+  }
+
+  /// `fscluster subscriptions list`, whose JSON has the member `subscriptions`.
+  struct DeprecatedList: ParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "List the bookmarks.")
 
     @Flag(help: "Print the result as JSON.") var json = false
     @OptionGroup var connection: ConnectionOptions
@@ -50,11 +62,26 @@ struct Subscriptions: ParsableCommand {
     }
   }
 
-  /// `fscluster subscriptions create NAME [--table TABLE]`
+  /// `fscluster bookmarks list`
+  struct List: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "list", abstract: "List the bookmarks, and the space that changes use on the catalog's leader.")
+
+    @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws(CommandError) {
+      let found = try Cluster(connection.clientConfiguration()).decode(Listing.self, path)
+      guard json else { return found.lines.forEach(Console.out) }
+      Console.out(Console.json(Output(bookmarks: found.bookmarks, retainedBytes: found.retainedBytes)))
+    }
+  }
+
+  /// `fscluster bookmarks create NAME [--table TABLE]`
   struct Create: ParsableCommand {
     static let configuration = CommandConfiguration(abstract: "Retain the changes from now on, until they are read.")
 
-    @Argument(help: "The subscription's name.") var name: String
+    @Argument(help: "The bookmark's name.") var name: String
     @Option(help: "The table (default: all tables, including future ones).") var table: String?
     @Flag(help: "Print the result as JSON.") var json = false
     @OptionGroup var scope: ScopeOptions
@@ -69,11 +96,11 @@ struct Subscriptions: ParsableCommand {
     }
   }
 
-  /// `fscluster subscriptions drop NAME`
+  /// `fscluster bookmarks drop NAME`
   struct Drop: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Drop a subscription and release its changes.")
+    static let configuration = CommandConfiguration(abstract: "Drop a bookmark and release its changes.")
 
-    @Argument(help: "The subscription's name.") var name: String
+    @Argument(help: "The bookmark's name.") var name: String
     @OptionGroup var connection: ConnectionOptions
 
     func run() throws(CommandError) {
