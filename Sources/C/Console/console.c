@@ -53,6 +53,9 @@ static const struct {
   {"pages/active-queries.js", (text){
 #embed "Static/pages/active-queries.js" suffix(, 0)
   }},
+  {"pages/backups.js", (text){
+#embed "Static/pages/backups.js" suffix(, 0)
+  }},
   {"pages/editor.js", (text){
 #embed "Static/pages/editor.js" suffix(, 0)
   }},
@@ -77,11 +80,17 @@ static const struct {
   {"pages/shards.js", (text){
 #embed "Static/pages/shards.js" suffix(, 0)
   }},
+  {"pages/slots.js", (text){
+#embed "Static/pages/slots.js" suffix(, 0)
+  }},
   {"pages/statements.js", (text){
 #embed "Static/pages/statements.js" suffix(, 0)
   }},
   {"pages/tables.js", (text){
 #embed "Static/pages/tables.js" suffix(, 0)
+  }},
+  {"pages/users.js", (text){
+#embed "Static/pages/users.js" suffix(, 0)
   }},
   {"styles/base.css", (text){
 #embed "Static/styles/base.css" suffix(, 0)

@@ -6,13 +6,14 @@ Every test also fails on a script error, a violation of the Content-Security-Pol
 import concurrent.futures
 import json
 import os
+import subprocess
 import unittest
 import urllib.parse
 
 from selenium.webdriver.common.keys import Keys
 
 from browser import Browser
-from cluster import Cluster
+from cluster import FSCLUSTER, Cluster
 
 # The shortcut, the title, and an element with some text that the page shows only if it has loaded its data.
 PAGES = [
@@ -21,12 +22,15 @@ PAGES = [
     ("h", "Shards", ".tile", "people"),
     ("j", "Jobs", "td", "Split"),
     ("r", "Replication", "h3", "no standby"),
+    ("b", "Backups", "h3", "No backups"),
     ("e", "Events", "td .badge", "Info"),
     ("q", "SQL editor", "option", "archive"),
     ("t", "Tables", "td", "people"),
     ("s", "Statements", "td", "pg_sleep"),
     ("l", "Slow statements", "td", "pg_sleep"),
     ("a", "Active queries", "h2", "Sessions"),
+    ("p", "Replication slots", "h3", "no replication slots"),
+    ("u", "Users", "td", "admin"),
     ("o", "Overview", ".banner", "No problems detected"),
 ]
 # As markup, this would add elements of the class `injected`. It is short enough for a name.
@@ -277,6 +281,50 @@ class Pages(SignedIn):
         browser.click("dialog[open] button", "Cancel job")
         browser.wait_for("[aria-label='Finished jobs'] td", "Drain")
 
+    def test_a_backup_is_listed_with_its_progress_and_its_bookmark_is_dropped(self):
+        def back_up():
+            command = [FSCLUSTER, "backup", "create", f"{cluster.directory}/backups", "--incremental", "--directory", cluster.path]
+            subprocess.run(command, check=True, capture_output=True)
+            [bookmark] = [one for one in cluster.call("GET", "/v1/bookmarks").json["bookmarks"] if one["name"].startswith("backup-")]
+            browser.wait_for("[aria-label=Destinations] td", bookmark["cursor"])
+            return bookmark
+
+        cluster.call("POST", "/v1/bookmarks", {"name": "search", "table": "people"})
+        self.addCleanup(cluster.call, "DELETE", "/v1/bookmarks/search")
+        browser.open("backups", "Backups")
+        first = back_up()
+        sql("update people set name = name")
+        self.assertNotEqual(back_up()["cursor"], first["cursor"])
+        self.assertEqual(browser.texts("[aria-label=Destinations] td:first-child"), [first["name"]])
+        browser.click(f"[aria-label='Drop {first['name']}']")
+        browser.click("dialog[open] button", "Drop bookmark")
+        browser.wait_for("h3", "No backups")
+        self.assertEqual(cluster.call("GET", f"/v1/bookmarks/{first['name']}").status, 404)
+
+    def test_a_slot_of_another_database_is_listed_and_dropped(self):
+        [[lsn]] = sql("select lsn::text from pg_create_logical_replication_slot('search', 'pgoutput')", "archive")
+        browser.open("slots", "Replication slots")
+        browser.wait_for("td", "search")
+        self.assertEqual(browser.texts("td")[:5], ["search", "Inactive", "archive", "pgoutput", lsn])
+        browser.click("[aria-label='Drop the slot search']")
+        browser.click("dialog[open] button", "Drop slot")
+        browser.wait_for("h3", "no replication slots")
+        self.assertEqual(sql("select count(*) from pg_replication_slots"), [[0]])
+
+    def test_users_are_listed_with_their_roles_and_a_token_is_revoked(self):
+        sql("create role auditors")
+        sql("create role ursula login createdb connection limit 7 in role auditors")
+        issued = cluster.call("POST", "/v1/tokens", {"user": "ursula"}).json
+        browser.open("users", "Users")
+        browser.press("/", "ursula")
+        browser.wait(lambda: browser.texts("[aria-label=Roles] td") == ["ursula", "createdb", "auditors", "7"], "only ursula is listed")
+        browser.paste("auditors")
+        browser.click("button", "Other roles")
+        browser.wait(lambda: browser.texts("[aria-label=Roles] td:first-child") == ["auditors"], "her role is listed")
+        browser.click(f"[aria-label='Revoke token {issued['serial']}']")
+        browser.click("dialog[open] button", "Revoke token")
+        cluster.wait(lambda: cluster.call("GET", "/v1/identity", token=issued["token"]).status == 401, "the token is revoked")
+
 
 class Editor(SignedIn):
     def setUp(self):
@@ -343,10 +391,11 @@ class Injection(SignedIn):
                           f"comment on table {name}.{name} is {value}", f"insert into {name}.{name} values ({value})",
                           f"select pg_sleep(1.1) from {name}.{name}"):
             sql(statement, MARKUP)
+        sql(f"create role {name} login")
         table = {"name": MARKUP, "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
         self.assertEqual(cluster.call("POST", "/v1/tables", table).status, 201)
         for page, title, selector in (("shards", "Shards", ".tile"), ("tables", "Tables", "td a"), ("statements", "Statements", "td"),
-                                      ("slow", "Slow statements", "td")):
+                                      ("slow", "Slow statements", "td"), ("users", "Users", "td")):
             browser.open(page, title)
             self.shows_as_text(selector)
         browser.open("tables/" + "/".join([urllib.parse.quote(MARKUP, safe="")] * 3), MARKUP)

@@ -7,6 +7,7 @@
 import { h, mount } from "./lib/dom.js";
 import { identity, resume } from "./lib/session.js";
 import { activeQueriesPage } from "./pages/active-queries.js";
+import { backupsPage } from "./pages/backups.js";
 import { editorPage } from "./pages/editor.js";
 import { eventsPage } from "./pages/events.js";
 import { jobsPage } from "./pages/jobs.js";
@@ -15,8 +16,10 @@ import { nodesPage } from "./pages/nodes.js";
 import { overviewPage } from "./pages/overview.js";
 import { replicationPage } from "./pages/replication.js";
 import { shardsPage } from "./pages/shards.js";
+import { slotsPage } from "./pages/slots.js";
 import { slowStatementsPage, statementsPage } from "./pages/statements.js";
 import { tablesPage } from "./pages/tables.js";
+import { usersPage } from "./pages/users.js";
 import { loginForm } from "./ui/login.js";
 import { Shell } from "./ui/shell.js";
 import { restoreTheme } from "./ui/theme.js";
@@ -29,6 +32,7 @@ const clusterPages = [
   { id: "shards", title: "Shards", shortcut: "h", open: shardsPage },
   { id: "jobs", title: "Jobs", shortcut: "j", open: jobsPage },
   { id: "replication", title: "Replication", shortcut: "r", open: replicationPage },
+  { id: "backups", title: "Backups", shortcut: "b", open: backupsPage },
   { id: "events", title: "Events", shortcut: "e", open: eventsPage },
 ];
 
@@ -38,6 +42,8 @@ const sqlPages = [
   { id: "statements", title: "Statements", shortcut: "s", open: statementsPage },
   { id: "slow", title: "Slow statements", shortcut: "l", open: slowStatementsPage },
   { id: "active", title: "Active queries", shortcut: "a", open: activeQueriesPage },
+  { id: "slots", title: "Replication slots", shortcut: "p", open: slotsPage },
+  { id: "users", title: "Users", shortcut: "u", open: usersPage },
 ];
 
 const container = document.getElementById("app");
