@@ -14,11 +14,19 @@ struct Filestored: ParsableCommand {
       flags; later sources take precedence. `fscluster init` writes a file for each node. SIGTERM shuts the node \
       down gracefully; a second SIGTERM stops it immediately. SIGHUP reloads certificates and keys, and reopens \
       the log.
+
+      To try FileStore, run `filestored --dev`. It needs no configuration.
       """,
     version: Boot.version)
 
   @Option(help: "Path of the YAML configuration file.") var config: String?
   @Flag(help: "Validate the configuration, print the effective settings and exit.") var check = false
+  @Flag(
+    help: """
+      Run a cluster of one node for development, and print its password. --data is then the directory for all its files \
+      (default: ./filestore-dev), and --address is 127.0.0.1:7101 by default.
+      """)
+  var dev = false
 
   @Option(help: "Name of the cluster.") var cluster: String?
   @Option(help: "Name of this node: n1, n2, …") var node: String?
@@ -81,7 +89,12 @@ struct Filestored: ParsableCommand {
   @Option(help: "End an SQL session that is idle outside a transaction for this long, such as 8h, or off.")
   var idleSessionTimeout: String?
 
+  func validate() throws {
+    if dev, config != nil || check { throw ValidationError("--dev cannot be combined with --config or --check.") }
+  }
+
   func run() throws {
+    if dev { throw ExitCode(DevelopmentMode(flags: flags).run()) }
     let code = runNode(config: config, flags: flags, checkOnly: check, sql: SharedSessionState.self)
     if code != 0 { throw ExitCode(code) }
   }

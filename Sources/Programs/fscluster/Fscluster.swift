@@ -12,6 +12,7 @@ import FSPrimitives
 /// - Commands/: the commands' arguments and steps, by subject.
 /// - Shared/: the options and environment variables that locate a cluster.
 /// - Cluster/: a cluster's directory, and the processes of its nodes.
+/// - Development/: the cluster of `filestored --dev`.
 /// - Members/ and Kubernetes/: joining and removing nodes, by hand or from a pod.
 /// - Access/, Audit/, Certificates/, Compliance/ and Keys/: the parts of the security commands.
 /// - Rows/, Export/, Shards/ and Transactions/: the parts of the commands that work on data.
@@ -52,6 +53,7 @@ struct Fscluster: ParsableCommand {
       DoctorCommand.self, TopCommand.self, ProfileCommand.self, DebugBundleCommand.self,
       SettingsCommand.self, Upgrade.self,
       FormatCommand.self, Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,
+      DevelopmentCommand.self,
     ])
 
   static func main() {

@@ -53,7 +53,7 @@ struct NodeProcess {
     posix_spawnattr_setflags(&attributes, newSession)
 
     setCloseOnExec()
-    let pid = try spawn(program, ["filestored", "--config", configuration], &actions, &attributes)
+    let pid = try Self.spawn(program, ["filestored", "--config", configuration], &actions, &attributes)
     do {
       try Files.replace(pidFile, with: "\(pid)\n")
     } catch {
@@ -81,7 +81,7 @@ struct NodeProcess {
       }
       posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
       posix_spawn_file_actions_adddup2(&actions, ends[1], 2)
-      pid = try spawn(program, ["filestored", "--check", "--config", configuration], &actions, &attributes)
+      pid = try Self.spawn(program, ["filestored", "--check", "--config", configuration], &actions, &attributes)
     }
     let output = String(decoding: Files.readToEnd(ends[0]), as: UTF8.self)
     var status: Int32 = 0
@@ -98,15 +98,15 @@ struct NodeProcess {
     }
   }
 
-  private func spawn(
-    _ program: String, _ arguments: [String], _ actions: inout posix_spawn_file_actions_t,
-    _ attributes: inout posix_spawnattr_t
+  static func spawn(
+    _ program: String, _ arguments: [String], _ actions: UnsafePointer<posix_spawn_file_actions_t>?,
+    _ attributes: UnsafePointer<posix_spawnattr_t>?
   ) throws(CommandError) -> Int32 {
     var pointers: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) }
     pointers.append(nil)
     defer { for pointer in pointers { free(pointer) } }
     var pid: pid_t = 0
-    let code = posix_spawn(&pid, program, &actions, &attributes, pointers, environ)
+    let code = posix_spawn(&pid, program, actions, attributes, pointers, environ)
     guard code == 0 else {
       throw .failed("cannot start \(program): \(String(cString: strerror(code)))")
     }

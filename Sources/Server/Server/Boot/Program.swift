@@ -47,7 +47,8 @@ private func readConfiguration(
   for (setting, text) in flags { raw.readFlag(setting, text) }
   if file == nil, raw.values.isEmpty, raw.errors.isEmpty {
     throw ConfigurationError(
-      "no configuration given: run filestored --config FILE (`fscluster init` generates the file)")
+      "no configuration given: run filestored --config FILE (`fscluster init` generates it), or filestored --dev"
+    )
   }
   var configuration = try ServerConfiguration(raw)
   if configuration.faults, variables.contains(where: { $0 == (VersionRange.testVariable, "on") }) {

@@ -51,7 +51,9 @@ package final class Responder {
     if let etag = reply.etag { addETag(etag) }
     add(Provenance(reply))
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
-    if let location = reply.resource?.location(for: handle, of: session) { location.withUnsafeBytes { head.add("location", $0) } }
+    if let location = reply.resource?.location(for: handle, of: session) {
+      location.withUnsafeBytes { head.add("location", $0) }
+    }
     guard !reply.body.isEmpty else {
       session.respond(handle, head)
       return

@@ -84,7 +84,9 @@ package enum Router {
     if collection.equals("snapshots") { return SnapshotRoutes.route(head, target) }
     if collection.equals("transactions") { return TransactionRoutes.route(head, target) }
     if collection.equals("leases") { return ClientLeaseRoutes.route(head, target) }
-    if collection.equals("bookmarks") || collection.equals("subscriptions") { return ChangeRoutes.bookmarks(head, target) }
+    if collection.equals("bookmarks") || collection.equals("subscriptions") {
+      return ChangeRoutes.bookmarks(head, target)
+    }
     if collection.equals("replication") { return ReplicationRoutes.route(head, target) }
     if collection.equals("encryption") { return EncryptionRoutes.route(head, target) ?? unknownPath(head) }
     if collection.equals("upgrade") { return UpgradeRoutes.route(head, target) }

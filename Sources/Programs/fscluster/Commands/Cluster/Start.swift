@@ -130,9 +130,11 @@ struct NodeStarter {
     return nil
   }
 
-  func isResponding(_ node: String) throws(CommandError) -> Bool {
+  func isResponding(_ node: String) throws(CommandError) -> Bool { try hasReached(.responding, node) }
+
+  func hasReached(_ milestone: Milestone, _ node: String) throws(CommandError) -> Bool {
     let cluster = try Cluster(directory.clientConfiguration(identity: .none))
-    return pendingReason(.responding, at: directory.file.nodeNames.firstIndex(of: node), cluster) == nil
+    return pendingReason(milestone, at: directory.file.nodeNames.firstIndex(of: node), cluster) == nil
   }
 
   /// Returns a client with one endpoint for each of `nodes`. A node that was just started is contacted where it listens,

@@ -32,7 +32,9 @@ struct WatchCommand: ParsableCommand {
   private static let acknowledgementInterval = Duration.seconds(1)
 
   func validate() throws {
-    if table != nil, (bookmark ?? subscription) != nil { throw ValidationError("A bookmark has its own table: omit the table.") }
+    if table != nil, (bookmark ?? subscription) != nil {
+      throw ValidationError("A bookmark has its own table: omit the table.")
+    }
     if after != nil, snapshot { throw ValidationError("--after and --snapshot cannot be combined.") }
     if table == nil, !key.isEmpty || !bounds.isEmpty {
       throw ValidationError("--key, --prefix, --start and --end need a table.")
