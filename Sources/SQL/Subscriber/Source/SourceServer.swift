@@ -40,7 +40,10 @@ final class SourceServer {
       node.leaveLane()
       try node.checkInterrupt()
     }
-    guard connection.serverVersion >= 150_000 else { throw SQLError.unsupported("a source older than PostgreSQL 15") }
+    guard connection.serverVersion >= 130_000 else { throw SQLError.unsupported("a source older than PostgreSQL 13") }
+    guard connection.serverVersion >= 140_000 || !definition.isBinary else {
+      throw SQLError.unsupported("the option binary with a source older than PostgreSQL 14")
+    }
     try connection.query(Self.settings + (connection.serverVersion >= 170_000 ? "; SET transaction_timeout = 0" : ""))
   }
 
@@ -65,15 +68,18 @@ final class SourceServer {
   /// Throws 0A000 if two publications have different columns of a table.
   func tables() throws -> [SourceTable] {
     // Before version 18, `attnames` can list generated columns although they are never sent. A partition's changes are sent under
-    // the name of its highest published ancestor.
+    // the name of its highest published ancestor. Row filters and column lists came with version 15.
+    let hasFilters = connection.serverVersion >= 150_000
     let sql = """
       WITH published AS MATERIALIZED (
         SELECT p.*, c.oid AS id, c.relkind, c.relispartition FROM pg_publication_tables p
         JOIN pg_namespace n ON n.nspname = p.schemaname
         JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = p.tablename
         WHERE p.pubname IN (\(publicationList)))
-      SELECT p.schemaname, p.tablename, p.pubname, p.relkind, p.rowfilter, a.attname, a.atttypid, a.atttypmod, p.id
-      FROM published p LEFT JOIN pg_attribute a ON a.attrelid = p.id AND a.attname = ANY (p.attnames)
+      SELECT p.schemaname, p.tablename, p.pubname, p.relkind, \(hasFilters ? "p.rowfilter" : "NULL"), a.attname,
+        a.atttypid, a.atttypmod, p.id
+      FROM published p LEFT JOIN pg_attribute a ON a.attrelid = p.id
+        AND \(hasFilters ? "a.attname = ANY (p.attnames)" : "a.attnum > 0")
         AND NOT a.attisdropped \(connection.serverVersion < 180_000 ? "AND a.attgenerated = ''" : "")
       WHERE NOT p.relispartition OR NOT EXISTS (
         SELECT FROM pg_partition_ancestors(p.id) AS up (id)
@@ -116,7 +122,8 @@ final class SourceServer {
 
   /// Returns the slot's first LSN.
   func createSlot() throws -> UInt64 {
-    let command = "CREATE_REPLICATION_SLOT \(PGQuoting.identifier(slot)) LOGICAL pgoutput (SNAPSHOT 'nothing')"
+    let snapshot = connection.serverVersion >= 150_000 ? "(SNAPSHOT 'nothing')" : "NOEXPORT_SNAPSHOT"
+    let command = "CREATE_REPLICATION_SLOT \(PGQuoting.identifier(slot)) LOGICAL pgoutput \(snapshot)"
     return try Self.lsn(rows(command, width: 2).first?[1])
   }
 
@@ -175,7 +182,8 @@ final class SourceServer {
   /// Begins a transaction that sees exactly the commits below the returned LSN. The slot ends with the connection.
   func beginSnapshot(nonce: UInt64) throws -> UInt64 {
     try connection.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
-    let command = "CREATE_REPLICATION_SLOT filestore_copy_\(nonce) TEMPORARY LOGICAL pgoutput (SNAPSHOT 'use')"
+    let snapshot = connection.serverVersion >= 150_000 ? "(SNAPSHOT 'use')" : "USE_SNAPSHOT"
+    let command = "CREATE_REPLICATION_SLOT filestore_copy_\(nonce) TEMPORARY LOGICAL pgoutput \(snapshot)"
     return try Self.lsn(rows(command, width: 2).first?[1])
   }
 
