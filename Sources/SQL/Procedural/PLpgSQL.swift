@@ -9,16 +9,27 @@ import FSSQLTypes
 package struct PLpgSQL: ProceduralLanguage {
   package init() {}
 
-  /// Checks the syntax, also that of the SQL, and the declared types. Any polymorphic type counts as `integer`.
+  /// Checks the syntax, also that of the SQL, and the declared types.
   package func validate(_ routine: RoutineDescriptor, _ statements: NestedStatements) throws {
+    _ = try ProceduralBody(routine.source, Self.exampleSignature(of: routine), isValidating: true, statements)
+  }
+
+  package func check(_ routine: RoutineDescriptor, at site: TriggerCall.Site?, _ statements: NestedStatements) throws
+    -> [RoutineFinding]
+  {
+    let body = try ProceduralBody(routine.source, Self.exampleSignature(of: routine), statements)
+    return try BodyChecker(body, triggerRow: site.map { RowShape(of: $0, statements) }, statements).run()
+  }
+
+  /// Any polymorphic type counts as `integer`.
+  private static func exampleSignature(of routine: RoutineDescriptor) throws -> BodySignature {
     let example = try routine.mappingTypes { type in
       guard type.isPolymorphic, type != .any else { return type }
       if type.isPolymorphicMultirange { return BuiltInRange.integers.multirange }
       if type.isPolymorphicRange { return BuiltInRange.integers.range }
       return type == .anyArray || type == .anyCompatibleArray ? try SQLType.int4.arrayType() : .int4
     }
-    let signature = try Self.signature(of: BoundRoutine(example, declared: routine))
-    _ = try ProceduralBody(routine.source, signature, isValidating: true, statements)
+    return try signature(of: BoundRoutine(example, declared: routine))
   }
 
   package func compile(_ routine: BoundRoutine, _ statements: NestedStatements) throws -> any CompiledRoutine {
@@ -96,10 +107,7 @@ private final class ProceduralRoutine: CompiledRoutine {
 
   private func shape(of site: TriggerCall.Site, _ statements: NestedStatements) throws -> RowShape {
     if let latest, latest.site === site { return latest.shape }
-    let catalog = statements.session.cachedNames.catalog
-    let type = catalog.relation(site.relation).map { catalog.rowType(of: $0) } ?? .record
-    let fields = site.columns.map { $0.field }
-    let shape = RowShape(fields, type: type.fields == fields ? type : .record)
+    let shape = RowShape(of: site, statements)
     latest = (site, shape)
     return shape
   }
@@ -121,5 +129,15 @@ private final class ProceduralRoutine: CompiledRoutine {
       let arguments = site.trigger.arguments.map(Datum.text)
       return arguments.isEmpty ? .null : .array(SQLArray(arguments, of: .text, lowerBound: 0))
     }
+  }
+}
+
+extension RowShape {
+  /// The shape of NEW and OLD.
+  fileprivate convenience init(of site: TriggerCall.Site, _ statements: NestedStatements) {
+    let catalog = statements.session.cachedNames.catalog
+    let type = catalog.relation(site.relation).map { catalog.rowType(of: $0) } ?? .record
+    let fields = site.columns.map { $0.field }
+    self.init(fields, type: type.fields == fields ? type : .record)
   }
 }

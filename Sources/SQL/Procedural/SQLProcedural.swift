@@ -10,6 +10,7 @@
 //   parameters. An expression without a subquery becomes a tree of `ScalarNode`s, which read the variables in place and need no
 //   plan. Everything else runs as a nested statement of the session.
 // - Interpreter/: `Activation` walks the statements.
+// - `BodyChecker` walks them too, but only binds their SQL.
 //
 // # Invariants
 //

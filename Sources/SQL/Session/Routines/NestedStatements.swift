@@ -223,6 +223,15 @@ package final class NestedStatements {
     do { return try body(binder) } catch let error as SQLError { throw error.withoutPosition }
   }
 
+  /// Binds a query, a modification or CALL without running it. Returns the columns of its result.
+  package func describe(_ statement: NestedStatement, _ variables: any VariableResolver) throws -> [ResultColumn]? {
+    guard let syntax = statement.syntax else { return nil }
+    return try binding(statement, variables) { binder in
+      binder.isCheckingBody = true
+      return try binder.bind(syntax).result
+    }
+  }
+
   /// Binds and authorizes `SELECT expression`. Returns nil if the query needs a plan, and so has to be `run`.
   package func bindExpression(_ statement: NestedStatement, _ variables: any VariableResolver) throws
     -> BoundExpression?

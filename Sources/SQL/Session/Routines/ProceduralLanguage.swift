@@ -7,6 +7,9 @@ import FSSQLTypes
 package protocol ProceduralLanguage: Sendable {
   /// Checks the body for CREATE FUNCTION or CREATE PROCEDURE. Its types may still be polymorphic.
   func validate(_ routine: RoutineDescriptor, _ statements: NestedStatements) throws
+  /// Binds the statements of the body without running them. A trigger function has a `site`. An error concerns the whole body.
+  func check(_ routine: RoutineDescriptor, at site: TriggerCall.Site?, _ statements: NestedStatements) throws
+    -> [RoutineFinding]
   /// The session keeps the result until the catalog changes, and may run it inside itself.
   func compile(_ routine: BoundRoutine, _ statements: NestedStatements) throws -> any CompiledRoutine
   /// Runs the code of DO.

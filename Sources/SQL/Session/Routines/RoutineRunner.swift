@@ -159,6 +159,20 @@ package final class RoutineRunner {
     }
   }
 
+  /// Returns what the statements of a routine would raise when they are bound. It runs none of them.
+  package func check(_ routine: RoutineDescriptor, at site: TriggerCall.Site?) throws -> [RoutineFinding] {
+    // CREATE has bound a standard body.
+    guard routine.kind != .aggregate, routine.language != .c, routine.bodyForm == .string else { return [] }
+    return try inFrame(.volatile) { frame in
+      frame.trigger = site
+      return try applying(routine.settings) { () throws -> [RoutineFinding] in
+        do { return try language(routine.language).check(routine, at: site, nested) } catch {
+          return [try RoutineFinding(error, line: nil)]
+        }
+      }
+    }
+  }
+
   /// Returns a binder that knows the parameters of a routine in SQL.
   package func binder(forBodyOf routine: RoutineDescriptor) -> Binder {
     let binder = Binder(session.statement, names: session.cachedNames)

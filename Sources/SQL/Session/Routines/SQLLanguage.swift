@@ -19,6 +19,13 @@ struct SQLLanguage: ProceduralLanguage {
     } catch let error as SQLError { throw error.adding(context: "SQL function \"\(routine.name)\"") }
   }
 
+  func check(_ routine: RoutineDescriptor, at site: TriggerCall.Site?, _ statements: NestedStatements) throws
+    -> [RoutineFinding]
+  {
+    try validate(routine, statements)
+    return routine.isPolymorphic ? [RoutineFinding(unchecked: "a polymorphic body", line: nil)] : []
+  }
+
   func compile(_ routine: BoundRoutine, _ statements: NestedStatements) throws -> any CompiledRoutine {
     try SQLBody(routine.descriptor, fields: routine.fields, statements)
   }
@@ -75,12 +82,7 @@ private final class SQLBody: CompiledRoutine {
   func check(_ statements: NestedStatements) throws {
     var columns: [ResultColumn]?
     for statement in list {
-      columns = nil
-      guard statement.kind != .utility, let syntax = statement.syntax else { continue }
-      columns = try statements.binding(statement, signature) { binder in
-        binder.isCheckingBody = true
-        return try binder.bind(syntax).result
-      }
+      columns = try statement.kind == .utility ? nil : statements.describe(statement, signature)
     }
     if routine.result != .void { _ = try conversion(from: columns) }
   }

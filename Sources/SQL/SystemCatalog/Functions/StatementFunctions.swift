@@ -25,6 +25,7 @@ enum StatementFunctions {
         try $0.session.orderedUUIDs.next(shiftedBy: $0.optional(0)?.interval, $0.context)
       }
       InputFunctions.add(to: &table)
+      RoutineCheckFunction.add(to: &table)
     }
   }
 
