@@ -123,7 +123,7 @@ package final class PGConnection {
     }
   }
 
-  /// Sends one message, of less than 1 GiB, on a replication stream.
+  /// Sends one message, of less than 1 GiB, on a replication stream or for COPY FROM.
   package func sendCopyData(_ bytes: [UInt8]) throws {
     try check()
     let status: Int32 = bytes.withUnsafeBytes {
@@ -131,6 +131,14 @@ package final class PGConnection {
     }
     guard status == 1 else { throw failure() }
     try flush()
+  }
+
+  /// Ends COPY FROM, and throws its error. With a `reason`, it makes the statement fail.
+  package func endCopy(failing reason: String? = nil) throws {
+    try check()
+    guard PQputCopyEnd(handle, reason) == 1 else { throw failure() }
+    try flush()
+    _ = try readResults()
   }
 
   // MARK: - The socket

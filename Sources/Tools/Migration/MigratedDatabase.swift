@@ -3,7 +3,7 @@ import FSPGClient
 import FoundationEssentials
 import Glibc
 
-/// A superuser's session in one of the two databases. Both print values alike, and resolve only qualified and built-in names.
+/// A session in one of the two databases. Both print values alike, and resolve only qualified and built-in names.
 final class MigratedDatabase {
   enum Side: String {
     case source = "PostgreSQL"
@@ -18,9 +18,12 @@ final class MigratedDatabase {
   private let address: PGConnectionString
   private let connection: PGConnection
   private let deadline: Deadline
+  private(set) var selection = Selection()
+  /// The tables and sequences that are not part of the migration.
+  private(set) var leftOut: [ListedRelation] = []
 
   /// The application's relations `c` in their schemas `n`. A query can append further conditions.
-  static let relations = """
+  static let allRelations = """
     pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE left(n.nspname, 3) <> 'pg_' AND n.nspname NOT IN ('information_schema', '\(MigrationRecord.schema)')
     """
@@ -30,11 +33,12 @@ final class MigratedDatabase {
 
   private static let settings = """
     SET search_path = ''; SET standard_conforming_strings = on; SET row_security = off; SET statement_timeout = 0;
-    SET lock_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0;
+    SET lock_timeout = 0; SET idle_in_transaction_session_timeout = 0;
     SET default_transaction_read_only = off; SET default_transaction_isolation = 'read committed'; SET synchronous_commit = on;
     SET DateStyle = 'ISO, MDY'; SET IntervalStyle = postgres; SET TimeZone = 'UTC'; SET extra_float_digits = 3;
     SET bytea_output = hex
     """
+  private static let lockWaitMilliseconds = 500
   /// "FSMIGRAT" in ASCII.
   private static let advisoryLock = 0x4653_4D49_4752_4154
 
@@ -61,33 +65,54 @@ final class MigratedDatabase {
       throw CommandError.usage(
         "the source must be PostgreSQL, and the target FileStore 1.1 or later", next: "Check --source and --target.")
     }
-    guard try has("pg_roles WHERE rolname = current_user AND rolsuper") else {
-      throw CommandError.usage("the user of \(side.rawValue) is not a superuser", next: "Connect as a superuser.")
-    }
+    if majorVersion >= 14 { try query("SET idle_session_timeout = 0") }
     guard side == .source else {
+      guard try isSuperuser() else {
+        throw CommandError.usage("the user of FileStore is not a superuser", next: "Connect as a superuser.")
+      }
       try query("SET transaction_timeout = 0")
       return
     }
-    guard (15...18).contains(majorVersion) else {
+    guard (13...18).contains(majorVersion) else {
       throw CommandError.usage(
-        "the source is PostgreSQL \(majorVersion), but must be 15 to 18", next: "Copy it with pg_dump instead.")
+        "the source is PostgreSQL \(majorVersion), but must be 13 to 18", next: "Copy it with pg_dump instead.")
     }
     try query("SET lc_monetary = 'C'; SET jit = off" + (majorVersion >= 17 ? "; SET transaction_timeout = 0" : ""))
-    // An owner could replace a listed table or sequence with a view, whose functions would then run as the superuser.
+    // An owner could replace a listed table or sequence with a view, whose functions would then run as this user.
     try query("SELECT set_config(name, 'view, foreign-table', false) FROM \(Self.viewRestriction)")
   }
 
   var majorVersion: Int { connection.serverVersion / 10_000 }
   var password: String? { connection.password }
 
+  /// Like `allRelations`, without those that are left out.
+  var relations: String {
+    Self.allRelations
+      + (leftOut.isEmpty ? "" : " AND c.oid NOT IN (\(leftOut.map { "'\($0.oid)'" }.joined(separator: ", ")))")
+  }
+
+  /// Limits `relations` to a selection. In the target, it also hides the tables that stand in for those that `source` leaves out.
+  func select(_ selection: Selection, like source: MigratedDatabase? = nil) throws {
+    self.selection = selection
+    leftOut = []
+    guard !selection.isEverything else { return }
+    let list = try RelationList(self)
+    let labels = Set((selection.leftOut(of: list) + (source?.leftOut ?? [])).map(\.label))
+    leftOut = list.all.filter { labels.contains($0.label) }
+  }
+
+  func isSuperuser() throws -> Bool { try has("pg_roles WHERE rolname = current_user AND rolsuper") }
+
   func newSession() throws -> MigratedDatabase { try MigratedDatabase(side, address) }
   func close() { connection.close() }
 
   /// Returns the rows of the last statement. A null is an empty string.
   @discardableResult func query(_ sql: String, _ parameters: String...) throws -> [[String]] {
-    do {
-      return try connection.query(sql, parameters).map { row in row.map { $0 ?? "" } }
-    } catch var error as PGError {
+    try namingServer { try connection.query(sql, parameters).map { row in row.map { $0 ?? "" } } }
+  }
+
+  private func namingServer<Result>(_ body: () throws -> Result) throws -> Result {
+    do { return try body() } catch var error as PGError {
       error.message = "\(side.rawValue): \(error.message)"
       throw error
     }
@@ -97,11 +122,18 @@ final class MigratedDatabase {
   func value(_ sql: String) throws -> String { try column(sql).first ?? "" }
   /// Returns whether there is a row in `rows`, which is the text after FROM.
   func has(_ rows: String) throws -> Bool { try !query("SELECT 1 FROM \(rows) LIMIT 1").isEmpty }
-  func nextCopiedRow() throws -> UnsafeRawBufferPointer? { try connection.nextCopyData() }
+  func nextCopiedRow() throws -> UnsafeRawBufferPointer? { try namingServer(connection.nextCopyData) }
+  func sendCopiedRows(_ rows: [UInt8]) throws { try namingServer { try connection.sendCopyData(rows) } }
+  func endCopy(failure: String? = nil) throws { try namingServer { try connection.endCopy(failing: failure) } }
 
   /// Returns the quoted and qualified names of the application's relations that satisfy a condition on `c`, in order.
   func relations(where condition: String) throws -> [String] {
-    try query("SELECT n.nspname, c.relname FROM \(Self.relations) AND \(condition)").map(Self.qualifiedName).sorted()
+    try query("SELECT n.nspname, c.relname FROM \(relations) AND \(condition)").map(Self.qualifiedName).sorted()
+  }
+
+  /// Like `relations(where:)`, but returns labels such as `TABLE public.orders`.
+  func tableLabels(where condition: String) throws -> [String] {
+    try column("SELECT format('TABLE %s.%s', n.nspname, c.relname) FROM \(relations) AND \(condition) ORDER BY 1")
   }
 
   /// Joins the first two values of a row. The servers' own quoting depends on their versions.
@@ -111,14 +143,14 @@ final class MigratedDatabase {
 
   /// Runs statements that lock `table`, as one transaction. The application queues behind a waiting lock, so each attempt is short.
   func queryLocking(_ table: String, _ sql: String, commits: Bool = true) throws {
+    var waitMilliseconds = Self.lockWaitMilliseconds
     for _ in 0..<60 {
       do {
-        try query("BEGIN; SET LOCAL lock_timeout = '500ms'; \(sql)" + (commits ? "; COMMIT" : ""))
+        try query("BEGIN; SET LOCAL lock_timeout = \(waitMilliseconds); \(sql)" + (commits ? "; COMMIT" : ""))
         return
       } catch let error as PGError where error.code == "55P03" {
         try query("ROLLBACK")
-        // An autovacuum worker would yield only after `deadlock_timeout`.
-        if side == .source { try cancelAutovacuum(of: table) }
+        if side == .source { waitMilliseconds = try Self.lockWaitMilliseconds + displaceAutovacuum(of: table) }
         usleep(500_000)
       }
     }
@@ -127,13 +159,28 @@ final class MigratedDatabase {
       next: "End the long transactions that pg_locks shows for it, and run this command again.")
   }
 
-  private func cancelAutovacuum(of table: String) throws {
-    try query(
+  /// An autovacuum worker yields to a session that has waited for `deadlock_timeout`. A superuser cancels it instead. Returns how
+  /// many milliseconds longer the next attempt has to wait.
+  private func displaceAutovacuum(of table: String) throws -> Int {
+    let holders = """
+      pg_locks JOIN pg_stat_activity USING (pid)
+      WHERE relation = to_regclass($1) AND datname = current_database() AND usesysid IS NULL AND query NOT LIKE '%wraparound)'
       """
-      SELECT pg_cancel_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
-      WHERE relation = to_regclass($1) AND datname = current_database() AND backend_type = 'autovacuum worker'
-        AND query NOT LIKE '%wraparound)'
-      """, table)
+    guard try isSuperuser() else {
+      let rows = try query(
+        "SELECT setting FROM pg_settings WHERE name = 'deadlock_timeout' AND EXISTS (SELECT FROM \(holders))", table)
+      return rows.first.flatMap { Int($0[0]) } ?? 0
+    }
+    try query("SELECT pg_cancel_backend(pid) FROM \(holders) AND backend_type = 'autovacuum worker'", table)
+    return 0
+  }
+
+  /// Ends a session, and returns false if this user may not.
+  @discardableResult func terminate(session pid: String) throws -> Bool {
+    do { try query("SELECT pg_terminate_backend($1)", pid) } catch let error as PGError where error.code == "42501" {
+      return false
+    }
+    return true
   }
 
   /// Makes the statements of `body` fail after a time of `Monotonic`. The session is unusable if that happens.

@@ -4,10 +4,11 @@
 //             start               cutover            cutover              cutover
 //     (none) ──────▶ following ◀─────────▶ draining ────────▶ switched ────────▶ complete ──▶ returned
 //                                                                                     abort
-// - `Preflight`, `SchemaDump`, `RoleDefinitions` and `SchemaLoader` check and copy the definitions.
-// - `PublishedTables`, `ReplicationLink`, `WriteFence` and `SequenceCopier` work in both directions.
-// - `WayBack` checks PostgreSQL as a subscriber.
-// - `FirstCopy`, `Verification`, `Cutover` and `Teardown` are the steps.
+// - Steps/: `Rehearsal`, `FirstCopy`, `Verification`, `Cutover` and `Teardown`.
+// - Definitions/: reads the roles and the schema, leaves out what the `Selection` excludes, and loads the rest.
+// - Checks/: predicts the failures of the replication, of the copy and of routines, and finds text that sorts differently.
+// - Rows/: compares the rows, and looks after what replication does not carry.
+// - Replication/: the publication, the slot, the subscription and the fence, which work in both directions.
 //
 // # Invariants
 //
@@ -15,6 +16,8 @@
 // 2. The source's fence opens and closes in the transaction that records the phase.
 // 3. Rows flow back only once the forward slot is gone, and from a slot that is newer than the last row that came forward.
 // 4. No message contains a statement or a connection string, because these can contain passwords.
+// 5. Writes move to the other database only after a comparison of each table, since which its `TableVersions` have not changed.
+// 6. The source's user needs no more than `REPLICATION`, `CREATE` on the database, and ownership of the migrated tables.
 
 import FSAdmin
 import FSPGClient
@@ -34,14 +37,14 @@ package struct Migration {
 
   package init(_ options: MigrationOptions) { self.options = options }
 
-  /// Prints all obstacles, and throws if one of them prevents the migration.
-  package func check() throws(CommandError) {
-    try run { try FirstCopy(source: $0, options: options).rehearse() }
+  /// Prints all obstacles, and throws if one of them prevents the migration. It tries `samplePercent` of the rows.
+  package func check(samplePercent: Double) throws(CommandError) {
+    try run { try Rehearsal(source: $0, options: options).run(samplePercent: samplePercent) }
   }
 
-  /// Returns once all rows are copied and the target follows the source.
-  package func start() throws(CommandError) {
-    try run { try FirstCopy(source: $0, options: options).run() }
+  /// Returns once all rows are copied and the target follows the source. The patterns name tables whose copies to replace.
+  package func start(copyingAgain patterns: [String]) throws(CommandError) {
+    try run { try FirstCopy(source: $0, options: options).run(copyingAgain: patterns) }
   }
 
   /// Prints the state, and throws `.degraded` if the migration needs attention.
@@ -49,9 +52,9 @@ package struct Migration {
     try run(reconnects: false) { try MigrationStatus(StartedMigration($0, options)).print(asJSON: asJSON) }
   }
 
-  /// Compares all tables, and throws if one differs.
-  package func verify() throws(CommandError) {
-    try run { try Verification(migration: StartedMigration($0, options)).run() }
+  /// Compares the tables that the patterns name, or all. Throws if one differs.
+  package func verify(tables patterns: [String]) throws(CommandError) {
+    try run { try Verification(migration: StartedMigration($0, options)).run(tables: patterns) }
   }
 
   /// Makes the target the database that takes the writes.

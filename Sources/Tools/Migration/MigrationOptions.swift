@@ -10,8 +10,12 @@ package struct MigrationOptions {
   package var targetForSource: PGConnectionString?
   /// The path of pg_dump, or nil to search for it.
   package var dumpProgram: String?
-  /// The labels of the definitions to leave out.
-  package var skipped: [String] = []
+  /// For `check` and `start`.
+  package var selection = Selection()
+  /// Patterns for the labels of the routines that may fail, and of the generated columns that may differ.
+  package var accepted: [String] = []
+  /// Whether a cutover omits the tables that `verify` has found equal since their last schema change.
+  package var trustsVerification = false
   /// How long a step may hold up the application's writes.
   package var pauseSecondsMax = defaultPauseSeconds
 
@@ -21,4 +25,6 @@ package struct MigrationOptions {
     self.source = source
     self.target = target
   }
+
+  func accepts(_ label: String) -> Bool { accepted.contains { label.matches(pattern: $0) } }
 }

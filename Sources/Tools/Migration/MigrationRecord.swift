@@ -27,6 +27,8 @@ struct MigrationRecord: Codable {
   var phase = Phase.following
   /// The former `REPLICA IDENTITY` clauses of this database's tables that were given `FULL`, by their OIDs.
   var identities: [String: String] = [:]
+  /// Nil for everything. Only that of the source's record counts.
+  var selection: Selection?
 
   static func origin(of source: MigratedDatabase) throws -> String {
     try source.value(
@@ -36,14 +38,19 @@ struct MigrationRecord: Codable {
   static func read(from database: MigratedDatabase) throws -> MigrationRecord? {
     let rows = try database.query(
       """
-      SELECT obj_description(n.oid, 'pg_namespace'), r.rolsuper FROM pg_namespace n JOIN pg_roles r ON r.oid = n.nspowner
-      WHERE n.nspname = '\(schema)'
+      SELECT obj_description(n.oid, 'pg_namespace'), r.rolsuper OR pg_has_role(r.oid, current_user, 'MEMBER'), r.rolname
+      FROM pg_namespace n JOIN pg_roles r ON r.oid = n.nspowner WHERE n.nspname = '\(schema)'
       """)
     guard let row = rows.first else { return nil }
-    // Parts of the record are run as SQL, so only a superuser may have written it.
-    guard row[1] == "t", let record = try? JSONDecoder().decode(Self.self, from: Data(row[0].utf8)) else {
+    guard let record = try? JSONDecoder().decode(Self.self, from: Data(row[0].utf8)) else {
       throw CommandError.usage(
         "the schema \(schema) in \(database.side.rawValue) was not made by a migration", next: "Rename or drop it.")
+    }
+    // Parts of the record are run as SQL, so its author must have all the rights of this user.
+    guard row[1] == "t" else {
+      throw CommandError.usage(
+        Pretty.printable("the migration in \(database.side.rawValue) belongs to the role \(row[2])"),
+        next: "Connect as that role.")
     }
     return record
   }
@@ -76,6 +83,8 @@ struct StartedMigration {
           ? "Correct --target, unless `abort --keep filestore` has ended the migration."
           : "Correct --target, or run `fscluster migrate abort`.")
     }
+    try source.select(record.selection ?? Selection())
+    try target.select(source.selection, like: source)
   }
 
   var forward: ReplicationLink { ReplicationLink(name: record.name, publisher: source, subscriber: target) }

@@ -31,9 +31,9 @@ enum RoutineCheckFunction {
       }
       return try call.session.routines.check(routine, at: nil)
     }
-    let table = catalog.relation(OID(truncatingIfNeeded: relation.int))?.asTable
-    let triggers: [TriggerDescriptor] = table?.triggers.filter { $0.function == routine.oid } ?? []
-    guard let table, !triggers.isEmpty else {
+    let found = catalog.relation(OID(truncatingIfNeeded: relation.int))
+    let triggers: [TriggerDescriptor] = found?.triggers.filter { $0.function == routine.oid } ?? []
+    guard let table = found?.asTable, !triggers.isEmpty else {
       throw SQLError.invalidParameter("relation \(relation.int) has no trigger that calls \"\(routine.name)\"")
     }
     return try triggers.flatMap { (trigger: TriggerDescriptor) -> [RoutineFinding] in

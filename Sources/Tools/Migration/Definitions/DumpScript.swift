@@ -1,11 +1,24 @@
 /// The statements that define one object.
 struct ObjectDefinition {
+  enum Subject {
+    case object(CatalogAddress)
+    /// The definition only adds to an object, as its privileges and its comment do.
+    case property(of: CatalogAddress)
+    /// The same for a built-in object or a member of an extension.
+    case propertyOfUndumpedObject
+    case none
+  }
+
   /// The kind and the name, such as `TABLE public.orders`. Reports show it, and `--skip` takes it.
   let label: String
+  var kind = ""
+  var subject = Subject.none
+  /// Whether the application gets the same answers without it, so that a rejection is only a note.
+  var isAdvisory = false
   var statements: [String] = []
 }
 
-/// Splits the output of pg_dump 15 to 18 into definitions, and adapts them to the dialect of PostgreSQL 15.
+/// Splits the output of `pg_dump --verbose` 13 to 18 into definitions, and adapts them to the dialect of PostgreSQL 15.
 ///
 /// A parser of version 15 would reject a whole script for one newer statement, so this works on tokens. It relies on pg_dump's style:
 /// keywords are in upper case, a name with capitals is quoted, and a quote within a string is doubled.
@@ -24,9 +37,10 @@ struct DumpScript {
   static func definitions(in bytes: [UInt8]) -> [ObjectDefinition] {
     var script = DumpScript(bytes: bytes)
     var definitions = [ObjectDefinition(label: preamble)]
+    var headers = HeaderReader()
     while let token = script.nextToken() {
-      if token.text.hasPrefix("-- Name: ") {
-        definitions.append(ObjectDefinition(label: label(ofHeader: token.text)))
+      if let definition = headers.read(token.text) {
+        definitions.append(definition)
       } else if !token.text.hasPrefix("--"), !token.text.hasPrefix("\\") {
         let tokens = adapt(script.statement(startingWith: token.text))
         // This only selects a storage engine, and follows whichever object precedes the first table.
@@ -38,13 +52,6 @@ struct DumpScript {
   }
 
   private init(bytes: [UInt8]) { self.bytes = bytes }
-
-  /// Reads `-- Name: orders; Type: TABLE; Schema: public; Owner: ann`.
-  private static func label(ofHeader header: String) -> String {
-    let fields: [Substring] = header.split(separator: ";").map { $0.drop { $0 != ":" }.dropFirst(2) }
-    guard fields.count == 4 else { return String(header.dropFirst(3)) }
-    return "\(fields[1]) " + (fields[2] == "-" ? "" : "\(fields[2]).") + fields[0]
-  }
 
   /// Reads up to the semicolon that is neither in parentheses nor in the body of a routine.
   private mutating func statement(startingWith first: String) -> [Token] {
@@ -138,5 +145,39 @@ struct DumpScript {
     guard after.first?.text == "," else { return [] }
     after[0].text = " "
     return before + after
+  }
+}
+
+/// Reads the comments that precede each definition:
+///
+///     -- TOC entry 3301 (class 0 OID 0)
+///     -- Dependencies: 215
+///     -- Name: TABLE orders; Type: ACL; Schema: public; Owner: ann
+///
+/// Only an entry without an address of its own lists dependencies. The first is the entry of the object that it describes.
+private struct HeaderReader {
+  /// By the number of the entry.
+  private var addresses: [Substring: CatalogAddress] = [:]
+  private var subject = ObjectDefinition.Subject.none
+
+  /// Returns an empty definition if the text is the last line of a header.
+  mutating func read(_ text: String) -> ObjectDefinition? {
+    guard text.hasPrefix("-- ") else { return nil }
+    let numbers = text.split { !$0.isNumber }
+    if text.hasPrefix("-- TOC entry "), numbers.count == 3 {
+      let address = numbers[1] == "0" ? nil : CatalogAddress(catalog: String(numbers[1]), oid: String(numbers[2]))
+      addresses[numbers[0]] = address
+      subject = address.map { .object($0) } ?? .none
+    } else if text.hasPrefix("-- Dependencies: "), case .none = subject, let first = numbers.first {
+      subject = addresses[first].map { .property(of: $0) } ?? .propertyOfUndumpedObject
+    }
+    guard text.hasPrefix("-- Name: ") else { return nil }
+    defer { subject = .none }
+    let fields: [Substring] = text.split(separator: ";").map { $0.drop { $0 != ":" }.dropFirst(2) }
+    guard fields.count == 4 else { return ObjectDefinition(label: String(text.dropFirst(3)), subject: subject) }
+    let kind = String(fields[1])
+    return ObjectDefinition(
+      label: "\(kind) " + (fields[2] == "-" ? "" : "\(fields[2]).") + fields[0], kind: kind, subject: subject,
+      isAdvisory: kind == "STATISTICS" || kind == "COMMENT")
   }
 }

@@ -9,32 +9,50 @@ struct SchemaLoader {
   let options: MigrationOptions
   let preflight: Preflight
 
-  /// Reports to `preflight`, and leaves the transaction open. Returns the record that it has stored.
-  @discardableResult func load(_ dump: [ObjectDefinition]) throws -> MigrationRecord {
-    let record = MigrationRecord(origin: try MigrationRecord.origin(of: source))
+  /// Without these kinds, rows would be lost, be stored with other values, or be seen by other users. So none is left out unasked.
+  private static let indispensable: Set<String> = ["TABLE", "DEFAULT", "POLICY"]
+  private static let privileges: Set<String> = ["ACL", "DEFAULT ACL", "MEMBERSHIP", "SETTING"]
+
+  /// Reports to `preflight`, and leaves the transaction open. Returns the record that it has stored, and the definitions that the
+  /// target has accepted.
+  func load(_ dump: [ObjectDefinition]) throws -> (record: MigrationRecord, loaded: [ObjectDefinition]) {
+    var record = MigrationRecord(origin: try MigrationRecord.origin(of: source))
+    record.selection = options.selection.isEverything ? nil : options.selection
     let roles = try RoleDefinitions(source, targetName: target.value("SELECT current_database()"))
     let existing = Set(try target.column("SELECT rolname FROM pg_roles"))
     let superusers = Set(try target.column("SELECT rolname FROM pg_roles WHERE rolsuper"))
-    try preflight.checkRoles(existing: existing, superusers: superusers, skipped: options.skipped)
+    try preflight.checkRoles(existing: existing, superusers: superusers)
+    try preflight.checkSkipped(among: roles.definitions() + dump)
     try checkConnection(name: record.name)
-    let all = roles.definitions() + dump
-    for label in options.skipped {
-      if !all.contains(where: { $0.label == label }) {
-        preflight.problem(label, "--skip names no object of the source.")
-      } else if label.hasPrefix("TABLE ") || label.hasPrefix("SEQUENCE ") {
-        preflight.problem(label, "Tables and sequences cannot be skipped.")
+    var omissions = try Omissions(source, dump)
+    try target.query("BEGIN; \(record.createStatements)")
+    try SchemaDigests(omissions.wanted(roles.definitions() + dump)).store(in: target)
+    let all = try roles.definitions(except: existing) + placement() + dump
+    var loaded: [ObjectDefinition] = []
+    for (number, definition) in all.enumerated() {
+      if number > 0, number.isMultiple(of: 200) { Console.note("\(number) of \(all.count) definitions loaded") }
+      if let reason = omissions.reason(for: definition) {
+        report(definition, omittedFor: reason)
+      } else if let created = try create(definition) {
+        loaded.append(created)
+      } else {
+        omissions.omit(definition)
       }
     }
-    try target.query("BEGIN; \(record.createStatements)")
-    try SchemaDigests(all).store(in: target)
-    let wanted = try (roles.definitions(except: existing) + placement() + dump).filter {
-      !options.skipped.contains($0.label)
+    try RoutineCheck(source: source, target: target, preflight: preflight).run(on: loaded)
+    return (record, loaded)
+  }
+
+  /// Commits the definitions that a trial needs. Roles belong to the whole cluster, so it creates none, and owns all objects itself.
+  func commitWithoutRoles(_ loaded: [ObjectDefinition]) throws {
+    let needless = Self.privileges.union(["ROLE", "DATABASE", "POLICY", "ROW SECURITY", "COMMENT"])
+    // Other users must not call a SECURITY DEFINER routine that has this owner.
+    try target.query("BEGIN; ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC")
+    for definition in loaded where !needless.contains(definition.kind) || definition.label.hasSuffix(" of the database")
+    {
+      _ = try attempt(definition.statements.filter { !($0.hasPrefix("ALTER ") && $0.contains(" OWNER TO ")) })
     }
-    for (number, definition) in wanted.enumerated() {
-      if number > 0, number.isMultiple(of: 200) { Console.note("\(number) of \(wanted.count) definitions loaded") }
-      try create(definition)
-    }
-    return record
+    try target.query("COMMIT")
   }
 
   /// The settings that are copied to the target database apply only to its later sessions, but these two must place the tables that
@@ -45,18 +63,63 @@ struct SchemaLoader {
       SELECT format('SETTING %s of the database', name), format('SET LOCAL %s = %L', name, current_setting(name, true))
       FROM unnest(ARRAY['filestore.shard_by', 'filestore.max_groups']) name WHERE current_setting(name, true) <> ''
       """)
-    return rows.map { ObjectDefinition(label: $0[0], statements: [$0[1]]) }
+    return rows.map { ObjectDefinition(label: $0[0], kind: "SETTING", statements: [$0[1]]) }
   }
 
-  private func create(_ definition: ObjectDefinition) throws {
+  private func report(_ definition: ObjectDefinition, omittedFor reason: Omissions.Reason) {
+    switch reason {
+    case .needs(let other) where Self.indispensable.contains(definition.kind):
+      preflight.problem(definition.label, "It depends on \(other), which is not copied. Change it, or skip it too.")
+    case .needs(let other): preflight.note(definition.label, "It is left out with \(other), on which it depends.")
+    case .expected where Omissions.administrativeExtensions.contains(definition.label):
+      preflight.note(definition.label, "It is left out, because it serves only to administer PostgreSQL.")
+    case .expected: break
+    }
+  }
+
+  /// Returns what is left of the definition without its dispensable statements, or nil if the target rejects it.
+  private func create(_ original: ObjectDefinition) throws -> ObjectDefinition? {
+    var definition = original
+    while let (position, error) = try attempt(definition.statements) {
+      let statement = definition.statements.remove(at: position)
+      let cause = "\(error.description) [\(error.code)]"
+      if Self.privileges.contains(definition.kind), namesSkippedRole(error) { continue }
+      if case .propertyOfUndumpedObject = definition.subject, definition.kind == "ACL" || definition.kind == "COMMENT" {
+        // The object is a member of an extension, or a built-in one. A missing GRANT lets nobody do more.
+        if ["42P01", "42883", "42704", "3F000"].contains(error.code) { continue }
+        definition.isAdvisory = !statement.hasPrefix("REVOKE")
+      }
+      guard definition.isAdvisory || statement.hasPrefix("ALTER INDEX") && statement.contains(" SET STATISTICS ") else {
+        preflight.problem(definition.label, cause)
+        return nil
+      }
+      if definition.kind == "INDEX" {
+        preflight.note(definition.label, "Its target for statistics is left out.")
+      } else {
+        preflight.note(definition.label, "It is left out. \(cause)")
+        if definition.kind != "ACL" { return nil }
+      }
+    }
+    return definition
+  }
+
+  private func namesSkippedRole(_ error: PGError) -> Bool {
+    let parts = error.message.split(separator: "\"")
+    return error.code == "42704" && parts.count == 3 && parts[0].hasSuffix("role ")
+      && source.selection.skips("ROLE \(parts[1])")
+  }
+
+  /// Runs all statements or none. Returns the position of the one that has failed.
+  private func attempt(_ statements: [String]) throws -> (position: Int, error: PGError)? {
     try target.query("SAVEPOINT definition")
-    do {
-      for statement in definition.statements { try target.query(statement) }
-    } catch let error as PGError where !error.isTransient {
-      preflight.problem(definition.label, "\(error.description) [\(error.code)]")
-      try target.query("ROLLBACK TO definition")
+    for (position, statement) in statements.enumerated() {
+      do { try target.query(statement) } catch let error as PGError where !error.isTransient {
+        try target.query("ROLLBACK TO definition; RELEASE definition")
+        return (position, error)
+      }
     }
     try target.query("RELEASE definition")
+    return nil
   }
 
   private func checkConnection(name: String) throws {

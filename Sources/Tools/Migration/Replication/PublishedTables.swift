@@ -1,7 +1,7 @@
 import FSAdmin
 import FSPGClient
 
-/// The publication of all tables of a database. It lists them, so that a new table without a key stays writable.
+/// The publication of the migrated tables of a database. It lists them, so that a new table without a key stays writable.
 struct PublishedTables {
   let database: MigratedDatabase
   let name: String
@@ -15,12 +15,19 @@ struct PublishedTables {
         SELECT 1 FROM pg_attribute a WHERE a.attrelid = i.indrelid AND a.attnum = ANY (i.indkey) AND a.attgenerated IN ('s', 'v')))
     """
 
+  private var members: String {
+    "SELECT r.prrelid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid WHERE p.pubname = '\(name)'"
+  }
+
   func missingTables() throws -> [String] {
-    try database.relations(
-      where: """
-        c.relkind = 'r' AND c.oid NOT IN (
-          SELECT r.prrelid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid WHERE p.pubname = '\(name)')
-        """)
+    try database.relations(where: "c.relkind = 'r' AND c.oid NOT IN (\(members))")
+  }
+
+  /// Removes those of the tables that are published.
+  func withdraw(_ tables: [ListedRelation]) throws {
+    let published = Set(try database.column(members))
+    let names: [String] = tables.filter { published.contains($0.oid) }.map { "ONLY " + $0.quotedName }
+    if !names.isEmpty { try database.query("ALTER PUBLICATION \(name) DROP TABLE \(names.joined(separator: ", "))") }
   }
 
   /// Creates or completes the publication. Tables without a key first get the identity FULL, or their updates would fail.
@@ -32,7 +39,7 @@ struct PublishedTables {
       """
       SELECT n.nspname, c.relname, c.oid, c.relreplident,
         (SELECT x.relname FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid WHERE i.indrelid = c.oid AND i.indisreplident)
-      FROM \(MigratedDatabase.relations) AND c.relreplident <> 'f' AND \(Self.lacksKey)
+      FROM \(database.relations) AND c.relreplident <> 'f' AND \(Self.lacksKey)
       """)
     for row in keyless {
       let table = MigratedDatabase.qualifiedName(row)

@@ -18,7 +18,9 @@ struct MigrationSlot {
       do {
         try database.query("SELECT pg_drop_replication_slot('\(name)')")
       } catch let error as PGError where error.code == "55006" && Monotonic.now() < deadline {
-        try database.query("SELECT pg_terminate_backend(active_pid) FROM \(row)")
+        for pid in try database.column("SELECT active_pid FROM \(row) AND active") {
+          try database.terminate(session: pid)
+        }
         usleep(20_000)
       }
     }
@@ -36,21 +38,16 @@ struct MigrationSubscription {
 
   /// Creates the subscription disabled, which tests the connection. Only the target copies the existing rows.
   func create(connectionLiteral: String) throws {
-    if database.side == .source {
-      // PostgreSQL would record the statement with its password.
-      try database.query(
-        """
-        SET log_statement = none; SET log_min_error_statement = panic; SET log_min_duration_statement = -1;
-        SET log_min_duration_sample = -1; SET log_transaction_sample_rate = 0; SET track_activities = off;
-        SET pg_stat_statements.track_utility = off; SET pgaudit.log = none
-        """)
-    }
+    let statement = """
+      CREATE SUBSCRIPTION \(name) CONNECTION \(connectionLiteral) PUBLICATION \(name)
+      WITH (create_slot = false, enabled = false, copy_data = \(database.side == .target))
+      """
     do {
-      try database.query(
-        """
-        CREATE SUBSCRIPTION \(name) CONNECTION \(connectionLiteral) PUBLICATION \(name)
-        WITH (create_slot = false, enabled = false, copy_data = \(database.side == .target))
-        """)
+      if database.side == .source { try runUnlogged(statement) } else { try database.query(statement) }
+    } catch let error as PGError where error.code == "42501" && database.side == .source {
+      throw CommandError.failed(
+        Pretty.printable(error.description),
+        next: "Replicating back needs a superuser, or from PostgreSQL 16 on a member of pg_create_subscription.")
     } catch let error as PGError where !error.code.hasPrefix("40") {
       // An error of the connection between the servers has the same code as the loss of this session.
       try database.query("")
@@ -59,6 +56,29 @@ struct MigrationSubscription {
         Pretty.printable(error.description),
         next: (error.hint.map { $0 + " " } ?? "") + "\(option) sets the options of this connection.")
     }
+  }
+
+  /// PostgreSQL would record a statement with its password. A superuser can prevent that. For other users, the statement is passed as
+  /// a parameter, which is logged only if all statements are. The handler keeps it out of the context of an error.
+  private func runUnlogged(_ statement: String) throws {
+    for setting in [
+      "log_statement = none", "log_min_error_statement = panic", "log_min_duration_statement = -1",
+      "log_min_duration_sample = -1", "log_transaction_sample_rate = 0", "track_activities = off",
+      "pg_stat_statements.track_utility = off", "pgaudit.log = none",
+    ] {
+      do { try database.query("SET \(setting)") } catch let error as PGError where error.code == "42501" {}
+    }
+    if try database.value("SHOW log_statement") == "all" || database.value("SHOW log_min_duration_statement") == "0" {
+      Console.note(
+        "PostgreSQL logs all statements, and so FileStore's password. Change that password after the migration.")
+    }
+    try database.query("SELECT set_config('filestore.statement', $1, false) IS NULL", statement)
+    try database.query(
+      """
+      DO $$ BEGIN EXECUTE current_setting('filestore.statement');
+      EXCEPTION WHEN OTHERS THEN RAISE EXCEPTION USING ERRCODE = SQLSTATE, MESSAGE = SQLERRM; END $$;
+      RESET filestore.statement
+      """)
   }
 
   /// Drops the subscription if it exists, without connecting to the publisher.
@@ -85,13 +105,18 @@ struct ReplicationLink {
   var slot: MigrationSlot { MigrationSlot(database: publisher, name: name) }
   var subscription: MigrationSubscription { MigrationSubscription(database: subscriber, name: name) }
 
+  /// Returns the subscriber's tables that the subscription has, and whose rows `r` of `pg_subscription_rel` satisfy a condition.
+  func subscribedTables(where condition: String = "true") throws -> [String] {
+    try subscriber.relations(
+      where: """
+        c.oid IN (SELECT r.srrelid FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid
+          WHERE s.subname = '\(name)' AND \(condition))
+        """)
+  }
+
   /// A subscriber ignores the changes of a table that was published after its last refresh.
   func coversAllTables() throws -> Bool {
-    let subscribed = try subscriber.relations(
-      where: """
-        c.oid IN (SELECT r.srrelid FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid WHERE s.subname = '\(name)')
-        """)
-    return try subscribed == publisher.relations(where: "c.relkind = 'r'") && tables.missingTables().isEmpty
+    try subscribedTables() == publisher.relations(where: "c.relkind = 'r'") && tables.missingTables().isEmpty
   }
 
   func remove() throws {
@@ -126,7 +151,7 @@ struct ReplicationLink {
         confirmedAt = Monotonic.now()
         errorsAtConfirmation = try wayBack?.errorCount() ?? 0
       } else if let wayBack, Monotonic.now() - confirmedAt > Self.failingSecondsMax,
-        try wayBack.errorCount() > errorsAtConfirmation + 1
+        try wayBack.errorCount().map({ $0 > errorsAtConfirmation + 1 }) ?? true
       {
         try wayBack.requireWorker()
       }

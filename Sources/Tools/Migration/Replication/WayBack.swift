@@ -11,6 +11,16 @@ struct WayBack {
   /// How long a worker must survive before its subscription counts as recovered.
   private static let probationSeconds: UInt32 = 2
 
+  /// Whether the user has one of the usual rights to create a subscription. Managed services give it to their administrators' roles.
+  static func maySubscribe(_ source: MigratedDatabase) throws -> Bool {
+    try source.isSuperuser()
+      || source.has(
+        """
+        pg_roles WHERE pg_has_role(oid, 'USAGE')
+        AND rolname IN ('pg_create_subscription', 'rds_superuser', 'cloudsqlsuperuser', 'azure_pg_admin')
+        """)
+  }
+
   /// Returns the tables in which PostgreSQL could not find the row of an update or a delete.
   static func obstacles(in source: MigratedDatabase) throws -> [(table: String, cause: String)] {
     let keyed = "SELECT indrelid FROM pg_index WHERE indimmediate AND (indisprimary OR indisreplident)"
@@ -31,11 +41,11 @@ struct WayBack {
     return found
   }
 
-  /// Returns the number of errors that have ended a worker, including lost connections.
-  func errorCount() throws -> Int {
-    try Int(
-      link.subscriber.value("SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subname = '\(link.name)'"))
-      ?? 0
+  /// Returns the number of errors that have ended a worker, including lost connections. Versions before 15 do not count them.
+  func errorCount() throws -> Int? {
+    guard link.subscriber.majorVersion >= 15 else { return nil }
+    let count = "SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subname = '\(link.name)'"
+    return try Int(link.subscriber.value(count)) ?? 0
   }
 
   private var notFollowing: CommandError {
@@ -60,7 +70,7 @@ struct WayBack {
     let worker = "SELECT pid FROM pg_stat_subscription WHERE subname = '\(link.name)' AND relid IS NULL"
     let pid = try link.subscriber.value(worker)
     guard !pid.isEmpty else { throw notFollowing }
-    guard try errorCount() > 0 else { return }
+    guard try errorCount() != 0 else { return }
     sleep(Self.probationSeconds)
     guard try link.subscriber.value(worker) == pid else { throw notFollowing }
   }
@@ -76,11 +86,7 @@ struct WayBack {
           ALTER SUBSCRIPTION \(link.name) REFRESH PUBLICATION in PostgreSQL.
           """)
     }
-    let copying = try link.subscriber.relations(
-      where: """
-        c.oid IN (SELECT r.srrelid FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid
-          WHERE s.subname = '\(link.name)' AND r.srsubstate NOT IN ('s', 'r'))
-        """)
+    let copying = try link.subscribedTables(where: "r.srsubstate NOT IN ('s', 'r')")
     guard let table = copying.first else { return }
     throw CommandError.usage(
       "PostgreSQL has not finished copying \(Pretty.printable(table))",

@@ -1,7 +1,7 @@
 import FSAdmin
 import Glibc
 
-/// Rejects all writes to the tables of a database, also those of superusers and of open sessions, while reads continue.
+/// Rejects all writes to the migrated tables of a database, also those of superusers and of open sessions, while reads continue.
 ///
 /// Every table has a statement trigger that calls one function. The triggers are installed one by one while that function does
 /// nothing. Replacing it then closes all tables at once and locks none, so it cannot deadlock with the application.
@@ -37,14 +37,20 @@ struct WriteFence {
   func install(isOpen: Bool) throws {
     try database.query(statement(isOpen: isOpen))
     let isActive = "c.oid IN (SELECT tgrelid FROM pg_trigger WHERE tgname = '\(Self.trigger)' AND tgenabled = 'A')"
+    let installed = Set(try database.relations(where: Self.isInstalled))
     for table in try database.relations(where: "c.relkind IN ('r', 'p') AND NOT \(isActive)") {
+      let creation = """
+        CREATE TRIGGER \(Self.trigger) BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON \(table)
+        FOR EACH STATEMENT EXECUTE FUNCTION \(Self.function);
+        """
       try database.queryLocking(
         table,
-        """
-        CREATE OR REPLACE TRIGGER \(Self.trigger) BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON \(table)
-        FOR EACH STATEMENT EXECUTE FUNCTION \(Self.function);
-        ALTER TABLE ONLY \(table) ENABLE ALWAYS TRIGGER \(Self.trigger)
-        """)
+        (installed.contains(table) ? "" : creation) + "ALTER TABLE ONLY \(table) ENABLE ALWAYS TRIGGER \(Self.trigger)")
+    }
+    // A table may have been left out since an earlier attempt.
+    let fenced = Set(try database.column("SELECT c.oid FROM pg_class c WHERE \(Self.isInstalled)"))
+    for table in database.leftOut where fenced.contains(table.oid) {
+      try database.queryLocking(table.quotedName, "DROP TRIGGER \(Self.trigger) ON \(table.quotedName)")
     }
   }
 
@@ -65,8 +71,13 @@ struct WriteFence {
     let writers = try database.column("SELECT DISTINCT virtualtransaction FROM \(locks)").joined(separator: ",")
     let remaining = "\(locks) AND pid IS NOT NULL AND virtualtransaction = ANY ('{\(writers)}')"
     let graceEnd = Monotonic.now() + Self.graceSeconds
-    while try database.has(remaining) {
-      if Monotonic.now() > graceEnd { try database.query("SELECT pg_terminate_backend(pid) FROM \(remaining)") }
+    var protected: Set<String> = []
+    while case let sessions = try database.column("SELECT DISTINCT pid FROM \(remaining)"), !sessions.isEmpty {
+      for pid in sessions where Monotonic.now() > graceEnd && !protected.contains(pid) {
+        guard try !database.terminate(session: pid) else { continue }
+        protected.insert(pid)
+        Console.note("Waiting for the transaction of process \(pid), which this user may not end.")
+      }
       usleep(5000)
     }
     if try database.has("pg_prepared_xacts WHERE database = current_database()") {

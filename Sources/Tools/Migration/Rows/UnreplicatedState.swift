@@ -1,37 +1,6 @@
 import FSAdmin
 import FSPGClient
 
-/// The tables of a database, with the type of each column by its name.
-struct TableLayouts: Equatable {
-  private(set) var tables: [String: [String: String]] = [:]
-
-  init(_ database: MigratedDatabase) throws {
-    let rows = try database.query(
-      """
-      SELECT t.nspname, t.relname, a.attname, format_type(a.atttypid, a.atttypmod)
-      FROM (SELECT c.oid, n.nspname, c.relname FROM \(MigratedDatabase.relations) AND c.relkind = 'r') t
-      LEFT JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum > 0 AND NOT a.attisdropped
-      """)
-    for row in rows {
-      // Newer versions quote more names.
-      let type: String? = row[2].isEmpty ? nil : row[3].filter { $0 != "\"" }
-      tables[MigratedDatabase.qualifiedName(row), default: [:]][row[2]] = type
-    }
-  }
-
-  /// Returns the layouts that both databases have, or throws.
-  @discardableResult static func requireEqual(_ first: MigratedDatabase, _ second: MigratedDatabase) throws -> Self {
-    let one = try TableLayouts(first)
-    let other = try TableLayouts(second)
-    if one == other { return one }
-    let names = Set(one.tables.keys).union(other.tables.keys).filter { one.tables[$0] != other.tables[$0] }
-    throw CommandError.failed(
-      "these tables are missing or have other columns in one database: "
-        + Pretty.printable(names.sorted().joined(separator: ", ")),
-      next: "Make the same schema changes in both databases, and run this command again.")
-  }
-}
-
 /// Copies the values of sequences. A second call writes only those that have changed, which keeps the cutover's pause short.
 struct SequenceCopier {
   private let link: ReplicationLink
@@ -56,24 +25,37 @@ struct SequenceCopier {
 }
 
 enum MaterializedViews {
-  /// Refreshes the subscriber's views that the publisher has populated. `dump` has each view after those that it reads.
+  /// Refreshes the subscriber's views that the publisher has populated.
   static func refresh(_ link: ReplicationLink, inOrderOf dump: [ObjectDefinition]) throws {
-    let populated = try link.publisher.relations(where: "c.relkind = 'm' AND c.relispopulated")
-    var views: [(position: Int, name: String)] = []
-    for row in try link.subscriber.query("SELECT schemaname, matviewname FROM pg_matviews") {
-      let label = "MATERIALIZED VIEW \(row[0]).\(row[1])"
-      views.append((dump.lastIndex { $0.label == label } ?? dump.count, MigratedDatabase.qualifiedName(row)))
-    }
-    let allowViews = "SELECT set_config(name, '', true) FROM \(MigratedDatabase.viewRestriction);"
-    for view in views.sorted(by: <) where populated.contains(view.name) {
+    for view in try populated(in: link.publisher, alsoIn: link.subscriber, inOrderOf: dump) {
       Console.note("Refreshing \(Pretty.printable(view.name)).")
-      // The query runs as the view's owner, and can depend on the database's settings.
-      try link.subscriber.query(
-        """
-        BEGIN; \(link.subscriber.side == .source ? allowViews : "")
-        SET LOCAL search_path TO DEFAULT; SET LOCAL TimeZone TO DEFAULT; SET LOCAL row_security = on;
-        REFRESH MATERIALIZED VIEW \(view.name); COMMIT
-        """)
+      try refresh(view.name, in: link.subscriber)
     }
+  }
+
+  /// `dump` has each view after those that it reads.
+  static func populated(
+    in original: MigratedDatabase, alsoIn copy: MigratedDatabase, inOrderOf dump: [ObjectDefinition]
+  )
+    throws -> [(name: String, label: String)]
+  {
+    let populated = try original.relations(where: "c.relkind = 'm' AND c.relispopulated")
+    var views: [(position: Int, name: String, label: String)] = []
+    for row in try copy.query("SELECT schemaname, matviewname FROM pg_matviews") {
+      let label = "MATERIALIZED VIEW \(row[0]).\(row[1])"
+      views.append((dump.lastIndex { $0.label == label } ?? dump.count, MigratedDatabase.qualifiedName(row), label))
+    }
+    return views.sorted(by: <).filter { populated.contains($0.name) }.map { ($0.name, $0.label) }
+  }
+
+  static func refresh(_ view: String, in database: MigratedDatabase) throws {
+    let allowViews = "SELECT set_config(name, '', true) FROM \(MigratedDatabase.viewRestriction);"
+    // The query runs as the view's owner, and can depend on the database's settings.
+    try database.query(
+      """
+      BEGIN; \(database.side == .source ? allowViews : "")
+      SET LOCAL search_path TO DEFAULT; SET LOCAL TimeZone TO DEFAULT; SET LOCAL row_security = on;
+      REFRESH MATERIALIZED VIEW \(view); COMMIT
+      """)
   }
 }

@@ -14,10 +14,12 @@ struct Cutover {
     if !migration.isSwitched {
       // An interrupted cutover may have left the source closed.
       try migration.enter(.following)
-      let layouts = try prepare(acceptsSchemaChanges: acceptsSchemaChanges)
+      let dump = try prepare(acceptsSchemaChanges: acceptsSchemaChanges)
       try migration.backward.remove()
       if replicatesBack { try prepareBackwardLink() }
-      try switchWrites(layouts, replicatesBack: replicatesBack)
+      let versions = try Verification(migration: migration).run()
+      try MaterializedViews.refresh(migration.forward, inOrderOf: dump)
+      try switchWrites(versions, replicatesBack: replicatesBack)
     }
     Console.out("PostgreSQL rejects writes, and FileStore has all of them. Connect the application to FileStore now.")
     try migration.forward.remove()
@@ -32,13 +34,15 @@ struct Cutover {
     }
   }
 
-  private func prepare(acceptsSchemaChanges: Bool) throws -> TableLayouts {
+  /// Returns the source's definitions.
+  private func prepare(acceptsSchemaChanges: Bool) throws -> [ObjectDefinition] {
     let layouts = try TableLayouts.requireEqual(source, migration.target)
     try SubscriptionProgress(migration.forward).requireCopied(tables: layouts.tables.count)
-    try requireAllReplicated(layouts)
+    try requireAllReplicated()
     let dump = try SchemaDump(source, migration.options).definitions()
     let roles = try RoleDefinitions(source, targetName: migration.target.value("SELECT current_database()"))
-    let changes = try SchemaDigests(roles.definitions() + dump).changes(since: migration.target)
+    let changes = try SchemaDigests(Omissions(source, dump).wanted(roles.definitions() + dump)).changes(
+      since: migration.target)
     guard changes.isEmpty || acceptsSchemaChanges else {
       throw CommandError.failed(
         "these objects have changed in PostgreSQL since they were copied: "
@@ -46,18 +50,18 @@ struct Cutover {
         next: "Make the same changes in FileStore, and pass --accept-schema-changes.")
     }
     try migration.forward.drain()
-    try MaterializedViews.refresh(migration.forward, inOrderOf: dump)
-    return layouts
+    try SuspendedConstraints(target: migration.target).restoreOnTables()
+    return dump
   }
 
-  private func requireAllReplicated(_ layouts: TableLayouts) throws {
-    guard try TableLayouts(source) == layouts, try migration.forward.coversAllTables() else {
+  private func requireAllReplicated() throws {
+    guard try migration.forward.coversAllTables() else {
       throw CommandError.failed("the source has new or changed tables", next: "Run `fscluster migrate start` again.")
     }
     if try source.has(Preflight.foreignSubscriptions) {
       throw CommandError.failed("a subscription writes to the source", next: "Disable it, and run this command again.")
     }
-    if try source.has("pg_largeobject_metadata") {
+    if try source.has("pg_largeobject_metadata"), !source.selection.skips(Selection.largeObjects) {
       throw CommandError.failed("the source has large objects", next: "Move them to bytea columns, and unlink them.")
     }
   }
@@ -73,7 +77,7 @@ struct Cutover {
       connectionLiteral: migration.target.connectionLiteral(overriddenBy: migration.options.targetForSource))
   }
 
-  private mutating func switchWrites(_ layouts: TableLayouts, replicatesBack: Bool) throws {
+  private mutating func switchWrites(_ compared: TableVersions, replicatesBack: Bool) throws {
     let fence = WriteFence(database: source)
     try fence.install(isOpen: true)
     var sequences = SequenceCopier(migration.forward)
@@ -86,9 +90,11 @@ struct Cutover {
       try migration.enter(.draining)
       try migration.withPauseLimit {
         try fence.waitForWriters()
-        try requireAllReplicated(layouts)
+        try compared.requireCurrent(in: source)
+        try requireAllReplicated()
         try sequences.copy()
         try migration.forward.drain()
+        try SuspendedConstraints(target: migration.target).restoreOnDomains()
         if replicatesBack { try migration.backward.slot.create() }
       }
     } catch {

@@ -2,61 +2,33 @@ import FSAdmin
 import FSPGClient
 import Glibc
 
-/// The steps `check` and `start`. The source is changed only once the target has accepted all definitions.
+/// The step `start`. The source is changed only once the target has accepted all definitions.
 struct FirstCopy {
   let source: MigratedDatabase
   let options: MigrationOptions
 
-  private var targetName: String { options.target["dbname"] ?? "" }
-
-  /// Loads the definitions into a scratch database, and rolls them back.
-  func rehearse() throws {
+  func run(copyingAgain patterns: [String]) throws {
     try source.excludeOtherSteps()
-    guard try MigrationRecord.read(from: source) == nil else {
-      throw CommandError.usage("the source's migration has already started", next: "See `fscluster migrate status`.")
-    }
-    let preflight = Preflight(source: source)
-    let dump = try inspectSource(preflight)
-    let cluster = try Self.connectToCluster(options)
-    if let target = try Self.existingTarget(options) { try checkEmpty(target, preflight) }
-    let scratch = "\(MigrationRecord.schema)_\(try MigrationRecord.origin(of: source))"
-    let drop = "DROP DATABASE IF EXISTS \(scratch) WITH (FORCE)"
-    try cluster.query(drop)
-    defer { _ = try? cluster.query(drop) }
-    do {
-      try cluster.query(RoleDefinitions.createDatabaseStatement(scratch, like: source))
-    } catch let error as PGError where !error.isTransient {
-      if try Self.existingTarget(options) == nil {
-        preflight.problem("the locale", "\(error.description). Create the target database with a similar locale.")
-      }
-      try cluster.query("CREATE DATABASE \(scratch)")
-    }
-    let target = try MigratedDatabase(.target, options.target, database: scratch)
-    defer { target.close() }
-    try SchemaLoader(source: source, target: target, options: options, preflight: preflight).load(dump)
-    try target.query("ROLLBACK")
-    try preflight.requireNoProblems()
-    Console.out("The database can be migrated. Next: fscluster migrate start")
-  }
-
-  func run() throws {
-    try source.excludeOtherSteps()
-    if try MigrationRecord.read(from: source) == nil {
-      try source.query(copyDefinitions().createStatements)
+    if let record = try MigrationRecord.read(from: source) {
+      try resume(record)
     } else {
-      let preflight = Preflight(source: source)
-      try preflight.checkTables()
-      try preflight.requireNoProblems()
+      guard patterns.isEmpty else {
+        throw CommandError.usage("the source is not being migrated", next: "Leave out --copy-again.")
+      }
+      try source.query(copyDefinitions().createStatements)
     }
     let migration = try StartedMigration(source, options)
-    guard migration.record.phase == .following else {
-      throw CommandError.usage("the cutover has already begun", next: "See `fscluster migrate status`.")
-    }
     try TableLayouts.requireEqual(source, migration.target)
+    if !patterns.isEmpty {
+      try migration.forward.tables.withdraw(RelationList(source).tables(matching: patterns, of: "--copy-again"))
+    }
     try subscribe(migration.forward)
     try source.admitOtherSteps()
     try waitForRows(migration.forward)
     try migration.forward.drain()
+    try source.excludeOtherSteps()
+    try SuspendedConstraints(target: migration.target).restoreOnTables()
+    try source.admitOtherSteps()
     try migration.target.query("ANALYZE")
     if try !source.relations(where: "c.relkind = 'm'").isEmpty {
       try MaterializedViews.refresh(migration.forward, inOrderOf: SchemaDump(source, options).definitions())
@@ -64,55 +36,51 @@ struct FirstCopy {
     Console.out("FileStore has all rows, and follows PostgreSQL. Next: fscluster migrate verify")
   }
 
-  /// FileStore gives its default database to a client that asks for `postgres`.
-  private static func connectToCluster(_ options: MigrationOptions) throws -> MigratedDatabase {
-    try MigratedDatabase(.target, options.target, database: "postgres")
-  }
-
-  static func existingTarget(_ options: MigrationOptions) throws -> MigratedDatabase? {
-    let name = PGQuoting.literal(options.target["dbname"] ?? "")
-    guard try connectToCluster(options).has("pg_database WHERE datname = \(name)") else { return nil }
-    return try MigratedDatabase(.target, options.target)
-  }
-
-  private func inspectSource(_ preflight: Preflight) throws -> [ObjectDefinition] {
-    try preflight.checkServer()
-    try preflight.checkTables()
-    let dump = try SchemaDump(source, options)
-    let version = source.majorVersion
-    preflight.note("PostgreSQL \(version)", "It needs pg_dump \(version) or later. Using \(dump.program).")
-    return try dump.definitions()
-  }
-
-  private func checkEmpty(_ target: MigratedDatabase, _ preflight: Preflight) throws {
-    if try target.has(MigratedDatabase.relations) || MigrationRecord.read(from: target) != nil {
-      preflight.problem("DATABASE \(targetName)", "It is not empty in FileStore. Drop it, or choose another name.")
+  /// Checks the tables again, and records what the operator has added to the selection.
+  private func resume(_ stored: MigrationRecord) throws {
+    guard stored.phase == .following else {
+      throw CommandError.usage("the cutover has already begun", next: "See `fscluster migrate status`.")
     }
+    let earlier = stored.selection ?? Selection()
+    var record = stored
+    let selection = try earlier.extended(by: options.selection)
+    _ = try RelationList(source).tables(
+      matching: selection.tables.filter { !earlier.tables.contains($0) }, of: "--table")
+    try source.select(selection)
+    let preflight = Preflight(source: source, options: options)
+    try preflight.checkTables()
+    try preflight.requireNoProblems()
+    record.selection = selection
+    if selection != earlier { try source.query(record.updateStatement) }
   }
 
   /// Returns the target's record, which commits together with the definitions.
   private func copyDefinitions() throws -> MigrationRecord {
-    let existing = try Self.existingTarget(options)
+    let cluster = try TargetCluster(options)
+    let targetName = options.target["dbname"] ?? ""
+    let existing = try cluster.existingDatabase()
     if let existing, let record = try MigrationRecord.read(from: existing),
       try record.origin == MigrationRecord.origin(of: source), record.phase == .following,
       try !MigrationSubscription(database: existing, name: record.name).exists()
     {
       return record
     }
-    let preflight = Preflight(source: source)
-    let dump = try inspectSource(preflight)
-    if let existing { try checkEmpty(existing, preflight) }
+    let preflight = Preflight(source: source, options: options)
+    let dump = try preflight.inspectSource()
+    if let existing { try preflight.checkEmpty(existing) }
     try preflight.requireNoProblems()
     Console.note("Copying the roles and the schema.")
-    let cluster = try Self.connectToCluster(options)
-    if existing == nil { try cluster.query(RoleDefinitions.createDatabaseStatement(targetName, like: source)) }
+    // An interrupted check leaves its rows behind.
+    try cluster.drop(Rehearsal.scratchName(for: source))
+    if existing == nil { try cluster.create(targetName, like: source) }
     let target = try existing ?? MigratedDatabase(.target, options.target)
     let record = try SchemaLoader(source: source, target: target, options: options, preflight: preflight).load(dump)
+      .record
     do {
       try preflight.requireNoProblems()
     } catch {
       target.close()
-      if existing == nil { try cluster.query("DROP DATABASE \(PGQuoting.identifier(targetName))") }
+      if existing == nil { try cluster.drop(targetName) }
       throw error
     }
     try target.query("COMMIT")
@@ -127,6 +95,8 @@ struct FirstCopy {
         throw CommandError.failed(
           "\(Pretty.printable(table)) already has rows in FileStore", next: "Truncate it, and run this command again.")
       }
+      try SuspendedConstraints(target: link.subscriber).suspendUnvalidated()
+      try link.tables.withdraw(source.leftOut)
       try link.tables.publish()
       Console.note("Creating the slot, which waits for PostgreSQL's open transactions.")
       try link.slot.drop()
@@ -135,10 +105,29 @@ struct FirstCopy {
       return try link.subscription.enable()
     }
     try link.subscription.enable()
-    // The first refresh forgets dropped tables, so that a new table with the name of one is copied.
-    if try !link.tables.missingTables().isEmpty { try link.subscription.refresh() }
+    try link.tables.withdraw(source.leftOut)
+    try prepareCopies(link)
+    // The first refresh forgets the tables that were dropped or withdrawn, so that a table with the name of one is copied.
+    if try !link.tables.missingTables().isEmpty || SubscriptionProgress(link).tables > link.subscribedTables().count {
+      try link.subscription.refresh()
+      try prepareCopies(link)
+    }
     try link.tables.publish()
     if try !link.coversAllTables() { try link.subscription.refresh() }
+    // Meanwhile, the subscription may have stopped again at a change that the new copy replaces.
+    try link.subscription.enable()
+  }
+
+  /// Empties the tables that the next refresh adds to the subscription. Whatever rows they have, their copies bring all that count.
+  private func prepareCopies(_ link: ReplicationLink) throws {
+    let constraints = SuspendedConstraints(target: link.subscriber)
+    let tables = try link.subscriber.relations(where: "c.relkind = 'r'")
+    if try link.subscribedTables(where: "r.srsubstate = 'r'") != tables { try constraints.suspendUnvalidated() }
+    let subscribed = Set(try link.subscribedTables())
+    for table in tables where try !subscribed.contains(table) && link.subscriber.has("ONLY " + table) {
+      Console.note("Replacing the rows of \(Pretty.printable(table)) in FileStore.")
+      try constraints.empty(table)
+    }
   }
 
   private func waitForRows(_ link: ReplicationLink) throws {

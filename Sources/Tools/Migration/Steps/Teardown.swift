@@ -47,6 +47,7 @@ struct Teardown {
     }
     let wayBack = WayBack(link: link)
     try wayBack.requireAllTables()
+    let compared = try Verification(migration: migration).run()
     try link.catchUp()
     if try !source.relations(where: "c.relkind = 'm'").isEmpty {
       try MaterializedViews.refresh(link, inOrderOf: SchemaDump(source, options).definitions())
@@ -57,6 +58,7 @@ struct Teardown {
       // The application may have created a table during the wait.
       try wayBack.requireAllTables()
       try link.drain()
+      try compared.requireCurrent(in: source)
       var sequences = SequenceCopier(link)
       try sequences.copy()
     } catch {
@@ -76,7 +78,8 @@ struct Teardown {
 
   /// Cleans the target if it belongs to this source, and to the migration `name` if that is still known.
   private func cleanTarget(name: String?) throws {
-    guard let target = try FirstCopy.existingTarget(options), let record = try MigrationRecord.read(from: target),
+    guard let target = try TargetCluster(options).existingDatabase(),
+      let record = try MigrationRecord.read(from: target),
       try record.origin == MigrationRecord.origin(of: source), record.name == name ?? record.name,
       record.phase != .returned
     else { return }

@@ -1,80 +1,113 @@
 import FSAdmin
 import FSPGClient
 
-/// The step `verify`, which compares the rows of each table while the application runs.
+/// The step `verify`, which compares the rows of each table while the application runs. A cutover begins with it too.
 ///
 /// A table that is being written differs by the changes in flight. It is then compared again at two snapshots that must be equal:
 /// a lock holds up its writers until the subscriber has drained and both snapshots are taken. The rows are read after that.
 struct Verification {
-  /// The sum of the rows' hashes, which does not depend on their order. `Hasher` is SipHash with a random key for each process.
-  private struct Digest: Equatable {
-    var rows = 0
-    var sum = 0
-
-    /// Returns false at the end of the rows.
-    mutating func addRow(from database: MigratedDatabase) throws -> Bool {
-      guard let row = try database.nextCopiedRow() else { return false }
-      var hasher = Hasher()
-      hasher.combine(bytes: row)
-      sum &+= hasher.finalize()
-      rows += 1
-      return true
-    }
+  private enum Outcome {
+    case equal
+    /// Only in generated columns that the operator has accepted.
+    case accepted
+    /// Only in generated columns.
+    case computedDifferently
+    case different
   }
 
   let migration: StartedMigration
 
-  private var databases: [MigratedDatabase] { [migration.source, migration.target] }
+  private var link: ReplicationLink { migration.isSwitched ? migration.backward : migration.forward }
 
-  func run() throws {
-    let tables = try TableLayouts.requireEqual(migration.source, migration.target).tables
-    let link = migration.isSwitched ? migration.backward : migration.forward
+  /// Compares the tables that the patterns name, or all. Returns the versions that they had before.
+  @discardableResult func run(tables patterns: [String] = []) throws -> TableVersions {
+    let versions = try TableVersions(migration.source)
+    var tables = try TableLayouts.requireEqual(migration.source, migration.target).tables
     if !migration.isSwitched { try SubscriptionProgress(link).requireCopied(tables: tables.count) }
+    if !patterns.isEmpty {
+      let named = Set(try RelationList(migration.source).tables(matching: patterns, of: "--table").map(\.quotedName))
+      tables = tables.filter { named.contains($0.key) }
+      guard !tables.isEmpty else { throw CommandError.usage("--table names no migrated table", next: "Leave it out.") }
+    }
+    let verified = try versions.verifiedTables(in: migration.target)
     let isReplicating = try migration.record.phase != .switched && link.subscription.exists()
     if isReplicating { try link.drain() }
-    var differing = 0
-    for (table, types) in tables.sorted(by: { $0.key < $1.key }) {
-      let columns = types.keys.sorted().map(PGQuoting.identifier).joined(separator: ", ")
-      let copy = "COPY (SELECT \(columns) FROM ONLY \(table)) TO STDOUT"
-      var found = try digests(copy)
-      if found.source != found.target, isReplicating {
-        try beginAtEqualSnapshots(of: table, link)
-        found = try digests(copy)
-        for database in databases { try database.query("COMMIT") }
-      }
-      let summary = "\(Pretty.printable(table)): \(Pretty.count(found.source.rows, "row"))"
-      if found.source == found.target {
-        Console.out("equal    \(summary)")
+    var outcomes: [Outcome] = []
+    for (name, layout) in tables.sorted(by: { $0.key < $1.key })
+    where !(migration.options.trustsVerification && verified.contains(name)) {
+      let outcome = try compare(layout, isReplicating: isReplicating)
+      let passes = outcome == .equal || outcome == .accepted
+      if passes != verified.contains(name) { try versions.record(name, isEqual: passes, in: migration.target) }
+      outcomes.append(outcome)
+    }
+    try conclude(outcomes, ofAll: patterns.isEmpty, isReplicating: isReplicating)
+    return versions
+  }
+
+  private func compare(_ layout: TableLayout, isReplicating: Bool) throws -> Outcome {
+    let comparison = try TableComparison(layout, source: migration.source, target: migration.target)
+    var summary = try comparison.summarize()
+    var difference = TableComparison.Difference()
+    if !summary.isEqual {
+      if isReplicating {
+        try beginAtEqualSnapshots(of: layout.quotedName)
       } else {
-        Console.out("differs  \(summary) in PostgreSQL, \(Pretty.count(found.target.rows)) in FileStore")
-        differing += 1
+        try begin(reading: layout.quotedName)
+      }
+      summary = try comparison.summarize()
+      if !summary.isEqual { difference = try comparison.explain(summary) }
+      for database in [migration.source, migration.target] { try database.query("COMMIT") }
+    }
+    let heading = "\(Pretty.printable(layout.quotedName)): \(Pretty.count(summary.sourceRows, "row"))"
+    guard !summary.isEqual else {
+      Console.out("equal    \(heading)")
+      return .equal
+    }
+    var details = difference.rows
+    if difference.rowCount > details.count {
+      details.append("and at least \(Pretty.count(difference.rowCount - details.count)) more")
+    }
+    details += difference.computed.map { "FileStore computes \($0.label) differently, as in \($0.example)" }
+    let isAccepted = difference.rowCount == 0 && difference.computed.allSatisfy { migration.options.accepts($0.label) }
+    Console.out(
+      "\(isAccepted ? "accepted" : "differs ") \(heading) in PostgreSQL, \(Pretty.count(summary.targetRows)) in FileStore"
+    )
+    for detail in details { Console.out("           \(Pretty.printable(detail))") }
+    return isAccepted ? .accepted : difference.rowCount == 0 ? .computedDifferently : .different
+  }
+
+  private func conclude(_ outcomes: [Outcome], ofAll: Bool, isReplicating: Bool) throws {
+    let failures = outcomes.filter { $0 == .different || $0 == .computedDifferently }
+    guard !failures.isEmpty else {
+      let exception = outcomes.contains(.accepted) ? ", apart from the accepted columns" : ""
+      return Console.out("\(ofAll ? "All" : "These") tables are equal\(exception).")
+    }
+    var remedies: [String] = []
+    if failures.contains(.different) {
+      if !migration.isSwitched {
+        remedies.append("Copy a table again with `fscluster migrate start --copy-again schema.table`.")
+      } else if isReplicating {
+        remedies.append(
+          "Write the rows again in FileStore, or correct them in PostgreSQL with the table's fence disabled.")
+      } else {
+        remedies.append("PostgreSQL does not follow FileStore, so any write since the cutover is a difference.")
       }
     }
-    guard differing == 0 else {
-      throw CommandError.failed(
-        "found differences in \(Pretty.count(differing, "table"))",
-        next: isReplicating
-          ? "Correct the rows in \(link.subscriber.side.rawValue), or abort the migration and start again."
-          : "PostgreSQL does not follow FileStore, so it lacks the writes since the cutover.")
+    if failures.contains(.computedDifferently) {
+      remedies.append(
+        "Each server computes a generated column itself. If FileStore's values will do, pass --accept 'COLUMN …'.")
     }
-    Console.out("All tables are equal.")
+    throw CommandError.failed(
+      "found differences in \(Pretty.count(failures.count, "table"))", next: remedies.joined(separator: " "))
   }
 
-  /// Reads from the servers in turn, so that both work at once.
-  private func digests(_ copy: String) throws -> (source: Digest, target: Digest) {
-    for database in databases { try database.query(copy) }
-    var source = Digest()
-    var target = Digest()
-    var sourceHasRows = true
-    var targetHasRows = true
-    while sourceHasRows || targetHasRows {
-      if sourceHasRows { sourceHasRows = try source.addRow(from: migration.source) }
-      if targetHasRows { targetHasRows = try target.addRow(from: migration.target) }
+  private func begin(reading table: String) throws {
+    for database in [migration.source, migration.target] {
+      try database.query("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT 1 FROM ONLY \(table) LIMIT 1")
     }
-    return (source, target)
   }
 
-  private func beginAtEqualSnapshots(of table: String, _ link: ReplicationLink) throws {
+  private func beginAtEqualSnapshots(of table: String) throws {
     let holder = try link.publisher.newSession()
     defer { holder.close() }
     let seconds = migration.options.pauseSecondsMax
@@ -84,9 +117,7 @@ struct Verification {
     try holder.queryLocking(table, "LOCK TABLE ONLY \(table) IN SHARE MODE", commits: false)
     try migration.withPauseLimit {
       try link.drain()
-      for database in databases {
-        try database.query("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT 1 FROM ONLY \(table) LIMIT 1")
-      }
+      try begin(reading: table)
     }
     try holder.query("COMMIT")
   }

@@ -9,8 +9,9 @@ struct Migrate: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Move a live PostgreSQL database into FileStore.",
     discussion: """
-      Run check, start, verify and cutover, in this order. To resume an interrupted step, run it again. Both connections \
-      need a superuser. Put passwords in ~/.pgpass, or in the strings of FS_MIGRATE_SOURCE and FS_MIGRATE_TARGET.
+      Run check, start, verify and cutover, in this order. To resume an interrupted step, run it again. FileStore's \
+      user must be a superuser. PostgreSQL's needs REPLICATION, and must own the database and the tables. \
+      Put passwords in ~/.pgpass, or in the strings of FS_MIGRATE_SOURCE and FS_MIGRATE_TARGET.
       """,
     subcommands: [CheckStep.self, StartStep.self, StatusStep.self, VerifyStep.self, CutoverStep.self, AbortStep.self])
 
@@ -66,19 +67,53 @@ struct Migrate: ParsableCommand {
     }
   }
 
+  struct AcceptOption: ParsableArguments {
+    @Option(
+      help: ArgumentHelp(
+        "Tolerate a routine that fails, or a generated column that differs. May be repeated.", valueName: "object"))
+    var accept: [String] = []
+  }
+
+  /// The options of the comparison that precedes a move of the writes.
+  struct SwitchOptions: ParsableArguments {
+    @OptionGroup var databases: Databases
+    @OptionGroup var dump: DumpOption
+    @OptionGroup var pause: PauseOption
+    @OptionGroup var accepted: AcceptOption
+    @Flag(help: "Compare only the tables that `verify` has not found equal since their last schema change.")
+    var trustVerify = false
+
+    func options() throws(CommandError) -> MigrationOptions {
+      var options = try databases.options()
+      options.dumpProgram = dump.pgDump
+      options.pauseSecondsMax = pause.maxPause
+      options.accepted = accepted.accept
+      options.trustsVerification = trustVerify
+      return options
+    }
+  }
+
   struct CopyOptions: ParsableArguments {
     @OptionGroup var databases: Databases
     @OptionGroup var dump: DumpOption
     @Option(help: ArgumentHelp("Connection options that differ when the nodes reach the source.", valueName: "string"))
     var sourceForNodes: String?
-    @Option(help: ArgumentHelp("Leave out an object, as `check` names it. May be repeated.", valueName: "object"))
+    @Option(
+      help: ArgumentHelp("Move only these tables. A * stands for any text. May be repeated.", valueName: "schema.table")
+    )
+    var table: [String] = []
+    @Option(
+      help: ArgumentHelp(
+        "Leave out an object, as `check` names it, with its dependents. May be repeated.", valueName: "object"))
     var skip: [String] = []
+    @OptionGroup var accepted: AcceptOption
 
     func migration() throws(CommandError) -> Migration {
       var options = try databases.options()
       options.dumpProgram = dump.pgDump
       options.sourceForNodes = try Databases.parse(argument: sourceForNodes, of: "--source-for-nodes")
-      options.skipped = skip
+      options.selection = Selection(tables: table, skipped: skip)
+      options.accepted = accepted.accept
       return Migration(options)
     }
   }
@@ -88,8 +123,14 @@ struct Migrate: ParsableCommand {
       commandName: "check", abstract: "Report what would prevent the migration, and change nothing.")
 
     @OptionGroup var options: CopyOptions
+    @Option(help: ArgumentHelp("The share of the rows that is copied on trial.", valueName: "percent"))
+    var sample = 100.0
 
-    func run() throws(CommandError) { try options.migration().check() }
+    func validate() throws {
+      guard sample >= 0, sample <= 100 else { throw ValidationError("--sample must be between 0 and 100.") }
+    }
+
+    func run() throws(CommandError) { try options.migration().check(samplePercent: sample) }
   }
 
   struct StartStep: ParsableCommand {
@@ -97,8 +138,11 @@ struct Migrate: ParsableCommand {
       commandName: "start", abstract: "Copy the roles, the schema and the rows, and make FileStore follow the source.")
 
     @OptionGroup var options: CopyOptions
+    @Option(
+      help: ArgumentHelp("Replace the rows of a table with a new copy. May be repeated.", valueName: "schema.table"))
+    var copyAgain: [String] = []
 
-    func run() throws(CommandError) { try options.migration().start() }
+    func run() throws(CommandError) { try options.migration().start(copyingAgain: copyAgain) }
   }
 
   struct StatusStep: ParsableCommand {
@@ -117,21 +161,24 @@ struct Migrate: ParsableCommand {
 
     @OptionGroup var databases: Databases
     @OptionGroup var pause: PauseOption
+    @OptionGroup var accepted: AcceptOption
+    @Option(help: ArgumentHelp("Compare only these tables. May be repeated.", valueName: "schema.table"))
+    var table: [String] = []
 
     func run() throws(CommandError) {
       var options = try databases.options()
       options.pauseSecondsMax = pause.maxPause
-      try Migration(options).verify()
+      options.accepted = accepted.accept
+      try Migration(options).verify(tables: table)
     }
   }
 
   struct CutoverStep: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "cutover", abstract: "Stop the writes to the source, wait for its last rows, and set the sequences.")
+      commandName: "cutover", abstract: "Compare the tables, stop the writes to the source, and wait for its last rows."
+    )
 
-    @OptionGroup var databases: Databases
-    @OptionGroup var dump: DumpOption
-    @OptionGroup var pause: PauseOption
+    @OptionGroup var shared: SwitchOptions
     @Flag(help: "Make PostgreSQL follow FileStore afterwards.") var replicateBack = false
     @Option(
       help: ArgumentHelp("Connection options that differ when the source reaches the nodes.", valueName: "string"))
@@ -140,9 +187,7 @@ struct Migrate: ParsableCommand {
     var acceptSchemaChanges = false
 
     func run() throws(CommandError) {
-      var options = try databases.options()
-      options.dumpProgram = dump.pgDump
-      options.pauseSecondsMax = pause.maxPause
+      var options = try shared.options()
       options.targetForSource = try Databases.parse(argument: targetForSource, of: "--target-for-source")
       try Migration(options).cutOver(replicatesBack: replicateBack, acceptsSchemaChanges: acceptSchemaChanges)
     }
@@ -152,16 +197,11 @@ struct Migrate: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "abort", abstract: "Stop replicating, and remove the migration's slots and other objects.")
 
-    @OptionGroup var databases: Databases
-    @OptionGroup var dump: DumpOption
+    @OptionGroup var shared: SwitchOptions
     @Option(help: ArgumentHelp("After the cutover: the server that takes the writes from now on.", valueName: "server"))
     var keep: Migration.Survivor?
 
-    func run() throws(CommandError) {
-      var options = try databases.options()
-      options.dumpProgram = dump.pgDump
-      try Migration(options).abort(keeping: keep)
-    }
+    func run() throws(CommandError) { try Migration(shared.options()).abort(keeping: keep) }
   }
 }
 

@@ -1,0 +1,100 @@
+import FSAdmin
+import FSPGClient
+
+/// The columns of a table that has rows of its own.
+struct TableLayout: Equatable {
+  struct Column: Equatable {
+    let type: String
+    let isGenerated: Bool
+  }
+
+  let schema: String
+  let name: String
+  /// By name.
+  var columns: [String: Column] = [:]
+
+  var label: String { "TABLE \(schema).\(name)" }
+  var quotedName: String { MigratedDatabase.qualifiedName([schema, name]) }
+
+  func columnNames(generated: Bool) -> [String] { columns.filter { $0.value.isGenerated == generated }.keys.sorted() }
+}
+
+/// The migrated tables of a database.
+struct TableLayouts: Equatable {
+  /// By quoted name.
+  private(set) var tables: [String: TableLayout] = [:]
+
+  init(_ database: MigratedDatabase) throws {
+    let rows = try database.query(
+      """
+      SELECT t.nspname, t.relname, a.attname, format_type(a.atttypid, a.atttypmod), a.attgenerated IN ('s', 'v')
+      FROM (SELECT c.oid, n.nspname, c.relname FROM \(database.relations) AND c.relkind = 'r') t
+      LEFT JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum > 0 AND NOT a.attisdropped
+      """)
+    for row in rows {
+      // Newer versions quote more names.
+      let column = TableLayout.Column(type: row[3].filter { $0 != "\"" }, isGenerated: row[4] == "t")
+      let empty = TableLayout(schema: row[0], name: row[1])
+      tables[empty.quotedName, default: empty].columns[row[2]] = row[2].isEmpty ? nil : column
+    }
+  }
+
+  /// Returns the layouts that both databases have, or throws.
+  @discardableResult static func requireEqual(_ first: MigratedDatabase, _ second: MigratedDatabase) throws -> Self {
+    let one = try TableLayouts(first)
+    let other = try TableLayouts(second)
+    if one == other { return one }
+    let names = Set(one.tables.keys).union(other.tables.keys).filter { one.tables[$0] != other.tables[$0] }
+    throw CommandError.failed(
+      "these tables are missing or have other columns in one database: "
+        + Pretty.printable(names.sorted().joined(separator: ", ")),
+      next: "Make the same schema changes in both databases, and run this command again.")
+  }
+}
+
+/// A value for each table of PostgreSQL that changes with every schema change that can alter its rows without replicating them.
+///
+/// Such a change need not show in the definition: `ALTER COLUMN … TYPE … USING` can keep the type. But it always writes the column's
+/// row in the catalog, which so gets another `xmin`. A change of an enum or a composite type counts for all tables.
+struct TableVersions: Equatable {
+  /// By quoted name.
+  private(set) var tables: [String: String] = [:]
+
+  private static let verified = "\(MigrationRecord.schema).verified"
+
+  init(_ source: MigratedDatabase) throws {
+    let rows = try source.query(
+      """
+      SELECT n.nspname, c.relname, encode(sha256(convert_to(concat_ws(';', c.oid,
+        (SELECT string_agg(attnum || ':' || xmin::text, ',' ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid),
+        (SELECT sum(oid::bigint) FROM pg_attrdef WHERE adrelid = c.oid),
+        (SELECT sum(xmin::text::bigint) FROM pg_enum),
+        (SELECT sum(a.xmin::text::bigint) FROM pg_attribute a JOIN pg_class y ON y.oid = a.attrelid WHERE y.relkind = 'c')),
+        'UTF8')), 'hex')
+      FROM \(source.relations) AND c.relkind = 'r'
+      """)
+    for row in rows { tables[MigratedDatabase.qualifiedName(row)] = row[2] }
+  }
+
+  /// Returns the tables that were last compared at their present versions, and were equal.
+  func verifiedTables(in target: MigratedDatabase) throws -> Set<String> {
+    try target.query("CREATE TABLE IF NOT EXISTS \(Self.verified) (name text PRIMARY KEY, version text)")
+    return Set(
+      try target.query("SELECT name, version FROM \(Self.verified)").filter { tables[$0[0]] == $0[1] }.map { $0[0] })
+  }
+
+  /// Records the result of a comparison that has begun after these versions were read, and after `verifiedTables`.
+  func record(_ table: String, isEqual: Bool, in target: MigratedDatabase) throws {
+    try target.query(
+      "INSERT INTO \(Self.verified) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET version = excluded.version", table,
+      isEqual ? tables[table] ?? "" : "")
+  }
+
+  /// Throws if a table has been created, dropped or changed since these versions were read.
+  func requireCurrent(in source: MigratedDatabase) throws {
+    guard try TableVersions(source) != self else { return }
+    throw CommandError.failed(
+      "PostgreSQL's tables have changed since they were compared",
+      next: "Make the same changes in FileStore, and run this command again.")
+  }
+}
