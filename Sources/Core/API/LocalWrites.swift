@@ -47,6 +47,8 @@ package struct NewRows {
   package let owners: Range<Int>
   /// A key that has yet to be locked in the mode `share`, and the row that it must have.
   package var tableLock: (key: [UInt8], row: [UInt8]?)?
+  /// Set for the key of a `ChangeNote`, which is unique. It directly follows this row, which the transaction has written.
+  package var neighbor: [UInt8]?
 
   package init(keys: [[UInt8]], parents: [[UInt8]], owners: Range<Int>) {
     self.keys = keys

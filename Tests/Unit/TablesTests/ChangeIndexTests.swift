@@ -27,6 +27,20 @@ import Testing
     #expect(!shard.machine.totals.changes.isActive)
   }
 
+  @Test mutating func aNoteReachesOnlyTheIndex() throws {
+    try capture(true, catalog: 9)
+    let key = Self.table.key([.string("a")])
+    let write = RowWrite(key: StateKey.rowPrefix(Self.table.id) + key, version: nil, row: [0x80, 0xAA], generation: 0)
+    let request = ShardRequest(
+      TransactionID(begin: Timestamp(1), coordinator: NodeID(1), user: "admin"), .commit([write], []))
+    _ = try shard.apply { $0.transaction(request) }
+    shard.checkTotals()
+    let entries = shard.entries().filter { $0.key[0] == StateKey.rowKind || $0.key[0] == ChangeKey.kind }
+    let prefix: [UInt8] = [0x2D, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 100]
+    #expect(entries.map(\.key) == [prefix + key + [3]])
+    #expect(entries.map(\.value) == [[0xAA]])
+  }
+
   @Test mutating func theChangeIndexHasItsGoldenBytes() throws {
     try capture(true, catalog: 9)
     for _ in 0..<2 { _ = try shard.put(Self.table, "a", "{}") }

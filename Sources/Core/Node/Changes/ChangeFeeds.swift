@@ -442,7 +442,9 @@ final class ChangeFeeds {
   /// Returns false if a table is no longer in the catalog.
   private func append(_ changes: [RowChange], of round: FeedCursor.Round, to run: FeedRun) -> Bool {
     let isForSlot = slot(of: run.cursor) != nil
-    for change in changes where change.before != nil || change.after != nil || run.cursor.isForLink {
+    for change in changes {
+      let isRow = change.before != nil || change.after != nil
+      guard isRow || (change.note == nil ? run.cursor.isForLink : isForSlot) else { continue }
       guard let table = lane.catalog.table(change.table) else { return false }
       // Slots count changes, so those of the commit that has replaced a table must not depend on where a round begins.
       if isForSlot, lane.catalog.placement(table.id)?.droppedAt == change.timestamp { continue }

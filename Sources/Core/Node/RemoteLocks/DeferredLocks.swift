@@ -7,7 +7,8 @@ import FSTables
 /// Executes `LocalWrites.deferLocks`: an insert sends no request if no other transaction can create its keys.
 ///
 /// That is so for a generated row ID, and for a primary key that includes a foreign key to a row which this transaction has
-/// created. The parent had no children when it was locked, and nobody else can commit one before the parent is visible.
+/// created. The parent had no children when it was locked, and nobody else can commit one before the parent is visible. It is also so
+/// for the key of a `ChangeNote`.
 ///
 /// The buffer marks such a lock as *deferred*. The command that writes the row takes it (`RowWrite.takesLock`), and compares the
 /// row's version like any other. If the assumption is wrong, as for an orphan that was loaded without the check, the commit thus fails.
@@ -31,10 +32,11 @@ final class DeferredLocks {
 
   /// Returns false to decline. The transaction is then unchanged.
   func add(_ rows: NewRows, to transaction: Transaction) -> Bool {
-    guard transaction.end == nil, !transaction.isCommitting, transaction.isolation == .readCommitted,
+    guard transaction.end == nil, !transaction.isCommitting,
+      transaction.isolation == .readCommitted || rows.neighbor != nil,
       transaction.anchor == nil, transaction.runs == nil, !coordinator.isOverMemory,
       transaction.buffer.count + rows.keys.count < min(Self.bufferedRowsMax, transaction.lockSpillThreshold),
-      lane.catalog.clusterVersion >= .third, let shard = onlyShard(of: rows.keys), transaction.hasGrant(in: shard),
+      lane.catalog.clusterVersion >= .third, let shard = shard(of: rows, transaction), transaction.hasGrant(in: shard),
       replicaSet.replica(shard)?.isLeader == false, hasParents(of: rows, transaction),
       rows.keys.allSatisfy({ transaction.buffer[$0] == nil })
     else { return false }
@@ -45,6 +47,11 @@ final class DeferredLocks {
     coordinator.recount(transaction)
     lane.statistics.deferredLocks += UInt64(rows.keys.count)
     return true
+  }
+
+  private func shard(of rows: NewRows, _ transaction: Transaction) -> ShardID? {
+    guard let neighbor = rows.neighbor else { return onlyShard(of: rows.keys) }
+    return transaction.buffer[neighbor]?.shard
   }
 
   private func onlyShard(of keys: [[UInt8]]) -> ShardID? {

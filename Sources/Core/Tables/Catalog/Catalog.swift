@@ -102,7 +102,7 @@ import FSStore
     get { parts.pins }
     _modify { ensureUnique(); yield &parts.pins }
   }
-  /// The subscriptions, sorted by name. Changing one does not increment `generation`.
+  /// The subscriptions, sorted by name. Only adding or removing one with `databaseWithAllTables` increments `generation`.
   package private(set) var subscriptions: [Subscription] {
     get { parts.subscriptions }
     _modify { ensureUnique(); yield &parts.subscriptions }
@@ -310,11 +310,15 @@ import FSStore
 
   /// Adds a subscription, in place of any with the same name.
   mutating func set(_ subscription: Subscription) {
-    removeSubscription(named: subscription.name)
+    if subscription.databaseWithAllTables != nil, self.subscription(named: subscription.name) == nil { generation += 1 }
+    subscriptions.removeAll { Name($0.name) == Name(subscription.name) }
     subscriptions.insert(subscription, at: subscriptions.partition { Name($0.name) >= Name(subscription.name) })
   }
 
-  mutating func removeSubscription(named name: String) { subscriptions.removeAll { Name($0.name) == Name(name) } }
+  mutating func removeSubscription(named name: String) {
+    if subscription(named: name)?.databaseWithAllTables != nil { generation += 1 }
+    subscriptions.removeAll { Name($0.name) == Name(name) }
+  }
 
   /// Adds a lease, in place of any with the same ID.
   mutating func set(_ lease: LaneLease) {

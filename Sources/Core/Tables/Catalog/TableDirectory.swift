@@ -13,6 +13,8 @@ package final class TableDirectory: Sendable {
   package let clusterVersion: ClusterVersion
   package let fenceMarkers: FenceMarkers
   package let replicaCounts: ReplicaCounts
+  /// The colocation groups of the databases in which a replication slot reads all tables.
+  package let databasesDecodedWhole: [String]
   private let index: TableIndex
   private let retainedIDs: [TableID]
   /// The tables that have left their colocation group's shard. Never iterated.
@@ -29,6 +31,7 @@ package final class TableDirectory: Sendable {
     clusterVersion = catalog.clusterVersion
     fenceMarkers = catalog.fenceMarkers
     replicaCounts = ReplicaCounts(catalog)
+    databasesDecodedWhole = catalog.subscriptions.compactMap { $0.databaseWithAllTables }
     index = catalog.tableIndex
     retainedIDs = catalog.dropping + catalog.retained
     detached = catalog.detachedTables
@@ -45,6 +48,7 @@ package final class TableDirectory: Sendable {
     self.isStandby = isStandby
     self.clusterVersion = clusterVersion
     fenceMarkers = tables.reduce(into: FenceMarkers()) { $0.note($1, exists: true) }
+    databasesDecodedWhole = []
     index = TableIndex(tables)
     retainedIDs = []
     detached = []

@@ -44,6 +44,14 @@ struct ChangeCapture {
     try setChange(ChangeKey.key(timestamp, firstRow, .record), to: CarriedRecord(result).encoded)
   }
 
+  /// Adds a `ChangeNote` that is committed at this timestamp.
+  @inline(never) func capture(note: UnsafeRawBufferPointer, on key: UnsafeRawBufferPointer, at timestamp: Timestamp)
+    throws(PrepareFailure)
+  {
+    guard capturesChanges(at: timestamp) else { return }
+    try setChange(ChangeKey.key(timestamp, key, .note), to: Array(ChangeNote.text(of: note)))
+  }
+
   /// Stages a change to an entry of the index; nil removes it.
   private func setChange(_ key: [UInt8], to value: [UInt8]?) throws(PrepareFailure) {
     let old = try area.entry(key)

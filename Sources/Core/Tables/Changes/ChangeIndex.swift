@@ -9,6 +9,7 @@ import FSSchema
 //     2D | timestamp 8 | the row's state key without its kind | 00    the stored value before the change
 //     2D | timestamp 8 | the row's state key without its kind | 01    the row after the change
 //     2D | timestamp 8 | the row's state key without its kind | 02    a `CarriedRecord`, for a standby
+//     2D | timestamp 8 | the row's state key without its kind | 03    the text of a `ChangeNote`, for replication slots
 //     2D | timestamp 8                                            only in the system shard: a `TimeMark`'s time, 8 bytes
 //
 // An insert has only the second entry, a delete only the first, and an update both. Several writes of one row at one
@@ -20,7 +21,7 @@ enum ChangeKey {
   static let prefixBytes = 9
   static let bytesMax = prefixBytes + StateKey.bytesMax
 
-  enum Side: UInt8 { case before, after, record }
+  enum Side: UInt8 { case before, after, record, note }
 
   /// Returns a key that sorts before all changes at `timestamp`, and after all earlier ones.
   static func start(of timestamp: Timestamp) -> [UInt8] {
@@ -138,7 +139,7 @@ package struct TimeMark: Hashable, Sendable {
   }
 }
 
-/// The net change of one row at one timestamp. At least one of `before`, `after` and `record` is set.
+/// The net change of one row at one timestamp. At least one of `before`, `after`, `record` and `note` is set.
 package struct RowChange: Equatable, Sendable {
   package var table: TableID
   /// The encoded key, without the table prefix.
@@ -153,6 +154,8 @@ package struct RowChange: Equatable, Sendable {
   package var etag: Timestamp
   /// The encoded `CarriedRecord` of an idempotent write whose first row this is.
   package var record: [UInt8]?
+  /// The text of the `ChangeNote` that was written to this key. Such a key has no `record`.
+  package var note: [UInt8]?
 
   package init(table: TableID, key: [UInt8], timestamp: Timestamp, before: [UInt8]? = nil, after: [UInt8]? = nil) {
     (self.table, self.key, self.timestamp, self.before, self.after) = (table, key, timestamp, before, after)

@@ -142,6 +142,7 @@ struct ChangeIndexReader {
           switch side {
           case .after?: current?.after = Array(value)
           case .record?: current?.record = Array(value)
+          case .note?: current?.note = Array(value)
           default:
             current?.before = Array(StoredValue.row(value))
             current?.beforeETag = StoredValue.etag(value)

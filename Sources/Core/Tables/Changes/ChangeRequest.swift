@@ -181,6 +181,9 @@ extension ChangeRequest {
 }
 
 extension ChangeResponse {
+  /// Takes the place of the flag that says whether a record follows.
+  private static var noteTag: UInt8 { 2 }
+
   package var encoded: [UInt8] {
     var writer = ByteWriter()
     covered.encode(into: &writer)
@@ -190,7 +193,13 @@ extension ChangeResponse {
       writer.write(change.table.rawValue)
       writer.writeSized(change.key)
       writer.writeTimestamp(change.timestamp)
-      for row in [change.before, change.after, change.record] { writer.writeRow(row) }
+      for row in [change.before, change.after] { writer.writeRow(row) }
+      if let note = change.note {
+        writer.write(Self.noteTag)
+        writer.writeSized(note)
+      } else {
+        writer.writeRow(change.record)
+      }
       for etag in [change.beforeETag, change.etag] { writer.writeTimestamp(etag) }
     }
     writer.writeSized(next ?? [])
@@ -207,7 +216,12 @@ extension ChangeResponse {
       var change = RowChange(
         table: TableID(try reader.read()), key: Array(try reader.readSized(limit: TableLimits.keyBytesMax)),
         timestamp: try reader.readTimestamp() ?? .zero, before: try reader.readRow(), after: try reader.readRow())
-      change.record = try reader.readRow()
+      switch try reader.read(UInt8.self) {
+      case 0: break
+      case 1: change.record = Array(try reader.readSized(limit: ReplicatedRow.bytesMax))
+      case Self.noteTag: change.note = Array(try reader.readSized(limit: TableLimits.rowBytesMax))
+      default: throw .invalid("an unknown addition to a change")
+      }
       (change.beforeETag, change.etag) = (try reader.readTimestamp() ?? .zero, try reader.readTimestamp() ?? .zero)
       return change
     }

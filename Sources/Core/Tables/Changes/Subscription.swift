@@ -54,8 +54,17 @@ package struct Subscription: Hashable, Sendable {
 
   private static var slotPrefix: String { "fs_slot_" }
 
+  private static var allTablesPrefix: String { slotPrefix + "x" }
+
+  /// The database of a slot whose consumer gets all tables, whether or not they are published (Docs/Decisions/0238).
+  package var databaseWithAllTables: String? {
+    name.utf8.starts(with: Self.allTablesPrefix.utf8) ? String(decoding: slotDatabase, as: UTF8.self) : nil
+  }
+
   /// `group` is the colocation group of the slot's database.
-  package static func slotName(id: UInt64, group: String) -> String { "\(slotPrefix)\(String(id, radix: 16))@\(group)" }
+  package static func slotName(id: UInt64, group: String, hasAllTables: Bool = false) -> String {
+    "\(hasAllTables ? allTablesPrefix : slotPrefix)\(String(id, radix: 16))@\(group)"
+  }
 
   package static func isSlotName(_ name: String) -> Bool { name.utf8.starts(with: slotPrefix.utf8) }
 

@@ -120,8 +120,9 @@ struct OnePhaseCommit {
     guard found?.version == write.version else {
       return Conflict(.changed, key: Array(key), committedAt: found?.version)
     }
-    guard let row = write.row else {
+    guard let row = write.row, !ChangeNote.isNote(row) else {
       if let found { try versions.delete(key, found, version) }
+      if let note = write.row { try changeIndex.capture(note: note, on: key, at: version) }
       return nil
     }
     let (previous, retained) = versions.displace(found, version)

@@ -5,6 +5,7 @@ import FSStore
 
 /// The first byte of an intent. It says what happens to the row, and in which mode the intent locks the row.
 enum IntentTag {
+  /// A `ChangeNote` may follow.
   static var delete: UInt8 { 0 }
   /// A `ReplicatedRow` follows.
   static var replicated: UInt8 { 2 }
@@ -67,7 +68,8 @@ struct RowIntents {
 
   /// Returns false if the intent replaces one from an earlier copy of the request.
   private func store(_ write: RowWrite, isReplicated: Bool, _ begin: Timestamp) throws(PrepareFailure) -> Bool {
-    let tag = write.row == nil ? IntentTag.delete : isReplicated ? IntentTag.replicated : IntentTag.put(write.mode)
+    let isReplicatedRow = isReplicated && write.row != nil
+    let tag = isReplicatedRow ? IntentTag.replicated : write.storesRow ? IntentTag.put(write.mode) : IntentTag.delete
     var isNew = true
     try write.key.withBytes { (row) throws(PrepareFailure) in
       try TransactionKey.withIntent(row, begin, write.generation) { (key) throws(PrepareFailure) in
@@ -149,6 +151,9 @@ struct RowIntents {
       return try replicatedRows.writeReplicated(row, intent.rest(1), mayBeStaged: mayBeStaged, at: timestamp, version)
     }
     let new = intent[0] == IntentTag.delete ? nil : intent.rest(1)
+    if new == nil, intent.count > 1 {
+      try ChangeCapture(area: area).capture(note: intent.rest(1), on: row, at: timestamp)
+    }
     return try versions.writeLate(row, new, mayBeStaged: mayBeStaged, at: timestamp, version)
   }
 }

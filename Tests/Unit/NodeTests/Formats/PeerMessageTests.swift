@@ -332,6 +332,19 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(decoded == response)
   }
 
+  @Test func aChangeWithANoteHasItsGoldenBytes() throws {
+    var response = ChangeResponse(covered: ChangeSpan([TableID(100)]))
+    response.changes = [RowChange(table: TableID(100), key: [0x61], timestamp: Timestamp(7))]
+    response.changes[0].note = [0xAA]
+    let zero = "0000000000000000"
+    let seven = "0700000000000000"
+    let change: [String] = ["64000000", "0161", seven, "00", "00", "0201aa", zero, seven]
+    let golden: [String] = ["01640000000000", zero, zero, zero, "00", "01", change.joined(), "00"]
+    #expect(Hex.encode(response.encoded) == golden.joined())
+    let decoded = try decode(response.encoded) { (reader) throws(DecodeError) in try ChangeResponse(from: &reader) }
+    #expect(decoded == response)
+  }
+
   /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
     #expect(crc32c(encoded(PeerSamples.all)) == 0xCC3C_7C44)

@@ -256,7 +256,8 @@ final class MemoryHost: SessionHost {
       return .unchanged(ranges.allSatisfy { node.changedAt[StateKey.table(of: $0.lower)] ?? .zero <= since })
     case .write(let changes):
       precondition(changes.allSatisfy { transaction.locks.contains($0.key) }, "a row is locked before it is written")
-      for (key, row) in changes { transaction.writes[key] = .some(row) }
+      // There is no change index, so a note is only a deletion.
+      for (key, row) in changes { transaction.writes[key] = .some(row?.first == ChangeNote.marker ? nil : row) }
     case .stage(let runs, let firstNumber):
       for (offset, run) in runs.enumerated() { stage(run, number: firstNumber + offset, &transaction) }
     case .awaitRuns: return .runs(RunProgress(duplicates: exchange(&transaction.duplicates, with: [])))

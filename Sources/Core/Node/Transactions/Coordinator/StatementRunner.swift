@@ -500,7 +500,10 @@ final class StatementRunner {
 
   /// Buffers writes of rows that are locked for update. A transaction that becomes too large is aborted.
   func buffer(_ changes: ArraySlice<(key: [UInt8], row: [UInt8]?)>, in transaction: Transaction) -> Problem? {
-    transaction.writtenBytes += changes.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) }
+    // Notes do not count, so that publishing a table makes no transaction too large.
+    for (key, row) in changes where row?.first != ChangeNote.marker {
+      transaction.writtenBytes += key.count + (row?.count ?? 0)
+    }
     let bytesMax = lane.settings.transactions.writtenBytesMax
     guard transaction.writtenBytes <= bytesMax else {
       let problem = Problem.transactionTooLarge("write \(bytesMax) bytes (`transaction-size`)")

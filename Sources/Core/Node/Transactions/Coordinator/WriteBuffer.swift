@@ -289,7 +289,9 @@ final class WriteBuffer {
           continue
         }
       }
-      if let row = write.row { rows.append(KeyedRow(key: entries.key(at: position), row: row)) }
+      if let row = write.row, !ChangeNote.isNote(row) {
+        rows.append(KeyedRow(key: entries.key(at: position), row: row))
+      }
       next = nextWrite(in: range, after: position)
     }
     guard rows.count > limit else { return (rows, range) }

@@ -12,7 +12,7 @@ extension ShardRequest {
       }
     return writes.allSatisfy { write in
       let table = catalog.table(StateKey.table(of: write.key))
-      return write.row == nil || table.map { KeyValueTable.isMetadata($0.name) } == true
+      return !write.storesRow || table.map { KeyValueTable.isMetadata($0.name) } == true
     }
   }
 }

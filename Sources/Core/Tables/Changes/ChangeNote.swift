@@ -1,0 +1,27 @@
+import FSEncoding
+
+/// A write that deletes its row, if there is one, and adds some bytes to the change index (Docs/Decisions/0237). It needs cluster
+/// version 3.
+///
+///     80 | text
+///
+/// No row starts with that byte, so a note takes a row's place in the write buffer and in the requests of a commit. It is therefore
+/// committed, rolled back and routed like any write. Scans see a deletion, and so do all reads once the write is stored. Only
+/// the feeds of replication slots return the text.
+package enum ChangeNote {
+  package static var marker: UInt8 { 0x80 }
+
+  /// Returns the note with this text, which must be shorter than `TableLimits.rowBytesMax`.
+  package static func row(_ text: [UInt8]) -> [UInt8] { [marker] + text }
+
+  @inline(__always) package static func isNote(_ row: [UInt8]) -> Bool { row.first == marker }
+  @inline(__always) package static func isNote(_ row: UnsafeRawBufferPointer) -> Bool { row.first == marker }
+
+  /// Returns the text of a note.
+  static func text(of row: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer { row.rest(1) }
+}
+
+extension RowWrite {
+  /// False for a deletion and for a note. A full disk admits those.
+  @inline(__always) package var storesRow: Bool { row.map { !ChangeNote.isNote($0) } ?? false }
+}
