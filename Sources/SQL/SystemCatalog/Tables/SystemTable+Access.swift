@@ -42,7 +42,7 @@ extension SystemTable {
       "oid": SystemView.roleOID(role.name), "rolname": .text(role.name), "rolsuper": .bool(role.isSuperuser),
       "rolinherit": .bool(role.inherits), "rolcreaterole": .bool(role.createsRoles),
       "rolcreatedb": .bool(role.createsDatabases), "rolcanlogin": .bool(role.canLogIn),
-      "rolconnlimit": .integer(role.connectionLimit ?? -1), "rolreplication": .bool(role.replicates == true),
+      "rolconnlimit": .integer(role.connectionLimit ?? -1), "rolreplication": .bool(role.showsReplication),
       "rolbypassrls": .bool(role.bypassesRowSecurity == true),
       "rolpassword": password.map(Datum.text) ?? .null, "rolvaliduntil": role.validUntil.map(Datum.int) ?? .null,
     ]
@@ -53,7 +53,7 @@ extension SystemTable {
       "useconfig": SessionDefaults(database: 0, role: role.name, in: try view.policy).datum,
       "usename": .text(role.name), "usesysid": SystemView.roleOID(role.name),
       "usecreatedb": .bool(role.createsDatabases), "usesuper": .bool(role.isSuperuser),
-      "userepl": .bool(role.replicates == true), "usebypassrls": .bool(role.bypassesRowSecurity == true),
+      "userepl": .bool(role.showsReplication), "usebypassrls": .bool(role.bypassesRowSecurity == true),
       "passwd": password.map(Datum.text) ?? .null, "valuntil": role.validUntil.map(Datum.int) ?? .null,
     ]
   }
@@ -164,4 +164,9 @@ extension AccessPolicy {
     let found: [AccessList] = lists.map { $0.value }.filter { $0.database == database.oid && $0.defaultsSchema != nil }
     return found.enumerated().map { (0x5000_0000 + OID($0.offset), $0.element) }
   }
+}
+
+extension Role {
+  /// Like PostgreSQL's first superuser, the administrator has the attribute REPLICATION. Consumers of slots check it.
+  fileprivate var showsReplication: Bool { replicates == true || name == Role.administratorName }
 }
