@@ -303,6 +303,10 @@
     case slotReleasesUnconfirmed = "slot-releases-unconfirmed"
     /// Updates that exchange unique values are decoded as updates.
     case slotIgnoresUniqueOrder = "slot-ignores-unique-order"
+    /// A transaction does not record the versions of a published row that it has replaced itself.
+    case ownVersionNotRecorded = "own-version-not-recorded"
+    /// A rollback to a savepoint keeps the records of the changes that it undoes.
+    case recordsSurviveRollback = "records-survive-rollback"
     /// A transaction commits before its AFTER triggers run, which then write in a transaction of their own.
     case triggerNotAtomic = "trigger-not-atomic"
     /// The sample of a shard's load takes the address of every request for a row's key.

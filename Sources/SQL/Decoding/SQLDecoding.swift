@@ -6,6 +6,7 @@
 // No log is written. An LSN is computed by counting the changes since a stored position (`LogNumbering`).
 //
 // - Slots/: slots, LSNs and transactions. `LogicalDecoding`, the entry point, gives a session its `ReplicationSlots`.
+// - Records/: restores every change of a transaction, in order, from what it has recorded (Docs/Decisions/0237).
 // - Publications/: `pgoutput`, which selects and encodes the published changes of a slot, and the stream to its consumer.
 //
 // # Invariants

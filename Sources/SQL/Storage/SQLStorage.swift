@@ -14,6 +14,7 @@
 // - Vectors/: the values of one column for a batch of rows (Docs/Decisions/0098).
 // - LargeValues/: values that are stored outside their rows (Docs/Decisions/0104).
 // - KeyChanges/: leads a statement to the rows whose primary keys have changed since its snapshot (Docs/Decisions/0155).
+// - ChangeRecords/: the order of a transaction's changes, for replication slots (Docs/Decisions/0237).
 // - Bulk/: sorts the entries of a load, and sends them as runs (Docs/Decisions/0103).
 // - Scans/: reads a range with several helpers, or by a program on the shards.
 // - Search/: finds the keys of rows in the posting lists of an inverted index (Docs/Decisions/0181).

@@ -24,6 +24,11 @@ package protocol StorageEnvironment: FunctionContext {
 
   // MARK: Writes
 
+  /// The transaction's recorder. The first use creates it.
+  var changeRecorder: ChangeRecorder { get }
+  /// Whether the changes of a table have to be recorded. The result changes only with `directoryGeneration`.
+  func recordsChanges(of table: TableDescriptor, isPublished: Bool) -> Bool
+
   var largeValueSettings: LargeValueSettings { get }
   var loadSettings: LoadSettings { get }
 

@@ -125,8 +125,11 @@ class Slots(Case):
         self.assert_decodes(
             ("create unique index on t (v); insert into t values (1, 'a'), (2, 'b'), (3, 'c')", "I t 1,a", "I t 2,b", "I t 3,c"),
             ("update t set v = upper(v) where id < 3", "U t 1,A", "U t 2,B"),
-            ("update t set v = null; update t set v = substr('BAc', id, 1)", "D t 1,", "D t 2,", "U t 3,c", "I t 1,B", "I t 2,A"),
-            ("delete from t where id = 3; update t set v = 'c' where id = 2; insert into t values (0, 'A')", "D t 3,", "U t 2,c", "I t 0,A"))
+            ("update t set v = null; update t set v = substr('BAc', id, 1)", "U t 1,", "U t 2,", "U t 3,", "U t 1,B", "U t 2,A", "U t 3,c"),
+            ("delete from t where id = 3; update t set v = 'c' where id = 2; insert into t values (0, 'A')", "D t 3,", "U t 2,c", "I t 0,A"),
+            # The table is published only at the commit, so its changes are not recorded.
+            ("drop publication p; update t set v = null; update t set v = substr('c B', id + 1, 1); create publication p for all tables",
+             "D t 0,", "D t 1,", "D t 2,", "I t 0,c", "I t 1, ", "I t 2,B"))
 
     def test_rows_have_the_schema_of_their_commit(self):
         self.assert_decodes(
@@ -137,7 +140,7 @@ class Slots(Case):
             ("alter type mood rename value 'sad' to 'glad'; alter table t drop v; alter table t rename to u",),
             ("alter table u alter id type int; insert into u values (2)", "T u", "I u 1,glad", "I u 2,glad"),
             ("create table w as select 1; create materialized view m as select 1", "I w 1"),
-            ("insert into w values (2); truncate u, w; alter table u alter id type bigint; insert into w values (3)", "T u w", "I w 3"),
+            ("insert into w values (2); truncate u, w; alter table u alter id type bigint; insert into w values (3)", "T u", "I w 2", "T w", "I w 3"),
             ("drop table u, w",))
 
     def test_invalid_calls(self):

@@ -275,7 +275,9 @@ class ReplicationProtocol(PublisherCase):
         self.publish("swap")
         self.sql.require("alter publication swap set (publish = 'update'); insert into swap values (1, 1), (2, 2)")
         self.sql.require("update swap set v = -v; update swap set v = 3 + v")
-        self.assertEqual([message.kind for message in of_kind(self.read("swap"), *ROWS)], list("DDII"))
+        # Changes that are made while the table is not published have only net effects.
+        self.sql.require("alter publication swap drop table swap; update swap set v = -v; update swap set v = 3 + v; alter publication swap add table swap")
+        self.assertEqual([message.kind for message in of_kind(self.read("swap"), *ROWS)], list("UUUUDDII"))
 
 
 @marks.full

@@ -69,6 +69,9 @@ class Decoder:
         elif kind == "R":
             oid, schema, self.tables[oid] = self.number(4), self.name(), self.name()
             fields = (self.tables[oid], schema, self.letter(), *(self.column() for _ in range(self.number(2))))
+        elif kind == "M":
+            is_transactional, _, prefix = self.number(1), self.number(8), self.name()
+            fields = (is_transactional, prefix, self.input.read(self.number(4)))
         elif kind == "T":
             count, flags = self.number(4), self.number(1)
             fields = (flags, *sorted(self.tables[self.number(4)] for _ in range(count)))

@@ -102,6 +102,8 @@ package struct DefinitionAdoption {
       }
     }
     guard hasOwnNames, case .table(let new) = object.entry else { return hasOwnNames }
+    // A writer has to record its changes of a published table, but publications are not adopted.
+    guard known.publishes(new) || !latest.publishes(new) else { return false }
     // A new table is empty at the snapshot, which is wrong if it has taken the place of an implicit table.
     guard case .table(let old)? = known.index[object.oid]?.entry else {
       return new.conversion == nil && !new.hasNamedStorage

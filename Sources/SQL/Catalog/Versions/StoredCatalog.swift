@@ -150,6 +150,10 @@ package final class StoredCatalog: Sendable {
 
   /// Sorted by OID.
   package var publications: [Publication] { index.members(of: .publications).compactMap { $0.publication } }
+  /// Whether any publication includes the table.
+  package func publishes(_ table: TableDescriptor) -> Bool {
+    publications.contains { $0.route(of: table, in: self) != nil }
+  }
 
   package func publication(_ oid: OID) -> Publication? { index[oid]?.publication }
 

@@ -83,7 +83,7 @@ final class ChangeSender {
       status.sent = max(status.sent, lsn)
     }
     // The reader may wait after a commit.
-    if case .commit = event { return try flush() }
+    if event.endsCommit { return try flush() }
     if queuedBytes >= Self.queueBytesMax { try flush() }
   }
 

@@ -1,11 +1,12 @@
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
 
 /// The output plugin `pgoutput`. It turns the events of a slot into the messages for one consumer's publications.
 ///
-///     Begin   (Type* Relation)?  Insert | Update | Delete | Truncate   …   Commit
+///     Begin   (Type* Relation)?  Insert | Update | Delete | Truncate | Message   …   Commit
 ///
 /// Each transaction is judged by the catalog as of its commit, so it yields the same rows whenever it is read. A transaction without
 /// a published change yields nothing.
@@ -17,6 +18,7 @@ final class PGOutput {
   private let statement: StatementContext
   private let publicationNames: [String]
   private let writer: PGOutputWriter
+  private let sendsMessages: Bool
   /// The current or the last transaction.
   private var transaction: DecodedTransaction?
   private var hasSentBegin = false
@@ -39,6 +41,7 @@ final class PGOutput {
     self.settings = settings
     self.statement = statement
     publicationNames = parsed.publications
+    sendsMessages = parsed.sendsMessages
     writer = PGOutputWriter(settings: settings, statement: statement, isBinary: parsed.isBinary)
   }
 
@@ -57,6 +60,10 @@ final class PGOutput {
       hasSentBegin = false
     case .change(let change): try encode(change, emit)
     case .truncate(let truncated, let lsn): try encode(truncationOf: truncated, at: lsn, emit)
+    case .message(let message):
+      guard sendsMessages else { return }
+      if message.isTransactional { try sendBeginOnce(emit) }
+      try emit(message.lsn, writer.message(message))
     case .commit(let ended): if hasSentBegin { try emit(ended.endLSN, writer.commit(ended)) }
     }
   }
@@ -67,8 +74,7 @@ final class PGOutput {
   }
 
   private func encode(_ change: DecodedChange, _ emit: Emit) throws {
-    // Both halves of a split update count as updates, so that no publication has only one of them.
-    let event: TriggerEvent = change.stored.before == nil ? .insert : change.stored.after == nil ? .delete : .update
+    let event = change.event
     guard let table = try published(change.table), table.publishes(event) else { return }
     // An update that crosses the filter becomes an insert or a delete.
     let rows = try change.rows()
@@ -83,7 +89,7 @@ final class PGOutput {
 
   private func encode(truncationOf truncated: [DecodedTruncation], at lsn: LogSequenceNumber, _ emit: Emit) throws {
     var sent: [PublishedTable] = []
-    // One message stands for all statements, and must not make the subscriber delete more than they would.
+    // Without records, one message stands for all statements, and must not make the subscriber delete more than they would.
     var options: TruncateOptions = [.cascade, .restartIdentity]
     for truncation in truncated {
       let descriptor = truncation.table
@@ -98,12 +104,16 @@ final class PGOutput {
     if !sent.isEmpty { try emit(lsn, writer.truncate(sent, options)) }
   }
 
+  private func sendBeginOnce(_ emit: Emit) throws {
+    if !hasSentBegin { try emit(current.beginLSN, writer.begin(current)) }
+    hasSentBegin = true
+  }
+
   /// Sends whatever must precede a change of this table.
   private func announce(
     _ table: PublishedTable, identity: ReplicaIdentity.Kind, at lsn: LogSequenceNumber, _ emit: Emit
   ) throws {
-    if !hasSentBegin { try emit(current.beginLSN, writer.begin(current)) }
-    hasSentBegin = true
+    try sendBeginOnce(emit)
     guard described.updateValue(identity, forKey: table.shown.oid) != identity else { return }
     for type in table.positions.map({ table.shown.columns[$0].type }) where type.oid >= PGOutputWriter.firstCustomType {
       try emit(lsn, writer.type(type, in: current.catalog))

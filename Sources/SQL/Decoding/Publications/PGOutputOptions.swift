@@ -2,10 +2,11 @@ import FSSQLTypes
 
 /// The options that a consumer passes to `pgoutput`.
 ///
-/// `messages`, `streaming` and `two_phase` only permit further kinds of messages, for which there is never a cause.
+/// `streaming` and `two_phase` only permit further kinds of messages, for which there is never a cause.
 struct PGOutputOptions {
   private(set) var publications: [String] = []
   private(set) var isBinary = false
+  private(set) var sendsMessages = false
 
   private static let versions = 1...3
 
@@ -33,7 +34,7 @@ struct PGOutputOptions {
         }
         publications = Set(names).sorted()
       case "binary": isBinary = try isOn()
-      case "messages": _ = try isOn()
+      case "messages": sendsMessages = try isOn()
       case "streaming": if try isOn() { versionMin = max(versionMin, 2) }
       case "two_phase": if try isOn() { versionMin = 3 }
       default: throw SQLError.invalidParameter("unrecognized pgoutput option \"\(name)\"")

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLCatalog
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 
 /// Encodes the messages of `pgoutput` (PostgreSQL's manual, section 55.9). Values follow the session's settings.
@@ -80,6 +81,14 @@ struct PGOutputWriter {
     out.append(options.rawValue)
     for table in tables { out.appendBigEndian(table.shown.oid) }
     return out
+  }
+
+  func message(_ message: DecodedMessage) throws -> [UInt8] {
+    var out: [UInt8] = [UInt8(ascii: "M"), message.isTransactional ? 1 : 0]
+    out.appendBigEndian(message.lsn.position)
+    try append(name: message.prefix, to: &out)
+    out.appendBigEndian(UInt32(message.content.count))
+    return out + message.content
   }
 
   private func append(_ marker: Unicode.Scalar, _ row: [Datum], of table: PublishedTable, to out: inout [UInt8]) throws

@@ -31,6 +31,8 @@ final class CatalogHistory {
   private let statement: StatementContext
   /// Nil for a stored table whose rows are not decoded. Never iterated.
   private var layouts: [TableID: TableLayout?] = [:]
+  /// Likewise for recorded changes in key-value storage.
+  private var recordedLayouts: [TableID: TableLayout?] = [:]
 
   /// Starts at the restart position of a slot in the session's database. Throws `SlotLoss`.
   init(of slot: SlotRecord, _ node: NodeClient, _ statement: StatementContext) throws {
@@ -74,6 +76,25 @@ final class CatalogHistory {
     return layout
   }
 
+  /// Returns the layout for a recorded change. Its stored table may have no net effects, or may have been truncated since, so the table's
+  /// OID leads to the descriptor. Returns nil if the transaction has dropped the table, or has changed the format of its rows.
+  func layout(of change: RecordedTransaction.Change) -> TableLayout? {
+    let id = change.rows.table
+    guard !change.isTyped else {
+      let directory = node.directory
+      return (directory.table(id) ?? directory.retained.first { $0.id == id }).flatMap(layout(of:))
+    }
+    if let known = recordedLayouts[id] { return known }
+    var layout: TableLayout?
+    if let table = stored.table(change.table), table.typedStorage == nil {
+      var description = KeyValueTable.description(name: table.storage, group: node.identity.database.colocationGroup)
+      description.id = id
+      layout = TableLayout(table, index: table.primaryKey, in: Table(description))
+    }
+    recordedLayouts[id] = .some(layout)
+    return layout
+  }
+
   /// Takes a transaction's changes of the catalog from its round, and applies them.
   func apply(_ commit: ChangeRound.Commit, of round: ChangeRound) throws -> Effects {
     var updates: [StoredCatalog.RowUpdate] = []
@@ -92,6 +113,7 @@ final class CatalogHistory {
     stored = try stored.applying(updates, version: nil)
     generation += 1
     layouts = [:]
+    recordedLayouts = [:]
     for case (.object(let oid), _) in updates {
       if let table = old.table(oid), table.hasNamedStorage, stored.table(storedIn: table.storage) == nil {
         effects.released.insert(Name(table.storage))

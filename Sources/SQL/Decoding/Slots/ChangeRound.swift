@@ -3,6 +3,7 @@ import FSPrimitives
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -12,13 +13,14 @@ import FSTables
 ///
 /// A transaction can have any size, so the rows spill to disk. The feed limits the number of transactions.
 final class ChangeRound {
-  /// Deletions free unique values, and insertions take them.
-  enum Phase: UInt8 { case catalog, deletions, updates, insertions }
+  /// Deletions free unique values, and insertions take them. In the phase `records`, `after` has the bytes of a `ChangeRecordPage`.
+  enum Phase: UInt8 { case catalog, records, deletions, updates, insertions }
 
   struct Commit {
     let timestamp: Timestamp
     let time: DateTime
     var changeCount = 0
+    var hasRecords = false
   }
 
   private struct Source {
@@ -68,12 +70,26 @@ final class ChangeRound {
       commitPositions[change.timestamp] = position
       commits.append(Commit(timestamp: change.timestamp, time: time))
     }
-    commits[position].changeCount += 1
-    changeCount += 1
+    let count = try change.countedChanges()
+    commits[position].changeCount += count
+    changeCount += count
+    if let note = change.note {
+      commits[position].hasRecords = true
+      return try add(ChangeRecordPage(text: note), at: change.timestamp)
+    }
     let source = sources[table.id] ?? addSource(table)
-    let phase: Phase = change.after == nil ? .deletions : change.before == nil ? .insertions : .updates
+    let phase = change.phase
     if phase == .updates { updateCounts[UpdatedTable(timestamp: change.timestamp, table: table.id), default: 0] += 1 }
     if !source.isIndex { try spool.append(change.spooled(in: source.isCatalog ? .catalog : phase)) }
+  }
+
+  /// The pages are sorted by their numbers, in whichever tables their notes were.
+  private func add(_ page: ChangeRecordPage, at timestamp: Timestamp) throws {
+    var order: [UInt8] = []
+    order.appendBigEndian(page.list)
+    order.appendBigEndian(page.number)
+    let change = RowChange(table: TableID(0), key: order, timestamp: timestamp, after: page.bytes)
+    try spool.append(change.spooled(in: .records))
   }
 
   private func addSource(_ table: Table) -> Source {
@@ -126,6 +142,9 @@ extension RowChange {
   static var spooledWidth: Int { 3 }
   fileprivate static var phaseOffset: Int { 8 }
   private static var keyOffset: Int { 13 }
+
+  /// The phase of a row's net effect.
+  var phase: ChangeRound.Phase { after == nil ? .deletions : before == nil ? .insertions : .updates }
 
   func spooled(in phase: ChangeRound.Phase) -> [Datum] {
     var order: [UInt8] = []

@@ -11,7 +11,7 @@ import FSSQLTypes
 ///     p + 1      p + 2 … p + 2n + 1      p + 2n + 2      p + 2n + 3
 ///     begin      rows                    commit          end, which is the next position
 ///
-/// A change has two LSNs because an update may be decoded as a deletion and an insertion. Any position thus determines all later
+/// A change has two LSNs because an update may be decoded as a deletion and an insertion. Each `ChangeRecord` counts as a change. Any position thus determines all later
 /// LSNs, and readers need not agree on anything else. They store the highest position as the *head* before they announce it.
 struct LogNumbering {
   let database: DatabaseDescriptor
@@ -48,7 +48,7 @@ struct LogNumbering {
       let checkpoint = try feed.readPage { change, _, _ in
         guard change.timestamp <= end else { return }
         commits.insert(change.timestamp)
-        changes += 1
+        changes += try change.countedChanges()
       }
       guard let checkpoint else { continue }
       let count = Self.lsnCount(transactions: commits.count, changes: changes)

@@ -35,6 +35,12 @@ struct ReplicationSlots: SlotCommands {
     return try (head ?? store.head(of: session.identity.database.colocationGroup)).position.lsn
   }
 
+  /// Returns the highest LSN that has been announced in the session's database. Every later commit has higher ones.
+  func announcedLSN() throws -> LogSequenceNumber {
+    let store = try SlotStore(session.node, session.advisoryLocks)
+    return try (store?.head(of: session.identity.database.colocationGroup) ?? LogHead()).position.lsn
+  }
+
   /// Returns the slots of all databases by name. Without `checksRetention`, which asks the shards, none is reported as lost.
   func list(checksRetention: Bool) throws -> [SlotStatus] {
     guard let store = try SlotStore(session.node, session.advisoryLocks) else { return [] }
@@ -159,9 +165,15 @@ struct ReplicationSlots: SlotCommands {
     let reader = try makeReader(name, from: .zero)
     defer { reader.unlock() }
     while !reader.hasCaughtUp {
+      let position = reader.position
       guard let event = try reader.next() else { continue }
       if case .begin(let transaction) = event, let end, transaction.commitLSN >= end { break }
-      if try !visit(event), case .commit = event { break }
+      if case .message(let message) = event, !message.isTransactional, let end, message.lsn > end {
+        // The reader's position is after the message already.
+        if confirms { try reader.confirmDurably(position) }
+        return
+      }
+      if try !visit(event), event.endsCommit { break }
     }
     if confirms { try reader.confirmDurably(reader.position) }
   }
@@ -176,6 +188,7 @@ struct ReplicationSlots: SlotCommands {
     var xid = Datum.null
     try read(name, upTo: end, confirms: confirms) { event in
       if case .begin(let transaction) = event { xid = .integer(transaction.xid) }
+      if case .message(let message) = event, !message.isTransactional { xid = .int(0) }
       try output.encode(event) { lsn, message in try messages.append([lsn.datum, xid, .bytes(message)]) }
       return messages.count < countMax
     }

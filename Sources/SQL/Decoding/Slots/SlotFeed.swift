@@ -24,7 +24,7 @@ struct SlotLoss: Error {
 
 /// The changes of one database that get LSNs, a page at a time.
 ///
-/// Whether a change counts depends only on its key and its stored table's name, so all readers agree without consulting a catalog.
+/// Whether a change counts depends only on itself and its stored table's name, so all readers agree without consulting a catalog.
 /// **This choice is a stored format:** another one would renumber the transactions that slots have yet to confirm.
 struct SlotFeed {
   private let node: NodeClient
@@ -62,7 +62,7 @@ struct SlotFeed {
     for case .change(let change, let table, let time) in page.events {
       node.charge(work: 8)
       if last?.table != table.id { last = (table.id, kind(of: table)) }
-      if let last, Self.counts(change.key, in: last.kind) { try visit(change, table, time) }
+      if let last, Self.counts(change, in: last.kind) { try visit(change, table, time) }
     }
     let hasAdvanced = page.cursor.after > cursor.after
     cursor = FeedCursor(skippingChunksAfter: page)
@@ -79,14 +79,20 @@ struct SlotFeed {
     return table.name == catalogName ? .catalog : .service
   }
 
-  private static func counts(_ key: [UInt8], in kind: Kind) -> Bool {
+  private static func counts(_ change: RowChange, in kind: Kind) -> Bool {
+    let key = change.key
     switch kind {
     case .typed: return true
     case .rowsOrIndex: return !TableLayout.isChunk(key: key)
     case .service: return false
     case .catalog:
       if case .object? = CatalogKey(encoded: key[...]) { return true }
-      return key == copiesKey
+      return key == copiesKey || change.note != nil
     }
   }
+}
+
+extension RowChange {
+  /// The number of changes for which a change of the `SlotFeed` counts. Throws XX001.
+  func countedChanges() throws -> Int { try note.map { try ChangeRecordPage(text: $0).recordCount } ?? 1 }
 }

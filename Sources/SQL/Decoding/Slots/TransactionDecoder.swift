@@ -7,11 +7,15 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Turns the changes of one transaction into events, in an order that a subscriber's unique indexes accept row by row.
+/// Turns the changes of one transaction into events.
 ///
-///     begin ─► truncation ─► deletions ─► updates ─► second halves ─► insertions ─► commit
+///     joining ─► begin ─► truncation ─► deletions ─► updates ─► second halves ─► insertions ─► recorded changes ─► commit
+///                         └────────────────────────── net effects ──────────────────────────┘
 ///
-/// The feed has only net effects. After the deletions, an update can conflict only with the old value of a row that has yet to be
+/// A transaction records its changes of published tables, and `RecordedTransaction` returns them in their order. Other rows have
+/// only net effects, which come in an order that a subscriber's unique indexes accept row by row.
+///
+/// After the deletions, an update can conflict only with the old value of a row that has yet to be
 /// updated. That value then moves between two rows, which overwrites an entry of the unique index. If that has happened, the index is
 /// *contested*, and each update of its columns is split into a deletion and a *second half*, which inserts the new row.
 final class TransactionDecoder {
@@ -19,14 +23,15 @@ final class TransactionDecoder {
     case event(DecodedEvent)
     /// A change had no event, or a phase has ended.
     case skipped
-    /// The commit is missing if the consumer has the transaction already.
+    /// The commit is missing if the consumer has the transaction already. A message that is not transactional takes its place.
     case ended(commit: DecodedEvent?)
   }
 
   private enum State {
+    case joining(RecordedTransaction)
     case begin, truncation, deletionsAndUpdates
     case secondHalves(next: Int)
-    case insertions
+    case insertions, recordedChanges
     case skipping
   }
 
@@ -37,6 +42,8 @@ final class TransactionDecoder {
   private let catalog: CatalogHistory
   private let effects: CatalogHistory.Effects
   private let transaction: DecodedTransaction
+  /// Nil if the transaction has no records, or is skipped.
+  private let recorded: RecordedTransaction?
   private let slot: String
   private let node: NodeClient
   private let statement: StatementContext
@@ -69,8 +76,10 @@ final class TransactionDecoder {
       xid: Self.firstXID + UInt32(commit.timestamp.rawValue % UInt64(UInt32.max - Self.firstXID)),
       time: commit.time.microseconds - Microseconds.unixEpoch, catalog: catalog.snapshot,
       catalogGeneration: catalog.generation)
-    state = transaction.commitLSN < start ? .skipping : .begin
-    if case .begin = state, let table = effects.restored {
+    let isSkipped = transaction.commitLSN < start
+    recorded = commit.hasRecords && !isSkipped ? RecordedTransaction(commit, of: round, statement) : nil
+    state = isSkipped ? .skipping : recorded.map(State.joining) ?? .begin
+    if !isSkipped, let table = effects.restored {
       throw SlotLoss(cause: "Table \"\(table.name)\" was restored from a backup.")
     }
   }
@@ -85,14 +94,19 @@ final class TransactionDecoder {
 
   func step() throws -> Step {
     switch state {
+    case .joining(let recorded):
+      guard try recorded.prepare() else { break }
+      if let message = recorded.immediateMessage { return .ended(commit: event(message, at: transaction.endLSN)) }
+      state = .begin
     case .begin:
       state = .truncation
       return .event(.begin(transaction))
     case .truncation:
       state = .deletionsAndUpdates
-      if !effects.truncated.isEmpty { return .event(.truncate(effects.truncated, lsn: takeLSN())) }
+      let truncated = effects.truncated.filter { recorded?.hasTruncations(of: $0.table.oid) != true }
+      if !truncated.isEmpty { return .event(.truncate(truncated, lsn: takeLSN())) }
     case .deletionsAndUpdates:
-      if let change = try round.takeChange(of: commit, through: .updates) { return try deleteOrUpdate(change) }
+      if let change = try nextNetEffect(through: .updates) { return try deleteOrUpdate(change) }
       state = .secondHalves(next: 0)
     case .secondHalves(let next):
       if let secondHalves, next < secondHalves.count {
@@ -102,7 +116,10 @@ final class TransactionDecoder {
       }
       state = .insertions
     case .insertions:
-      if let change = try round.takeChange(of: commit, through: .insertions) { return event(.insert, change) }
+      if let change = try nextNetEffect(through: .insertions) { return event(.insert, change) }
+      state = .recordedChanges
+    case .recordedChanges:
+      if let step = try recorded?.nextStep() { return event(for: step, at: takeLSN()).map(Step.event) ?? .skipped }
       return .ended(commit: .commit(transaction))
     case .skipping:
       if try round.takeChange(of: commit, through: .insertions) == nil { return .ended(commit: nil) }
@@ -116,16 +133,53 @@ final class TransactionDecoder {
     return lastLSN
   }
 
+  private func nextNetEffect(through phase: ChangeRound.Phase) throws -> RowChange? {
+    guard let recorded else { return try round.takeChange(of: commit, through: phase) }
+    return try recorded.nextNetEffect(through: phase)
+  }
+
   private func layout(of change: RowChange) -> TableLayout? { round.table(change.table).flatMap(catalog.layout) }
 
   private func event(_ kind: DecodedChange.Kind, _ change: RowChange) -> Step {
-    guard let layout = layout(of: change), !effects.rewritten.contains(layout.table.oid),
-      !layout.table.isImplicit || !effects.released.contains(Name(layout.table.storage))
-    else { return .skipped }
+    guard let layout = layout(of: change), !effects.rewritten.contains(layout.table.oid), !isReleased(layout.table)
+    else {
+      return .skipped
+    }
     return .event(
       .change(
         DecodedChange(
           lsn: takeLSN(), kind: kind, stored: change, layout: layout, slot: slot, node: node, statement: statement)))
+  }
+
+  private func isReleased(_ table: TableDescriptor) -> Bool {
+    table.isImplicit && effects.released.contains(Name(table.storage))
+  }
+
+  // MARK: - Recorded changes
+
+  /// Returns nil for the changes of a table that the transaction has dropped.
+  private func event(for step: RecordedTransaction.Step, at lsn: LogSequenceNumber) -> DecodedEvent? {
+    switch step {
+    case .change(let change):
+      guard let layout = catalog.layout(of: change), !isReleased(layout.table) else { return nil }
+      let rows = change.rows
+      let kind: DecodedChange.Kind = rows.before == nil ? .insert : rows.after == nil ? .delete : .update
+      return .change(
+        DecodedChange(
+          lsn: lsn, kind: kind, stored: rows, oldKey: change.oldKey, layout: layout, slot: slot, node: node,
+          statement: statement))
+    case .other(.truncation(let oids, let options)):
+      let tables = oids.filter { recorded?.hasTruncations(of: $0) == true }.compactMap { catalog.stored.table($0) }
+      return tables.isEmpty ? nil : .truncate(tables.map { DecodedTruncation(table: $0, options: options) }, lsn: lsn)
+    case .other(.message(let message)): return event(message, at: lsn)
+    case .other(.row), .other(.rewrite): preconditionFailure("the join has consumed these records")
+    }
+  }
+
+  private func event(_ message: ChangeRecord.Message, at lsn: LogSequenceNumber) -> DecodedEvent {
+    .message(
+      DecodedMessage(
+        lsn: lsn, isTransactional: message.isTransactional, prefix: message.prefix, content: message.content))
   }
 
   // MARK: - Unique indexes

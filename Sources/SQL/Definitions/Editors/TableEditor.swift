@@ -284,6 +284,7 @@ struct TableEditor {
     try editor.firingTruncateTriggers(of: oids) {
       try editor.refreshNames()
       let unchanged = try emptyTables(among: oids)
+      let tables = oids.compactMap(editor.names.catalog.table(_:))
       try editor.batchingStorage { editor in
         for oid in oids {
           try editor.session.nested.checkIsUnused(oid)
@@ -291,6 +292,7 @@ struct TableEditor {
           if restartsIdentity { try TableEditor(editor).restartSequences(of: oid) }
         }
       }
+      try RecordedChanges(editor.transaction).add(truncated: tables, options)
     }
   }
 
@@ -324,9 +326,9 @@ struct TableEditor {
       && directory.detachedTable(named: storage) == nil
   }
 
+  /// Whether a publication or a slot without publications includes the table.
   private func isPublished(_ table: TableDescriptor) -> Bool {
-    let stored = editor.transaction.stored
-    return stored.publications.contains { $0.route(of: table, in: stored) != nil }
+    editor.transaction.stored.publishes(table) || RecordedChanges(editor.transaction).include(table)
   }
 
   private func empty(_ oid: OID, _ options: TruncateOptions) throws {

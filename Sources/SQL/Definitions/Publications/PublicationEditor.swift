@@ -72,7 +72,7 @@ struct PublicationEditor {
       oid: try editor.allocateOID(), name: name, owner: editor.identity.user, hasAllTables: objects == nil)
     try claimName(of: publication)
     try Self.set(options, of: &publication)
-    if let objects { try add(objects, to: &publication) }
+    if let objects { try add(objects, to: &publication) } else { try awaitWriters(of: catalog.tables) }
     try save(publication)
   }
 
@@ -190,7 +190,10 @@ struct PublicationEditor {
   // MARK: - Members
 
   private func add(_ objects: Syntax.PublishedObjects, to publication: inout Publication) throws {
-    for schema in try schemas(objects.schemas) { try add(schema, to: &publication) }
+    let addedSchemas = try schemas(objects.schemas)
+    for schema in addedSchemas { try add(schema, to: &publication) }
+    var roots: [TableDescriptor] = addedSchemas.flatMap { schema in catalog.tables.filter { $0.schema == schema.oid } }
+    var indirect = roots
     var added: Set<OID> = []
     for item in try withInheritors(objects.tables) {
       var table = try lockTable(item.name)
@@ -204,6 +207,22 @@ struct PublicationEditor {
       table.publications.append(membership)
       try tables.save(.table(table))
       added.insert(table.oid)
+      roots.append(table)
+    }
+    for root in roots where root.isPartitioned { indirect += catalog.stored.descendants(of: root.oid) }
+    try awaitWriters(of: indirect.filter { !added.contains($0.oid) })
+  }
+
+  /// Gives the tables that are published without being named another revision. The commit then waits for their present writers, which
+  /// have recorded nothing, and later ones notice the publication (Docs/Decisions/0238).
+  private func awaitWriters(of published: [TableDescriptor]) throws {
+    let oids = Set(published.filter { $0.isPublishable && !$0.isImplicit && !$0.isPartitioned }.map { $0.oid }).sorted()
+    guard !oids.isEmpty, try editor.node.isFinalized(at: .third) else { return }
+    try tables.lock(oids.map { CatalogKey.object($0) }, SessionLock(tables.schemaLock.mode))
+    // A table may have been dropped meanwhile.
+    for var table in oids.compactMap({ catalog.table($0) }) {
+      table.revision &+= 1
+      try tables.save(.table(table))
     }
   }
 

@@ -76,6 +76,8 @@ final class RowWriter {
   private var hasWritten = false
   private var opened: [Target] = []
   private var unwritten: [Target] = []
+  /// For each pending change that gets a `ChangeRecord`, in order: its leaf, and its position among that leaf's changes.
+  private var recorded: [(target: Target, position: Int)] = []
   /// The old keys of the rows that the batch has moved, if other sessions can see them.
   private var movedKeys: [[UInt8]] = []
   /// The row of the batch to which the current work, or an error, belongs.
@@ -99,8 +101,10 @@ final class RowWriter {
       target.isOpen = false
       target.pending.recycle()
       target.origins.recycle()
+      target.writer.heldRecords = nil
     }
     unwritten.recycle()
+    if !recorded.isEmpty { recorded = [] }
     movedKeys.recycle()
     hasWritten = false
     largeValues.release()
@@ -264,13 +268,20 @@ final class RowWriter {
     try target.constraints.check([change])
     try target.triggers?.record(old: change.old?.values, new: change.new)
     if target.pending.isEmpty { unwritten.append(target) }
+    if target.writer.recordsChanges {
+      if target.pending.isEmpty { target.writer.heldRecords = [] }
+      recorded.append((target, target.pending.count))
+    }
     target.pending.append(change)
     target.origins.append(currentRow)
   }
 
   private func writePending() throws {
     let row = currentRow
-    defer { unwritten.recycle() }
+    defer {
+      unwritten.recycle()
+      if !recorded.isEmpty { recorded.recycle() }
+    }
     let writesTogether = unwritten.count > 1 && context.environment.spansShards(unwritten.map { $0.rules.table })
     if writesTogether {
       hasWritten = true
@@ -288,5 +299,19 @@ final class RowWriter {
       target.origins.recycle()
     }
     currentRow = row
+    if !recorded.isEmpty { try recordChanges() }
+  }
+
+  /// The changes were written leaf by leaf, but a consumer has to get a moved row's deletion before its insertion.
+  @inline(never) private func recordChanges() throws {
+    let environment = context.environment
+    let recorder = environment.changeRecorder
+    for (target, position) in recorded {
+      guard let record = target.writer.heldRecords?[position] else {
+        preconditionFailure("a written change has a record")
+      }
+      try recorder.add(record, environment)
+    }
+    for target in unwritten { target.writer.heldRecords = nil }
   }
 }

@@ -35,6 +35,10 @@ package final class TableWriter {
   let secondary: [IndexWriter]
   /// Set if RETURNING needs the stored form of the new rows.
   final var log: WriteLog?
+  /// Whether the changes get `ChangeRecord`s, as of the last `open`.
+  private(set) final var recordsChanges = false
+  /// If set, the records are appended here, and the caller passes them to the recorder.
+  final var heldRecords: [ChangeRecord.Row]?
   /// The indexes whose entries can differ after an update that keeps the row's key.
   private let affectedByUpdates: [IndexWriter]
   /// Whether an update keeps the values of the primary key.
@@ -43,6 +47,9 @@ package final class TableWriter {
   private let updatesKeepReferences: Bool
   private let hasPrimaryKey: Bool
   private let unpublishable: UnpublishableChanges?
+  private let isPublished: Bool
+  /// The directory for which `recordsChanges` was determined.
+  private var recordingGeneration = UInt64.max
   /// The positions of the key columns that an update may change.
   private let assignedKeyColumns: [Int]
   private var resolved: ResolvedLayout
@@ -99,6 +106,7 @@ package final class TableWriter {
     assignedKeyColumns = table.keyColumnPositions.filter { !unchanged.contains($0) }
     hasPrimaryKey = table.primaryKey != nil
     unpublishable = rules.unpublishable
+    isPublished = rules.isPublished
     resolved = ResolvedLayout(table, index: nil)
     self.context = context
   }
@@ -109,6 +117,10 @@ package final class TableWriter {
     let generation = environment.directoryGeneration
     try resolved.resolve(environment, generation: generation)
     context.note(group: resolved.layout.group)
+    if generation != recordingGeneration {
+      recordingGeneration = generation
+      recordsChanges = environment.recordsChanges(of: primary.table, isPublished: isPublished)
+    }
     for index in secondary { try index.open(generation: generation) }
   }
 
@@ -177,6 +189,7 @@ package final class TableWriter {
     var done = (removals: 0, additions: 0)
     for position in ends.indices {
       progress(position)
+      if recordsChanges { try recordChange(at: position, of: changes, firstAddition: done.additions, writes) }
       for index in done.removals..<ends[position].removals { try remove(removals[index], writes) }
       for index in done.additions..<ends[position].additions { try add(additions[index], writes) }
       done = ends[position]
@@ -188,6 +201,25 @@ package final class TableWriter {
       environment.noteUpdated(count: changes.count, in: primary.table)
     } else {
       try environment.note(changes, of: primary.table)
+    }
+  }
+
+  /// Precedes the writes of a change, so that the write set still has the row that it replaces.
+  @inline(never) private func recordChange(
+    at position: Int, of changes: [Change], firstAddition: Int, _ writes: WriteSet
+  )
+    throws
+  {
+    let oldKey = changes[position].old?.key
+    let newKey: [UInt8]? = if case .some = changes[position].new { additions[firstAddition].key } else { nil }
+    let record = ChangeRecord.Row(
+      table: primary.table.oid, isTyped: primary.source == .typedRows, oldKey: oldKey, newKey: newKey,
+      replaced: oldKey.flatMap { writes[$0] })
+    if case .some = heldRecords {
+      heldRecords?.append(record)
+    } else {
+      let environment = context.environment
+      try environment.changeRecorder.add(record, environment)
     }
   }
 
@@ -381,7 +413,10 @@ package final class TableWriter {
       additions.append(Addition(key: key, row: stored, unique: keepsKey ? nil : (primary.index, keyValues)))
       newKey = key
     }
-    if let largeValues { context.largeValues.remove(largeValues.removed, in: primary) }
+    if let largeValues {
+      let mayBeOwn = recordsChanges && old.map { context.environment.changeRecorder.mayHaveChanged($0.key) } == true
+      context.largeValues.remove(largeValues.removed, in: primary, leavesNotes: mayBeOwn)
+    }
     if !keepsKey, let old {
       removals.append(Removal(key: old.key, owner: nil))
       if let newKey { keyChanges.append((old.key, newKey)) }

@@ -19,6 +19,8 @@ package struct TableRules {
   /// The partitioned table that the statement names, if this is one of its partitions.
   package var routedFrom: OID?
   package var unpublishable: UnpublishableChanges?
+  /// Whether any publication includes the table.
+  package var isPublished = false
 }
 
 /// An index with its expressions bound.
@@ -161,7 +163,8 @@ extension Binder {
       checks: try table.checks.map { try condition($0.expression, in: table, columns: ids) },
       indexes: try table.indexes.map { try rule(for: $0, of: table, columns: ids) },
       generated: try generatedValues(of: table, columns: ids),
-      unpublishable: UnpublishableChanges.of(table, in: resolver.catalog.stored))
+      unpublishable: UnpublishableChanges.of(table, in: resolver.catalog.stored),
+      isPublished: resolver.catalog.stored.publishes(table))
   }
 
   package func condition(_ stored: StoredExpression, in table: TableDescriptor, columns ids: [ColumnID]) throws

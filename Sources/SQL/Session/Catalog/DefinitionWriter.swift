@@ -53,10 +53,11 @@ package struct DefinitionWriter {
   }
 
   /// Runs the part of a rewrite or a conversion that copies the rows of `old` to the storage of `new`.
-  package func copying(_ old: TableDescriptor, to new: TableDescriptor, _ copy: () throws -> Void) rethrows {
+  package func copying(_ old: TableDescriptor, to new: TableDescriptor, _ copy: () throws -> Void) throws {
     let before = transaction.changedRows.count(in: new.oid)
     try copy()
     changes.writes.copies.add(old, new, rows: transaction.changedRows.count(in: new.oid) - before)
+    try RecordedChanges(transaction).add(rewriteOf: old, as: new)
   }
 
   /// Takes the deferred locks, and writes the policy and the catalog's next version.

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables
@@ -58,14 +59,7 @@ package struct StorageCopies {
   }
 }
 
-/// The options of TRUNCATE, with the values of `pgoutput`'s flags.
-package struct TruncateOptions: OptionSet, Sendable {
-  package let rawValue: UInt8
-
-  package static let cascade = TruncateOptions(rawValue: 1)
-  package static let restartIdentity = TruncateOptions(rawValue: 2)
-
-  package init(rawValue: UInt8) { self.rawValue = rawValue }
+extension TruncateOptions {
   /// `origin` is a result of `StorageCopies.origin`.
-  package init(origin: Int) { rawValue = UInt8(clamping: -origin) }
+  package init(origin: Int) { self.init(rawValue: UInt8(clamping: -origin)) }
 }

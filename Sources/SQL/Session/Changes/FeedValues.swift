@@ -11,7 +11,7 @@ import FSTables
 /// A change has only the pointers, and may be far older than any snapshot. But chunks never change, and the shards' change index
 /// has the changes of chunks like those of any other row. So a value is in one of three places:
 ///
-/// 1. If the change has written or removed the value, its chunks are in the index at the same timestamp.
+/// 1. If the change's transaction has written or removed the value, its chunks are in the index at the same timestamp.
 /// 2. Otherwise it may still be in the table.
 /// 3. If not, a later transaction has deleted it. That change is after the feed's cursor, so the index still has it. It is found by
 ///    reading the index onwards, which takes time in proportion to the changes during the value's remaining life.
@@ -29,11 +29,15 @@ package final class FeedValues {
     self.statement = statement
   }
 
-  /// Returns the rows before and after a change. `snapshot` is set for a row of a snapshot. Throws `cursor-too-old` or 53200.
-  package func rows(of change: RowChange, in layout: TableLayout, snapshot: Timestamp?) throws -> [[Datum]?] {
+  /// Returns the rows before and after a change. `snapshot` is set for a row of a snapshot, and `oldKey` if the row had another
+  /// key before. Throws `cursor-too-old` or 53200.
+  package func rows(of change: RowChange, in layout: TableLayout, snapshot: Timestamp?, oldKey: [UInt8]? = nil) throws
+    -> [[Datum]?]
+  {
     let versions = [change.before, change.after]
     let key = StateKey.rowPrefix(change.table) + change.key
-    var rows = try versions.map { try $0.map { try layout.decodeInline(key: key, row: $0) } }
+    let keys: [[UInt8]] = [oldKey.map { StateKey.rowPrefix(change.table) + $0 } ?? key, key]
+    var rows = try zip(keys, versions).map { key, row in try row.map { try layout.decodeInline(key: key, row: $0) } }
     let large: [[ValuePointer]] = try versions.map { try $0.map(layout.pointers) ?? [] }
     for side in large.indices {
       for pointer in large[side] {
@@ -47,7 +51,9 @@ package final class FeedValues {
         }
         var changedAt = isKept || snapshot != nil ? nil : change.timestamp
         rows[side]?[position] = try reader.values([pointer], of: layout, statement) { keys in
-          try chunks(keys, changedAt: &changedAt, orAfter: snapshot ?? change.timestamp)
+          try chunks(
+            keys, changedAt: &changedAt, commit: snapshot == nil ? change.timestamp : nil,
+            orAfter: snapshot ?? change.timestamp)
         }[0]
       }
     }
@@ -55,12 +61,19 @@ package final class FeedValues {
   }
 
   /// Returns consecutive chunks of one value. `changedAt` is a timestamp at which they have probably changed, if one is known.
-  private func chunks(_ keys: [[UInt8]], changedAt: inout Timestamp?, orAfter start: Timestamp) throws -> [[UInt8]?] {
+  private func chunks(_ keys: [[UInt8]], changedAt: inout Timestamp?, commit: Timestamp?, orAfter start: Timestamp)
+    throws -> [[UInt8]?]
+  {
     var found: [[UInt8]] = []
     while found.count < keys.count {
       let rest = Array(keys[found.count...])
       var more = try changedAt.map { try indexed(rest, at: $0) } ?? []
       if more.isEmpty { more = try stored(rest) }
+      if more.isEmpty, changedAt == nil, let commit {
+        // A later change of the same transaction may have removed the value.
+        changedAt = commit
+        continue
+      }
       if more.isEmpty {
         let change = try nextChange(of: rest[0], after: start)
         changedAt = change.timestamp
@@ -129,5 +142,5 @@ package final class FeedValues {
 
 extension RowChange {
   /// The row of a chunk that was written or deleted.
-  fileprivate var chunk: [UInt8]? { after ?? before }
+  fileprivate var chunk: [UInt8]? { after ?? before ?? note }
 }

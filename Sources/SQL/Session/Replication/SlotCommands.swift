@@ -14,6 +14,7 @@ package protocol SlotCommands {
   typealias PluginOptions = [(name: String, value: String?)]
 
   func currentLSN() throws -> LogSequenceNumber
+  func announcedLSN() throws -> LogSequenceNumber
   func list(checksRetention: Bool) throws -> [SlotStatus]
   func create(_ name: String, plugin: String, isTemporary: Bool, atTransactionSnapshot: Bool) throws
     -> LogSequenceNumber

@@ -185,6 +185,16 @@ extension StatementContext: ExecutionEnvironment {
 
   package var largeValueSettings: LargeValueSettings { node.engine.largeValues }
 
+  package var changeRecorder: ChangeRecorder { RecordedChanges(session.openTransaction()).recorder }
+
+  package func recordsChanges(of table: TableDescriptor, isPublished: Bool) -> Bool {
+    let directory = node.directory
+    guard isPublished || !directory.databasesDecodedWhole.isEmpty, directory.clusterVersion >= .third else {
+      return false
+    }
+    return isPublished || table.isPublishable && directory.databasesDecodedWhole.contains(database.colocationGroup)
+  }
+
   package var loadSettings: LoadSettings { node.engine.loads }
 
   package func spansShards(_ tables: [TableDescriptor]) -> Bool {

@@ -1,4 +1,5 @@
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 import FSTables

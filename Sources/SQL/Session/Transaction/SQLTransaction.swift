@@ -20,6 +20,7 @@ struct SuspendedStatement {
 ///     StorageTransaction    the node's transaction: rows, row locks and snapshots
 ///     TransactionCatalog    its version of the catalog, the checks of that version, and its `DefinitionChanges`
 ///     TransactionLocks      its table locks
+///     ChangeRecorder        the order of its changes to published tables
 ///     SavepointStack        what each savepoint restores
 ///
 /// A session reuses the object. A plain value belongs in `State`, which `restart` replaces. Anything that owns memory is emptied by
@@ -63,6 +64,8 @@ package final class SQLTransaction {
   private var initialSettings: Settings
   private var savepoints = SavepointStack()
   var changedRows = WrittenRows()
+  /// Nil until the first record. See `RecordedChanges`.
+  var recorder: ChangeRecorder?
 
   /// How often a statement is planned again because other sessions keep changing the schema.
   package static let plansMax = 100
@@ -470,7 +473,8 @@ package final class SQLTransaction {
     let memory = try MemoryReservation(node.memory, bytes: bytes)
     let savepoint = Savepoint(
       name: name, number: session.cursors.savepointAdded(), settings: session.settings.values, isReadOnly: isReadOnly,
-      definitions: definitions.mark, foreignKeys: foreignKeys.state, triggers: triggers.state, memory: memory)
+      definitions: definitions.mark, foreignKeys: foreignKeys.state, triggers: triggers.state,
+      records: recorder?.mark ?? ChangeRecorder.Mark(), memory: memory)
     savepoints.push(savepoint)
     try storage.addSavepoint(name)
   }
@@ -504,6 +508,7 @@ package final class SQLTransaction {
     definitions.rollBack(to: savepoint.definitions, with: session.temporary.schema)
     foreignKeys.restore(savepoint.foreignKeys)
     triggers.restore(savepoint.triggers)
+    recorder?.rollBack(to: savepoint.records)
     participants.rollBack(to: savepoint.number)
   }
 
@@ -529,6 +534,7 @@ package final class SQLTransaction {
     try triggers.fireDeferred(isCommitting: true)
     try foreignKeys.checkPending()
     try participants.prepareCommit(of: self, .beforeCatalog)
+    if recorder?.isNeeded == true { try RecordedChanges(self).write() }
     if definitions.changes != nil { try DefinitionWriter(self).prepareCommit() }
     try participants.prepareCommit(of: self, .afterCatalog)
     if storage.isolation == .serializable { try definitionReads?.validateAtCommit() }
@@ -570,6 +576,7 @@ package final class SQLTransaction {
     session.sequences.forgetLocks()
     definitions.transactionEnded()
     triggers.transactionEnded()
+    recorder?.reset()
     participants.transactionEnded(hasCommitted: hasCommitted)
     if definitions.isChanged {
       node.engine.sweeps.add(changes.writes.finish(hasCommitted: hasCommitted), in: database)

@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSQLCatalog
+import FSSQLStorage
 import FSSQLTypes
 import FSSchema
 
@@ -12,6 +13,7 @@ struct Savepoint {
   let definitions: DefinitionChanges.Mark
   let foreignKeys: ForeignKeyChecks.State
   let triggers: TriggerDispatcher.State
+  let records: ChangeRecorder.Mark
   /// Pays for the copies above, which stop sharing storage with the originals when those change.
   let memory: MemoryReservation
 }

@@ -25,7 +25,7 @@ package final class LargeValueWriter {
   private var chunks: [[UInt8]] = []
   /// The size of the chunks that the statement has written.
   private var writtenBytes = 0
-  private var replaced: [(pointer: ValuePointer, layout: TableLayout)] = []
+  private var replaced: [(pointer: ValuePointer, layout: TableLayout, leavesNotes: Bool)] = []
 
   /// A chunk is protected by the lock on its row, so a newer version than the snapshot is no conflict of its own.
   private static var chunkLock: SessionLock { SessionLock(.update, ignoresSnapshot: true) }
@@ -150,33 +150,40 @@ package final class LargeValueWriter {
   }
 
   /// Arranges for the chunks of values to be deleted. The statement has locked their row, and is replacing it.
-  package func remove(_ pointers: [ValuePointer], in layout: TableLayout) {
+  ///
+  /// With `leavesNotes`, each chunk becomes a `ChangeNote`. A slot then finds it even if this transaction has written it.
+  package func remove(_ pointers: [ValuePointer], in layout: TableLayout, leavesNotes: Bool) {
     #if PLANTED_BUGS
       if PlantedBug.replacedValueKept.isPlanted { return }
     #endif
-    replaced += pointers.map { ($0, layout) }
+    replaced += pointers.map { ($0, layout, leavesNotes) }
   }
 
   /// Waits for the new chunks, and deletes those of the replaced values. The writes of their rows must have been flushed.
   package func flush() throws {
     try environment.storage.awaitRuns()
     var deletions = ChunkGroup()
-    for (pointer, layout) in exchange(&replaced, with: []) {
+    var leavesNotes = false
+    for (pointer, layout, needsNotes) in exchange(&replaced, with: []) {
       guard pointer.isWithinLimits else { throw layout.corruption }
       for number in 0..<pointer.chunkCount {
-        if deletions.isFull { try delete(exchange(&deletions, with: ChunkGroup())) }
+        if deletions.isFull || needsNotes != leavesNotes {
+          try delete(exchange(&deletions, with: ChunkGroup()), leavesNotes: leavesNotes)
+          leavesNotes = needsNotes
+        }
         deletions.add(layout.chunkKey(pointer, number), bytes: pointer.range(ofChunk: number).count)
       }
     }
-    if !deletions.keys.isEmpty { try delete(deletions) }
+    if !deletions.keys.isEmpty { try delete(deletions, leavesNotes: leavesNotes) }
   }
 
-  private func delete(_ group: ChunkGroup) throws {
+  private func delete(_ group: ChunkGroup, leavesNotes: Bool) throws {
+    guard !group.keys.isEmpty else { return }
     environment.leaveLane()
     try environment.checkInterrupt()
     let storage = environment.storage
-    _ = try storage.lock(group.keys, Self.chunkLock)
-    try storage.write(group.keys.map { (key: $0, row: nil) })
+    let chunks = try storage.lock(group.keys, Self.chunkLock)
+    try storage.write(zip(group.keys, chunks).map { (key: $0, row: leavesNotes ? $1.map(ChangeNote.row) : nil) })
   }
 }
 

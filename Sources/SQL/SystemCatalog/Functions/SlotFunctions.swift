@@ -2,6 +2,7 @@ import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLFunctions
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 
 /// `pg_replication_slots`, and the functions for slots and LSNs.
@@ -33,6 +34,10 @@ enum SlotFunctions {
     }
     // A standby's progress is not measured in LSNs.
     table.add("pg_last_wal_receive_lsn pg_last_wal_replay_lsn", [], .lsn, .volatile) { _ in .null }
+    for type in [SQLType.text, .bytea] {
+      // Every message is durable when its commit returns, whatever `flush` says.
+      table.add("pg_logical_emit_message", [.bool, .text, type, .bool], .lsn, .volatile, optional: 1) { try emit($0) }
+    }
     table.add("pg_drop_replication_slot", [.name], .void, .volatile) { call in
       try call.slots.drop(call[0].string, waits: false)
       return .bytes([])
@@ -57,6 +62,14 @@ enum SlotFunctions {
       table.add(name, [.name, .lsn, .int4], .record, [.volatile, .acceptsNull], body: body)
       table.add(name, [.name, .lsn, .int4, .text], .record, [.volatile, .acceptsNull, .variadic], body: body)
     }
+  }
+
+  /// A transactional message gets its LSN only with the commit, so its result is a lower bound.
+  private static func emit(_ call: Call) throws -> Datum {
+    let message = ChangeRecord.Message(
+      isTransactional: call[0] == .bool(true), prefix: call[1].string, content: call[2].bytes)
+    try RecordedChanges(call.session.openTransaction()).emit(message)
+    return try (message.isTransactional ? call.slots.announcedLSN() : call.slots.currentLSN()).datum
   }
 
   /// Returns the body of a function whose one row has its first argument and an LSN.

@@ -8,6 +8,7 @@ import FSPrimitives
 /// - A slot has exactly the transactions that commit at or after its consistent point and its confirmed LSN.
 /// - A transaction commits after every LSN that was announced before it began.
 /// - Each old row is the previous new one, and no prefix of the rows violates the unique index.
+/// - A transaction has every change that was not rolled back, in order.
 final class SlotChecker {
   /// A message of pgoutput.
   struct Message {
@@ -70,6 +71,8 @@ final class SlotChecker {
   private(set) var committed: [Int] = []
   /// For each write, `highestLSN` at its begin.
   private var floors: [UInt64] = []
+  /// For each write, whether it changes `outbox`.
+  private var usesOutbox: [Bool] = []
   /// The dictionaries are never iterated.
   private var rowsByLSN: [UInt64: [UInt8]] = [:]
   private var lsnsByReceipt: [Int: UInt64] = [:]
@@ -81,7 +84,8 @@ final class SlotChecker {
   }
 
   /// Returns the write's number.
-  func beginWrite() -> Int {
+  func beginWrite(usesOutbox: Bool) -> Int {
+    self.usesOutbox.append(usesOutbox)
     floors.append(highestLSN)
     return floors.count - 1
   }
@@ -137,9 +141,31 @@ final class SlotChecker {
       require(row.lsn < commit, "rows precede their commit LSN", "\(row.lsn) of \(commit)")
       let known = rowsByLSN.updateValue(row.bytes, forKey: row.lsn) ?? row.bytes
       require(known == row.bytes, "an LSN always has the same row", "\(row.lsn) now has \(row.tuples)")
-      if isNew { apply(row, to: replica) }
+      if isNew, row.tuples[0].count != Self.outboxColumns { apply(row, to: replica) }
     }
+    checkOutbox(among: Array(messages.dropFirst().dropLast()))
     return commit
+  }
+
+  private static let outboxColumns = 2
+
+  /// Returns the kind and the tuples of each change that a write makes to `outbox`.
+  private static func outboxRows(of write: Int) -> [String] {
+    let low = 2 * write
+    let high = low + 1
+    let rows: [(kind: String, tuples: [[Int]])] = [
+      ("I", [[high, 1]]), ("I", [[low, 2]]), ("U", [[high, 1], [high, 3]]), ("D", [[low, 2]]),
+      ("U", [[high, 3], [low, 3]]), ("D", [[low, 3]]),
+    ]
+    return rows.map { "\($0.kind) \($0.tuples)" }
+  }
+
+  /// The changes of `outbox` directly precede the receipt.
+  private func checkOutbox(among rows: [Message]) {
+    guard let write = rows.first(where: { $0.tuples[0].count == 1 })?.tuples[0][0], usesOutbox[write] else { return }
+    let expected = Self.outboxRows(of: write) + ["I \([[write]])"]
+    let found: [String] = rows.drop { $0.tuples[0].count > Self.outboxColumns }.map { "\($0.kind) \($0.tuples)" }
+    require(found == expected, "a transaction has every change, in order", "write \(write) has \(found)")
   }
 
   private func apply(_ row: Message, to replica: Replica) {

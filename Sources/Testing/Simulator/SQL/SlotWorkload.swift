@@ -2,7 +2,7 @@ import FSPrimitives
 import FSSQLTypes
 
 /// Changes `parts`, which have a unique code, while two consumers read them through replication slots on any node. Each transaction
-/// also inserts its number into `receipts`. `SlotChecker` has the rules.
+/// also inserts its number into `receipts`, and from cluster version 3 on some pass rows through `outbox`. `SlotChecker` has the rules.
 final class SlotWorkload {
   private final class Consumer {
     let slot: String
@@ -17,15 +17,17 @@ final class SlotWorkload {
   private let checker: SlotChecker
   private let consumers = [Consumer("first"), Consumer("second")]
 
-  static let tables = ["parts", "receipts"]
+  static let tables = ["parts", "receipts", "outbox"]
   private static let partCount: UInt64 = 12
 
   private static let schema = """
     create table parts (id integer primary key, code integer unique, writer integer);
     create table receipts (number integer primary key);
+    create table outbox (id integer primary key, step integer);
     alter table parts replica identity full;
+    alter table outbox replica identity full;
     insert into parts select id, id, 0 from generate_series(0, \(partCount - 1)) id;
-    create publication stock for table parts, receipts
+    create publication stock for table parts, receipts, outbox
     """
 
   init(_ clients: SQLClients) {
@@ -66,7 +68,8 @@ final class SlotWorkload {
   // MARK: - Writers
 
   private func write(_ connection: SQLConnection) throws(SQLError) {
-    let number = checker.beginWrite()
+    let usesOutbox = connection.clusterVersion >= .third && below(2) == 0
+    let number = checker.beginWrite(usesOutbox: usesOutbox)
     let id = below(Self.partCount)
     let pair = "id in (\(id), \(id ^ 1))"
     let changes: [String] = [
@@ -76,9 +79,31 @@ final class SlotWorkload {
       // This exchanges two codes.
       "update parts set code = ~code where \(pair); update parts set code = (~code) # 1 where \(pair) and code < 0",
     ]
-    try connection.query("\(clients.pick(changes)); \(clients.pick(changes)); insert into receipts values (\(number))")
+    var statements: [String] = [clients.pick(changes), clients.pick(changes)]
+    if below(12) == 0 {
+      // These changes are not recorded, so the slots have to decode their net effects.
+      statements =
+        ["alter publication stock drop table parts"] + statements + ["alter publication stock add table parts"]
+    }
+    if usesOutbox { statements.append(Self.outboxChanges(of: number)) }
+    try connection.query((statements + ["insert into receipts values (\(number))"]).joined(separator: "; "))
     checker.noteCommitted(number)
     clients.world.counters.count(.sqlCommitted)
+  }
+
+  /// They have no net effect, and are not in key order. `SlotChecker.outboxRows` has what a consumer gets.
+  private static func outboxChanges(of write: Int) -> String {
+    let low = 2 * write
+    let high = low + 1
+    return """
+      insert into outbox values (\(high), 1);
+      insert into outbox values (\(low), 2);
+      do $$ begin update outbox set step = 0 where id = \(low); raise exception 'undo'; exception when raise_exception then null; end $$;
+      update outbox set step = 3 where id = \(high);
+      delete from outbox where id = \(low);
+      update outbox set id = \(low) where id = \(high);
+      delete from outbox where id = \(low)
+      """
   }
 
   // MARK: - Consumers

@@ -29,6 +29,7 @@ final class DirectTarget {
   let layout: TableLayout
   let builder: TupleBuilder
   let usage: UsageCounters
+  let isPublished: Bool
   private let descriptorKey: [UInt8]
   private let defaults: [(position: Int, value: Default)]
   /// The rows that have not been reported to the table's statistics.
@@ -54,6 +55,7 @@ final class DirectTarget {
       [UInt8](copying: row) == transaction.stored.row(of: descriptor.oid)
     else { return nil }
     descriptorKey = key
+    isPublished = transaction.stored.publishes(descriptor)
     check = TypedWrite.Change(
       .check, TableReference(catalog), key: Array(key.dropFirst(StateKey.rowPrefixBytes)), condition: .ifMatch(etag))
     layout = try table.layout()

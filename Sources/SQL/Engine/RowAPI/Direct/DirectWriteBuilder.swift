@@ -71,9 +71,15 @@ struct DirectWriteBuilder {
       try body.withBytes { try add(batch: $0, resolve) }
     default: throw Declined()
     }
+    // Only a transaction records the order of several changes.
+    guard changes.count - tables.count <= 1 || !tables.contains(where: recordsChanges) else { throw Declined() }
     // A transaction may have taken a lock between two steps.
     guard tables.allSatisfy({ $0.target.isWritable(on: node) }) else { throw Declined() }
     return DirectWrite(changes, origins: origins, patchedRows: patchedRows)
+  }
+
+  private func recordsChanges(of table: Table) -> Bool {
+    statement.recordsChanges(of: table.rows.descriptor, isPublished: table.target.isPublished)
   }
 
   // MARK: - Requests

@@ -21,7 +21,7 @@ final class InsertLoad {
     table = rules.table
     checker = try BatchChecker(rules, rows: rows, isExisting: false, context)
     writer = try BulkWriter(
-      rules, columns: rules.columns.map { rows.vector(of: $0) }, writesRows: true, checksForeignKeys: true, context)
+      rules, columns: rules.columns.map { rows.vector(of: $0) }, writesRows: true, areRowsNew: true, context)
     self.source = source
     self.context = context
   }

@@ -34,10 +34,13 @@ final class BulkWriter {
   private let columns: [Vector?]
   private let targets: [Target]
   private let load: BulkLoad
-  private let checksForeignKeys: Bool
+  /// Whether the rows are those of a statement, as opposed to copies of existing ones. Only they are checked and recorded.
+  private let areRowsNew: Bool
+  /// Nil unless the rows get `ChangeRecord`s.
+  private let recorder: ChangeRecorder?
   private let context: ExecutionContext
 
-  /// The state keys of the current batch's rows, if an index needs them.
+  /// The state keys of the current batch's rows, if an index or the recorder needs them.
   private let rowKeys = ColumnVector()
   /// For a table without a primary key: the two parts of each row's id.
   private let rowIDs = (times: ColumnVector(), nodes: ColumnVector())
@@ -53,7 +56,7 @@ final class BulkWriter {
   ///   - columns: The vectors that will hold each batch, one for each of the table's columns that is needed.
   ///   - writesRows: If false, the rows exist, and only the indexes of the rules are filled.
   init(
-    _ rules: TableRules, columns: [Vector?], writesRows: Bool, checksForeignKeys: Bool, _ context: ExecutionContext
+    _ rules: TableRules, columns: [Vector?], writesRows: Bool, areRowsNew: Bool, _ context: ExecutionContext
   ) throws {
     let environment = context.environment
     let table = rules.table
@@ -74,7 +77,9 @@ final class BulkWriter {
     self.table = table
     self.columns = columns
     self.targets = targets
-    self.checksForeignKeys = checksForeignKeys
+    self.areRowsNew = areRowsNew
+    let records = areRowsNew && environment.recordsChanges(of: table, isPublished: rules.isPublished)
+    recorder = records ? environment.changeRecorder : nil
     self.context = context
     load = BulkLoad(areUnique: targets.map { $0.index?.descriptor.isUnique ?? true }, context.environment, context)
   }
@@ -102,6 +107,7 @@ final class BulkWriter {
     }
     if let failure { return failure }
     if keys == nil { try noteRows(count: count) }
+    if let recorder { try recordRows(count: count, with: recorder) }
     try load.advance()
     return nil
   }
@@ -127,13 +133,20 @@ final class BulkWriter {
     }
   }
 
+  private func recordRows(count: Int, with recorder: ChangeRecorder) throws {
+    let environment = context.environment
+    let keys = rowKeys.view
+    environment.charge(work: count)
+    try recorder.addInsertions(count: count, into: table, environment) { keys.bytes(at: $0) }
+  }
+
   private func noteRows(count: Int) throws {
-    for target in targets where checksForeignKeys {
+    for target in targets where areRowsNew {
       guard let index = target.index, index.checksConflicts else { continue }
       let keys: [[UInt8]] = (0..<count).map { [UInt8](copying: rowKeys.view.bytes(at: $0)) }
       try context.environment.note(rowKeys: keys, toCheckAgainst: index.descriptor, of: table)
     }
-    guard checksForeignKeys, !table.foreignKeys.isEmpty else {
+    guard areRowsNew, !table.foreignKeys.isEmpty else {
       return context.environment.noteInserted(count: count, into: table)
     }
     let positions = table.foreignKeys.flatMap { $0.columns.map(table.position(ofColumn:)) }
@@ -157,7 +170,7 @@ final class BulkWriter {
     guard count > 0 else { return nil }
     let target = targets[number]
     let entries = load.buffer(of: number)
-    let newKeys = target.index == nil && targets.count > 1 ? rowKeys : nil
+    let newKeys = target.index == nil && (targets.count > 1 || recorder != nil) ? rowKeys : nil
     var encoder: VectorEncoder?
     if context.usesKernels(rows: count) {
       encoder = VectorEncoder(

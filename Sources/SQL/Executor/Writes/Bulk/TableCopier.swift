@@ -133,7 +133,7 @@ package struct TableCopier {
     // The change of an empty table stays on the lane, which a writer would leave.
     var batch = try reader.next(wanted: rowsMax)
     guard batch != nil else { return (0, nil) }
-    let writer = try BulkWriter(rules, columns: columns, writesRows: false, checksForeignKeys: false, context)
+    let writer = try BulkWriter(rules, columns: columns, writesRows: false, areRowsNew: false, context)
     var total = 0
     while !writer.hasDuplicate, let count = batch {
       var failure: RowFailure?
@@ -166,7 +166,7 @@ package struct TableCopier {
     let conversion = try computed.map { try ExpressionList($0.list, ExpressionCompiler(for: old, context)) }
     let new = VectorSet(rules.columns)
     let checker = try BatchChecker(rules, rows: new, isExisting: true, context)
-    let writer = try BulkWriter(rules, columns: new.vectors, writesRows: true, checksForeignKeys: false, context)
+    let writer = try BulkWriter(rules, columns: new.vectors, writesRows: true, areRowsNew: false, context)
     var total = 0
     while !writer.hasDuplicate, let count = try reader.next() {
       Self.share(reader.vectors, count: count, with: old)

@@ -1,0 +1,97 @@
+import FSAPI
+import FSSQLCatalog
+import FSSQLStorage
+import FSSQLTypes
+import FSSchema
+import FSTables
+
+/// What a transaction records for replication slots besides the changes of rows, and the commit of all its records
+/// (Docs/Decisions/0237).
+package struct RecordedChanges {
+  private let transaction: SQLTransaction
+  private var node: NodeClient { transaction.node }
+  private var statement: StatementContext { transaction.session.statement }
+
+  /// The keys that one request waits for.
+  private static let awaitedKeysMax = 256
+
+  package init(_ transaction: SQLTransaction) { self.transaction = transaction }
+
+  /// The first use creates it.
+  var recorder: ChangeRecorder {
+    let opened = transaction.recorder ?? ChangeRecorder(transaction.storage, node.memory)
+    transaction.recorder = opened
+    return opened
+  }
+
+  /// Whether the changes of a table are recorded.
+  package func include(_ table: TableDescriptor) -> Bool {
+    statement.recordsChanges(of: table, isPublished: transaction.stored.publishes(table))
+  }
+
+  /// Records one TRUNCATE statement, which has given these tables new storage.
+  package func add(truncated tables: [TableDescriptor], _ options: TruncateOptions) throws {
+    let oids: [OID] = tables.filter(include).map { $0.oid }
+    if !oids.isEmpty { try recorder.add(other: .truncation(oids, options), statement) }
+  }
+
+  /// Records that the rows of `old` have been copied to the storage of `new`.
+  func add(rewriteOf old: TableDescriptor, as new: TableDescriptor) throws {
+    guard include(old) || include(new) else { return }
+    var oids: Set<OID> = [old.oid, new.oid]
+    // The transaction may have written to the table before it has adopted it.
+    if old.hasNamedStorage, let stored = node.directory.table(named: old.storage) {
+      oids.insert(TableDescriptor.oid(ofImplicit: stored))
+    }
+    for oid in oids.sorted() { try recorder.add(other: .rewrite(oid), statement) }
+  }
+
+  /// Implements `pg_logical_emit_message`. Throws 25006 on a standby, 54000, or 55000 before cluster version 3.
+  package func emit(_ message: ChangeRecord.Message) throws {
+    let feature = "pg_logical_emit_message()"
+    // A statement that has had an effect must not be planned and run again.
+    try transaction.checkPreconditions()
+    if node.isStandby { try transaction.checkWritable(feature) }
+    try node.require(.third, for: feature)
+    guard message.prefix.utf8.count + message.content.count <= SQLLimits.valueBytesMax else {
+      throw SQLError(.programLimitExceeded, "a logical message can have at most \(SQLLimits.valueBytesMax) bytes")
+    }
+    if try transaction.existingCatalogTable() == nil { try node.requireCatalog(of: transaction.database) }
+    statement.noteValue(bytes: message.content.count)
+    guard !message.isTransactional else {
+      return try recorder.add(other: .message(message), statement)
+    }
+    try node.autonomously { storage in
+      let separate = ChangeRecorder(storage, node.memory)
+      try separate.add(other: .message(message), statement)
+      try separate.write(orElseTo: transaction.catalogTable(), changesSchema: false, statement)
+    }
+  }
+
+  /// Writes the records, after the transaction's last change of a row.
+  @inline(never) func write() throws {
+    transaction.storage.beginStatement()
+    try recorder.write(
+      orElseTo: transaction.catalogTable(), changesSchema: transaction.definitions.changes != nil, statement)
+  }
+
+  /// Waits for the transactions that are writing to any table of the database, and may have recorded nothing. It delays no other
+  /// transaction. Throws 55P03 after `lock_timeout`, 40P01, or 57014.
+  package func awaitWriters() throws {
+    guard let table = try transaction.existingCatalogTable() else { return }
+    let database = transaction.database
+    let catalog = try node.autonomously { try CatalogReader(table, in: $0, node).loadCommitted(database) }
+    let tables = CatalogSnapshot(stored: catalog, directory: nil, hidden: [], context: statement).tables
+    var keys: [[UInt8]] = []
+    for written in tables where written.isPublishable {
+      keys.append(table.key(.object(written.oid)))
+      if let stored = node.directory.schemaKeyTable(named: written.storage) {
+        keys.append(SchemaEpoch.schemaKey(of: stored))
+      }
+    }
+    for start in stride(from: 0, to: keys.count, by: Self.awaitedKeysMax) {
+      let calls: [SessionCall] = keys[start...].prefix(Self.awaitedKeysMax).map { .awaitHolders($0, .noKeyUpdate) }
+      try transaction.storage.execute(calls)
+    }
+  }
+}
