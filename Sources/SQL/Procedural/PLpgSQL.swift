@@ -18,7 +18,15 @@ package struct PLpgSQL: ProceduralLanguage {
     -> [RoutineFinding]
   {
     let body = try ProceduralBody(routine.source, Self.exampleSignature(of: routine), statements)
-    return try BodyChecker(body, triggerRow: site.map { RowShape(of: $0, statements) }, statements).run()
+    return try BodyChecker(body, triggerRow: site.map { Self.rowShape(of: $0, statements) }, statements).run()
+  }
+
+  /// Returns the shape of NEW and OLD.
+  fileprivate static func rowShape(of site: TriggerCall.Site, _ statements: NestedStatements) -> RowShape {
+    let catalog = statements.session.cachedNames.catalog
+    let type = catalog.relation(site.relation).map { catalog.rowType(of: $0) } ?? .record
+    let fields = site.columns.map { $0.field }
+    return RowShape(fields, type: type.fields == fields ? type : .record)
   }
 
   /// Any polymorphic type counts as `integer`.
@@ -107,7 +115,7 @@ private final class ProceduralRoutine: CompiledRoutine {
 
   private func shape(of site: TriggerCall.Site, _ statements: NestedStatements) throws -> RowShape {
     if let latest, latest.site === site { return latest.shape }
-    let shape = RowShape(of: site, statements)
+    let shape = PLpgSQL.rowShape(of: site, statements)
     latest = (site, shape)
     return shape
   }
@@ -129,15 +137,5 @@ private final class ProceduralRoutine: CompiledRoutine {
       let arguments = site.trigger.arguments.map(Datum.text)
       return arguments.isEmpty ? .null : .array(SQLArray(arguments, of: .text, lowerBound: 0))
     }
-  }
-}
-
-extension RowShape {
-  /// The shape of NEW and OLD.
-  fileprivate convenience init(of site: TriggerCall.Site, _ statements: NestedStatements) {
-    let catalog = statements.session.cachedNames.catalog
-    let type = catalog.relation(site.relation).map { catalog.rowType(of: $0) } ?? .record
-    let fields = site.columns.map { $0.field }
-    self.init(fields, type: type.fields == fields ? type : .record)
   }
 }
