@@ -7,7 +7,8 @@ import Testing
 /// One shard's change index. `NodeTests/ChangeFeedTests` covers feeds, subscriptions and resharding.
 @Suite struct ChangeIndexTests {
   private static let table = Table(
-    TableDescription(id: TableID(100), name: "t", columns: [Column(id: 1, name: "k", type: .text)], primaryKey: [1]))
+    TableDescription(id: TableID(100), name: "sql.t", columns: [Column(id: 1, name: "k", type: .text)], primaryKey: [1])
+  )
   private var shard = Shard(of: table, coolPercent: 20)
 
   private mutating func capture(_ isCapturing: Bool, catalog: UInt64, neededAfter: UInt64 = 0) throws {

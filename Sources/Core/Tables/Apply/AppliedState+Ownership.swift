@@ -53,7 +53,7 @@ extension AppliedState {
     guard !catalog.isSystemCatalog, let table = catalog.table(StateKey.table(of: key)),
       table.isValidKey(key.rest(StateKey.rowPrefixBytes))
     else { return false }
-    return row.map { table.isValidRow($0) || ChangeNote.isNote($0) && $0.count <= TableLimits.rowBytesMax } ?? true
+    return row.map { table.isValidRow($0) || ChangeNote.isValid($0, in: table) } ?? true
   }
 
   /// Whether this shared shard has or once had the table.

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSSchema
 
 /// A write that deletes its row, if there is one, and adds some bytes to the change index (Docs/Decisions/0237). It needs cluster
 /// version 3.
@@ -16,6 +17,11 @@ package enum ChangeNote {
 
   @inline(__always) package static func isNote(_ row: [UInt8]) -> Bool { row.first == marker }
   @inline(__always) package static func isNote(_ row: UnsafeRawBufferPointer) -> Bool { row.first == marker }
+
+  /// Only SQL writes notes, so the tables that clients of the row API can name never accept one.
+  @inline(never) static func isValid(_ row: UnsafeRawBufferPointer, in table: Table) -> Bool {
+    isNote(row) && row.count <= TableLimits.rowBytesMax && table.name.utf8.starts(with: KeyValueTable.namePrefix.utf8)
+  }
 
   /// Returns the text of a note.
   static func text(of row: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer { row.rest(1) }

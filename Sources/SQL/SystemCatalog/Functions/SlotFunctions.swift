@@ -34,9 +34,11 @@ enum SlotFunctions {
     }
     // A standby's progress is not measured in LSNs.
     table.add("pg_last_wal_receive_lsn pg_last_wal_replay_lsn", [], .lsn, .volatile) { _ in .null }
-    for type in [SQLType.text, .bytea] {
-      // Every message is durable when its commit returns, whatever `flush` says.
-      table.add("pg_logical_emit_message", [.bool, .text, type, .bool], .lsn, .volatile, optional: 1) { try emit($0) }
+    table.addNew { table in
+      for type in [SQLType.text, .bytea] {
+        // Every message is durable when its commit returns, whatever `flush` says.
+        table.add("pg_logical_emit_message", [.bool, .text, type, .bool], .lsn, .volatile, optional: 1) { try emit($0) }
+      }
     }
     table.add("pg_drop_replication_slot", [.name], .void, .volatile) { call in
       try call.slots.drop(call[0].string, waits: false)
