@@ -1,13 +1,14 @@
-// SQLDecoding: logical decoding, from the change feed to the messages of `pgoutput` (Docs/Decisions/0151 and 0152).
+// SQLDecoding: logical decoding, from the change feed to the messages of an output plugin (Docs/Decisions/0151, 0152 and 0240).
 //
-//     the shards' change indexes ─► SlotFeed ─► ChangeRound ─► TransactionDecoder ─► SlotReader ─► pgoutput
+//     the shards' change indexes ─► SlotFeed ─► ChangeRound ─► TransactionDecoder ─► SlotReader ─► OutputPlugin
 //     retained by a subscription    counts      sorts          with CatalogHistory   confirms
 //
 // No log is written. An LSN is computed by counting the changes since a stored position (`LogNumbering`).
 //
 // - Slots/: slots, LSNs and transactions. `LogicalDecoding`, the entry point, gives a session its `ReplicationSlots`.
 // - Records/: restores every change of a transaction, in order, from what it has recorded (Docs/Decisions/0237).
-// - Publications/: `pgoutput`, which selects and encodes the published changes of a slot, and the stream to its consumer.
+// - Publications/: `pgoutput`, which selects and encodes the published changes of a slot.
+// - Plugins/: the protocol `OutputPlugin`, the stream to a consumer, and the textual formats `test_decoding` and `wal2json`.
 //
 // # Invariants
 //

@@ -84,6 +84,14 @@ import Testing
       {"confirmed":{"position":4},"epoch":1,"group":"g","isTemporary":false,"name":"s","processID":5,\#
       "restart":{"lsn":{"position":2},"through":3},"subscription":"x"}
       """#)
+    for plugin in ["test_decoding", "wal2json"] {
+      try check(
+        SlotRecord.self,
+        #"""
+        {"confirmed":{"position":4},"epoch":1,"group":"g","isTemporary":false,"name":"s","processID":5,\#
+        "restart":{"lsn":{"position":2},"through":3},"subscription":"x","textualPlugin":"\#(plugin)"}
+        """#)
+    }
   }
 }
 

@@ -27,6 +27,7 @@ CONTENTS = "select array(select id from orders order by id), orders from total"
 GATED = (
     "create view first_order as select id from orders where (id, tenant) = (select 0, 'clerk'::text)",
     "create function first_lsn() returns pg_lsn return pg_lsn('0/1')",
+    "select pg_create_logical_replication_slot('json', 'wal2json', true)",
 )
 # These are added to the old tables after the upgrade.
 FEATURES = (

@@ -143,12 +143,22 @@ class Slots(Case):
             ("insert into w values (2); truncate u, w; alter table u alter id type bigint; insert into w values (3)", "T u", "I w 2", "T w", "I w 3"),
             ("drop table u, w",))
 
+    def test_textual_plugins_need_no_publication(self):
+        for plugin in ("test_decoding", "wal2json"):
+            self.a.execute(f"select pg_create_logical_replication_slot('{plugin}', '{plugin}')")
+        self.a.execute("insert into t values (1, 'it''s')")
+        read = "array_agg(data) from pg_logical_slot_get_changes('{}', null, null, 'include-xids', 'off')"
+        self.assertEqual(value(self.b, read.format("test_decoding")), ["BEGIN", "table public.t: INSERT: id[integer]:1 v[text]:'it''s'", "COMMIT"])
+        self.assertEqual(value(self.b, read.format("wal2json")), [
+            '{"change":[{"kind":"insert","schema":"public","table":"t","columnnames":["id","v"],"columntypes":["integer","text"],'
+            '"columnvalues":[1,"it\'s"]}]}'])
+
     def test_invalid_calls(self):
         self.a.execute("create role plain")
         for query, expected in (
                 ("select pg_create_logical_replication_slot('s', 'pgoutput')", "42710"),
                 ("select pg_create_logical_replication_slot('A/b', 'pgoutput')", "42602"),
-                ("select pg_create_logical_replication_slot('x', 'wal2json')", "0A000"),
+                ("select pg_create_logical_replication_slot('x', 'decoderbufs')", "0A000"),
                 ("select pg_create_logical_replication_slot('x', 'pgoutput', false, true)", "0A000"),
                 ("select pg_create_physical_replication_slot('x')", "0A000"),
                 ("insert into t values (1); select pg_create_logical_replication_slot('x', 'pgoutput')", "25001"),

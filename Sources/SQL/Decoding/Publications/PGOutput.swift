@@ -10,9 +10,7 @@ import FSSQLTypes
 ///
 /// Each transaction is judged by the catalog as of its commit, so it yields the same rows whenever it is read. A transaction without
 /// a published change yields nothing.
-final class PGOutput {
-  typealias Emit = (LogSequenceNumber, [UInt8]) throws -> Void
-
+final class PGOutput: OutputPlugin {
   private let access: SessionAccess
   private let settings: SessionSettings
   private let statement: StatementContext
@@ -46,7 +44,7 @@ final class PGOutput {
   }
 
   /// Whether a message is Relation or Type. These share the LSN of the next change.
-  static func isDescription(_ message: [UInt8]) -> Bool { message[0].is("R") || message[0].is("Y") }
+  func isDescription(_ message: [UInt8]) -> Bool { message[0].is("R") || message[0].is("Y") }
 
   /// Passes each message to `emit`. Throws 42704 if a publication did not exist at the time of a change.
   func encode(_ event: DecodedEvent, emit: Emit) throws {

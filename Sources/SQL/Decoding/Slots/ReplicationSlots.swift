@@ -49,14 +49,14 @@ struct ReplicationSlots: SlotCommands {
       guard isActive || !slot.isTemporary, let database = try store.database(of: slot) else { return nil }
       let isLost = try checksRetention && !LogNumbering(database: database, store: store).checkRetention(of: slot)
       return SlotStatus(
-        name: slot.name, database: database, isTemporary: slot.isTemporary, processID: isActive ? slot.processID : nil,
+        name: slot.name, plugin: slot.plugin, database: database, isTemporary: slot.isTemporary, processID: isActive ? slot.processID : nil,
         positions: slot.epoch == nil ? nil : (slot.restart.lsn, slot.confirmed), isLost: isLost)
     }
   }
 
   // MARK: - Creating and dropping
 
-  /// Creates a slot in the session's database, and returns its consistent point. Throws 42602, 42710, 53400 or 0A000.
+  /// Creates a slot in the session's database, and returns its consistent point. Throws 42602, 42710, 53400, 55000 or 0A000.
   ///
   /// With `atTransactionSnapshot`, the session's transaction gets a snapshot with exactly the commits before that point. It must be at
   /// repeatable read, and must not have run a query (25001).
@@ -64,7 +64,8 @@ struct ReplicationSlots: SlotCommands {
     -> LogSequenceNumber
   {
     let store = try prepare()
-    try checkCanCreate(name, plugin: plugin, isTemporary: isTemporary)
+    try checkCanCreate(name, isTemporary: isTemporary)
+    let plugin = try availablePlugin(named: plugin)
     if atTransactionSnapshot { try checkTransactionIsUnused() }
     // Locking an existing slot could make its consumer fail to connect.
     if let other = try store.slot(named: name), !other.isTemporary, try store.database(of: other) != nil {
@@ -77,7 +78,8 @@ struct ReplicationSlots: SlotCommands {
     guard !lock.isHeld, try lock.acquire(waits: false) else { throw SQLError.slotExists(name) }
     let group = session.identity.database.colocationGroup
     var slot = SlotRecord(
-      name: name, group: group, subscription: Subscription.slotName(id: session.node.host.random(), group: group),
+      name: name, plugin: plugin, group: group, subscription: Subscription.slotName(
+        id: session.node.host.random(), group: group, hasAllTables: plugin != .pgoutput),
       processID: session.identity.processID)
     do {
       _ = try SlotSweeper.removingIfAbandoned(name, in: store)
@@ -95,14 +97,20 @@ struct ReplicationSlots: SlotCommands {
     return slot.confirmed
   }
 
-  private func checkCanCreate(_ name: String, plugin: String, isTemporary: Bool) throws {
+  private func availablePlugin(named name: String) throws -> PluginName {
+    guard let plugin = PluginName(rawValue: name) else {
+      throw SQLError.unsupported(
+        "the output plugin \"\(name.prefix(100))\"", hint: "Use pgoutput, test_decoding or wal2json.")
+    }
+    if plugin != .pgoutput { try session.node.require(.third, for: "the output plugin \(name)") }
+    return plugin
+  }
+
+  private func checkCanCreate(_ name: String, isTemporary: Bool) throws {
     guard Self.isValid(name) else {
       throw SQLError(
         .invalidName, "replication slot name \"\(name.prefix(100))\" is invalid",
         hint: "Use 1 to 63 lower-case letters, digits and underscores.")
-    }
-    guard plugin == SlotStatus.plugin else {
-      throw SQLError.unsupported("the output plugin \"\(plugin.prefix(100))\"", hint: "Use pgoutput.")
     }
     guard session.identity.hasClient || !isTemporary else {
       throw SQLError.unsupported("a temporary slot in a call of the row API")
@@ -127,6 +135,8 @@ struct ReplicationSlots: SlotCommands {
   private func establish(_ slot: inout SlotRecord, atTransactionSnapshot: Bool, in store: SlotStore) throws {
     let numbering = LogNumbering(database: session.identity.database, store: store)
     try store.subscribe(slot)
+    // Without a publication, the present writers have not recorded the order of their changes.
+    if slot.plugin != .pgoutput { try RecordedChanges(session.openTransaction()).awaitWriters() }
     try numbering.join(&slot)
     guard atTransactionSnapshot else { return }
     // The node's transaction may have begun before the shards were capturing.
@@ -164,6 +174,12 @@ struct ReplicationSlots: SlotCommands {
   {
     let reader = try makeReader(name, from: .zero)
     defer { reader.unlock() }
+    try read(reader, upTo: end, confirms: confirms, visit: visit)
+  }
+
+  private func read(
+    _ reader: SlotReader, upTo end: LogSequenceNumber?, confirms: Bool, visit: (DecodedEvent) throws -> Bool
+  ) throws {
     while !reader.hasCaughtUp {
       let position = reader.position
       guard let event = try reader.next() else { continue }
@@ -178,18 +194,29 @@ struct ReplicationSlots: SlotCommands {
     if confirms { try reader.confirmDurably(reader.position) }
   }
 
-  /// Returns the LSN, the transaction's ID and the bytes of each message of `pgoutput`, as `read` finds them. No transaction begins
-  /// after `countMax` messages.
+  /// Returns the LSN, the transaction's ID and the bytes of each message of the slot's plugin, as `read` finds them. No transaction
+  /// begins after `countMax` messages. With `asText`, it throws 0A000 for pgoutput, and 22021 for a message that is not text.
   func messages(
-    of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool
+    of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, asText: Bool, confirms: Bool
   ) throws -> RowSpool {
-    let output = try PGOutput(options: options, session.access, session.settings, session.statement)
+    let reader = try makeReader(name, from: .zero)
+    defer { reader.unlock() }
+    let output = try reader.plugin.start(options: options, session)
+    let hint = "Use pg_logical_slot_\(confirms ? "get" : "peek")_binary_changes."
+    guard !asText || reader.plugin.isTextual else {
+      throw SQLError(.featureNotSupported, "the output of \(reader.plugin.rawValue) is not text", hint: hint)
+    }
     let messages = RowSpool(width: 3, session.statement)
     var xid = Datum.null
-    try read(name, upTo: end, confirms: confirms) { event in
+    try read(reader, upTo: end, confirms: confirms) { event in
       if case .begin(let transaction) = event { xid = .integer(transaction.xid) }
       if case .message(let message) = event, !message.isTransactional { xid = .int(0) }
-      try output.encode(event) { lsn, message in try messages.append([lsn.datum, xid, .bytes(message)]) }
+      try output.encode(event) { lsn, message in
+        guard !asText || message.withUnsafeBytes({ $0.isValidText }) else {
+          throw SQLError(.characterNotInRepertoire, "the message at \(lsn.text) is not valid UTF-8 text", hint: hint)
+        }
+        try messages.append([lsn.datum, xid, .bytes(message)])
+      }
       return messages.count < countMax
     }
     return messages
@@ -202,7 +229,7 @@ struct ReplicationSlots: SlotCommands {
   ) throws {
     let reader = try open(name, from: start)
     defer { reader.close() }
-    let plugin = try PGOutput(options: options, session.access, session.settings, session.statement)
+    let plugin = try reader.plugin.start(options: options, session)
     try ChangeSender(reader, plugin, to: client, activity: activity, session).run()
     // A subscriber waits for both tags.
     try client.complete(tag: CommandTag("COPY", count: 0))

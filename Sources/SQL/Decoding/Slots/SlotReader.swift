@@ -64,6 +64,8 @@ final class SlotReader {
     savedAt = node.host.now
   }
 
+  var plugin: PluginName { slot.plugin }
+
   /// The LSN for keepalives. Every transaction that commits before it has been returned completely, or is not wanted.
   var position: LogSequenceNumber { max(decoded.lsn, min(start, slot.confirmed)) }
 

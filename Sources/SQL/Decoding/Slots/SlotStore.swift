@@ -44,6 +44,18 @@ package struct SlotRecord: Codable {
   /// Where decoding starts. It is never after `confirmed`.
   var restart = LogPosition(.zero, .zero)
   var confirmed = LogSequenceNumber.zero
+  /// Nil for pgoutput. The others require cluster version 3.
+  private var textualPlugin: PluginName?
+
+  var plugin: PluginName { textualPlugin ?? .pgoutput }
+
+  init(name: String, plugin: PluginName, group: String, subscription: String, processID: Int32) {
+    self.name = name
+    self.group = group
+    self.subscription = subscription
+    self.processID = processID
+    textualPlugin = plugin.isTextual ? plugin : nil
+  }
 }
 
 /// Reads and writes the slots and the heads of all databases. They are rows in the catalog of the default database.

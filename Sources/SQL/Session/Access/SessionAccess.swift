@@ -171,7 +171,7 @@ package final class SessionAccess {
     try require("must be a member of \(role.rawValue) to \(action)") { $0.has(role) }
   }
 
-  /// Requires the attribute REPLICATION. It gives access to all published rows, whatever the privileges and policies are.
+  /// Requires the attribute REPLICATION. It gives access to the changes of all rows, whatever the privileges and policies are.
   package func requireReplication() throws {
     try require("must be superuser or have the attribute REPLICATION") { $0.isSuperuser || $0.role?.replicates == true }
   }

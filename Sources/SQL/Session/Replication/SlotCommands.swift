@@ -20,16 +20,26 @@ package protocol SlotCommands {
     -> LogSequenceNumber
   func drop(_ name: String, waits: Bool) throws
   func advance(_ name: String, to target: LogSequenceNumber) throws -> LogSequenceNumber
-  func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, confirms: Bool)
+  func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, asText: Bool, confirms: Bool)
     throws -> RowSpool
   func stream(
     _ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient,
     activity: SessionActivity) throws
 }
 
+/// The output format of a slot. The raw values are stored.
+package enum PluginName: String, Codable, Sendable {
+  case pgoutput
+  case testDecoding = "test_decoding"
+  case wal2json
+
+  package var isTextual: Bool { self != .pgoutput }
+}
+
 /// A row of `pg_replication_slots`.
 package struct SlotStatus {
   package let name: String
+  package let plugin: PluginName
   package let database: DatabaseDescriptor
   package let isTemporary: Bool
   /// Nil unless the slot is in use.
@@ -38,14 +48,12 @@ package struct SlotStatus {
   package let positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?
   package let isLost: Bool
 
-  /// The only output plugin.
-  package static let plugin = "pgoutput"
-
   package init(
-    name: String, database: DatabaseDescriptor, isTemporary: Bool, processID: Int32?,
+    name: String, plugin: PluginName, database: DatabaseDescriptor, isTemporary: Bool, processID: Int32?,
     positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?, isLost: Bool
   ) {
     self.name = name
+    self.plugin = plugin
     self.database = database
     self.isTemporary = isTemporary
     self.processID = processID

@@ -15,7 +15,7 @@ enum SlotFunctions {
     let slots = try view.session.node.engine.decoding.slots(for: view.session).list(checksRetention: checksRetention)
     return slots.map { slot -> SystemTable.Row in
       var row: SystemTable.Row = [
-        "slot_name": .text(slot.name), "plugin": .text(SlotStatus.plugin), "slot_type": .text("logical"),
+        "slot_name": .text(slot.name), "plugin": .text(slot.plugin.rawValue), "slot_type": .text("logical"),
         "datoid": .integer(slot.database.oid), "database": .text(slot.database.name),
         "temporary": .bool(slot.isTemporary), "xmin": .null, "catalog_xmin": .null, "safe_wal_size": .null,
       ]
@@ -57,10 +57,10 @@ enum SlotFunctions {
       try call.slots.advance(call[0].string, to: LogSequenceNumber(call[1]))
     }
     table.add("pg_replication_slot_advance", [.name, .lsn], .record, .volatile, body: advance)
-    let fields: [Field] = [Field("lsn", .lsn), PostgresTables.field("xid:xid"), Field("data", .bytea)]
-    for verb in ["get", "peek"] {
-      let name = "pg_logical_slot_\(verb)_binary_changes"
-      let body = Function.Body.rows(fields: fields) { try changes($0, confirms: verb == "get") }
+    for (verb, type) in [("get", SQLType.text), ("peek", .text), ("get", .bytea), ("peek", .bytea)] {
+      let name = "pg_logical_slot_\(verb)_\(type == .text ? "changes" : "binary_changes")"
+      let fields: [Field] = [Field("lsn", .lsn), PostgresTables.field("xid:xid"), Field("data", type)]
+      let body = Function.Body.rows(fields: fields) { try changes($0, asText: type == .text, confirms: verb == "get") }
       table.add(name, [.name, .lsn, .int4], .record, [.volatile, .acceptsNull], body: body)
       table.add(name, [.name, .lsn, .int4, .text], .record, [.volatile, .acceptsNull, .variadic], body: body)
     }
@@ -85,7 +85,7 @@ enum SlotFunctions {
   }
 
   /// All messages are collected before the first is returned, so that no cursor keeps the slot locked.
-  private static func changes(_ call: Call, confirms: Bool) throws -> Function.RowIterator {
+  private static func changes(_ call: Call, asText: Bool, confirms: Bool) throws -> Function.RowIterator {
     try call.session.access.requireReplication()
     guard !call[0].isNull else { throw SQLError(.nullValueNotAllowed, "slot name must not be null") }
     let words = Array(call.values.dropFirst(3))
@@ -98,7 +98,7 @@ enum SlotFunctions {
     let end: LogSequenceNumber = call[1].isNull ? .zero : LogSequenceNumber(call[1])
     let countMax: Int = call[2].isNull || call[2].int == 0 ? .max : Int(call[2].int)
     let messages = try call.slots.messages(
-      of: call[0].string, upTo: end == .zero ? nil : end, countMax: countMax, options: options, confirms: confirms)
+      of: call[0].string, upTo: end == .zero ? nil : end, countMax: countMax, options: options, asText: asText, confirms: confirms)
     var positions = (0..<messages.count).makeIterator()
     return { try positions.next().map(messages.row) }
   }

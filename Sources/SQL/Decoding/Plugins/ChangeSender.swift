@@ -5,15 +5,15 @@ import FSSQLTypes
 
 /// Streams one slot to its consumer, from START_REPLICATION until the consumer's CopyDone.
 ///
-///     SlotReader ─► PGOutput ─► XLogData, keepalives ─► consumer
-///          ▲─────────────────── status updates ◄───────────┘
+///     SlotReader ─► OutputPlugin ─► XLogData, keepalives ─► consumer
+///          ▲─────────────────────── status updates ◄───────────┘
 ///
 /// Invariant: no LSN on the wire exceeds the commit LSN of a transaction that has not been sent completely. A consumer reports any
 /// LSN that it has seen as flushed, and would never get that transaction again. So a header has only its own message's LSN, and a
 /// keepalive has the reader's position and is sent only between two events.
 final class ChangeSender {
   private let reader: SlotReader
-  private let plugin: PGOutput
+  private let plugin: any OutputPlugin
   private let client: any ReplicationClient
   private let activity: SessionActivity
   private let session: SessionState
@@ -42,7 +42,7 @@ final class ChangeSender {
   private static var keepaliveInterval: Nanoseconds { .seconds(10) }
 
   init(
-    _ reader: SlotReader, _ plugin: PGOutput, to client: any ReplicationClient, activity: SessionActivity,
+    _ reader: SlotReader, _ plugin: any OutputPlugin, to client: any ReplicationClient, activity: SessionActivity,
     _ session: SessionState
   ) {
     self.reader = reader
@@ -78,7 +78,7 @@ final class ChangeSender {
   private func send(_ event: DecodedEvent) throws {
     try plugin.encode(event) { lsn, message in
       // Consumers that resume by the LSN of a row would skip the row after a description with the same LSN.
-      let position: UInt64 = PGOutput.isDescription(message) ? 0 : lsn.position
+      let position: UInt64 = plugin.isDescription(message) ? 0 : lsn.position
       queuedBytes = client.enqueue(header: header("w", [position, position]), payload: message)
       status.sent = max(status.sent, lsn)
     }
@@ -113,6 +113,7 @@ final class ChangeSender {
       enqueueKeepalive(requestsReply: false)
     }
     try flush()
+    for warning in exchange(&session.notices.pending, with: []) { try client.notify(warning) }
   }
 
   private func enqueueKeepalive(requestsReply: Bool) {

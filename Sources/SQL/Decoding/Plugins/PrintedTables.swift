@@ -1,0 +1,91 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+/// The tables of a plugin that has no publications and prints every logged table, as of the transaction that is being decoded.
+///
+/// `Printed` is what the plugin prepares once for each table and version of the catalog, such as the text of its names and types.
+final class PrintedTables<Printed> {
+  private let access: SessionAccess
+  private let statement: StatementContext
+  private let searchPath: [String]
+  private var current: DecodedTransaction?
+  /// By OID, with nil for a table that is left out. Never iterated.
+  private var tables: [OID: Printed?] = [:]
+
+  private static var tablesMax: Int { 4_096 }
+  /// The work of describing one column (`WorkCounter`).
+  private static var columnWork: Int { 64 }
+
+  init(_ context: PluginContext) {
+    access = context.access
+    statement = context.statement
+    searchPath = context.searchPath
+  }
+
+  /// The current or the last transaction.
+  var transaction: DecodedTransaction {
+    guard let current else { preconditionFailure("a change belongs to a transaction") }
+    return current
+  }
+
+  /// The time of its commit in ISO style, whatever `DateStyle` is.
+  var commitTime: String {
+    let style = DateTimeStyle.standard.dates
+    return String(utf8: DateTimeText.format(transaction.time, as: .timestamptz, in: statement.timeZone, style: style))
+  }
+
+  func begin(_ next: DecodedTransaction) {
+    if next.catalogGeneration != current?.catalogGeneration { tables = [:] }
+    current = next
+  }
+
+  /// Returns nil for an unlogged table, or if `prepare` does. Records the read in the audit log, and throws 58030 if that fails.
+  func printed(_ table: TableDescriptor, prepare: (NameResolver) throws -> Printed?) throws -> Printed? {
+    if let known = tables[table.oid] { return known }
+    statement.charge(work: Self.columnWork * table.columns.count)
+    let names = NameResolver(transaction.catalog, database: statement.database.name, searchPath: searchPath)
+    let found: Printed? = table.isPublishable ? try prepare(names) : nil
+    if found != nil {
+      let read = Requirement(
+        object: Securable(Relation.table(table), in: access.identity.database), privileges: .select)
+      try access.recordAccess([read], statement: "logical replication")
+    }
+    if tables.count >= Self.tablesMax { tables = [:] }
+    tables[table.oid] = .some(found)
+    return found
+  }
+}
+
+extension NameResolver {
+  func schemaName(of table: TableDescriptor) -> String {
+    catalog.schema(table.schema)?.name ?? SchemaDescriptor.standard.name
+  }
+
+  /// Returns the name of a type as `format_type` does without a modifier.
+  func plainName(of type: SQLType) -> String {
+    let element = type.element ?? type
+    return element == .bpchar || element == .bit ? type.displayName : displayName(type, modifier: -1)
+  }
+}
+
+extension TableDescriptor {
+  /// Returns the positions of the columns with these ids, in ascending order.
+  func positions(among ids: [UInt16]) -> [Int] {
+    let wanted = Set(ids)
+    return columns.indices.filter { wanted.contains(columns[$0].id) }
+  }
+}
+
+extension SQLType {
+  /// Whether the textual plugins print values without quotes. That does not extend to domains.
+  var isPrintedAsNumber: Bool { isNumber || self == .oid }
+}
+
+extension SQLError {
+  static func messageTooLarge(for table: TableDescriptor) -> SQLError {
+    SQLError(
+      .programLimitExceeded, "a row of table \"\(table.name)\" is larger than \(SQLLimits.messageBytesMax) bytes",
+      hint: "Use pgoutput with the option binary.")
+  }
+}

@@ -1,0 +1,76 @@
+import FSSQLCatalog
+import FSSQLSession
+import FSSQLTypes
+
+/// One version of the format of `wal2json`. It gets only the events that the options select.
+protocol Wal2JSONFormat {
+  typealias Emit = OutputPlugin.Emit
+
+  func begin(_ emit: Emit) throws
+  /// `old` is nil for an insertion, and `new` for a deletion.
+  func change(of table: Wal2JSONTable, from old: [Datum]?, to new: [Datum]?, at lsn: LogSequenceNumber, _ emit: Emit)
+    throws
+  func truncate(_ table: Wal2JSONTable, at lsn: LogSequenceNumber, _ emit: Emit) throws
+  func message(_ message: DecodedMessage, _ emit: Emit) throws
+  func commit(_ emit: Emit) throws
+}
+
+/// The output formats of the plugin `wal2json` 2.5, in UTF-8. This class selects the events, and a `Wal2JSONFormat` prints them.
+final class Wal2JSON: OutputPlugin {
+  private let options: Wal2JSONOptions
+  private let statement: StatementContext
+  private let notices: Notices
+  private let tables: PrintedTables<Wal2JSONTable>
+  private let format: any Wal2JSONFormat
+
+  /// Throws the errors of `Wal2JSONOptions`.
+  init(options list: SlotCommands.PluginOptions, _ context: PluginContext) throws {
+    options = try Wal2JSONOptions(list)
+    statement = context.statement
+    notices = context.notices
+    tables = PrintedTables(context)
+    switch options.version {
+    case .documentPerTransaction: format = Wal2JSONVersion1(options, tables, context.statement.memory)
+    case .documentPerChange: format = Wal2JSONVersion2(options: options, tables: tables)
+    }
+  }
+
+  func encode(_ event: DecodedEvent, emit: Emit) throws {
+    switch event {
+    case .begin(let transaction):
+      tables.begin(transaction)
+      try format.begin(emit)
+    case .change(let change): try encode(change, emit)
+    case .truncate(let truncated, let lsn):
+      for truncation in truncated where options.actions.contains(.truncate) {
+        if let table = try printed(truncation.table) { try format.truncate(table, at: lsn, emit) }
+      }
+    case .message(let message): if options.includes(messagePrefix: message.prefix) { try format.message(message, emit) }
+    case .commit: try format.commit(emit)
+    }
+  }
+
+  private func encode(_ change: DecodedChange, _ emit: Emit) throws {
+    let action: Wal2JSONOptions.Action = change.kind == .insert ? .insert : change.kind == .update ? .update : .delete
+    guard options.actions.contains(action), let table = try printed(change.table) else { return }
+    guard action == .insert || table.hasIdentity else {
+      return notices.add(
+        "skipping a change of table \"\(change.table.name)\", which has no replica identity", .warning,
+        severity: .warning)
+    }
+    let rows = try change.rows()
+    try format.change(of: table, from: rows.old, to: rows.new, at: change.lsn, emit)
+  }
+
+  private func printed(_ table: TableDescriptor) throws -> Wal2JSONTable? {
+    try tables.printed(table) { names in
+      guard options.includes(schema: names.schemaName(of: table), table: table.name) else { return nil }
+      return try Wal2JSONTable(table, options, names, statement)
+    }
+  }
+}
+
+extension DecodedMessage {
+  /// The content up to its first NUL, in quotes. It is valid JSON only if that part is valid UTF-8.
+  var jsonContent: JSONFragment { JSONFragment(jsonString: content.prefix { $0 != 0 }) }
+}
