@@ -295,6 +295,23 @@ groups:
           summary: 'The newest backup is {{ $value | humanizeDuration }} old.'
           runbook_url: Docs/Operating/Runbooks.md#filestorebackuptooold
 
+      # Only the leader of the system shard reports lost consumers, so these rules drop the label `instance`.
+      - alert: FileStoreBackupGap
+        expr: max without (instance) (filestore_lost_consumers{kind="backup"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'Changes were discarded before they were backed up. A full backup is needed.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorebackupgap
+
+  - name: filestore-slots
+    rules:
+      - alert: FileStoreReplicationSlotLost
+        expr: max without (instance) (filestore_lost_consumers{kind="slot"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} replication slots are lost, and their consumers get no changes.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorereplicationslotlost
+
   - name: filestore-datacenters
     rules:
       - alert: FileStoreStandbyLagging

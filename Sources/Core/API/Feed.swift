@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSTables
@@ -14,11 +15,13 @@ package enum FeedCall: Equatable, Sendable {
   case resubscribe(name: String, table: String)
   /// Lists the named subscriptions of one user.
   case listSubscriptions(owner: String)
+  /// Returns the `BacklogSize` of a named subscription after a timestamp. It fails as a feed from there would if changes are gone.
+  case measure(subscription: String, after: Timestamp)
 
   package var isWrite: Bool {
     switch self {
     case .subscribe, .resubscribe: true
-    case .open, .next, .listSubscriptions: false
+    case .open, .next, .listSubscriptions, .measure: false
     }
   }
 
@@ -26,8 +29,36 @@ package enum FeedCall: Equatable, Sendable {
     switch self {
     case .open(let options): !options.selections.isEmpty
     case .next(let cursor): cursor.isForWatchers
-    case .subscribe, .resubscribe, .listSubscriptions: false
+    case .subscribe, .resubscribe, .listSubscriptions, .measure: false
     }
+  }
+}
+
+/// The stored bytes of the changes that a consumer has yet to confirm. They have the old and the new version of each row and index
+/// entry. The shards estimate them from the pages of their change indexes.
+package struct BacklogSize: Equatable, Sendable {
+  package private(set) var bytes: UInt64 = 0
+  /// What the fullest shard can still take before `change-retention-size` discards changes. Negative if that is imminent.
+  package private(set) var safeBytes: Int64
+
+  package init(limit: UInt64) { safeBytes = Int64(clamping: limit) }
+
+  package mutating func add(shardBytes: UInt64, limit: UInt64) {
+    bytes &+= shardBytes
+    safeBytes = min(safeBytes, Int64(clamping: limit) - Int64(clamping: shardBytes))
+  }
+
+  /// The body of a reply, which never leaves its node.
+  package var encoded: [UInt8] {
+    var writer = ByteWriter()
+    writer.write(bytes)
+    writer.write(safeBytes)
+    return writer.bytes
+  }
+
+  package init(from reader: inout ByteReader) throws(DecodeError) {
+    bytes = try reader.read()
+    safeBytes = try reader.read()
   }
 }
 

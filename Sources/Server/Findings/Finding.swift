@@ -13,6 +13,7 @@ package struct Finding: Encodable, Equatable {
     case lockContention = "lock-contention"
     case oldSnapshot = "old-snapshot"
     case laggingConsumer = "lagging-consumer"
+    case lostConsumer = "lost-consumer"
     case subscription
     case expiry
     case stuckLease = "stuck-lease"

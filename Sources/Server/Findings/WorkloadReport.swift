@@ -96,6 +96,7 @@ package struct WorkloadReport: Decodable {
   var usage: [Usage]?
   var failingSubscriptions: [FailingSubscription]?
   var failingExpiry: [FailingExpiry]?
+  var lostConsumers: [LostConsumer]?
   var stuckLeases: [StuckLease]?
   var containedTraps: [ContainedTraps]?
   var standby: LinkReport?

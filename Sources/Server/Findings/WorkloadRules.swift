@@ -9,6 +9,7 @@ package struct WorkloadRules {
   private let limits: LimitRules
   private let subscriptions: [FailingSubscription]
   private let expiry: [FailingExpiry]
+  private let lost: [LostConsumer]
   private let leases: [StuckLease]
   private let traps: [Finding]
 
@@ -20,13 +21,16 @@ package struct WorkloadRules {
     // Each node lists those of the whole cluster.
     subscriptions = reports.compactMap { $0.failingSubscriptions }.first ?? []
     expiry = reports.flatMap { $0.failingExpiry ?? [] }
+    // A former leader may still list them too.
+    lost = reports.compactMap { $0.lostConsumers }.first ?? []
     leases = reports.flatMap { $0.stuckLeases ?? [] }
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
     self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
   }
 
   package var findings: [Finding] {
-    let byRule = [
+    let byRule: [[Finding]] = [
+      lost.filter { $0.isBackup }.map { $0.finding }, lost.filter { !$0.isBackup }.map { $0.finding },
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions.map { $0.finding }, expiry.map { $0.finding },
       leases.map { $0.finding }, traps,

@@ -6,6 +6,7 @@ import io
 import itertools
 import os
 import struct
+import subprocess
 import threading
 import unittest
 
@@ -16,6 +17,7 @@ import postgres
 import test_restore
 import test_standby
 from client import A, B, CUTS, NODES, Database
+from cluster import FSCLUSTER
 
 
 def value(connection, expression):
@@ -82,10 +84,14 @@ class Case(unittest.TestCase):
         self.name = f"d{next(self.numbers)}"
         self.admin = self.connect(1, dbname="filestore")
         self.admin.execute(f"create database {self.name}")
-        self.addCleanup(self.admin.execute, f"drop database {self.name} with (force)")
+        self.addCleanup(self.drop_database)
         self.a, self.b = self.connect(1), self.connect(2)
         self.a.execute("create table t (id int primary key, v text); create publication p for all tables")
         self.start = create(self.a)
+
+    def drop_database(self):
+        with postgres.connect(self.cluster, 1, dbname="filestore") as admin:
+            admin.execute(f"drop database {self.name} with (force)")
 
     def connect(self, node, **settings):
         connection = postgres.connect(self.cluster, node, **{"dbname": self.name, **settings})
@@ -286,6 +292,52 @@ class Retention(Case):
         self.assertGreater(create(self.a), announced)
         self.assert_decodes(("insert into t values (-1)", "I t -1,"))
 
+    def test_the_lag_is_in_bytes(self):
+        sizes = "array[lag_bytes, safe_wal_size] from fs_replication_slots"
+        self.assertLess(value(self.b, sizes)[0], 20_000)
+        self.a.execute("insert into t select n, repeat('x', 1000) from generate_series(1, 400) n")
+        lag, safe = value(self.b, sizes)
+        self.assertTrue(300_000 < lag < 600_000, lag)
+        self.assertEqual(safe, (1 << 20) - lag)
+        self.assertEqual(value(self.a, "safe_wal_size from pg_replication_slots"), safe)
+        self.cluster.wait(lambda: self.metric('replication_slot_safe_bytes{slot="s"}') == safe, "the metric has the same size")
+        messages(self.b)
+        self.assertLess(value(self.b, sizes)[0], 20_000)
+
+    def metric(self, series):
+        """Returns the sum over the nodes."""
+        lines = [line for node in NODES for line in self.cluster.http1(node, "/metrics")[1].decode().splitlines()]
+        return sum(int(line.split()[-1]) for line in lines if line.startswith(f"filestore_{series} "))
+
+    def fscluster(self, *arguments):
+        return subprocess.run([FSCLUSTER, *arguments, "--directory", self.cluster.path], capture_output=True, text=True)
+
+    def test_a_loss_stays_a_problem_until_it_is_resolved(self):
+        def wait_for_losses(slots, backups):
+            counts = {"slot": slots, "backup": backups}
+            self.cluster.wait(lambda: counts == {kind: self.metric(f'lost_consumers{{kind="{kind}"}}') for kind in counts}, f"losses: {counts}")
+            for command in ("status", "doctor"):
+                text = " ".join(self.fscluster(command).stdout.split())
+                self.assertEqual((f"slot s in database {self.name} is lost" in text, "have a gap" in text), (slots, backups), text)
+
+        backup = ("backup", "create", f"{self.cluster.directory}/backup")
+        self.assertEqual(self.fscluster(*backup).returncode, 0)
+        bookmark, = (entry["name"] for entry in self.subscriptions() if entry["name"].startswith("backup-"))
+        self.addCleanup(self.database.client.call, "DELETE", f"/v1/subscriptions/{bookmark}")
+        self.a.execute("insert into t select n, repeat('x', 1000) from generate_series(1, 2000) n")
+        wait_for_losses(slots=1, backups=1)
+        # No node remembers anything after this.
+        self.cluster.kill(*NODES)
+        self.cluster.start(*NODES)
+        self.cluster.wait_ready(*NODES)
+        self.admin = self.connect(1, dbname="filestore")
+        wait_for_losses(slots=1, backups=1)
+        self.assertEqual(value(self.admin, "array[lag_bytes, safe_wal_size] from fs_replication_slots"), [None, None])
+        self.admin.execute("select pg_drop_replication_slot('s')")
+        wait_for_losses(slots=0, backups=1)
+        self.assertEqual(self.fscluster(*backup).returncode, 0)
+        wait_for_losses(slots=0, backups=0)
+
 
 @marks.full
 class Promotion(test_standby.Case):
@@ -294,7 +346,10 @@ class Promotion(test_standby.Case):
         with postgres.connect(self.east.cluster) as east:
             east.execute("create publication p for all tables")
             point = create(east)
+        plan = test_standby.dc(self.west, "switchover")
+        self.assertEqual((plan.returncode, "These replication slots end: s." in plan.stderr), (2, True), plan.stderr)
         self.passes(self.west, "switchover", "--yes")
+        self.west.cluster.wait(lambda: b"lost-consumer" in self.west.client.call("GET", "/v1/warnings").body, "the slot is reported")
         with postgres.connect(self.west.cluster) as west:
             self.assertEqual(state(messages, west), "55000")
         self.passes(self.east, "switchover", "--yes")

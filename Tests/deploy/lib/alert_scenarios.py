@@ -39,6 +39,7 @@ def healthy(node):
         "disk_data_bytes": 7 * GIB, "disk_available_bytes": 3 * GIB, "process_resident_memory_bytes": 30 * GIB,
         "memory_budget_bytes": 32 * GIB, 'memory_budget_part_bytes{part="working"}': 3 * GIB,
         'memory_budget_part_bytes{part="pages"}': 29 * GIB, 'limit_exhausted{limit="connections"}': 0,
+        'lost_consumers{kind="slot"}': 0, 'lost_consumers{kind="backup"}': 0,
         'certificate_expiry_timestamp_seconds{certificate="node"}': 30 * DAY,
         **{f'links_open{{peer="n{peer}"}}': 1 for peer in NODES if peer != node}}
     rates = {
@@ -129,6 +130,8 @@ SCENARIOS = [
     ("a new certificate is rejected", on([1], {"certificate_reload_failures_total": last(5, 1, before=0)}), ["CertificateReloadFailed"]),
     ("a backup is running late", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-3600)}), []),
     ("backups have stopped", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-DAY)}), ["BackupTooOld"]),
+    ("the backups have a gap", on([2], {'lost_consumers{kind="backup"}': constant(1)}), ["BackupGap"]),
+    ("a slot is lost", on([2], {'lost_consumers{kind="slot"}': constant(1)}), ["ReplicationSlotLost"]),
     ("the CronJob fails", on([1], {'kube_cronjob_status_last_successful_time{cronjob="filestore-backup"}': constant(-DAY)}), ["BackupTooOld"]),
     ("the standby keeps up", on([1], {"replication_lag_seconds": constant(1)}), []),
     ("the standby is far behind", on([1], {"replication_lag_seconds": constant(600)}), ["StandbyLagging"]),

@@ -90,6 +90,7 @@ final class ChangeFeeds {
     case .resubscribe(let name, let table): run.refreshCatalog { self.resubscribe(name, to: table, run) }
     case .listSubscriptions(let owner):
       run.refreshCatalog { self.router.finish(handle, self.renderer.list(ownedBy: owner)) }
+    case .measure(let name, let after): run.refreshCatalog { self.measure(name, after: after, run) }
     }
   }
 
@@ -294,6 +295,41 @@ final class ChangeFeeds {
       } then: {
         done(bytes)
       }
+    }
+  }
+
+  /// Unlike a round, this takes no timestamp and reads no change. A shard that has discarded changes rejects `resolve`.
+  private func measure(_ subscription: String, after: Timestamp, _ run: FeedRun) {
+    run.cursor.subscription = subscription
+    run.cursor.table = lane.catalog.subscription(named: subscription)?.table
+    run.cursor.after = after
+    surveyShards(run) { [self] map in
+      if let problem = gap(before: run.cursor) { return run.fail(problem) }
+      guard Generation(of: after) >= lane.appliedGeneration else {
+        return run.fail(.cursorTooOld(because: "the cluster has recovered from the loss of its majority since then"))
+      }
+      let spans = changedSpans(of: run.cursor, in: map)
+      let limit = settings.retainedBytesMax
+      var size = BacklogSize(limit: limit)
+      run.cover(spans, with: { .resolve(after: after, through: after) }, { _ in }) {
+        run.cover(spans, with: { .measure(after: after) }) {
+          size.add(shardBytes: $0.bytes ?? 0, limit: limit)
+        } then: {
+          self.router.finish(run.handle, Reply(outcome: .result, body: size.encoded))
+        }
+      }
+    }
+  }
+
+  /// Returns the spans of a feed that may have a change after its last checkpoint.
+  private func changedSpans(of cursor: FeedCursor, in map: ChangeMap?) -> [ChangeSpan] {
+    guard cursor.table == nil, cursor.after >= currentScope().stableAfter else {
+      let parts = lane.catalog.shardParts(of: placements(of: cursor).map(\.table))
+      return parts.filter { map?.mayHaveChanged($0.shard, after: cursor.after) ?? true }.map(\.span)
+    }
+    let slot = slot(of: cursor)
+    return currentScope().spans(changedAfter: cursor.after, in: map).filter {
+      slot?.covers($0.tables[0], in: lane.catalog) ?? true
     }
   }
 

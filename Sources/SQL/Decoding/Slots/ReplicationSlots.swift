@@ -41,17 +41,39 @@ struct ReplicationSlots: SlotCommands {
     return try (store?.head(of: session.identity.database.colocationGroup) ?? LogHead()).position.lsn
   }
 
-  /// Returns the slots of all databases by name. Without `checksRetention`, which asks the shards, none is reported as lost.
+  /// Returns the slots of all databases by name. Without `checksRetention`, which asks the shards, none is measured or reported as lost.
   func list(checksRetention: Bool) throws -> [SlotStatus] {
     guard let store = try SlotStore(session.node, session.advisoryLocks) else { return [] }
     return try store.slots().compactMap { slot -> SlotStatus? in
       let isActive = try SlotLock(slot.name, in: store).isTaken()
       guard isActive || !slot.isTemporary, let database = try store.database(of: slot) else { return nil }
-      let isLost = try checksRetention && !LogNumbering(database: database, store: store).checkRetention(of: slot)
+      let retained: SlotStatus.Retained = checksRetention ? try measure(slot, of: database, in: store) : .unknown
       return SlotStatus(
-        name: slot.name, plugin: slot.plugin, database: database, isTemporary: slot.isTemporary, processID: isActive ? slot.processID : nil,
-        positions: slot.epoch == nil ? nil : (slot.restart.lsn, slot.confirmed), isLost: isLost)
+        name: slot.name, plugin: slot.plugin, database: database, isTemporary: slot.isTemporary,
+        processID: isActive ? slot.processID : nil,
+        positions: slot.epoch == nil ? nil : (slot.restart.lsn, slot.confirmed), retained: retained)
     }
+  }
+
+  /// Invalidates the slot if its changes are gone.
+  private func measure(_ listed: SlotRecord, of database: DatabaseDescriptor, in store: SlotStore) throws
+    -> SlotStatus.Retained
+  {
+    var slot = listed
+    while slot.epoch != nil {
+      if try store.head(of: slot.group).epoch == slot.epoch,
+        let size = try session.node.backlog(of: slot.subscription, after: slot.restart.timestamp)
+      {
+        return .changes(size)
+      }
+      let isValid = try LogNumbering(database: database, store: store).checkRetention(of: slot)
+      // Meanwhile, the slot may have been dropped, or its consumer may have released the changes that were to be measured.
+      guard let latest = try store.slot(named: slot.name), latest.subscription == slot.subscription else { break }
+      guard isValid else { return .lost }
+      guard latest.restart != slot.restart else { break }
+      slot = latest
+    }
+    return .unknown
   }
 
   // MARK: - Creating and dropping
@@ -78,7 +100,8 @@ struct ReplicationSlots: SlotCommands {
     guard !lock.isHeld, try lock.acquire(waits: false) else { throw SQLError.slotExists(name) }
     let group = session.identity.database.colocationGroup
     var slot = SlotRecord(
-      name: name, plugin: plugin, group: group, subscription: Subscription.slotName(
+      name: name, plugin: plugin, group: group,
+      subscription: Subscription.slotName(
         id: session.node.host.random(), group: group, hasAllTables: plugin != .pgoutput),
       processID: session.identity.processID)
     do {
@@ -201,7 +224,7 @@ struct ReplicationSlots: SlotCommands {
   ) throws -> RowSpool {
     let reader = try makeReader(name, from: .zero)
     defer { reader.unlock() }
-    let output = try reader.plugin.start(options: options, session)
+    let output = try reader.plugin.start(options: options, pluginContext)
     let hint = "Use pg_logical_slot_\(confirms ? "get" : "peek")_binary_changes."
     guard !asText || reader.plugin.isTextual else {
       throw SQLError(.featureNotSupported, "the output of \(reader.plugin.rawValue) is not text", hint: hint)
@@ -229,7 +252,7 @@ struct ReplicationSlots: SlotCommands {
   ) throws {
     let reader = try open(name, from: start)
     defer { reader.close() }
-    let plugin = try reader.plugin.start(options: options, session)
+    let plugin = try reader.plugin.start(options: options, pluginContext)
     try ChangeSender(reader, plugin, to: client, activity: activity, session).run()
     // A subscriber waits for both tags.
     try client.complete(tag: CommandTag("COPY", count: 0))
@@ -270,6 +293,12 @@ struct ReplicationSlots: SlotCommands {
   }
 
   // MARK: - Common steps
+
+  private var pluginContext: PluginContext {
+    PluginContext(
+      access: session.access, settings: session.settings, statement: session.statement, notices: session.notices,
+      searchPath: session.usableSearchPath)
+  }
 
   private func isStandby() throws -> Bool {
     // The cluster may have been promoted since the last request.

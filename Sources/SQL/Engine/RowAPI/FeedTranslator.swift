@@ -44,7 +44,7 @@ final class FeedTranslator {
       case .subscribe(let name, let table, let owner): try FeedOpener(call).subscribe(name, to: table, owner: owner)
       case .open(let options): try FeedOpener(call).open(options)
       case .next: try call.passToNode(.feed(feed))
-      case .resubscribe, .listSubscriptions: preconditionFailure("the node serves these calls itself")
+      case .resubscribe, .listSubscriptions, .measure: preconditionFailure("the node serves these calls itself")
       }
     if case .open = feed, let table = reply.page?.cursor.table {
       try checkNotReplaced(FeedOpener.storedTable(table, call.node))
@@ -55,7 +55,7 @@ final class FeedTranslator {
       switch feed {
       case .open(let options): options.after
       case .next(let previous): (previous.backlog?.cursor ?? previous).after
-      case .subscribe, .resubscribe, .listSubscriptions: nil
+      case .subscribe, .resubscribe, .listSubscriptions, .measure: nil
       }
     let page = try translate(
       FeedPage(stored.events, cursor: cursor, isLast: stored.isLast), after: start ?? cursor.after)

@@ -1,3 +1,4 @@
+import FSAPI
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLTypes
@@ -20,7 +21,9 @@ package protocol SlotCommands {
     -> LogSequenceNumber
   func drop(_ name: String, waits: Bool) throws
   func advance(_ name: String, to target: LogSequenceNumber) throws -> LogSequenceNumber
-  func messages(of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, asText: Bool, confirms: Bool)
+  func messages(
+    of name: String, upTo end: LogSequenceNumber?, countMax: Int, options: PluginOptions, asText: Bool, confirms: Bool
+  )
     throws -> RowSpool
   func stream(
     _ name: String, from start: LogSequenceNumber, options: PluginOptions, to client: any ReplicationClient,
@@ -37,7 +40,14 @@ package enum PluginName: String, Codable, Sendable {
 }
 
 /// A row of `pg_replication_slots`.
-package struct SlotStatus {
+package struct SlotStatus: Sendable {
+  package enum Retained: Equatable, Sendable {
+    /// The shards were not asked, or the slot is being created.
+    case unknown
+    case changes(BacklogSize)
+    case lost
+  }
+
   package let name: String
   package let plugin: PluginName
   package let database: DatabaseDescriptor
@@ -46,11 +56,14 @@ package struct SlotStatus {
   package let processID: Int32?
   /// Nil while the slot is being created.
   package let positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?
-  package let isLost: Bool
+  package let retained: Retained
+
+  package var isLost: Bool { retained == .lost }
+  package var backlog: BacklogSize? { if case .changes(let size) = retained { size } else { nil } }
 
   package init(
     name: String, plugin: PluginName, database: DatabaseDescriptor, isTemporary: Bool, processID: Int32?,
-    positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?, isLost: Bool
+    positions: (restart: LogSequenceNumber, confirmed: LogSequenceNumber)?, retained: Retained
   ) {
     self.name = name
     self.plugin = plugin
@@ -58,6 +71,6 @@ package struct SlotStatus {
     self.isTemporary = isTemporary
     self.processID = processID
     self.positions = positions
-    self.isLost = isLost
+    self.retained = retained
   }
 }

@@ -1,3 +1,4 @@
+import FSAPI
 import FSSQLCatalog
 import FSSQLExecutor
 import FSSQLFunctions
@@ -5,25 +6,38 @@ import FSSQLSession
 import FSSQLStorage
 import FSSQLTypes
 
-/// `pg_replication_slots`, and the functions for slots and LSNs.
+/// `pg_replication_slots`, `fs_replication_slots`, and the functions for slots and LSNs.
 enum SlotFunctions {
-  static let tables: [SystemTable] = [SystemTable("pg_replication_slots") { try rows($0) }]
+  static let tables: [SystemTable] = [
+    SystemTable("pg_replication_slots") { try rows($0) },
+    SystemTable(
+      12_241, "fs_replication_slots",
+      "slot_name:name plugin:name database:name active:bool wal_status:text lag_bytes:int8 safe_wal_size:int8"
+    ) { try rows($0) },
+  ]
+
+  /// The columns for which the shards have to be asked.
+  private static let measuredColumns = [
+    "wal_status", "restart_lsn", "invalidation_reason", "safe_wal_size", "lag_bytes",
+  ]
 
   private static func rows(_ view: SystemView) throws -> [SystemTable.Row] {
-    let checksRetention = view.wantedColumns.contains(
-      where: ["wal_status", "restart_lsn", "invalidation_reason"].contains)
+    let checksRetention = view.wantedColumns.contains(where: measuredColumns.contains)
     let slots = try view.session.node.engine.decoding.slots(for: view.session).list(checksRetention: checksRetention)
     return slots.map { slot -> SystemTable.Row in
       var row: SystemTable.Row = [
         "slot_name": .text(slot.name), "plugin": .text(slot.plugin.rawValue), "slot_type": .text("logical"),
         "datoid": .integer(slot.database.oid), "database": .text(slot.database.name),
-        "temporary": .bool(slot.isTemporary), "xmin": .null, "catalog_xmin": .null, "safe_wal_size": .null,
+        "temporary": .bool(slot.isTemporary), "xmin": .null, "catalog_xmin": .null,
       ]
       row["active"] = .bool(slot.processID != nil)
       row["active_pid"] = slot.processID.map { Datum.integer($0) } ?? .null
       row["restart_lsn"] = slot.isLost ? nil : slot.positions?.restart.datum
       row["confirmed_flush_lsn"] = slot.positions?.confirmed.datum
-      row["wal_status"] = .text(slot.isLost ? "lost" : "reserved")
+      let isOverLimit = slot.backlog.map { $0.safeBytes < 0 } ?? false
+      row["wal_status"] = .text(slot.isLost ? "lost" : isOverLimit ? "unreserved" : "reserved")
+      row["safe_wal_size"] = slot.backlog.map { Datum.int($0.safeBytes) } ?? .null
+      row["lag_bytes"] = slot.backlog.map { Datum.int(Int64(clamping: $0.bytes)) } ?? .null
       return row
     }
   }
@@ -98,7 +112,8 @@ enum SlotFunctions {
     let end: LogSequenceNumber = call[1].isNull ? .zero : LogSequenceNumber(call[1])
     let countMax: Int = call[2].isNull || call[2].int == 0 ? .max : Int(call[2].int)
     let messages = try call.slots.messages(
-      of: call[0].string, upTo: end == .zero ? nil : end, countMax: countMax, options: options, asText: asText, confirms: confirms)
+      of: call[0].string, upTo: end == .zero ? nil : end, countMax: countMax, options: options, asText: asText,
+      confirms: confirms)
     var positions = (0..<messages.count).makeIterator()
     return { try positions.next().map(messages.row) }
   }

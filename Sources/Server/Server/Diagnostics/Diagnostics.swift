@@ -86,6 +86,7 @@ final class Diagnostics {
     if node.settings.me.node.isHost, let user = clients.mostMemory { json.add("most_sql_memory", json: user) }
     if case let failing = clients.failingSubscriptions, !failing.isEmpty { json.add("failing_subscriptions", failing) }
     if case let failing = clients.failingExpiry, !failing.isEmpty { json.add("failing_expiry", failing) }
+    if case let lost = clients.lostConsumers, !lost.isEmpty { json.add("lost_consumers", lost) }
     if case let stuck = node.stuckClientLeases, !stuck.isEmpty { json.add("stuck_leases", stuck) }
     if case let traps = clients.containedTraps, !traps.isEmpty { json.add("contained_traps", traps) }
     return json

@@ -75,6 +75,7 @@ final class SQLReporter: SQLReports {
   func addProcessMetrics(to page: inout Exposition) {
     SubscriptionMonitor(service: sql.subscriptions).addMetrics(to: &page)
     sql.expiry.addMetrics(to: &page)
+    sql.consumers.addMetrics(to: &page)
     sql.shared.traps.addMetrics(to: &page)
   }
 

@@ -68,6 +68,8 @@ struct SessionWorkload: ClientWorkload {
 
   var failingExpiry: [[UInt8]] { sql.expiry.failures }
 
+  var lostConsumers: [[UInt8]] { sql.consumers.lostConsumers }
+
   /// The ledger is the whole node's, so only the first lane reports it.
   var containedTraps: [[UInt8]] { isFirstLane ? sql.shared.traps.rows : [] }
 

@@ -65,6 +65,7 @@ final class SQLSessions: SessionRunner {
   private let adoption: AdoptionScheduler
   private let replicaRules = ReplicaRuleScheduler()
   let expiry = ExpiryScheduler()
+  let consumers = ConsumerMonitor()
   private let node: Node
   private let inbox: Inbox
   /// Iterated only where the order does not matter.
@@ -304,6 +305,7 @@ final class SQLSessions: SessionRunner {
     adoption.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     replicaRules.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     expiry.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
+    consumers.startIfDue(node.catalog, isLeader: node.isLeader, at: now, in: self)
     if node.isLeader, node.catalog.table(named: StorageName.catalog) != nil { sweepIfDue(at: now) }
   }
 
