@@ -80,7 +80,8 @@ struct DatacenterCommand: ParsableCommand {
   struct Switchover: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Exchange the roles of the two clusters without losing a write.",
-      discussion: "Both must be available. If the standby cannot catch up within 30 seconds, nothing changes.")
+      discussion: "Both must be available. If the standby cannot catch up within 30 seconds, nothing changes. "
+        + "Replication slots end.")
 
     @OptionGroup var confirmation: Confirmation
     @OptionGroup var options: Options
@@ -98,7 +99,7 @@ struct DatacenterCommand: ParsableCommand {
           "The primary (\(before.peerEndpoints.joined(separator: ","))) stops accepting writes.",
           "The standby applies the remaining changes (lag: \(before.lag)) and becomes the primary.",
           "The old primary becomes its standby.",
-        ], by: "switchover")
+        ] + Self.endOfSlots(on: primary), by: "switchover")
       try standby.post("switchover")
       let after = try standby.wait { $0.state != "switching" }
       guard !after.isStandby else {
@@ -111,6 +112,15 @@ struct DatacenterCommand: ParsableCommand {
         Console.note("The old primary has not learned its new role yet. It accepts no writes meanwhile.")
       }
       try standby.waitForLease().print(asJSON: options.json)
+    }
+
+    /// Returns the lines of the plan that concern the primary's replication slots.
+    private static func endOfSlots(on primary: LinkedCluster) -> [String] {
+      let remedy = "Let each consumer catch up first. Afterwards, drop its slot on the new primary and create it again."
+      guard let names = try? primary.replicationSlots() else {
+        return ["The primary's replication slots, which could not be listed, end.", remedy]
+      }
+      return names.isEmpty ? [] : ["These replication slots end: \(names.joined(separator: ", ")).", remedy]
     }
   }
 
@@ -141,6 +151,7 @@ struct DatacenterCommand: ParsableCommand {
           before.failover != nil && !force
             ? "The witness records the change, and the other cluster's lease ends first."
             : "If the other cluster is still running, both accept writes until they reach each other.",
+          "Replication slots do not continue on this cluster.",
         ], by: "promote")
       let after = try promote(site, before)
       guard !options.json, let timestamp = after.handoverTimestamp, let time = after.handoverTime else {

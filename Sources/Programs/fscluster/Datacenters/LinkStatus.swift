@@ -118,6 +118,17 @@ struct LinkedCluster {
         linkedCluster: peer, endpoints: status.peerEndpoints, authority: authority, identity: configuration.identity))
   }
 
+  /// Returns the sorted names of the replication slots that are not lost.
+  func replicationSlots() throws(CommandError) -> [String] {
+    struct Entry: Decodable { var name, owner: String }
+    struct Listing: Decodable { var subscriptions: [Entry] }
+    // The owner of a slot's subscription is "replication slot NAME".
+    let slots = try cluster.decode(Listing.self, "/v1/subscriptions").subscriptions.filter {
+      $0.name.hasPrefix("fs_slot_")
+    }
+    return slots.compactMap { $0.owner.split(separator: " ").last.map(String.init) }.sorted()
+  }
+
   /// Returns this cluster if it is the standby, and otherwise the other one. Throws if neither is.
   func standby() throws(CommandError) -> LinkedCluster {
     let site = try status().isStandby ? self : other()
