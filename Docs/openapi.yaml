@@ -1549,7 +1549,7 @@ paths:
               schema:
                 type: object
                 required: [certificate, nodes_authority, clients_authority]
-                properties: {certificate: *text, nodes_authority: *text, clients_authority: *text}
+                properties: {certificate: *text, nodes_authority: *text, clients_authority: *text, secret_keys: *text}
 
   /v1/join/member:
     parameters: *common

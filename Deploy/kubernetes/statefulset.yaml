@@ -150,6 +150,7 @@ spec:
               - {key: nodes.key, path: ca/nodes.key}
               - {key: clients.pem, path: ca/clients.pem}
               - {key: clients.key, path: ca/clients.key}
+              - {key: secret-keys, path: ca/secret-keys}
               - {key: admin.pem, path: client/admin.pem}
               - {key: admin.key, path: client/admin.key}
   volumeClaimTemplates:

@@ -7,7 +7,7 @@ package struct WorkloadRules {
   package let locks: LockRules
   private let retention: RetentionRules
   private let limits: LimitRules
-  private let subscriptions: [FailingSubscription]
+  private let subscriptions: [Finding]
   private let expiry: [FailingExpiry]
   private let lost: [LostConsumer]
   private let leases: [StuckLease]
@@ -18,8 +18,7 @@ package struct WorkloadRules {
     locks = LockRules(reports)
     retention = RetentionRules(reports: reports, ageMilliseconds: snapshotAgeSeconds * 1000)
     limits = LimitRules(reports: reports)
-    // Each node lists those of the whole cluster.
-    subscriptions = reports.compactMap { $0.failingSubscriptions }.first ?? []
+    subscriptions = FailingSubscription.findings(in: reports)
     expiry = reports.flatMap { $0.failingExpiry ?? [] }
     // A former leader may still list them too.
     lost = reports.compactMap { $0.lostConsumers }.first ?? []
@@ -32,7 +31,7 @@ package struct WorkloadRules {
     let byRule: [[Finding]] = [
       lost.filter { $0.isBackup }.map { $0.finding }, lost.filter { !$0.isBackup }.map { $0.finding },
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
-      limits.largeDatabases, limits.nearlyFullDisks, subscriptions.map { $0.finding }, expiry.map { $0.finding },
+      limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },
       leases.map { $0.finding }, traps,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }

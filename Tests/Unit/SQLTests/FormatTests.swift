@@ -68,6 +68,13 @@ import Testing
       "secretConnection":"host=a password=b","shownConnection":"host=a","skipLSN":7,"slot":"s","synchronousCommit":"off"}
       """#)
     try check(
+      SubscriptionDescriptor.self,
+      #"""
+      {"cluster":"c","database":5,"disablesOnError":true,"isBinary":false,"isEnabled":true,"name":"s","oid":9,\#
+      "owner":"admin","publications":["p"],"revision":2,"sealedConnection":"00ff","secretConnection":"",\#
+      "shownConnection":"host=a","synchronousCommit":"off"}
+      """#)
+    try check(
       SubscriptionStatus.self,
       #"""
       {"applyErrors":1,"copyErrors":2,"heartbeat":3,"launcher":4,"node":"n1","progress":{"copyingTable":5,\#

@@ -98,7 +98,9 @@ import Testing
     try ClusterMaker(plan: plan, path: path).make()
     let directory = try ClusterDirectory(path)
     #expect(directory.file == plan.file)
-    for secret in ["ca/nodes.key", "ca/clients.key", "client/admin.key", "n1/node.key", "n3/node.key"] {
+    for secret in [
+      "ca/nodes.key", "ca/clients.key", "ca/secret-keys", "client/admin.key", "n1/node.key", "n3/node.key",
+    ] {
       let mode = try FileManager.default.attributesOfItem(atPath: directory.inside(secret))[.posixPermissions]
       #expect(mode as? Int == 0o600, "\(secret)")
     }

@@ -61,6 +61,7 @@ class Joining(unittest.TestCase):
         self.assertEqual(self.join(0, token, "far", port=port), joined)
         far = pathlib.Path(cluster.directory, "far")
         self.assertEqual([str(key.relative_to(far)) for key in far.rglob("*.key")], ["n4/node.key"])
+        self.assertEqual((far / "ca/secret-keys").read_text(), pathlib.Path(cluster.path, "ca/secret-keys").read_text())
         cluster.ports.append(port)
         shard = cluster.call("GET", "/v1/shards?table=t").json["shards"][0]["id"]
         cluster.wait(lambda: {1, shard} <= cluster.replicas(4).get("n4", {}).keys(), "n4 has the table")

@@ -6,6 +6,7 @@ import itertools
 import os
 import pathlib
 import random
+import shutil
 import subprocess
 import threading
 import time
@@ -524,6 +525,8 @@ class Operations(Case):
         self.setUp()
         self.both("create table t (k int)")
         self.subscribe()
+        for other in (restored, standby):
+            shutil.copy(f"{self.cluster.path}/ca/secret-keys", f"{other.path}/ca")
         backup = f"{self.cluster.directory}/backup"
         self.fscluster(self.cluster, "backup", "create", backup)
         self.fscluster(restored, "restore", backup)

@@ -9,6 +9,7 @@ import Glibc
 ///     DIR/cluster.yaml                          name, ID and addresses
 ///     DIR/ca/nodes.pem nodes.key                node CA; clients verify servers with nodes.pem
 ///     DIR/ca/clients.pem clients.key            client CA; its key also signs tokens
+///     DIR/ca/secret-keys                        encrypts the passwords of subscriptions; every node needs it
 ///     DIR/client/admin.pem admin.key            client certificate of the user admin
 ///     DIR/n1/config.yaml node.pem node.key      a node's configuration and identity
 ///     DIR/n1/data/ log pid                      its data directory, log file and pid file

@@ -8,7 +8,7 @@ import Glibc
 ///
 ///     config.yaml   the node's configuration
 ///     node.pem      its certificate and private key, in one file so that they are replaced together
-///     ca/           the certificates of the CAs, without their keys
+///     ca/           the certificates of the CAs, without their keys, and `secret-keys`
 ///     admin/        a cluster directory for running `fscluster` in the agent's container
 ///     joined        exists while the node is a voter that has caught up; the agent's readiness probe checks it
 struct PodFiles {
@@ -57,6 +57,7 @@ struct PodFiles {
     try makePodDirectory(path + "/ca")
     try writePodFile(path + "/ca/nodes.pem", secret.nodeAuthorities)
     try writePodFile(path + "/ca/clients.pem", secret.clientAuthorities)
+    if let keys = secret.secretKeys { try writePodFile(path + "/ca/secret-keys", keys) }
     try writePodFile(path + "/node.pem", credentials.certificate + credentials.key)
     return chain.map(\.expires).reduce(.max, min)
   }

@@ -12,6 +12,8 @@ struct PodSecret {
   let directory: ClusterDirectory
   let nodeAuthorities: [UInt8]
   let clientAuthorities: [UInt8]
+  /// Nil if the Secret has no `secret-keys`.
+  let secretKeys: [UInt8]?
   /// Identifies the CAs and their keys. Deploy/kubernetes/apply-secret computes the same value.
   let revision: String
 
@@ -27,6 +29,7 @@ struct PodSecret {
     self.directory = directory
     nodeAuthorities = try read("ca/nodes.pem")
     clientAuthorities = try read("ca/clients.pem")
+    secretKeys = FileSystem.exists(directory.inside("ca/secret-keys")) ? try read("ca/secret-keys") : nil
     let keys = try read("ca/nodes.key") + read("ca/clients.key")
     let digest = (nodeAuthorities + clientAuthorities + keys).withUnsafeBytes { Entropy.digest($0) }
     revision = Hex.encode(Array(digest.prefix(8)))

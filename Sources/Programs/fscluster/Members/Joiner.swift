@@ -90,8 +90,8 @@ struct Joiner {
     .failed(
       "\(plan.name) was created and registered, but must be started on the host of \(plan.address)",
       next:
-        "Copy \(directory.inside(plan.name)), ca/nodes.pem and ca/clients.pem there, start it, and run the command again "
-        + "with --name \(plan.name).")
+        "Copy \(directory.inside(plan.name)), ca/nodes.pem, ca/clients.pem and ca/secret-keys there, start it, "
+        + "and run the command again with --name \(plan.name).")
   }
 }
 

@@ -13,7 +13,7 @@ import struct FSTables.VersionRange
 ///     checks ─► DIR/making: key, incarnation ─► enrolled ─► certificate, settings, data ─► renamed to DIR/n4 ─► process ─► member
 ///
 /// The incarnation is stored in the directory that becomes the node's, so data is never formatted with an incarnation
-/// that was already used. DIR ends up as a cluster directory with this one node and no CA keys. `start`, `stop` and
+/// that was already used. DIR ends up as a cluster directory with this one node and no keys of the CAs. `start`, `stop` and
 /// `restart` work on it.
 struct TokenJoiner {
   /// The disk space that a node's log may use.
@@ -202,10 +202,13 @@ struct TokenJoiner {
   private func fill(_ node: NodeID, _ joinStatus: JoinStatus, _ cluster: Cluster) throws(CommandError) {
     struct Certificates: Decodable {
       var certificate, nodesAuthority, clientsAuthority: String
+      /// Nil if the cluster has no `ca/secret-keys`.
+      var secretKeys: String?
       enum CodingKeys: String, CodingKey {
         case certificate
         case nodesAuthority = "nodes_authority"
         case clientsAuthority = "clients_authority"
+        case secretKeys = "secret_keys"
       }
     }
     let incarnation = try NodeMaker.incarnation(in: making)
@@ -225,6 +228,9 @@ struct TokenJoiner {
         ("ca/nodes.pem", certificates.nodesAuthority), ("ca/clients.pem", certificates.clientsAuthority),
         ("cluster.yaml", file.yaml),
       ] { try FileSystem.replace("\(path)/\(name)", with: Array(text.utf8), mode: 0o644) }
+      if let keys = certificates.secretKeys {
+        try FileSystem.replace(path + "/ca/secret-keys", with: Array(keys.utf8), mode: 0o600)
+      }
       try FileSystem.rename(making, to: "\(path)/\(node)")
       try FileSystem.synchronizeDirectory(path)
     }

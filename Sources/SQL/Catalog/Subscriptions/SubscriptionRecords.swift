@@ -13,8 +13,11 @@ package struct SubscriptionDescriptor: Codable, Sendable {
   package var revision = 0
   /// The ID of the cluster in which it was created or last enabled. No other cluster uses the slot.
   package var cluster: String
-  /// The connection string with and without its passwords.
+  /// The connection string with its passwords. It is empty if `sealedConnection` has it.
   package var secretConnection = ""
+  /// The same as a `SealedSecret`. It requires cluster version 3.
+  package var sealedConnection: String?
+  /// The connection string without its passwords.
   package var shownConnection = ""
   package var publications: [String] = []
   package var slot: String?

@@ -87,6 +87,18 @@ final class SubscriptionEditor {
       throw SQLError(.syntaxError, error.message, hint: error.hint)
     }
     definition.secretConnection = text
+    definition.sealedConnection = nil
+  }
+
+  /// Encrypts the connection string that `setConnection` has set, if it has a password. The subscription must have its OID.
+  private func encryptConnection(of definition: inout SubscriptionDescriptor) throws {
+    let version = session.node.directory.clusterVersion
+    guard definition.hasPlainPassword, version >= .third else { return }
+    try ConnectionVault(service).store(definition.secretConnection, in: &definition, at: version)
+    guard definition.hasPlainPassword else { return }
+    session.notices.add(
+      "the password is stored unencrypted, because node \(service.node) has no file ca/secret-keys", .warning,
+      severity: .warning)
   }
 
   private func setPublications(_ names: [String], of definition: inout SubscriptionDescriptor) throws {
@@ -124,6 +136,7 @@ final class SubscriptionEditor {
     try RoleLocks(session.access, session.transaction).lock(owner: definition.owner)
     let store = try SubscriptionStore(creatingIn: session)
     definition.oid = try allocateOID(store)
+    try encryptConnection(of: &definition)
     try claimName(of: definition, store)
     var position = SubscriptionPosition()
     if connects {
@@ -197,7 +210,9 @@ final class SubscriptionEditor {
     case .setOwner(let role):
       definition.owner = role.name(in: session.identity)
       try store.checkCanOwn(definition.owner)
-    case .connection(let text): try setConnection(text, of: &definition)
+    case .connection(let text):
+      try setConnection(text, of: &definition)
+      try encryptConnection(of: &definition)
     case .setOptions:
       try SubscriptionOptions(command.options, allowing: SubscriptionOptions.stored).apply(to: &definition)
     case .setEnabled:
@@ -288,6 +303,9 @@ final class SubscriptionEditor {
     try service.checkOwnsSlot(of: definition, hint: hint)
     let source: SourceServer
     do { source = try SourceServer(definition, service, session.node) } catch var error as PGError {
+      error.hint = hint
+      throw error
+    } catch var error as SQLError where error.state == .objectNotInPrerequisiteState {
       error.hint = hint
       throw error
     }

@@ -27,6 +27,7 @@ package final class SubscriptionLauncher {
   private let service: SubscriptionService
   private let session: SessionState
   private let spawn: Spawn
+  private let passwords: PasswordKeeper
   private let id: UInt64
   private var running: [Running] = []
   /// When each subscription's heartbeat was first seen. Iterated only where the order does not matter.
@@ -43,6 +44,7 @@ package final class SubscriptionLauncher {
     self.service = service
     self.spawn = spawn
     session = SessionState(engine: engine, host: host, user: Role.administratorName, processID: 0)
+    passwords = PasswordKeeper(service, session.node)
     id = host.random()
   }
 
@@ -64,6 +66,7 @@ package final class SubscriptionLauncher {
     guard let store = SubscriptionStore(session) else { return }
     let summaries = try store.summaries()
     service.latest.withLock { $0 = summaries }
+    passwords.check(summaries.map { $0.definition }, store)
     let wanted = summaries.filter { $0.shouldRun }
     heartbeats = heartbeats.filter { entry in wanted.contains { $0.definition.oid == entry.key } }
     for index in running.indices where running[index].job.hasTrapped.load(ordering: .acquiring) {
@@ -87,8 +90,11 @@ package final class SubscriptionLauncher {
     if heartbeats[oid]?.number != summary.status.heartbeat { heartbeats[oid] = (summary.status.heartbeat, now) }
     let age = now - (heartbeats[oid]?.since ?? now)
     let job = running.first { $0.job.oid == oid }?.job
-    if summary.status.launcher == id {
+    if summary.status.launcher == id, job != nil || passwords.canRead(oid) {
       guard job == nil || age >= Self.heartbeatInterval else { return }
+    } else if !passwords.canRead(oid) {
+      // Any node that has the key comes first. If none has, this one's worker records the error.
+      guard age >= Self.claimTimeout + Self.claimTimeout else { return }
     } else {
       guard summary.status.launcher == nil || age >= Self.claimTimeout else { return }
     }

@@ -32,7 +32,8 @@ final class SourceServer {
   /// Each wait runs on a worker thread, and ends if the session is interrupted.
   init(_ definition: SubscriptionDescriptor, _ service: SubscriptionService, _ node: NodeClient) throws {
     self.definition = definition
-    var target = try PGConnectionString(definition.secretConnection).confined(toFilesIn: service.filesDirectory)
+    let text = try ConnectionVault.requireConnection(of: definition, service)
+    var target = try PGConnectionString(text).confined(toFilesIn: service.filesDirectory)
     target["replication"] = "database"
     if target["application_name"]?.isEmpty != false { target["application_name"] = definition.name }
     for keyword in ["keepalives_idle", "keepalives_interval"] where target[keyword] == nil { target[keyword] = "10" }

@@ -215,6 +215,10 @@ final class JoinHandler {
         json.add("\(kind)_authority", String(decoding: bundle, as: UTF8.self))
       }
     } catch { throw Problem(.internalError, "Could not issue the certificate: \(error).") }
+    do throws(SystemError) {
+      let keys = try SecretKeys.text(at: SecretKeys.path(in: authorities))
+      if let keys { json.add("secret_keys", String(decoding: keys, as: UTF8.self)) }
+    } catch { throw Problem(.internalError, "Could not read the keys for secrets: \(error).") }
     log.write(.info, "issued a certificate to a joining node", ["peer": "\(join.node)", "token": "\(join.token)"])
     return Reply(outcome: .result, body: json.finish())
   }

@@ -40,6 +40,8 @@ package struct SQLSettings {
   /// The memory for the catalogs of all lanes, in bytes. Nil selects SQL's default.
   package var catalogBytes: Int?
   package var systemIdentifier: UInt64 = 0
+  /// The path of the file for `SecretKeys`.
+  package var secretKeyFile: String?
   /// The settings of the same names.
   package var sessionLanes = SessionLanes.auto
   package var autoAnalyze = true

@@ -1,6 +1,7 @@
 import FSEncoding
 import FSSQLCatalog
 import FSSQLSubscriber
+import FSSQLTypes
 import FSServer
 
 /// The metrics and the warnings of SQL's subscriptions. Neither has the text of an error, which can contain the values of rows.
@@ -27,15 +28,21 @@ struct SubscriptionMonitor {
 
   /// Returns a JSON object for each subscription that needs attention.
   func failures(databases: StoredCatalog) -> [[UInt8]] {
-    service.summaries.compactMap { (summary: SubscriptionSummary) -> [UInt8]? in
-      guard let failure = summary.failure else { return nil }
-      let oid = summary.definition.database
+    func json(_ definition: SubscriptionDescriptor, state: String, code: String) -> [UInt8] {
+      let oid = definition.database
       var json = JSONObjectWriter()
-      json.add("name", summary.definition.name)
+      json.add("name", definition.name)
       json.add("database", databases.databases.first { $0.oid == oid }?.name ?? "with the OID \(oid)")
-      json.add("state", summary.state.rawValue)
-      json.add("code", failure.code)
+      json.add("state", state)
+      json.add("code", code)
       return json.finish()
     }
+    let failures: [[UInt8]] = service.summaries.compactMap { (summary: SubscriptionSummary) -> [UInt8]? in
+      summary.failure.map { json(summary.definition, state: summary.state.rawValue, code: $0.code) }
+    }
+    let code = SQLState.objectNotInPrerequisiteState.code
+    return failures + service.passwordProblems.map { json($0.definition, state: $0.kind.rawValue, code: code) }
   }
 }
+
+extension SecretKeys: SecretCipher {}

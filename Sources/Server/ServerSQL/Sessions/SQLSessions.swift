@@ -116,7 +116,8 @@ final class SQLSessions: SessionRunner {
     firstProcessID =
       Int32(me.host.rawValue % 2_000) * Self.processIDsPerNode + Int32(me.lane.index) * processIDCount
     subscriptions = SubscriptionService(
-      clusterID: node.settings.clusterID, node: "\(me.host)", filesDirectory: shared.subscriptionFiles)
+      clusterID: node.settings.clusterID, node: "\(me.host)", filesDirectory: shared.subscriptionFiles,
+      loadCipher: { [path = shared.secretKeyFile] in try path.flatMap { try SecretKeys(path: $0) } })
     engine = SQLEngine(
       version: Boot.version, builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
       plpgsql: PLpgSQL(), budget: shared.statementBudget,

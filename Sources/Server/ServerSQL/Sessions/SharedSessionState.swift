@@ -35,6 +35,7 @@ package final class SharedSessionState: SQLProvider {
   let autoAnalyze: Bool
   /// The setting `subscription-files`.
   let subscriptionFiles: String?
+  let secretKeyFile: String?
   /// The setting `extension-directory`.
   let extensionDirectory: String?
 
@@ -43,6 +44,7 @@ package final class SharedSessionState: SQLProvider {
   package init(_ settings: SQLSettings, auditQueue: AuditQueue) {
     limits = settings.limits
     subscriptionFiles = settings.subscriptionFiles
+    secretKeyFile = settings.secretKeyFile
     extensionDirectory = settings.extensionDirectory
     sessionLanes = settings.sessionLanes
     autoAnalyze = settings.autoAnalyze

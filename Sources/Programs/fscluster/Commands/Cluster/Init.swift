@@ -3,6 +3,7 @@ import FSAdmin
 import FSEncoding
 import FSPrimitives
 import FSRaft
+import FSSealing
 import FSTransport
 import FoundationEssentials
 import Glibc
@@ -66,7 +67,8 @@ struct Init: ParsableCommand {
       Console.out(
         plan.isOnOneHost
           ? "Start it with: fscluster start --directory \(directory)"
-          : "Copy each node's directory, ca/nodes.pem and ca/clients.pem to its machine, and start filestored there.")
+          : "Copy each node's directory, ca/nodes.pem, ca/clients.pem and ca/secret-keys to its machine, and start filestored there."
+      )
     }
   }
 }
@@ -154,7 +156,7 @@ struct ClusterMaker {
     sync()
   }
 
-  /// Creates the two CAs and the certificates that they sign.
+  /// Creates the two CAs, the certificates that they sign, and the key for stored secrets.
   private func makeIdentities() throws(CommandError) {
     try directory("/ca")
     try directory("/client")
@@ -174,6 +176,7 @@ struct ClusterMaker {
           certificateFile: stagingPath + "/\(node)/node.pem", keyFile: stagingPath + "/\(node)/node.key")
       }
     } catch { throw .failed("cannot create the certificates: \(error)") }
+    try write("ca/secret-keys", Hex.encode(randomBytes(SecretKey.count)) + "\n", mode: 0o600)
   }
 
   private func makeNode(_ node: String) throws(CommandError) {
