@@ -148,6 +148,7 @@ let package = Package(
     // System libraries and primitives
     .target(name: "FSCLinux", path: folder("FSCLinux")),
     .target(name: "FSCProfiler", path: folder("FSCProfiler")),
+    .target(name: "FSCSIMD", path: folder("FSCSIMD")),
     .target(
       name: "FSCFiber", path: folder("FSCFiber"),
       linkerSettings: [.linkedLibrary(":libboost_context.a"), .unsafeFlags(["-Xlinker", "--wrap=swift_once"])]),
@@ -179,7 +180,7 @@ let package = Package(
     target("FSRaft", ["FSPrimitives", "FSEncoding", deque], hot),
     target("FSJournal", ["FSPrimitives", "FSEncoding", "FSRaft", deque], hot),
     target("FSStore", ["FSPrimitives", "FSEncoding"], hot),
-    target("FSVectors", [], hot),
+    target("FSVectors", ["FSCSIMD"], hot),
     target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore", "FSVectors"], hot),
     target("FSAPI", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSTables"], hot),
     target("FSPlacement", ["FSPrimitives", "FSRaft"]),

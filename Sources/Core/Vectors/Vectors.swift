@@ -29,6 +29,7 @@
 // - Aggregates/: counts, exact sums and extremes for each group.
 // - Sorting/: a radix sort of the positions of rows.
 // - Embeddings/: the stored form of SQL's `vector`, `halfvec` and `sparsevec`, and their distances.
+// - Codes/: the short codes of embeddings in an approximate index, and the bounds on distances that follow from them.
 //
 // # Invariants
 //

@@ -39,6 +39,7 @@ final class ProgramRegisters {
   private let patterns: [LikeKernel?]
   /// For each instruction, its kernel if it is a distance from a valid query. Empty if there is no distance.
   private var distances: [DistanceKernel?] = []
+  private lazy var codeFilter: CodeFilter? = program.codeFilter
   private let constantCells = RowBlock(keepsKeys: false)
   private let selection = Selection()
   private lazy var survivors = Selection()
@@ -175,6 +176,10 @@ final class ProgramRegisters {
       return true
     }
     guard instruction.opcode.metric == nil else { return measure(number) }
+    guard instruction.opcode != .hasBoundWithin else {
+      result(target).begin(.boolean)
+      return codeFilter?.apply(to: cells[0], rows, into: vector(target)) ?? false
+    }
     guard let left = values(of: instruction.left) else { return false }
     switch instruction.opcode {
     case .require:
@@ -247,7 +252,7 @@ final class ProgramRegisters {
     case .and: LogicKernels.and(a, b, into: result)
     case .or: LogicKernels.or(a, b, into: result)
     case .isNull, .not, .checkInt16, .checkInt32, .require, .like, .keepLeast, .keepGreatest, .euclidean,
-      .negativeInnerProduct, .cosine, .taxicab, .hamming, .jaccard, .innerProduct, .squaredEuclidean:
+      .negativeInnerProduct, .cosine, .taxicab, .hamming, .jaccard, .innerProduct, .squaredEuclidean, .hasBoundWithin:
       preconditionFailure("the operation has two operands")
     }
     return true

@@ -17,6 +17,8 @@ package struct ScanProgram: Equatable, Sendable {
     case indexEntries
     /// The rows of a table that was created through the row API.
     case typedRows
+    /// The only column is the whole stored row. It needs cluster version 3.
+    case wholeRows
   }
 
   /// How a stored value, or *cell*, is interpreted (Docs/Internals/Formats-sql.md).
@@ -71,6 +73,8 @@ package struct ScanProgram: Equatable, Sendable {
     case keepLeast, keepGreatest
     /// The distance of a column from a constant `query`, as a float. They follow the order of `Metric`, and need cluster version 3.
     case euclidean, negativeInnerProduct, cosine, taxicab, hamming, jaccard, innerProduct, squaredEuclidean
+    /// Whether an entry of an approximate index passes the constant `CodeFilter`. It needs cluster version 3.
+    case hasBoundWithin
 
     package init(_ metric: Metric) {
       guard let opcode = Opcode(rawValue: Opcode.euclidean.rawValue + metric.rawValue) else {

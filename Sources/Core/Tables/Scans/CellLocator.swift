@@ -35,6 +35,7 @@ package final class CellLocator {
     guard source == .typedRows ? typedColumns.count == columns.count : KeyValueTable.matches(table.description) else {
       return nil
     }
+    guard source != .wholeRows || columns.count == 1 else { return nil }
     self.source = source
     self.columns = columns
     self.typedColumns = typedColumns
@@ -99,6 +100,10 @@ package final class CellLocator {
       return true
     }
     guard !columns.isEmpty else { return true }
+    guard source != .wholeRows else {
+      words.update(from: block.rows.words + rows.lowerBound, count: count)
+      return true
+    }
     if hasMissingValues {
       for position in columns.indices {
         missing[position] = columns[position].missing.cell?.withBytes { block.store($0) } ?? CellColumn.null
