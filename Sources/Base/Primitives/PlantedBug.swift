@@ -333,6 +333,12 @@
     case replacedIndexIgnored = "replaced-index-ignored"
     /// A serializable transaction commits although a table that it has read has got other partitions.
     case newPartitionIgnored = "new-partition-ignored"
+    /// The search of an approximate index ends after `hnsw.ef_search` rows or its limit, whatever the sort has received.
+    case rankedScanStopsEarly = "ranked-scan-stops-early"
+    /// The shards search an approximate index although the transaction has written to it.
+    case rankedScanIgnoresOwnWrites = "ranked-scan-ignores-own-writes"
+    /// The search of an approximate index uses cached codes without asking whether the index has changed.
+    case rankedScanTrustsCache = "ranked-scan-trusts-cache"
     /// A serializable transaction does not record the keys that a seek has passed on its way to the next index entry.
     case seekNotRecorded = "seek-not-recorded"
 

@@ -46,6 +46,7 @@
 // - Triggers/: decides which triggers fire, and queues the AFTER triggers (Docs/Decisions/0127).
 // - SystemColumns/: the versions of scanned rows, and the stored form of written ones (Docs/Decisions/0229).
 // - Partitions/: prunes and scans partitions, and routes rows to them (Docs/Decisions/0138).
+// - Ranking/: scans of approximate indexes, and the cutoff by which a sort ends them (Docs/Decisions/0235).
 // - Pushdown/: scans that run a program on the shards (Docs/Decisions/0057).
 // - FanOut/: lets the scans of several shards share their round trips, and their shards select the first rows (Docs/Decisions/0206).
 // - Spill/: partitions by hash, and stores of rows that move to disk.

@@ -17,7 +17,8 @@
 // - ChangeRecords/: the order of a transaction's changes, for replication slots (Docs/Decisions/0237).
 // - Bulk/: sorts the entries of a load, and sends them as runs (Docs/Decisions/0103).
 // - Scans/: reads a range with several helpers, or by a program on the shards.
-// - Search/: finds the keys of rows in the posting lists of an inverted index (Docs/Decisions/0181).
+// - Search/: finds the keys of rows in the posting lists of an inverted index (Docs/Decisions/0181), and by the codes of an
+//   approximate one (Docs/Decisions/0234).
 // - Copy/: converts the fields of COPY FROM into vectors.
 // - Sorting/: sorts vectors of rows, in memory or through files (Docs/Decisions/0100).
 // - Files/: encrypted temporary files of bytes and of rows.

@@ -15,6 +15,7 @@ package protocol StorageEnvironment: FunctionContext {
   var directoryGeneration: UInt64 { get }
   /// The most helpers that one parallel scan, and all those of the lane together, may have.
   var parallelWorkers: (perScan: Int, perLane: Int) { get }
+  var codeCache: CodeCache { get }
 
   /// Returns the layout of a table's rows, or of one of its secondary indexes. Throws `StaleCatalog`, 40001 or XX001 if
   /// the stored table is missing.

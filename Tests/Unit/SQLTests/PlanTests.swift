@@ -121,7 +121,7 @@ import Testing
 
   @Test(arguments: [
     "create unlogged materialized view v as select 1", "alter table t set tablespace other",
-    "create rule r as on insert to t do nothing", "create index on t using hnsw (b)",
+    "create rule r as on insert to t do nothing", "create index on t using rtree (b)",
   ])
   func unsupportedSyntaxIsRejected(statement: String) { #expect(node.run(statement) == ["ERROR 0A000"]) }
 

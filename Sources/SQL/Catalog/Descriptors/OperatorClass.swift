@@ -73,6 +73,7 @@ package struct OperatorClass {
     add("gist__intbig", .gist, .int4Array, isDefault: false)
     add("gin__int", .gin, .int4Array, isDefault: false)
     for type in [SQLType.vector, .halfvec, .sparsevec] { add(type.name, .btree, type) }
+    for (name, method, type, isDefault) in distanceClasses { add(name, method, type, isDefault: isDefault) }
     return all
   }()
 
@@ -99,10 +100,13 @@ package struct OperatorClass {
     SQLError(
       .undefinedObject,
       "data type \(type.displayName) has no default operator class for access method \"\(method.rawValue)\"",
-      hint: standard(for: type, method)?.provider.map { "Install the extension \($0.rawValue)." })
+      hint: method.isApproximate && (type.isEmbedding || type == .bit)
+        ? "Name an operator class, such as \(type.name)_\(type == .bit ? "hamming" : "cosine")_ops."
+        : standard(for: type, method)?.provider.map { "Install the extension \($0.rawValue)." })
   }
 
   package var provider: BuiltInExtension? {
+    if let provider = method.provider { return provider }
     if name.hasSuffix("_trgm_ops") { return .trigrams }
     if type == .int4Array { return .intarray }
     return type?.provider ?? (name.hasPrefix("gist_") ? .btreeGist : nil)
@@ -135,6 +139,9 @@ extension SQLType {
 }
 
 extension IndexMethod {
+  /// The extension without which the method does not exist.
+  package var provider: BuiltInExtension? { isApproximate ? .vector : nil }
+
   /// The operators that are typically used with an inverted index, and hold for few rows.
   package static let invertedOperators = [
     "@>", "&&", "-|-", "?", "?|", "?&", "@?", "@@", "@@@", "%", "<%", "%>", "<<%", "%>>",

@@ -3,6 +3,7 @@ import FSSQLPlanner
 import FSSQLStorage
 import FSSQLSyntax
 import FSSQLTypes
+import FSVectors
 
 /// CREATE INDEX and REINDEX within one transaction, which blocks the table's writers. `ConcurrentIndexBuild` does not.
 struct IndexEditor {
@@ -41,6 +42,11 @@ struct IndexEditor {
   func define(_ syntax: Syntax.Index, on table: TableDescriptor, label: String) throws -> IndexDescriptor {
     guard syntax.columns.count + syntax.included.count <= 32 else {
       throw SQLError(.tooManyColumns, "cannot use more than 32 columns in an index")
+    }
+    guard editor.names.catalog.schema(providedBy: syntax.method.provider) != nil else {
+      throw SQLError(
+        .undefinedObject, "access method \"\(syntax.method.rawValue)\" does not exist",
+        hint: "Install the extension \(syntax.method.provider?.rawValue ?? "").")
     }
     let binder = Binder(editor.statement, names: editor.names)
     let (scope, ids) = binder.scope(for: table)
@@ -134,9 +140,20 @@ struct IndexEditor {
         index.method.isInverted ? scheme != nil : key.type.isComparable && key.type.isStorable
       else { throw OperatorClass.missingDefault(for: key.type, index.method) }
     }
+    if index.method.isApproximate, rule.codeFormat == nil { throw invalidDimensions(of: rule.keys[0], for: method) }
     for (position, symbol) in (index.conflicts?.operators ?? []).enumerated() {
       try check(operator: symbol, on: rule.keys[position].type, index.columns[position], index.method)
     }
+  }
+
+  private static func invalidDimensions(of key: Expression, for method: String) -> SQLError {
+    guard key.modifier > 0 else {
+      return SQLError(
+        .invalidParameterValue, "column does not have dimensions",
+        hint: "Declare them, or index a cast such as (embedding::\(key.type.name)(384)).")
+    }
+    return SQLError(
+      .programLimitExceeded, "column cannot have more than \(CodeFormat.bitsMax) dimensions for \(method) index")
   }
 
   /// Throws unless an exclusion constraint can use the operator. It must be commutative, and belong to the column's operator class.

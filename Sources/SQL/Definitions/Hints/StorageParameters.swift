@@ -68,7 +68,7 @@ struct StorageParameters {
 
   static func index(_ method: IndexMethod) -> StorageParameters {
     var index = StorageParameters()
-    if method != .gin, method != .brin { index.add("fillfactor", .number(10...100)) }
+    if method != .gin, method != .brin, !method.isApproximate { index.add("fillfactor", .number(10...100)) }
     switch method {
     case .btree:
       index.add("deduplicate_items", .boolean)
@@ -80,6 +80,10 @@ struct StorageParameters {
     case .brin:
       index.add("pages_per_range", .number(1...131_072))
       index.add("autosummarize", .boolean)
+    case .hnsw:
+      index.add("m", .number(2...100))
+      index.add("ef_construction", .number(4...1_000))
+    case .ivfflat: index.add("lists", .number(1...32_768))
     case .hash, .spgist: break
     }
     return index

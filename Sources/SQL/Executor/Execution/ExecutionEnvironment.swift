@@ -14,6 +14,8 @@ package protocol ExecutionEnvironment: StorageEnvironment {
   var usesKernels: Bool { get }
   /// The setting of pg_trgm from which two texts count as similar.
   func similarityThreshold(_ measure: Trigrams.Measure) throws -> Double
+  /// Returns the value of a parameter that is defined as an integer.
+  func integerSetting(_ name: String) throws -> Int
   /// The cluster's version as of the last request, so it may be too low.
   var clusterVersion: ClusterVersion { get }
 

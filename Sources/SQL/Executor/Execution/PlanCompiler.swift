@@ -29,6 +29,8 @@ final class PlanCompiler {
   private var fanOut: FanOut?
   /// The scans below the enclosing sorts that can use a limit, by their key columns. Never iterated.
   private var topScans: [ColumnID: ShardTopN] = [:]
+  /// By the rankings of their scans. They stay, because the scans of partitions are compiled later. Never iterated.
+  private var cutoffs: [ObjectIdentifier: RankingCutoff] = [:]
   /// The key columns of the scans so far that look up one primary key. Never iterated.
   private(set) var pointScans: Set<ColumnID> = []
 
@@ -264,6 +266,7 @@ final class PlanCompiler {
     if plan.presortedKeys == 0, profile == nil, let key = keys.first {
       topScans = ShardTopN.find(in: plan.inputs[0], by: key, limit)
     }
+    let cutoff = plan.presortedKeys == 0 ? keys.first.flatMap { makeCutoff(for: plan.inputs[0], sortedBy: $0) } : nil
     let input = try compile(plan.inputs[0])
     guard plan.presortedKeys == 0 else {
       let segments = SegmentReader(input, keys: keys[..<plan.presortedKeys].map { $0.column }, needed: demand.ofInputs)
@@ -271,12 +274,24 @@ final class PlanCompiler {
     }
     let sort = SortOperator(input, by: keys, demand)
     sort.shardLimit = limit
+    if let cutoff { sort.ranking = (cutoff, input.output.vector(of: keys[0].column)) }
     if let projection = ((input as? MeasuredOperator)?.input ?? input) as? ProjectOperator {
       projection.cutoff = CollationCutoff(
         keys[0], computedBy: plan.inputs[0], from: projection.input.output, sort.sorter)
     }
     return sort
   }
+
+  /// Returns nil unless the sort's rows come from approximate indexes. A plan that is compiled twice keeps its cutoff.
+  private func makeCutoff(for input: Plan, sortedBy key: SortColumn) -> RankingCutoff? {
+    let rankings = RankingCutoff.rankings(in: input, by: key)
+    guard let first = rankings.first else { return nil }
+    let shared = cutoff(for: first) ?? RankingCutoff()
+    for ranking in rankings { cutoffs[ObjectIdentifier(ranking)] = shared }
+    return shared
+  }
+
+  func cutoff(for ranking: Access.Ranking) -> RankingCutoff? { cutoffs[ObjectIdentifier(ranking)] }
 
   private func distinct(_ input: Operator, by columns: [ColumnID], isSorted: Bool = false) -> Operator {
     // A column of an enclosing query is the same in all rows.

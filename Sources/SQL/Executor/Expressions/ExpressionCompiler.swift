@@ -12,7 +12,7 @@ final class ExpressionCompiler {
   let context: ExecutionContext
   private let input: VectorSet
   /// Compiles subqueries. Nil outside a plan, where expressions have none.
-  private let plans: PlanCompiler?
+  let plans: PlanCompiler?
   private lazy var constants = Vector()
   private var temporaries: [Vector] = []
 

@@ -27,6 +27,8 @@ package final class IndexWriter {
   let checksConflicts: Bool
   /// One for each column of an inverted index.
   private let terms: [InvertedTerms]?
+  /// Set for an approximate index.
+  private let codes: CodeFormat?
   /// Nil if the keys are columns and every row has an entry.
   private let expressions: Expressions?
   /// Nil unless the index has a column whose values the typed format changes.
@@ -49,6 +51,8 @@ package final class IndexWriter {
     terms =
       try rule.index.method.isInverted
       ? rule.keys.enumerated().map { try InvertedTerms(rule.index, column: $0, type: $1.type) } : nil
+    codes = rule.codeFormat
+    guard codes != nil || !rule.index.method.isApproximate else { throw SQLError.invalidCatalog }
     resolved = ResolvedLayout(rules.table, index: rule.index)
     normalizer = TypedNormalizer(for: rule.index, of: rules.table)
     self.context = context
@@ -130,10 +134,18 @@ package final class IndexWriter {
     try appendEntries(ofStored: normalizer.apply(to: row), rowKey: rowKey, to: &entries)
   }
 
+  /// The entries of an approximate index are in the order of their rows.
+  @inline(never) private func entry(encodedBy format: CodeFormat, rowKey: [UInt8]) throws -> Entry {
+    let code = try format.code(of: values[0], context.environment)
+    return Entry(
+      key: try layout.key(code: [], rowKey: rowKey), value: layout.entry(code: code, rowKey: rowKey), uniqueValues: nil)
+  }
+
   private func appendEntries(ofStored row: [Datum], rowKey: [UInt8], to entries: inout [Entry]) throws {
     defer { values.recycle() }
     guard try computeValues(of: row) else { return }
     let layout = layout
+    if let codes { return entries.append(try entry(encodedBy: codes, rowKey: rowKey)) }
     let value = try layout.entry(for: row, rowKey: rowKey, buffer: &buffer)
     guard let terms else {
       let key = try layout.key(values, rowKey: rowKey)

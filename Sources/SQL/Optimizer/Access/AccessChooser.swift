@@ -91,6 +91,11 @@ struct AccessChooser {
         NearestFirst.path(in: $0, orderedBy: key, restrictions.conditions, builder)
       }
     }
+    if goal.isLimited {
+      paths += builder.scan.indexes.compactMap {
+        RankedAccess.path(in: $0, for: goal, restrictions.conditions, builder)
+      }
+    }
     return paths
   }
 
@@ -166,6 +171,6 @@ struct AccessChooser {
   /// Reading all rows in no particular order counts as a sequential scan, whichever index has them.
   private static func method(of path: AccessPath, isOrdered: Bool) -> PlanMethods {
     guard path.isRestricted || isOrdered else { return .sequentialScan }
-    return path.access.findsRowKeys && path.access.nearest == nil ? .invertedScan : .indexScan
+    return path.access.search != nil || path.access.combination != nil ? .invertedScan : .indexScan
   }
 }

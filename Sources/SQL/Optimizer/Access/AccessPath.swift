@@ -56,7 +56,7 @@ struct PathBuilder {
 
   /// Returns nil if the index lacks some matching rows, or needs a condition and has none.
   func path(in rule: IndexRule, _ restrictions: Restrictions, _ options: KeyMatcher.Options = .init()) -> AccessPath? {
-    guard !rule.index.isNewerThanSnapshot else { return nil }
+    guard !rule.index.isNewerThanSnapshot, !rule.index.method.isApproximate else { return nil }
     var multiplying = options
     multiplying.multipliesLists = estimator.rules.allows(.listProduct)
     let access =

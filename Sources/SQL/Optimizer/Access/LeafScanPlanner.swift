@@ -23,7 +23,7 @@ package struct LeafScanPlanner {
     scan.pushdown = nil
     let access = whole.access
     let isOrdered = whole.pruning?.order.isEmpty == false
-    let isBinding = isOrdered || access.isPoint || access.prefix.contains { $0.isList }
+    let isBinding = isOrdered || access.ranking != nil || access.isPoint || access.prefix.contains { $0.isList }
     if !isBinding, !conditions.isEmpty, leaf.allIndexes.contains(where: { $0.inheritedFrom == nil }) {
       scan = try choosingIndex(for: scan, by: conditions, context)
     } else if access.storedKey == nil, access.index != nil || !access.isWhole || isOrdered {

@@ -51,7 +51,7 @@ struct OrderedJoin {
     for first in graph.inputs.indices where first != input && inputs.canStart(first) && inputs.whole[first].readsOneRow
     {
       let links = graph.links.indices.filter { graph.links[$0].inputs == [min(first, input), max(first, input)] }
-      if let scan = try ParameterizedScan(of: input, by: links, inputs, goal), scan.plan.match(goal.order).count > 0 {
+      if let scan = try ParameterizedScan(of: input, by: links, inputs, goal), scan.plan.match(goal.order).isUseful {
         return JoinInputs.Start(input: first, plan: inputs.whole[first], second: (input, scan))
       }
     }
@@ -71,7 +71,7 @@ struct OrderedJoin {
   private func plan(_ input: Int, in order: [SortColumn], share: Double) throws -> Plan? {
     let whole = inputs.whole[input]
     let goal = PlanGoal(order: order, rows: share < 1 ? max(1, share * whole.rowCount) : nil)
-    if let ordered = try inputs.replan(input, goal), ordered.match(order).count > 0 { return ordered }
+    if let ordered = try inputs.replan(input, goal), ordered.match(order).isUseful { return ordered }
     guard share < 1, order.allSatisfy({ $0.value == nil }), keepsRows(of: input) else { return nil }
     var sorted = Plan(.sort(order), whole)
     let sorting = Self.fullSortFactor * Cost.sortedRow * whole.rowCount + planner.estimator.disabled.penalty(for: .sort)

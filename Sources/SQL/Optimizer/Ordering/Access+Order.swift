@@ -17,6 +17,7 @@ extension Access {
       let isProvided = order[0].sorts(by: nearest.distance) && !order[0].isDescending && !order[0].nullsFirst
       return isProvided ? OrderMatch(count: 1, keys: [order[0]]) : OrderMatch()
     }
+    if let ranking { return OrderMatch(isRanked: order[0].sorts(by: ranking.distance)) }
     let facts = RowFacts(scan, conditions)
     var remaining = indexKeys(in: scan, facts)[...]
     var match = OrderMatch()

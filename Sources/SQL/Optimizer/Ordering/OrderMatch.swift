@@ -14,6 +14,11 @@ struct OrderMatch {
   var keys: [SortColumn] = []
   /// For an access: whether it must read its index backward.
   var isBackward = false
+  /// Whether the rows have no order, but come from an `Access.Ranking` by the first key. A sort with a limit then reads only a part.
+  var isRanked = false
+
+  /// Whether a consumer that wants the first rows profits.
+  var isUseful: Bool { count > 0 || isRanked }
 }
 
 extension SortColumn {

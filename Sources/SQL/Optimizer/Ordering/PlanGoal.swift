@@ -1,3 +1,4 @@
+import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLTypes
 
@@ -24,7 +25,7 @@ struct PlanGoal {
   func cost(of cost: PlanCost, rows available: Double, _ match: OrderMatch, _ estimator: Estimator) -> Double {
     guard match.count < order.count else { return cost.partial(share(of: available)) }
     var share = 1.0
-    if estimator.rules.allows(.incrementalSort) {
+    if match.isRanked || estimator.rules.allows(.incrementalSort) {
       share = min(1, self.share(of: available) + Self.shareOfRun(match, estimator))
     }
     return cost.partial(share) + share * available * Cost.sortedRow + estimator.disabled.penalty(for: .sort)
@@ -35,7 +36,7 @@ struct PlanGoal {
 
   /// The part of all rows that are equal in the sorted keys. It must be read before the first of them is known.
   static func shareOfRun(_ match: OrderMatch, _ estimator: Estimator) -> Double {
-    match.keys.reduce(1) { (share: Double, key: SortColumn) -> Double in
+    match.keys.reduce(match.isRanked ? 0 : 1) { (share: Double, key: SortColumn) -> Double in
       let value = key.value?.withoutCollationKey ?? Expression(.column(key.column), type: .unknown)
       return share / (estimator.distinctValues(of: value) ?? distinctValues)
     }
@@ -52,11 +53,11 @@ struct PlanGoal {
   }
 
   /// Expresses an order by the columns from which projections compute its keys. A key that is volatile or has a subquery stays
-  /// as it is, so no input provides it.
+  /// as it is, so no input provides it. The operand of a distance is exempt if it uses no columns, as in `v <-> (SELECT …)`.
   static func order(_ order: [SortColumn], below projections: [Projection]) -> [SortColumn] {
     order.map { (key: SortColumn) -> SortColumn in
       let value = (key.value ?? Expression(.column(key.column), type: .unknown)).inlining(projections)
-      guard let value, !value.isVolatile, !value.hasSubquery else { return key }
+      guard let value, !value.isVolatile, !value.hasSubquery || value.isDistanceFromSubquery else { return key }
       return key.sorting(by: value)
     }
   }
@@ -82,5 +83,12 @@ struct PlanGoal {
       prefix.append(usable)
     }
     return prefix
+  }
+}
+
+extension Expression {
+  fileprivate var isDistanceFromSubquery: Bool {
+    function?.metric != nil && arguments.contains { !$0.hasSubquery }
+      && !contains { $0.subquery?.outerColumns.isEmpty == false }
   }
 }

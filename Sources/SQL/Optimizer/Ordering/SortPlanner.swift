@@ -21,6 +21,13 @@ struct SortPlanner {
   func sorted(_ input: Plan, for goal: PlanGoal) -> Plan {
     let match = input.match(goal.order)
     guard match.count < goal.order.count else { return input }
+    guard match.isRanked else { return sorted(input, for: goal, match) }
+    var plan = sorted(input, for: goal, match)
+    plan.cost = PlanCost(blocking: goal.cost(of: input, planner.estimator))
+    return plan
+  }
+
+  private func sorted(_ input: Plan, for goal: PlanGoal, _ match: OrderMatch) -> Plan {
     guard goal.isLimited, planner.rules.allows(.deferProjections),
       let split = DeferProjections(input, sortedBy: goal.order)
     else { return sort(input, by: goal.order, match) }

@@ -60,6 +60,8 @@ enum StatementTraits {
   private static func isImmutable(_ plan: Plan) -> Bool {
     switch plan.operation {
     case .catalogScan: return false
+    // Its rows depend on settings such as `hnsw.ef_search`.
+    case .scan(let scan) where scan.access.ranking != nil: return false
     case .aggregate(_, let calls), .window(_, let calls):
       guard calls.allSatisfy({ $0.function.traits.isDisjoint(with: [.stable, .volatile]) }) else { return false }
     default: break

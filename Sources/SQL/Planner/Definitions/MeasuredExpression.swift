@@ -17,7 +17,7 @@ package struct MeasuredExpression {
     for (_, definition) in binder.names.catalog.statisticsObjects(of: table.oid) where definition.target != 0 {
       stored += definition.expressions
     }
-    for index in table.indexes where includingIndexes && !index.method.isInverted {
+    for index in table.indexes where includingIndexes && !index.method.isInverted && !index.method.isApproximate {
       stored += index.columns.compactMap { $0.expression }
     }
     var found: [MeasuredExpression] = []

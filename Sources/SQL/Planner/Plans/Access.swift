@@ -1,6 +1,7 @@
 import FSSQLCatalog
 import FSSQLFunctions
 import FSSQLTypes
+import FSVectors
 
 /// The part of an index that a scan reads. It can include rows that do not match, so the filter above the scan still has all
 /// conditions.
@@ -73,6 +74,27 @@ package struct Access {
     }
   }
 
+  /// Returns rows roughly by ascending distance between the key of an approximate index and an operand. If a sort by that distance
+  /// has a limit, the scan omits the rows that it probably does not need. Otherwise it returns all rows.
+  package final class Ranking {
+    package let distance: Expression
+    package let operand: Expression
+    package let format: CodeFormat
+    /// The expected share of the index's rows that pass the scan's conditions. It is positive.
+    package let selectivity: Double
+
+    package init(_ distance: Expression, operand: Expression, _ format: CodeFormat, selectivity: Double) {
+      self.distance = distance
+      self.operand = operand
+      self.format = format
+      self.selectivity = selectivity
+    }
+
+    /// Returns about how many rows a search with the default settings reads, in order to find this many nearest ones
+    /// (Docs/Decisions/0234).
+    package static func rowsRead(toFind rows: Double) -> Double { max(40, 6 * rows) }
+  }
+
   /// Nil for the primary key, and for a combination.
   package var index: IndexDescriptor?
   /// The values of the leading columns.
@@ -87,6 +109,7 @@ package struct Access {
   package var search: [(column: Int, type: SQLType, symbol: String, operand: Expression, isList: Bool)]?
   package var combination: Combination?
   package var nearest: Nearest?
+  package var ranking: Ranking?
   /// For WHERE CURRENT OF and `ctid`: the stored key of the only row, or an array of such keys.
   package var storedKey: Expression?
   package var isBackward = false
@@ -108,7 +131,7 @@ package struct Access {
   }
   package var isOnePrimaryKey: Bool { index == nil && readsOneRow }
   /// Whether the scan gets the keys of its rows from a search, and so does not follow the order of an index's keys.
-  package var findsRowKeys: Bool { search != nil || combination != nil || nearest != nil }
+  package var findsRowKeys: Bool { search != nil || combination != nil || nearest != nil || ranking != nil }
   package var isOneRange: Bool { !isPoint && !findsRowKeys && alternatives.isEmpty && !prefix.contains { $0.isList } }
   package var isWhole: Bool { prefix.isEmpty && lower == nil && upper == nil && !excludesNulls && isOneRange }
 

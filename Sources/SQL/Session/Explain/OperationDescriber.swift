@@ -128,7 +128,9 @@ struct OperationDescriber {
       let name = scan.table.columns[scan.table.position(ofColumn: index.columns[column].id)].name
       result.details.append(.text("Skipped Key", Quoting.identifier(name)))
     }
-    if let nearest = access.nearest { result.details += try condition("Order By", [nearest.distance]) }
+    if let distance = access.nearest?.distance ?? access.ranking?.distance {
+      result.details += try condition("Order By", [distance])
+    }
     return result
   }
 

@@ -69,6 +69,8 @@ package final class SQLEngine: Sendable {
   let largeValues: LargeValueSettings
   let loads: LoadSettings
   let resultCache: ResultCache
+  /// The lanes of a node share it.
+  let codeCache: CodeCache
   let plans: PlanCache
   /// It has a quarter of the memory for plans.
   package let systemRows: SystemRowCache
@@ -98,7 +100,7 @@ package final class SQLEngine: Sendable {
     audit: AuditSink = AuditSink(), monitor: StatementMonitor = StatementMonitor(observer: nil),
     autoAnalyze: Bool = true, largeValues: LargeValueSettings = LargeValueSettings(),
     loads: LoadSettings = LoadSettings(), subscriptions: (any SubscriptionCommands)? = nil,
-    extensionDirectory: String? = nil
+    extensionDirectory: String? = nil, codeCache: CodeCache? = nil
   ) {
     self.extensionDirectory = extensionDirectory.map(ExtensionDirectory.init)
     self.largeValues = largeValues
@@ -117,6 +119,7 @@ package final class SQLEngine: Sendable {
     self.nonce = Int64(nonce)
     memory = budget.memory
     resultCache = ResultCache(capacity: resultCacheBytes)
+    self.codeCache = codeCache ?? CodeCache(in: budget.memory)
     plans = PlanCache(capacity: planCacheBytes - planCacheBytes / 4)
     systemRows = SystemRowCache(capacity: planCacheBytes / 4)
     self.catalogBudget = catalogBudget

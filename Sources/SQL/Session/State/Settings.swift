@@ -153,6 +153,8 @@ package final class Settings {
     Definition("pg_trgm.similarity_threshold", "0.3", fraction),
     Definition("pg_trgm.word_similarity_threshold", "0.6", fraction),
     Definition("pg_trgm.strict_word_similarity_threshold", "0.5", fraction),
+    Definition("hnsw.ef_search", "40") { integer($0, in: 1...1_000) },
+    Definition("ivfflat.probes", "1") { integer($0, in: 1...32_768) },
     Definition("enable_result_cache", "on", boolean),
     Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
     Definition("filestore.disabled_rules", "") { $0 },
@@ -198,6 +200,16 @@ package final class Settings {
     Definition("standard_conforming_strings", "on", boolean),
     Definition("xmloption", only: "content"),
     Definition("check_function_bodies", "on", boolean),
+    // The search of an approximate index always continues until it has enough rows, and returns them in order.
+    Definition("hnsw.iterative_scan", "off") { value in
+      ["off", "relaxed_order", "strict_order"].first { $0 == value.asciiLowercased }
+    },
+    Definition("hnsw.max_scan_tuples", "20000") { integer($0, in: 1...Int(Int32.max)) },
+    Definition("hnsw.scan_mem_multiplier", "1") { number($0, in: 1...1_000) },
+    Definition("ivfflat.iterative_scan", "off") { value in
+      ["off", "relaxed_order"].first { $0 == value.asciiLowercased }
+    },
+    Definition("ivfflat.max_probes", "32768") { integer($0, in: 1...32_768) },
     // FileStore never gives this warning, so both values behave alike.
     Definition("escape_string_warning", "on", boolean),
 
@@ -263,14 +275,18 @@ package final class Settings {
     TextFormat.boolean(value).map { $0 ? "on" : "off" }
   }
 
-  @Sendable private static func fraction(_ value: String) -> String? {
-    guard let number = Double(value), (0...1).contains(number) else { return nil }
+  @Sendable private static func fraction(_ value: String) -> String? { number(value, in: 0...1) }
+
+  private static func integer(_ value: String, in range: ClosedRange<Int>) -> String? {
+    Int(value).flatMap { range.contains($0) ? String($0) : nil }
+  }
+
+  private static func number(_ value: String, in range: ClosedRange<Double>) -> String? {
+    guard let number = Double(value), range.contains(number) else { return nil }
     return String(utf8: FloatText.format(number, as: .float8, extraDigits: 1))
   }
 
-  @Sendable private static func workerCount(_ value: String) -> String? {
-    Int(value).flatMap { (0...1_024).contains($0) ? String($0) : nil }
-  }
+  @Sendable private static func workerCount(_ value: String) -> String? { integer(value, in: 0...1_024) }
 
   @Sendable private static func groupCount(_ value: String) -> String? {
     Int(value).flatMap { ShardBy.limits.contains($0) ? String($0) : nil }

@@ -179,6 +179,10 @@ extension StatementContext: ExecutionEnvironment {
     Double(try settings.current.get(measure.thresholdParameter).value) ?? 0
   }
 
+  package var codeCache: CodeCache { node.engine.codeCache }
+
+  package func integerSetting(_ name: String) throws -> Int { Int(try settings.current.get(name).value) ?? 1 }
+
   package var spillBytes: Int {
     spillDirectory == nil ? .max : min(settings.current.workMemory, node.memory.operationBytesMax)
   }

@@ -312,6 +312,15 @@ import FSTables
     return KeyValueTable.row(buffer)
   }
 
+  /// Returns the stored form of an entry of an approximate index: the key of its row, and a code of `CodeFormat`.
+  package func entry(code: [UInt8], rowKey: [UInt8]) -> [UInt8] {
+    var value: [UInt8] = []
+    let keyBytes = UInt64(rowKey.count - StateKey.rowPrefixBytes)
+    value.appendFields(bytesMax: FieldWriter.varintBytesMax) { $0.writeVarint(keyBytes) }
+    Self.append(rowKey: rowKey, to: &value)
+    return KeyValueTable.row(value + code)
+  }
+
   private func entryTooLarge(bytes: Int) -> SQLError {
     SQLError(
       .programLimitExceeded,

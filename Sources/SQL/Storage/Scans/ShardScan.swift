@@ -22,7 +22,8 @@ package final class ShardScan {
 
   private typealias ActivePart = (index: Int, range: KeyRange)
 
-  private let program: ScanProgram
+  /// A change affects only later requests.
+  package var program: ScanProgram
   private let layout: TableLayout
   private let environment: any StorageEnvironment
   private var parts: ArraySlice<Part>

@@ -21,6 +21,12 @@ package struct ReadExtent: Sendable {
   }
 }
 
+extension ReadExtent {
+  init(whole table: TableID, at snapshot: Timestamp) {
+    self.init(snapshot: snapshot, tables: [table], narrowRanges: nil)
+  }
+}
+
 /// Collects what a statement reads.
 package final class ReadFootprint {
   private var snapshot: Timestamp?

@@ -124,7 +124,7 @@ extension Parser {
   private static func indexMethod(_ name: UnsafeMutablePointer<CChar>?) throws -> IndexMethod {
     let text = string(name) ?? "btree"
     if let method = IndexMethod(rawValue: text) { return method }
-    guard text != "hnsw", text != "ivfflat", text != "rtree" else { throw unsupported("the index method \(text)") }
+    guard text != "rtree" else { throw unsupported("the index method \(text)") }
     throw SQLError(.undefinedObject, "access method \"\(text)\" does not exist")
   }
 

@@ -278,12 +278,15 @@ package enum IndexMethod: String, CaseIterable, Codable, Sendable {
   case gist, spgist
   /// Stored like `btree`, but without the values of columns.
   case brin
+  /// The methods of the extension `vector`. Both store one code for each row (Docs/Decisions/0234).
+  case hnsw, ivfflat
 
+  package var isApproximate: Bool { self == .hnsw || self == .ivfflat }
   package var isInverted: Bool { self == .gin || self == .gist || self == .spgist }
   package var hasOrderedKeys: Bool { self == .btree || self == .brin }
-  package var allowsSeveralColumns: Bool { self != .hash && self != .spgist }
+  package var allowsSeveralColumns: Bool { self != .hash && self != .spgist && !isApproximate }
   package var allowsInclude: Bool { self == .btree || self == .gist || self == .spgist }
-  package var allowsExclusion: Bool { self != .gin && self != .brin }
+  package var allowsExclusion: Bool { self != .gin && self != .brin && !isApproximate }
 }
 
 /// An exclusion constraint or a deferrable key. Its index can hold rows that conflict, until they are checked (Docs/Decisions/0145).

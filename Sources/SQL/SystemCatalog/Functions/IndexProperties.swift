@@ -22,7 +22,7 @@ extension FunctionTable {
       switch call[1].string.asciiLowercased {
       case "clusterable": return .bool(method == .btree || method == .gist)
       case "index_scan": return .bool(method != .gin && method != .brin)
-      case "bitmap_scan": return .bool(true)
+      case "bitmap_scan": return .bool(!method.isApproximate)
       case "backward_scan": return .bool(method == .btree)
       default: return .null
       }
@@ -40,6 +40,7 @@ extension FunctionTable {
       case ("nulls_last", let key?): return .bool(isOrdered && !key.nullsFirst)
       case ("orderable", .some), ("search_array", .some), ("search_nulls", .some), ("returnable", _):
         return .bool(isOrdered)
+      case ("distance_orderable", .some): return .bool(index.method.isApproximate)
       case ("orderable", _), ("distance_orderable", _): return .bool(false)
       default: return .null
       }

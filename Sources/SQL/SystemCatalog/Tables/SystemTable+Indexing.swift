@@ -7,8 +7,9 @@ import FSSQLTypes
 extension SystemTable {
   static let indexingTables: [SystemTable] = [
     // Access methods are built in, so they have no handler function.
-    SystemTable("pg_am") { _ in
-      let indexes = IndexMethod.allCases.map { method -> Row in
+    SystemTable("pg_am") { view in
+      let methods = IndexMethod.allCases.filter { view.catalog.schema(providedBy: $0.provider) != nil }
+      let indexes = methods.map { method -> Row in
         ["oid": .integer(method.oid), "amname": .text(method.rawValue), "amtype": .text("i")]
       }
       return [["oid": .int(2), "amname": .text("heap"), "amtype": .text("t")]] + indexes
@@ -78,6 +79,8 @@ extension IndexMethod {
     case .gist: 783
     case .spgist: 4000
     case .brin: 3580
+    case .hnsw: 15_560
+    case .ivfflat: 15_561
     }
   }
 }
@@ -96,6 +99,7 @@ extension OperatorClass {
     case .gin where type == .jsonb: [("@>", 7), ("?", 9), ("?|", 10), ("?&", 11)]
     case .gin where type == .tsvector, .gist: [("@@", 1)]
     case .gin: [("&&", 1), ("@>", 2)]
+    case .hnsw, .ivfflat: []
     }
   }
 

@@ -101,7 +101,9 @@ package final class MemoryAccount {
 
   @inline(never) private func take(_ bytes: Int) throws {
     let claim = currentClaim()
-    if let usage = claim.take(bytes) {
+    var rejection = claim.take(bytes)
+    if rejection != nil, pool.emptyCaches() { rejection = claim.take(bytes) }
+    if let usage = rejection {
       guard taken + bytes <= pool.superuserBytes, isSuperuser(), pool.takeFromReserve(bytes) else {
         var error = usage.error(
           .outOfMemory, "out of memory", resource: "memory for SQL", requested: bytes, by: claim.owner,

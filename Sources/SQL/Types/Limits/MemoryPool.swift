@@ -62,6 +62,8 @@ package final class MemoryPool: Sendable {
   /// Iterated only if followed by a sort.
   private let entries = SessionMutex([Holder: Entry]())
 
+  private let caches = SessionMutex([@Sendable () -> Bool]())
+
   init(limit: Int, superuserBytes: Int = 0) {
     self.limit = limit
     self.superuserBytes = superuserBytes
@@ -78,6 +80,12 @@ package final class MemoryPool: Sendable {
 
   /// Counts memory that is already in use and has no owner, also beyond the limit. A negative number releases it.
   package func overdraw(_ bytes: Int) { total.add(bytes, ordering: .relaxed) }
+
+  /// Registers a cache that has overdrawn the pool. Before a session fails for lack of memory, `empty` is called on that session's
+  /// thread, and returns whether it has released anything.
+  package func addCache(_ empty: @escaping @Sendable () -> Bool) { caches.withLock { $0.append(empty) } }
+
+  func emptyCaches() -> Bool { caches.withLock { $0 }.map { $0() }.contains(true) }
 
   // MARK: - The superusers' reserve
 

@@ -125,7 +125,8 @@ final class SQLSessions: SessionRunner {
       planCacheBytes: shared.planCacheBytes / limits.laneCount,
       catalogBudget: shared.catalogBudget, nonce: .random(in: .min ... .max), spillDirectory: limits.spillDirectory,
       audit: audit, monitor: shared.monitor,
-      autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory)
+      autoAnalyze: shared.autoAnalyze, subscriptions: subscriptions, extensionDirectory: shared.extensionDirectory,
+      codeCache: shared.codeCache)
   }
 
   func makeHandlers(_ parts: SQLHandlerParts) -> any SQLHandlers {

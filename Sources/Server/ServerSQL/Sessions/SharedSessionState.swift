@@ -2,6 +2,7 @@ import FSNode
 import FSPrimitives
 import FSRing
 import FSSQLSession
+import FSSQLStorage
 import FSSQLTypes
 import FSServer
 import Logging
@@ -26,6 +27,7 @@ package final class SharedSessionState: SQLProvider {
   /// Nil unless the setting `faults` is on.
   let trapInjector: TrapInjector?
   /// The size of the result caches of all lanes together, in bytes.
+  let codeCache: CodeCache
   let resultCacheBytes: Int
   /// Likewise for the plan caches.
   let planCacheBytes: Int
@@ -57,6 +59,7 @@ package final class SharedSessionState: SQLProvider {
     // One role must be able to store the largest value, so its share gets these bytes. That share is 25/32 of the pool (`PoolUsage`).
     let roleBytes = sqlBytes - resultCacheBytes - planCacheBytes - superuserBytes
     statementBudget = StatementBudget(bytes: roleBytes / 25 * 32, superuserBytes: superuserBytes)
+    codeCache = CodeCache(in: statementBudget.memory)
     traps = TrapLedger(statementBudget.memory)
     trapInjector = settings.faults ? TrapInjector() : nil
     self.auditQueue = auditQueue

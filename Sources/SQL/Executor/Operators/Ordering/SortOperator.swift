@@ -13,6 +13,8 @@ final class SortOperator: UnaryOperator {
   private var hasReadInput = false
   /// Set if scans below can use the limit.
   var shardLimit: ShardTopN.Limit?
+  /// Set if scans below read approximate indexes: their cutoff, and the input's vector with the first key.
+  var ranking: (cutoff: RankingCutoff, distances: Vector)?
 
   init(_ input: Operator, by columns: [SortColumn], _ demand: ColumnDemand) {
     let needed = input.output.restricted(to: demand.ofInputs)
@@ -34,7 +36,12 @@ final class SortOperator: UnaryOperator {
 
   override func produce(wanted: Int) throws -> Int? {
     if !hasReadInput {
-      while let count = try input.next() { try sorter.add(count: count, from: source) }
+      ranking?.cutoff.begin(limit: sorter.limit.count)
+      defer { ranking?.cutoff.end() }
+      while let count = try input.next() {
+        if let ranking { ranking.cutoff.add(ranking.distances, rows: count) }
+        try sorter.add(count: count, from: source)
+      }
       try sorter.finish()
       hasReadInput = true
     }

@@ -17,6 +17,7 @@ extension Scan {
   /// Returns nil if the keys follow from the conditions alone.
   func keySource(_ compiler: ExpressionCompiler) throws -> (any KeySource)? {
     if let nearest = access.nearest { return try NearestKeys(self, nearest, compiler) }
+    if let ranking = access.ranking { return try RankedKeys(self, ranking, compiler) }
     if access.findsRowKeys { return try SearchedKeys(self, compiler) }
     return SkippingKeys(self)
   }
