@@ -50,13 +50,17 @@ package enum SQLFocus: String, CaseIterable, Sendable {
   case clientLeases = "client-leases"
   /// `ctid` and `xmin` of rows that others replace. No seed chooses it.
   case handles
+  /// Searches of approximate indexes beside writers. No seed chooses it.
+  case neighbours
   /// Planned changes without faults, where any error is a violation. No seed chooses it.
   case planned
 
   /// About a fifth of the seeds are mixed.
   init(seed: UInt64) {
     let position = Int(seed % 97)
-    let others: [Self] = [.mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .clientLeases, .planned]
+    let others: [Self] = [
+      .mixed, .paths, .reclaims, .cached, .lists, .expiry, .handles, .neighbours, .clientLeases, .planned,
+    ]
     let choices = Self.allCases.filter { !others.contains($0) }
     let fourth: Self =
       switch position {
@@ -86,6 +90,7 @@ package enum SQLFocus: String, CaseIterable, Sendable {
     case .cached: CachedTableWorkload.tables
     case .lists: ListWorkload.tables
     case .handles: [SystemColumnWorkload.table]
+    case .neighbours: [NeighbourWorkload.table] + NeighbourWorkload.indexes
     case .expiry: ExpiryWorkload.tables
     case .fences: FencedTable.names
     case .clientLeases: LeaseWorkload.tables
@@ -121,6 +126,10 @@ extension Traits {
     lanes = options.lanes ?? min(lanes, focus == .pauses ? 1 : 2)
     changesCores = false
     if focus == .exclusion || focus == .slots || focus == .epochs || focus == .expiry || focus == .handles {
+      hasPlacement = options.placement ?? true
+    }
+    if focus == .neighbours {
+      finalizedAt = .zero
       hasPlacement = options.placement ?? true
     }
     if focus == .snapshots, !options.standby { historyRetention = .seconds(1) }
