@@ -302,10 +302,12 @@ class Pages(SignedIn):
         self.assertEqual(cluster.call("GET", f"/v1/bookmarks/{first['name']}").status, 404)
 
     def test_a_slot_of_another_database_is_listed_and_dropped(self):
-        [[lsn]] = sql("select lsn::text from pg_create_logical_replication_slot('search', 'pgoutput')", "archive")
+        sql("select lsn::text from pg_create_logical_replication_slot('search', 'pgoutput')", "archive")
         browser.open("slots", "Replication slots")
         browser.wait_for("td", "search")
-        self.assertEqual(browser.texts("td")[:5], ["search", "Inactive", "archive", "pgoutput", lsn])
+        self.assertEqual(browser.texts("td")[:4], ["search", "Inactive", "archive", "pgoutput"])
+        sql("create table unread as select md5(n::text) from generate_series(1, 1000) n", "archive")
+        browser.wait_for("td:nth-child(5)", "KiB")
         browser.click("[aria-label='Drop the slot search']")
         browser.click("dialog[open] button", "Drop slot")
         browser.wait_for("h3", "no replication slots")

@@ -12,6 +12,13 @@ const isBackup = ({ name }) => name.startsWith("backup-");
 /** A warning about a backup names its bookmark. */
 const isAbout = (warning, { name }) => warning.cause.split(/[\s(),.]+/).includes(name);
 
+function state(warnings) {
+  if (warnings.some(({ kind }) => kind === "lost-consumer")) return { tone: "bad", label: "Has a gap" };
+  return warnings.length ? { tone: "warning", label: "Falling behind" } : { tone: "good", label: "Retaining changes" };
+}
+
+const warningNotice = (warning) => notice(state([warning]).tone, `${warning.cause} ${warning.remedy}`);
+
 function noBackups() {
   const advice = h("p", {}, "The cluster retains no changes for a backup. To take one now, and then every minute:");
   const command = h("pre.code", {}, "fscluster backup create /srv/backups --follow");
@@ -43,15 +50,7 @@ export function backupsPage({ load }) {
     sortBy: "Bookmark",
     columns: [
       { title: "Bookmark", value: (backup) => backup.name },
-      {
-        title: "State",
-        cell: (backup) =>
-          badge(
-            warningsOf(backup).length
-              ? { tone: "warning", label: "Needs attention" }
-              : { tone: "good", label: "Retaining changes" },
-          ),
-      },
+      { title: "State", cell: (backup) => badge(state(warningsOf(backup))) },
       { title: "User", value: (backup) => backup.owner },
       { title: "Changes retained after", value: (backup) => backup.cursor },
       {
@@ -72,7 +71,7 @@ export function backupsPage({ load }) {
       const backups = bookmarks.filter(isBackup);
       if (!backups.length) return noBackups();
       return [
-        backups.flatMap(warningsOf).map(({ cause, remedy }) => notice("warning", `${cause} ${remedy}`)),
+        backups.flatMap(warningsOf).map(warningNotice),
         figures([
           ["Destinations", format.integer(backups.length), "Each has a bookmark"],
           ["Retained changes", format.bytes(retained), "For all consumers, on one node"],

@@ -7,12 +7,12 @@ import { confirmAndPerform } from "../ui/dialog.js";
 import { Table } from "../ui/table.js";
 import { badge, card, emptyState, loaded, notice, sqlBlock } from "../ui/widgets.js";
 
-const slots = `select slot_name::text as name, database::text, plugin::text, temporary, active, wal_status,
-    confirmed_flush_lsn::text as confirmed, safe_wal_size
-  from pg_catalog.pg_replication_slots`;
+const slots = `select slot_name::text as name, database::text, plugin::text, active, wal_status, lag_bytes, safe_wal_size
+  from pg_catalog.fs_replication_slots`;
 
 function state(slot) {
   if (slot.wal_status === "lost") return { tone: "bad", label: "Lost" };
+  if (slot.wal_status === "unreserved") return { tone: "warning", label: "Over its limit" };
   return slot.active ? { tone: "good", label: "Active" } : { tone: "neutral", label: "Inactive" };
 }
 
@@ -42,11 +42,11 @@ export function slotsPage({ load }) {
     key: (slot) => slot.name,
     sortBy: "Slot",
     columns: [
-      { title: "Slot", value: (slot) => slot.name + (slot.temporary ? " (temporary)" : "") },
+      { title: "Slot", value: (slot) => slot.name },
       { title: "State", value: (slot) => state(slot).label, cell: (slot) => badge(state(slot)) },
       { title: "Database", value: (slot) => slot.database },
       { title: "Plugin", value: (slot) => slot.plugin },
-      { title: "Confirmed LSN", value: (slot) => slot.confirmed },
+      { title: "Lag", value: (slot) => slot.lag_bytes, format: format.bytes },
       { title: "Space until lost", value: (slot) => slot.safe_wal_size, format: format.bytes },
       { title: "Action", cell: dropButton },
     ],
