@@ -33,8 +33,8 @@ struct Omissions {
     pg_stat_kcache pg_surgery pg_visibility pg_wait_sampling pg_walinspect pgaudit pgrowlocks pgstattuple
     """.split(whereSeparator: \.isWhitespace).map { "EXTENSION \($0)" })
 
-  /// pg_dump gives these kinds no address. Each has the name of its relation.
-  private static let relationProperties: Set<String> = ["TABLE ATTACH", "INDEX ATTACH", "ROW SECURITY"]
+  /// pg_dump gives these kinds no address. Each has the name of the partition, or of its index.
+  private static let attachments: Set<String> = ["TABLE ATTACH", "INDEX ATTACH"]
 
   init(_ source: MigratedDatabase, _ dump: [ObjectDefinition]) throws {
     selection = source.selection
@@ -81,15 +81,15 @@ struct Omissions {
   /// Returns nil if the definition is wanted.
   func reason(for definition: ObjectDefinition) -> Reason? {
     if selection.skips(definition.label) { return .expected }
-    let described: CatalogAddress?
+    var described: [CatalogAddress] = []
     switch definition.subject {
     case .object(let address): return reasons[address]
-    case .property(of: let address): described = address
-    case .none, .propertyOfUndumpedObject:
-      let name = String(definition.label.dropFirst(definition.kind.count + 1))
-      described = Self.relationProperties.contains(definition.kind) ? relations[name] : nil
+    case .property(of: let address): described.append(address)
+    case .none, .propertyOfUndumpedObject: break
     }
-    return described.flatMap { reasons[$0] } == nil ? nil : .expected
+    let name = String(definition.label.dropFirst(definition.kind.count + 1))
+    if Self.attachments.contains(definition.kind), let partition = relations[name] { described.append(partition) }
+    return described.contains { reasons[$0] != nil } ? .expected : nil
   }
 
   func wanted(_ definitions: [ObjectDefinition]) -> [ObjectDefinition] { definitions.filter { reason(for: $0) == nil } }

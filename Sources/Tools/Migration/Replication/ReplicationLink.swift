@@ -107,10 +107,12 @@ struct ReplicationLink {
 
   /// Returns the subscriber's tables that the subscription has, and whose rows `r` of `pg_subscription_rel` satisfy a condition.
   func subscribedTables(where condition: String = "true") throws -> [String] {
-    try subscriber.relations(
+    // In PostgreSQL 13, only a superuser can read the OID in `pg_subscription`.
+    let oids = subscriber.side == .source ? "subid FROM pg_stat_subscription" : "oid FROM pg_subscription"
+    return try subscriber.relations(
       where: """
-        c.oid IN (SELECT r.srrelid FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid
-          WHERE s.subname = '\(name)' AND \(condition))
+        c.oid IN (SELECT r.srrelid FROM pg_subscription_rel r
+          WHERE r.srsubid IN (SELECT \(oids) WHERE subname = '\(name)') AND \(condition))
         """)
   }
 
