@@ -31,6 +31,32 @@ class Language(unittest.TestCase):
         self.assertEqual((error.message_primary, error.message_hint, error.table_name, error.datatype_name, error.context),
                          ("check_violation", "h", "t", "d", "PL/pgSQL function inline_code_block line 3 at RAISE"))
 
+    def test_a_check_binds_every_statement_and_runs_none(self):
+        self.session.execute("""
+            create table checked (k int primary key);
+            create function flawed(n int) returns int language plpgsql as $$ declare r record; c cursor for table checked; begin
+                insert into checked values (n);
+                for r in select k as m from checked loop perform r.m; perform r.k; end loop;
+                case n when 1 then perform absent(n); else return point(1, 2) <-> point(n, n); end case;
+                open c; fetch c into r; execute 'select ' || r.k;
+                exception when others then delete from missing;
+                end $$;
+            create function watch() returns trigger language plpgsql as $$ begin
+                perform new.k, (select count(k) from added);
+                perform new.other; return null; end $$;
+            create trigger watched after insert on checked referencing new table as added for each row execute function watch()""")
+
+        def findings(arguments):
+            return self.session.execute(f"select line, sqlstate from fs_check_routine({arguments})").fetchall()
+
+        self.assertEqual(findings("'flawed(int)'::regprocedure"), [(3, "42703"), (4, "42883"), (4, "0A000"), (5, "01000"), (6, "42P01")])
+        self.assertEqual(findings("'watch()'::regprocedure, 'checked'::regclass"), [(3, "42703")])
+        self.assertEqual(self.session.execute("table checked").fetchall(), [])
+        self.assertRaises(errors.InvalidParameterValue, findings, "'watch()'::regprocedure")
+        self.assertRaises(errors.UndefinedFunction, findings, "0")
+        self.session.execute("create role outsider; set role outsider")
+        self.assertRaises(errors.InsufficientPrivilege, findings, "'flawed(int)'::regprocedure")
+
     def test_no_handler_escapes_the_timeout(self):
         self.session.execute("set statement_timeout = 100")
         for body in "", "begin loop end loop; exception when others or query_canceled then end;":

@@ -1,5 +1,7 @@
 """Tests each step of `fscluster migrate` on one node. Tests/sql/applications/live-migration adds load and crashes.
 
+test_migrate_sources.py has the sources that need more than that.
+
 FS_POSTGRES selects another version of PostgreSQL as the source.
 """
 
@@ -128,16 +130,16 @@ class Migrate(unittest.TestCase):
 
         before = state()
         report = self.step("check", "--source-for-nodes", f"port={free_ports(1)[0]}", codes=(1,))
-        for line in ["problem  TABLE public.cache", "problem  RULE public.items quiet", "problem  STATISTICS public.both_columns",
+        for line in ["problem  TABLE public.cache", "problem  RULE public.items quiet", "note     STATISTICS public.both_columns",
                      "problem  large objects", "problem  the nodes' connection", "note     TABLE public.log", "note     TABLE public.deferred",
-                     "found 5 problems"]:
+                     "found 4 problems"]:
             self.assertIn(line, report)
         self.assertEqual(state(), before)
 
         self.source("alter table cache set logged; select lo_unlink(77)")
         before = state()
-        self.assertIn("found 2 problems", self.step("start", codes=(1,)))
-        self.step("check", "--skip", "RULE public.items quiet", "--skip", "STATISTICS public.both_columns")
+        self.assertIn("found 1 problem", self.step("start", codes=(1,)))
+        self.step("check", "--skip", "RULE public.items quiet")
         self.assertRegex(self.step("check", "--pg-dump", "/bin/false", codes=(2,)), r"needs pg_dump 1\d")
         self.assertIn("contains a password", self.step("check", "--source", f"dbname=odd password={SECRET}", codes=(2,)))
         self.step("status", codes=(4,))
@@ -313,11 +315,12 @@ class Migrate(unittest.TestCase):
         program = self.server.directory / "pg_dump"
         program.write_text(f"""#!/bin/sh
             {self.server.programs}/pg_dump "$@"
+            echo '-- Name: items; Type: TABLE; Schema: public; Owner: -'
             echo 'ALTER TABLE ONLY public.items ALTER COLUMN id SET (pg_attver=1);
                   ALTER TABLE ONLY public.items ALTER COLUMN name SET (pg_attver=2, n_distinct=5);
                   GRANT MAINTAIN ON TABLE public.items TO PUBLIC; GRANT SELECT,MAINTAIN,UPDATE ON TABLE public.log TO PUBLIC;
                   CREATE TABLE public.sized (a text, n integer GENERATED ALWAYS AS (length(a)) NOT NULL);
                   GRANT UNHEARD ON TABLE public.sized TO PUBLIC;'""")
         program.chmod(0o755)
-        # All these statements belong to the last object, so the report names the first one that fails.
+        # All these statements belong to one object, so the report names the first one that fails.
         self.assertIn('privilege type "unheard"', self.step("check", "--pg-dump", program, codes=(1,)))
