@@ -64,8 +64,9 @@ package struct DistanceKernel: Sendable {
     case .negativeInnerProduct: result = -Double(product(a, b))
     case .taxicab: result = Double(sum(a, b, AbsoluteDifference.self))
     case .cosine:
+      let sums = productAndSquare(a, b)
       // One root of the product is exact for equal operands, so their distance is 0.
-      let similarity = Double(product(a, b)) / (Double(product(a, a)) * Double(squareOfSecond)).squareRoot()
+      let similarity = Double(sums.product) / (Double(sums.square) * Double(squareOfSecond)).squareRoot()
       result = similarity > 1 ? 0 : similarity < -1 ? 2 : 1 - similarity
     case .hamming, .jaccard: preconditionFailure("the metric compares embeddings")
     }
@@ -100,6 +101,15 @@ package struct DistanceKernel: Sendable {
     sum(a, b, SquaredDifference.self)
   }
 
+  /// Returns `product(a, b)` and `product(a, a)`. It reads dense elements only once.
+  private static func productAndSquare(_ a: EmbeddingView, _ b: EmbeddingView) -> (product: Float, square: Float) {
+    switch a.kind {
+    case .single: denseProductAndSquare(a, b, SingleElements.self)
+    case .half: denseProductAndSquare(a, b, HalfElements.self)
+    case .sparse: (product(a, b), product(a, a))
+    }
+  }
+
   @inline(__always) private static func sum<T: Term>(_ a: EmbeddingView, _ b: EmbeddingView, _ term: T.Type) -> Float {
     switch a.kind {
     case .single: denseSum(a, b, term, SingleElements.self)
@@ -108,26 +118,27 @@ package struct DistanceKernel: Sendable {
     }
   }
 
-  /// Keeps 16 partial sums in four registers, so that no addition waits for the previous one. The last elements are added one by one.
   @inline(never) private static func denseSum<T: Term, E: Elements>(
     _ a: EmbeddingView, _ b: EmbeddingView, _: T.Type, _: E.Type
   ) -> Float {
-    var sums: Group = (.zero, .zero, .zero, .zero)
-    let groups = a.count / 16
-    for group in 0..<groups {
-      let x = E.load(group, from: a.values)
-      let y = E.load(group, from: b.values)
-      sums.0 += T.of(x.0, y.0)
-      sums.1 += T.of(x.1, y.1)
-      sums.2 += T.of(x.2, y.2)
-      sums.3 += T.of(x.3, y.3)
+    var sums = PartialSums<T>()
+    for group in 0..<a.count / 16 { sums.add(E.load(group, from: a.values), E.load(group, from: b.values)) }
+    return sums.total(withRestOf: a, b)
+  }
+
+  @inline(never) private static func denseProductAndSquare<E: Elements>(
+    _ a: EmbeddingView, _ b: EmbeddingView, _: E.Type
+  )
+    -> (product: Float, square: Float)
+  {
+    var products = PartialSums<Product>()
+    var squares = PartialSums<Product>()
+    for group in 0..<a.count / 16 {
+      let elements = E.load(group, from: a.values)
+      products.add(elements, E.load(group, from: b.values))
+      squares.add(elements, elements)
     }
-    let first: Lanes = sums.0 + sums.1
-    let second: Lanes = sums.2 + sums.3
-    let lanes: Lanes = first + second
-    var total: Float = (lanes[0] + lanes[1]) + (lanes[2] + lanes[3])
-    for position in 16 * groups..<a.count { total += T.of(a.value(at: position), b.value(at: position)) }
-    return total
+    return (products.total(withRestOf: a, b), squares.total(withRestOf: a, a))
   }
 
   /// Merges the two lists of indices. A dimension that neither has contributes nothing.
@@ -151,6 +162,28 @@ package struct DistanceKernel: Sendable {
 private typealias Lanes = SIMD4<Float>
 /// Sixteen consecutive elements, in an order that depends only on their format.
 private typealias Group = (Lanes, Lanes, Lanes, Lanes)
+
+/// Sixteen partial sums in four registers, so that no addition waits for the previous one.
+private struct PartialSums<T: Term> {
+  private var sums: Group = (.zero, .zero, .zero, .zero)
+
+  @inline(__always) mutating func add(_ a: Group, _ b: Group) {
+    sums.0 += T.of(a.0, b.0)
+    sums.1 += T.of(a.1, b.1)
+    sums.2 += T.of(a.2, b.2)
+    sums.3 += T.of(a.3, b.3)
+  }
+
+  /// Adds the sums in pairs, and then the terms of the elements after the last whole group, one by one.
+  @inline(__always) func total(withRestOf a: EmbeddingView, _ b: EmbeddingView) -> Float {
+    let first: Lanes = sums.0 + sums.1
+    let second: Lanes = sums.2 + sums.3
+    let lanes: Lanes = first + second
+    var total: Float = (lanes[0] + lanes[1]) + (lanes[2] + lanes[3])
+    for position in a.count / 16 * 16..<a.count { total += T.of(a.value(at: position), b.value(at: position)) }
+    return total
+  }
+}
 
 /// What one dimension contributes to a sum.
 private protocol Term {

@@ -71,16 +71,17 @@ package struct EmbeddingView {
     return previous < dimensions
   }
 
-  /// The loop has no early exit, so that the compiler vectorizes it.
+  /// Only an exponent of all ones carries into the sign bit when it is incremented. Without a comparison, the loop is vectorized.
   @inline(__always) private static func areFinite<Bits: FixedWidthInteger & BitwiseCopyable>(
     _ start: UnsafeRawPointer, count: Int, exponent: Bits
   ) -> Bool {
-    var others: Bits = 0
+    let one: Bits = exponent & (0 &- exponent)
+    var carries: Bits = 0
     for position in 0..<count {
       let bits = start.loadUnaligned(fromByteOffset: position &* MemoryLayout<Bits>.size, as: Bits.self)
-      others |= bits & exponent == exponent ? 1 : 0
+      carries |= (bits & exponent) &+ one
     }
-    return others == 0
+    return carries.leadingZeroBitCount > 0
   }
 }
 
