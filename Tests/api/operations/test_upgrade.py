@@ -419,6 +419,7 @@ class UpgradeFromPreviousRelease(Case):
                   f"with m as ({merge} matched then delete) select 1"]
         for statement in queries + writes:
             new.execute(statement)
+            new.execute(statement, prepare=True)
         stored = [f"create view n as {query}" for query in queries] + [f"create table n (a text default ({value})::text)" for value in values]
         for body in queries + writes:
             stored += [f"create function n() returns void language sql {form}" for form in (f"as $${body}$$", f"begin atomic {body}; end")]

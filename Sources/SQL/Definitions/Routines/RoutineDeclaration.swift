@@ -194,7 +194,7 @@ struct RoutineDeclaration {
         if case .call = statement { throw SQLError.unsupported("CALL in an unquoted function body") }
         let binder = session.routines.binder(forBodyOf: routine)
         binder.recorder = recorder
-        binder.isCheckingBody = true
+        binder.purpose = .bodyCheck
         binder.security.appliesPolicies = false
         let named = try ViewEditor(editor).references(of: binder.bind(statement), binder)
         let targets = try targets(of: statement, in: routine.source)

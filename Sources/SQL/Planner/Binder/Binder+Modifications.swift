@@ -357,7 +357,7 @@ extension Binder {
       return keys.allSatisfy(wanted.contains) && wanted.allSatisfy(keys.contains)
         && predicate.allSatisfy { $0.isImplied(by: given) }
     }.map(\.index)
-    guard !matches.isEmpty || isCheckingBody else {
+    guard !matches.isEmpty || purpose != .execution else {
       throw SQLError(
         .invalidColumnReference, "there is no unique or exclusion constraint matching the ON CONFLICT specification")
     }

@@ -130,7 +130,7 @@ extension Binder {
 
   /// Like `noteNewConstruct`, for a feature that release 1.1 always rejects. It also applies to the quoted body of a new routine.
   func noteNewFeature(_ description: @autoclosure () -> String) throws {
-    guard activeRecorder != nil || isCheckingBody && !isInView && !isBindingStored else { return }
+    guard activeRecorder != nil || purpose == .bodyCheck && !isInView && !isBindingStored else { return }
     try UpgradeGate(context)?.reject(description())
   }
 

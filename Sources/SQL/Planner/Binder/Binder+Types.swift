@@ -98,7 +98,7 @@ extension Binder {
     if recorder != nil, JSONPath.hasNewerSyntax(in: type == .jsonpath ? literal : value, of: type) {
       try noteNewConstruct("newer syntax of jsonpath")
     }
-    if recorder != nil || isCheckingBody, (type.element ?? type).isNumber, NumberSpelling.isNewer(literal.bytes) {
+    if recorder != nil || purpose == .bodyCheck, (type.element ?? type).isNumber, NumberSpelling.isNewer(literal.bytes) {
       try noteNewFeature("a number with underscores or in a base other than 10")
     }
     recorder?.note(literal: literal.bytes, at: location, readAs: type, modifier: modifier, value: value)

@@ -56,9 +56,7 @@ package final class Binder {
   var hasTransientValues = false
   /// Set while the text of a new view, policy or standard body is bound.
   package var recorder: DefinitionRecorder?
-  /// Whether the body of a new routine is being checked. No index then has to match the target of ON CONFLICT, because a dump adds
-  /// the keys after the routines. Such a plan must not be run.
-  package var isCheckingBody = false
+  package var purpose = BindingPurpose.execution
   /// Whether a parameter beyond `parameterTypes` extends that list.
   package var acceptsNewParameters = true
   var volatileCalls = VolatileCalls()
@@ -412,4 +410,13 @@ package struct Output {
 package struct BoundQuery {
   var plan: Plan
   package var outputs: [Output]
+}
+
+/// Why a statement is bound. Only a plan for `execution` may be run, and only there must an index match the target of ON CONFLICT.
+package enum BindingPurpose {
+  case execution
+  /// Parse or PREPARE needs the types. The arbiter of ON CONFLICT can depend on the values of parameters.
+  case description
+  /// The body of a new routine is checked, and will be stored. A dump adds the keys after the routines.
+  case bodyCheck
 }

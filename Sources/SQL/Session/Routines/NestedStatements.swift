@@ -227,7 +227,7 @@ package final class NestedStatements {
   package func describe(_ statement: NestedStatement, _ variables: any VariableResolver) throws -> [ResultColumn]? {
     guard let syntax = statement.syntax else { return nil }
     return try binding(statement, variables) { binder in
-      binder.isCheckingBody = true
+      binder.purpose = .bodyCheck
       return try binder.bind(syntax).result
     }
   }

@@ -285,8 +285,7 @@ package final class PreparedStatement {
       return shared.plan.result
     }
     return try binding(session) { binder, syntax in
-      // The arbiter of ON CONFLICT can depend on the values of parameters.
-      binder.isCheckingBody = true
+      binder.purpose = .description
       let bound = try binder.bind(syntax)
       if binder.usesCatalog { try session.transaction.requireCurrentCatalog() }
       parameterTypes = binder.parameterTypes
