@@ -18,4 +18,13 @@ import Testing
     #expect(node.run("prepare p as \(statement)") == ["PREPARE"])
     #expect(node.run("create function f() returns void language sql as $$\(statement)$$") == ["ERROR 55000"])
   }
+
+  @Test(arguments: [
+    ("perform jsonb_path_exists('1', '$.integer()')", "ERROR 55000"), ("return '1'::jsonb @? '$[0x1]'", "ERROR 55000"),
+    ("return '1'::jsonb @? '$.double()'", "CREATE FUNCTION"), ("return '1_0' = 'costs $1_0'", "CREATE FUNCTION"),
+  ])
+  func aProceduralBodyCannotHaveANewPath(statement: String, result: String) {
+    let body = "$body$begin \(statement); end$body$"
+    #expect(node.run("create function f() returns boolean language plpgsql as \(body)") == [result])
+  }
 }

@@ -423,7 +423,7 @@ class UpgradeFromPreviousRelease(Case):
         stored = [f"create view n as {query}" for query in queries] + [f"create table n (a text default ({value})::text)" for value in values]
         for body in queries + writes:
             stored += [f"create function n() returns void language sql {form}" for form in (f"as $${body}$$", f"begin atomic {body}; end")]
-        for block in "begin perform uuidv7(); end", "begin perform 1_0; end", "declare v t.a%type[]; begin end":
+        for block in "begin perform uuidv7(); end", "begin perform 1_0; end", "declare v t.a%type[]; begin end", "begin perform '1' @? '$.date()'; end":
             stored.append(f"create function n() returns void language plpgsql as $${block}$$")
         new.execute("create table paths (p jsonpath, ps jsonpath[]); insert into paths values ('$[0x1]'); select '$.number()'::jsonpath")
         stored += ["insert into paths values ('$.number()')", "update paths set ps = '{$.date()}'", "create view n as select '1_0'::jsonpath",

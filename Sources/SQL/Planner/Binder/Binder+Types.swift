@@ -95,8 +95,10 @@ extension Binder {
     if type.category != .string { try count(constant: value, replacing: literal) }
     guard !isInDefinition else { return value }
     // Unlike the value, the text of a path has the form of its numbers.
-    if recorder != nil, JSONPath.hasNewerSyntax(in: type == .jsonpath ? literal : value, of: type) {
-      try noteNewConstruct("newer syntax of jsonpath")
+    if recorder != nil || purpose == .bodyCheck,
+      JSONPath.hasNewerSyntax(in: type == .jsonpath ? literal : value, of: type)
+    {
+      try noteNewFeature("newer syntax of jsonpath")
     }
     if recorder != nil || purpose == .bodyCheck, (type.element ?? type).isNumber, NumberSpelling.isNewer(literal.bytes) {
       try noteNewFeature("a number with underscores or in a base other than 10")

@@ -47,6 +47,10 @@ package struct UpgradeGate {
       guard isNew, try names.routines(named: name).isEmpty else { continue }
       try reject("the function \(name.name)")
     }
+    // The type of a string is not known yet. One that refers to a document or a variable, and is a valid path, is taken for a path.
+    for string in outline.strings where string.contains(UInt8(ascii: "$")) {
+      if JSONPath.hasNewerSyntax(in: .bytes(string), of: .jsonpath) { try reject("newer syntax of jsonpath") }
+    }
     let types = outline.types.filter { $0.schema ?? "pg_catalog" == "pg_catalog" }
     try check(types: types.compactMap { SQLType(name: $0.name) })
   }

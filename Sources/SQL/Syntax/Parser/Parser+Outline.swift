@@ -9,6 +9,8 @@ extension Parser {
     package var calls: [(name: Syntax.Name, argumentCount: Int)] = []
     /// The targets of casts.
     package var types: [Syntax.Name] = []
+    /// The values of the string constants.
+    package var strings: [[UInt8]] = []
   }
 
   /// Throws like `parse`.
@@ -23,6 +25,10 @@ extension Parser {
       } else if node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_CAST {
         let type = node.pointee.type_cast.pointee.type_name.pointee
         outline.types.append(try name(words(type.n_names, type.names).suffix(2)))
+      } else if node.pointee.node_case == PG_QUERY__NODE__NODE_A_CONST, case let constant = node.pointee.a_const.pointee,
+        constant.val_case == PG_QUERY__A__CONST__VAL_SVAL
+      {
+        outline.strings.append(bytes(constant.sval.pointee.sval))
       }
     })
     return outline
