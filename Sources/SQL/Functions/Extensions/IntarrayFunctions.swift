@@ -14,6 +14,10 @@ package enum IntarrayFunctions {
     addListOperations(to: &table)
     table.add("@@ boolop", [.int4Array, .integerQuery], .bool) { try satisfies($0[0], query: $0[1], $0.context) }
     table.add("~~ rboolop", [.integerQuery, .int4Array], .bool) { try satisfies($0[1], query: $0[0], $0.context) }
+    // PostgreSQL declares this function too, and always fails.
+    table.add("querytree", [.integerQuery], .text) { _ in
+      throw SQLError.unsupported("querytree of a query_int", hint: "EXPLAIN shows whether an index serves a query.")
+    }
     return table
   }()
 
