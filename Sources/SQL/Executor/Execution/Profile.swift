@@ -24,13 +24,16 @@ package final class Profile {
   package private(set) var measurements: [Int: Measurement] = [:]
   package private(set) var total = Measurement()
 
-  /// Runs a statement, and discards its rows.
-  package init(running plan: StatementPlan, parameters: [Datum], _ environment: any ExecutionEnvironment) throws {
+  /// Runs a statement, and passes its rows to `take`.
+  package init(
+    running plan: StatementPlan, parameters: [Datum], _ environment: any ExecutionEnvironment,
+    take: (Batch) throws -> Void
+  ) throws {
     self.environment = environment
     var total = Measurement()
     try measure(&total) {
       let execution = try Execution(plan, parameters: parameters, profile: self, environment)
-      while try execution.next(Batch.sizeMax) != nil {}
+      while let batch = try execution.next(Batch.sizeMax) { try take(batch) }
     }
     self.total = total
   }

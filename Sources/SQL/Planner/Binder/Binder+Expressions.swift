@@ -31,7 +31,9 @@ extension Binder {
       }
       try count(expression)
       security.columns.note(expression)
-      if recorder != nil || purpose == .bodyCheck, let construct = expression.newBuiltIn { try noteNewFeature(construct) }
+      if recorder != nil || purpose == .bodyCheck, let construct = expression.newBuiltIn {
+        try noteNewFeature(construct)
+      }
       // Each field of a row has its own collation.
       if usesCollations, !isLenient, expression.operation != .row, expression.operation != .rowComparison {
         try CollationDerivation(of: expression.arguments, columns: columns).checkExplicit(resolver)

@@ -100,7 +100,8 @@ extension Binder {
     {
       try noteNewFeature("newer syntax of jsonpath")
     }
-    if recorder != nil || purpose == .bodyCheck, (type.element ?? type).isNumber, NumberSpelling.isNewer(literal.bytes) {
+    if recorder != nil || purpose == .bodyCheck, (type.element ?? type).isNumber, NumberSpelling.isNewer(literal.bytes)
+    {
       try noteNewFeature("a number with underscores or in a base other than 10")
     }
     recorder?.note(literal: literal.bytes, at: location, readAs: type, modifier: modifier, value: value)

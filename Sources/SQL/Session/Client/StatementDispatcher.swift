@@ -136,6 +136,8 @@ final class StatementDispatcher {
       }
       let parameters = try values(of: arguments, for: prepared, named: name)
       return try withCatalog { try explain(prepared, options, parameters) }
+    case .explain(_, let options) where try ExplainOptions(options).isGeneric:
+      return try withCatalog { try explain(statement.withUnboundParameters(session), options, []) }
     case .explain(_, let options): return try withCatalog { try explain(statement, options, parameters) }
     case .call:
       let arguments = try withCatalog { try execute(statement, parameters, rowsWanted: 1) }
@@ -352,16 +354,19 @@ final class StatementDispatcher {
     let planningTime = session.node.host.now - start
     let values = statement.addingLiterals(
       to: plan.variables.isEmpty ? parameters : try session.nested.parameters(of: plan))
+    let planBytes = statement.byteCount(of: plan)
     var profile = Profile?.none
+    var serialization = options.serialization.map { SerializationMeter(plan.result ?? [], as: $0, session.statement) }
     try session.access.authorize(plan, of: statement)
     if options.analyzes {
       plan = plan.atSnapshot()
       try session.transaction.prepare(for: plan)
-      profile = try Profile(running: plan, parameters: values, session.statement)
+      profile = try Profile(running: plan, parameters: values, session.statement) { try serialization?.add($0) }
       try session.transaction.checkPreconditions()
     }
     var explainer = try PlanExplainer(plan, options, profile, parameters: values, session.statement)
-    let rows = try explainer.rows(planningTime: planningTime, session.settings.current)
+    let rows = try explainer.rows(
+      planningTime: planningTime, planBytes: planBytes, serialization, session.settings.current)
     var result = StatementResult(tag: "EXPLAIN", columns: [options.column.name], rows: rows.map { [$0] })
     result.columns = [options.column]
     return result

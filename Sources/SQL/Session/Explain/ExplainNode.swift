@@ -56,6 +56,7 @@ struct ExplainProperty {
   static func list(_ name: String, _ items: [String]) -> Self { Self(name: name, value: .list(items)) }
   static func flag(_ name: String, _ isOn: Bool) -> Self { Self(name: name, value: .bare(String(isOn))) }
   static func count(_ name: String, _ count: Int) -> Self { Self(name: name, value: .bare(String(count))) }
+  static func kilobytes(_ name: String, bytes: Int) -> Self { count(name, (bytes + 1_023) / 1_024) }
 
   /// Shows the number with this many digits after the point.
   static func number(_ name: String, _ number: Double, digits: Int = 0) -> Self {

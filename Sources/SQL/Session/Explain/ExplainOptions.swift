@@ -13,6 +13,11 @@ struct ExplainOptions {
   private(set) var showsBuffers = false
   private(set) var showsSettings = false
   private(set) var showsRules = false
+  private(set) var showsMemory = false
+  /// Whether the statement may have parameters, whose values the plan does not depend on.
+  private(set) var isGeneric = false
+  /// The format to which the rows of the result are converted, if any.
+  private(set) var serialization: Formats?
   private var timing: Bool?
   private var summary: Bool?
 
@@ -24,6 +29,12 @@ struct ExplainOptions {
   init(_ options: [Syntax.Option]) throws {
     for option in options { try apply(option) }
     guard analyzes || !showsTime else { throw SQLError.invalidParameter("EXPLAIN option TIMING requires ANALYZE") }
+    guard analyzes || serialization == nil else {
+      throw SQLError.invalidParameter("EXPLAIN option SERIALIZE requires ANALYZE")
+    }
+    guard !analyzes || !isGeneric else {
+      throw SQLError.invalidParameter("EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together")
+    }
   }
 
   private mutating func apply(_ option: Syntax.Option) throws {
@@ -32,6 +43,11 @@ struct ExplainOptions {
         throw SQLError(.syntaxError, "\(option.name) requires a Boolean value")
       }
       return value
+    }
+    func unrecognized(_ value: String) -> SQLError {
+      SQLError(
+        .invalidParameterValue, "unrecognized value for EXPLAIN option \"\(option.name)\": \"\(value)\"",
+        at: option.location)
     }
     switch option.name {
     case "analyze": analyzes = try isOn()
@@ -42,16 +58,19 @@ struct ExplainOptions {
     case "rules": showsRules = try isOn()
     case "timing": timing = try isOn()
     case "summary": summary = try isOn()
-    case "serialize" where option.values == ["none"] || option.values == ["off"]: break
-    case "wal", "memory", "generic_plan", "serialize":
-      guard try option.name == "serialize" || isOn() else { break }
-      throw SQLError.unsupported("the EXPLAIN option \(option.name.uppercased())", at: option.location)
+    case "memory": showsMemory = try isOn()
+    case "generic_plan": isGeneric = try isOn()
+    case "serialize":
+      switch option.values.first ?? "text" {
+      case "none", "off": serialization = nil
+      case "text": serialization = .text
+      case "binary": serialization = .binary
+      case let other: throw unrecognized(other)
+      }
+    case "wal": if try isOn() { throw SQLError.unsupported("the EXPLAIN option WAL", at: option.location) }
     case "format":
       guard let name = option.values.first else { throw SQLError(.syntaxError, "format requires a parameter") }
-      guard let named = Format(rawValue: name) else {
-        throw SQLError(
-          .invalidParameterValue, "unrecognized value for EXPLAIN option \"format\": \"\(name)\"", at: option.location)
-      }
+      guard let named = Format(rawValue: name) else { throw unrecognized(name) }
       format = named
     default: throw SQLError(.syntaxError, "unrecognized EXPLAIN option \"\(option.name)\"", at: option.location)
     }

@@ -29,7 +29,7 @@ struct PlanExplainer {
     return OperationDescriber(deparser: own, isVerbose: options.isVerbose)
   }
 
-  /// `parameters` has the values of all parameters of the plan, including those for literals.
+  /// `parameters` has the values of all parameters of the plan, including those for literals. It is empty for a generic plan.
   init(
     _ statement: StatementPlan, _ options: ExplainOptions, _ profile: Profile?, parameters: [Datum],
     _ context: StatementContext
@@ -45,7 +45,10 @@ struct PlanExplainer {
     deparser.parameters = parameters
   }
 
-  mutating func rows(planningTime: Nanoseconds, _ settings: Settings) throws -> [String] {
+  /// `planBytes` is the memory that is charged for the plan.
+  mutating func rows(
+    planningTime: Nanoseconds, planBytes: Int, _ serialization: SerializationMeter?, _ settings: Settings
+  ) throws -> [String] {
     var top = try node(for: statement.plan, outputs: statement.outputs)
     for table in statement.sideEffects { try add(table, to: &top) }
     var totals = groups.totals(hasCrossed: profile == nil ? nil : context.session.node.hasCrossedGroups)
@@ -54,16 +57,27 @@ struct PlanExplainer {
     {
       totals.append(ExplainProperty(name: "Settings", value: .group(changed.map { .text($0.name, $0.value) })))
     }
+    if options.showsMemory { totals += memoryProperties(bytes: planBytes) }
     if options.showsSummary {
       if let profile, !hidesNumbers { totals.append(.count("Shards", profile.total.shards.count)) }
       totals.append(.time("Planning Time", planningTime))
-      if let profile { totals.append(.time("Execution Time", profile.total.time)) }
     }
+    if let serialization { totals.append(serialization.property(showsTime: options.showsTime)) }
+    if options.showsSummary, let profile { totals.append(.time("Execution Time", profile.total.time)) }
     if options.showsRules {
       try PlanValidator.check(statement)
       totals.append(.list("Rules", statement.appliedRules.rules.map { $0.rawValue }))
     }
     return try ExplainRenderer.rows(of: top, totals: totals, as: options.format, context.memory)
+  }
+
+  /// The planner has no pool of its own, so it has allocated only what it uses.
+  private func memoryProperties(bytes: Int) -> [ExplainProperty] {
+    let sizes: [ExplainProperty] = ["Memory Used", "Memory Allocated"].map { .kilobytes($0, bytes: bytes) }
+    let planning = ExplainProperty(name: "Planning", value: .group(sizes), line: "Planning:")
+    guard options.format == .text else { return [planning] }
+    let line = "  Memory: used=\(sizes[0].plainValue)kB  allocated=\(sizes[1].plainValue)kB"
+    return [planning, ExplainProperty(name: "Memory", value: .group(sizes), line: line)]
   }
 
   /// Filters and projections are shown as properties of the node below them.
@@ -122,7 +136,7 @@ struct PlanExplainer {
 
   /// Returns the partition that gets all rows of an INSERT, if the parameters determine it.
   private func fixedPartition(of change: Modification) -> TableDescriptor? {
-    guard let routes = statement.leafRoutes, let tree = change.partitions,
+    guard !options.isGeneric, let routes = statement.leafRoutes, let tree = change.partitions,
       let position = routes.trees.firstIndex(where: { $0 === tree })
     else { return nil }
     var partitions: [OID] = []

@@ -294,6 +294,17 @@ package final class PreparedStatement {
     }
   }
 
+  /// Returns a copy whose text can have any parameters, for `EXPLAIN (GENERIC_PLAN)`. Throws like `resolveTypes`.
+  func withUnboundParameters(_ session: SessionState) throws -> PreparedStatement {
+    let copy = inner(try parsed(session))
+    copy.parameterTypes = parameterTypes ?? []
+    _ = try copy.resolveTypes(session)
+    return copy
+  }
+
+  /// Returns the memory of the plan that `plan` has just returned.
+  func byteCount(of plan: StatementPlan) -> Int { plan.memory?.bytes ?? planned?.shared?.byteCount ?? 0 }
+
   /// Returns the plan of the query or the modification that this statement is or contains. The catalog is not yet checked.
   ///
   /// The plan may be valid only for these parameters, or in a routine for the current values of the variables.

@@ -25,7 +25,8 @@ extension Parser {
       } else if node.pointee.node_case == PG_QUERY__NODE__NODE_TYPE_CAST {
         let type = node.pointee.type_cast.pointee.type_name.pointee
         outline.types.append(try name(words(type.n_names, type.names).suffix(2)))
-      } else if node.pointee.node_case == PG_QUERY__NODE__NODE_A_CONST, case let constant = node.pointee.a_const.pointee,
+      } else if node.pointee.node_case == PG_QUERY__NODE__NODE_A_CONST,
+        case let constant = node.pointee.a_const.pointee,
         constant.val_case == PG_QUERY__A__CONST__VAL_SVAL
       {
         outline.strings.append(bytes(constant.sval.pointee.sval))
