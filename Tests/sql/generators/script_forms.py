@@ -11,7 +11,8 @@ COPY_DATA = b"101\t1\ta\n102\t\\N\tabc\n103\t-4\t\\N\n104\t42\t\n3\t0\tb\n"
 # The scripts that use the generator's tables, and those that create their own.
 ON_SHARED_TABLES = ("scroll", "current_of", "writable_view", "copy_where", "element_assignment", "policy_write", "column_privilege",
                     "system_column")
-ON_OWN_TABLES = ("materialized_view", "field_assignment", "partition_change", "schema_elements", "deferred_constraint", "stored_special_type")
+ON_OWN_TABLES = ("materialized_view", "field_assignment", "partition_change", "schema_elements", "deferred_constraint", "stored_special_type",
+                 "inheritance")
 SCRIPTS = ON_SHARED_TABLES + ON_OWN_TABLES
 
 
@@ -97,6 +98,31 @@ class ScriptForms:
         return script(f"create materialized view kept as {query.format(self.safe_condition())}", "create unique index on kept (id)",
                       self.write_to("t1"), "table kept",
                       f"refresh materialized view {self.pick(['kept', 'kept', 'concurrently kept', 'kept with no data'])}", "table kept")
+
+    def form_inheritance(self):
+        """The tables form a diamond. The columns of `late` have another order, because it gets its parent afterwards."""
+        tables = ["top", "early", "late", "bottom"]
+        setup = ["create table top (id int, c_int4 int, c_text text)", "create table early (extra int default 7, primary key (id)) inherits (top)",
+                 "create table late (c_text text, own bool, c_int4 int, id int); alter table late inherit top",
+                 "create table bottom () inherits (early, late)", f"create index on {self.pick(tables)} ({self.pick(['c_int4', 'c_text'])})"]
+        setup += [f"insert into {table} (id, c_int4, c_text) select id, c_int4, c_text from t1 where {self.safe_condition()}" for table in tables]
+
+        def target():
+            return self.pick(["", "", "", "only "]) + self.pick(tables + ["top"] * 3)
+
+        def change():
+            table, column = self.pick([("top", "c_text"), ("early", "extra"), ("late", "own")])
+            alteration = self.pick(["drop {}", "rename {} to renamed", "alter {} type varchar", "alter {} set not null"]).format(column)
+            return self.fill(self.pick([
+                f"update {target()} set c_int4 = <int4> where {self.safe_condition()} returning tableoid::regclass, *",
+                f"delete from {target()} where {self.safe_condition()} returning *", f"truncate {target()}",
+                f"merge into {target()} a using (select id as k from t2) b on id = k when matched and {self.safe_condition()} then delete "
+                "when matched then update set c_int4 = k when not matched then insert (id) values (k)",
+                f"alter table {table} add {self.pick(['fresh', 'fresh', 'extra'])} int default <small>", f"alter table {table} {alteration}",
+                f"alter table {table} add check ({self.safe_condition()}) {self.pick(['not valid', 'no inherit'])}",
+                f"alter table {self.pick(['bottom no inherit early', 'late no inherit top', 'bottom inherit top'])}"]))
+
+        return script(*setup, *(statement for _ in range(2) for statement in (change(), f"select tableoid::regclass, * from {target()}")))
 
     def form_field_assignment(self):
         assignment = self.pick(["one.length = <int4>", "one.label = <text>, one.length = <int2>", "many[<small>].label = (one).label"])
