@@ -187,6 +187,22 @@ class Scenarios:
         self.b.execute("commit")
         self.assertFalse(self.value("select txid_visible_in_snapshot(%s, txid_current_snapshot())", other))
 
+    def test_a_system_column_has_the_privileges_of_its_table(self):
+        with self.a.transaction(force_rollback=True):
+            self.a.execute("revoke all on plain, keyless from clerk; grant select on plain to clerk; grant select (id) on keyless to clerk")
+            for table, expected in ("plain", True), ("keyless", False):
+                for column in "'xmin'", "-1::int2":
+                    self.assertIs(self.value(f"select has_column_privilege('clerk', '{table}', {column}, 'select')"), expected)
+
+    def test_a_trigger_keeps_a_version_that_survives_the_commit(self):
+        self.a.execute("""create table versioned (id int primary key, version xid not null);
+            create function stamp() returns trigger language plpgsql as $$ begin new.version := pg_current_xact_id()::xid; return new; end $$;
+            create trigger stamp before insert or update on versioned for each row execute function stamp()""")
+        version = self.value("insert into versioned values (1) returning version")
+        for count in 1, 0:
+            self.assertEqual(self.b.execute("update versioned set id = 1 where version = %s", [version]).rowcount, count)
+        self.a.execute("drop table versioned; drop function stamp")
+
     def test_ages(self):
         own, frozen, special = self.rows("select age(pg_current_xact_id()::xid), age(datfrozenxid), age('2'::xid) from pg_database")[0]
         self.assertEqual((own, special), (0, 2**31 - 1))
@@ -263,7 +279,8 @@ class SystemColumns(Scenarios, unittest.TestCase):
                           "update plain set n = 1 returning old.xmin", "select ctid from pg_class",
                           "create policy own on plain using (xmin = '1')", "create index on plain (ctid)",
                           "insert into plain values (1) on conflict (id) do update set n = 1 where plain.xmin = '1'",
-                          "create temporary table scratch as select 1; select xmin from scratch"):
+                          "create temporary table scratch as select 1; select xmin from scratch", "select (plain).ctid from plain",
+                          "do $$ declare r plain; begin select * into r from plain; perform r.xmin; end $$"):
             self.assertRaises(errors.FeatureNotSupported, self.a.execute, statement)
 
     def test_xmin_can_be_compared_with_an_integer_of_any_size(self):

@@ -23,12 +23,9 @@ struct ColumnEditor {
 
   init(_ editor: SchemaEditor) { self.editor = editor }
 
-  /// PostgreSQL's tables have these columns, so it could not restore a table that has one of its own.
-  static let systemColumns = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"]
-
   /// Throws 42701 if a table's column cannot have this name.
   static func checkName(_ name: String) throws {
-    guard systemColumns.contains(name) else { return }
+    guard SystemColumnNames.all.contains(name) else { return }
     throw SQLError(.duplicateColumn, "column name \"\(name)\" conflicts with a system column name")
   }
 
@@ -518,7 +515,7 @@ struct ColumnEditor {
 extension TableDescriptor {
   /// Throws 0A000 if a schema change names one of PostgreSQL's system columns.
   func checkIsNoSystemColumn(_ name: String) throws {
-    guard ColumnEditor.systemColumns.contains(name), !columns.contains(where: { $0.name == name }) else { return }
+    guard SystemColumnNames.all.contains(name), !columns.contains(where: { $0.name == name }) else { return }
     throw SQLError.unsupported("the system column \"\(name)\" in a schema change")
   }
 }

@@ -42,7 +42,7 @@ struct PartitionClauses {
     throws
     -> PartitionKey.Column
   {
-    if case .column(let parts) = syntax.value.kind, let name = parts.last, ColumnEditor.systemColumns.contains(name) {
+    if case .column(let parts) = syntax.value.kind, let name = parts.last, SystemColumnNames.all.contains(name) {
       throw SQLError(.invalidObjectDefinition, "cannot use system column \"\(name)\" in partition key")
     }
     let binder = Binder(editor.statement, names: editor.names)

@@ -155,6 +155,7 @@ extension Binder {
         .wrongObjectType, "column notation .\(name) applied to type \(type.displayName), which is not a composite type")
     }
     guard let position = position(ofField: name, in: record.recordFields, of: type) else {
+      if record.operation == .wholeRow { try SystemColumnNames.reject(asField: name) }
       throw SQLError(
         .undefinedColumn,
         type.isComposite

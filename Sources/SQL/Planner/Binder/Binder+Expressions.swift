@@ -129,6 +129,7 @@ extension Binder {
         return try field(named: name, of: value)
       }
       guard let column = columns.first(where: { $0.name == name }) else {
+        try SystemColumnNames.reject(asField: name)
         throw SQLError(.undefinedColumn, "could not identify column \"\(name)\" in record data type")
       }
       return column.value
@@ -177,7 +178,7 @@ extension Binder {
         return wholeRow(of: range)
       }
     }
-    if SystemColumnBinder.names.contains(name) {
+    if SystemColumnNames.all.contains(name) {
       return try SystemColumnBinder(self).bind(name, of: parts.dropLast(), at: location, in: scope)
     }
     if parts.count > 1 {

@@ -42,15 +42,25 @@ package final class SystemColumnFunctions: Sendable {
   func isColumn(_ function: Function) -> Bool { function === ctid || function === xmin || function === xmax }
 }
 
+/// The names that no column of a table can have.
+package enum SystemColumnNames {
+  package static let all = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"]
+
+  /// Precedes the error for a missing field of a row. In PostgreSQL, a row from a table keeps its system columns. Throws 0A000.
+  package static func reject(asField name: String) throws {
+    guard all.contains(name) else { return }
+    throw SQLError.unsupported(
+      "the system column \(name) as a field of a row", hint: "Select the column from its table instead.")
+  }
+}
+
 /// Binds the system columns `tableoid`, `ctid`, `xmin` and `xmax` (Docs/Decisions/0229).
 struct SystemColumnBinder {
   private let binder: Binder
 
-  static let names = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"]
-
   init(_ binder: Binder) { self.binder = binder }
 
-  /// Resolves one of `names`. Throws 42702, 42703, or 0A000 in a stored expression, which has no item in FROM.
+  /// Resolves one of `SystemColumnNames`. Throws 42702, 42703, or 0A000 in a stored expression, which has no item in FROM.
   func bind(_ name: String, of qualifiers: [String], at location: Int, in scope: Scope) throws -> Expression {
     guard scope.level.clause.allowsSubqueries else {
       throw SQLError.unsupported("the system column \(name) in this place")
@@ -174,7 +184,7 @@ struct SystemColumnBinder {
 
 extension Relation {
   /// Whether this is a table or a system catalog, and not a view.
-  var hasSystemColumns: Bool {
+  package var hasSystemColumns: Bool {
     switch self {
     case .table: true
     case .system(let table): !table.isView

@@ -84,9 +84,10 @@ final class RowShape {
 
   var nulls: [Datum] { Array(repeating: .null, count: fields.count) }
 
-  /// Throws 42703.
+  /// Throws 42703 or 0A000.
   func position(of field: String, in variable: LocalVariable) throws -> Int {
     guard let position = fields.firstIndex(where: { $0.name == field }) else {
+      try SystemColumnNames.reject(asField: field)
       throw SQLError(.undefinedColumn, "record \"\(variable.name)\" has no field \"\(field)\"")
     }
     return position

@@ -1,5 +1,6 @@
 import FSSQLCatalog
 import FSSQLFunctions
+import FSSQLPlanner
 import FSSQLSession
 import FSSQLSyntax
 import FSSQLTypes
@@ -95,13 +96,17 @@ extension FunctionTable {
         let column = relation.columns.first {
           columnType == .text ? $0.name == wanted.string : Int64($0.id) == wanted.int
         }
-        guard let column else {
+        // A system column has the privileges of the whole table.
+        let systemNumbers = -Int64(SystemColumnNames.all.count)..<0
+        let isSystemColumn =
+          columnType == .text ? SystemColumnNames.all.contains(wanted.string) : systemNumbers.contains(wanted.int)
+        guard column != nil || isSystemColumn && relation.hasSystemColumns else {
           guard columnType == .text, !wanted.string.hasPrefix("........pg.dropped.") else { return nil }
           throw SQLError(
             .undefinedColumn, "column \"\(wanted.string)\" of relation \"\(relation.identity.name)\" does not exist")
         }
         return try Self.holds(
-          request, among: .ofColumns, principal, on: session.access.securable(relation), column: column.id)
+          request, among: .ofColumns, principal, on: session.access.securable(relation), column: column?.id)
       }
     }
   }
