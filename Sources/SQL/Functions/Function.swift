@@ -63,11 +63,13 @@ package final class Function: Sendable, Equatable {
   package let construct: JSONConstruct?
   /// Whether release 1.1 lacks this signature. See `FunctionTable.addNew`.
   package let isNew: Bool
+  /// The fields of the result, if a scalar function returns a record.
+  private let recordFields: [Field]
 
   package init(
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ traits: Traits, _ body: Body,
     kernel: ScalarKernel? = nil, definition: (any AnyObject & Sendable)? = nil, collator: Collator? = nil,
-    construct: JSONConstruct? = nil, countsOwnWork: Bool = false, isNew: Bool = false
+    construct: JSONConstruct? = nil, countsOwnWork: Bool = false, isNew: Bool = false, recordFields: [Field] = []
   ) {
     self.name = name
     self.parameters = parameters
@@ -79,6 +81,7 @@ package final class Function: Sendable, Equatable {
     self.collator = collator
     self.construct = construct
     self.isNew = isNew
+    self.recordFields = recordFields
     comparison = Comparison(rawValue: name)
     needsSpecialArgument = SpecialScalarFunctions.isHidden(name, parameters)
     needsTypedArgument = parameters.first == .citext || Comparison(rawValue: name) != nil && parameters[0].isTextSearch
@@ -97,7 +100,7 @@ package final class Function: Sendable, Equatable {
 
   package var isOperator: Bool { name.utf8.first.map { !$0.isLetter && !$0.is("_") } ?? false }
   package var returnsSet: Bool { if case .rows = body { true } else { false } }
-  package var fields: [Field] { if case .rows(let fields, _) = body { fields } else { [] } }
+  package var fields: [Field] { if case .rows(let fields, _) = body { fields } else { recordFields } }
 
   package func makeAccumulator() -> any Accumulator {
     guard case .aggregate(let make) = body else { preconditionFailure("the function is an aggregate") }
@@ -277,6 +280,16 @@ package struct FunctionTable: Sendable {
     _ scalar: @escaping Function.Scalar
   ) {
     add(names, parameters, result, traits, optional: optional, body: .scalar(scalar))
+  }
+
+  /// Adds a stable function that returns one record. `values` returns a value for each field.
+  package mutating func addRecord(
+    _ name: String, _ parameters: [SQLType], fields: [Field], _ traits: Function.Traits = [],
+    _ values: @escaping @Sendable (Call) throws -> [Datum]
+  ) {
+    let body = Function.Body.scalar { .record(try Record(fields, values($0))) }
+    functions[name, default: []].append(
+      Function(name, parameters, .record, traits.union(.stable), body, isNew: isAddingNew, recordFields: fields))
   }
 
   /// Adds a set-returning function that computes all its rows at once.

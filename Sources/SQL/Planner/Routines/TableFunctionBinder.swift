@@ -75,7 +75,7 @@ struct TableFunctionBinder {
       throw SQLError(.featureNotSupported, "set-returning functions must appear at top level of FROM")
     }
     if !item.columns.isEmpty { call = try applying(item.columns, to: call) }
-    let own = call.function?.fields ?? []
+    let own = call.function.flatMap { $0.returnsSet ? $0.fields : nil } ?? []
     guard own.isEmpty, call.type.isRow else {
       let parameter = call.routine?.descriptor.parameters.first { $0.mode.isOutput }?.name
       let single = Field(parameter ?? (isOnly ? name : item.call.columnName?.name ?? "?column?"), call.type)

@@ -12,13 +12,11 @@ enum InputFunctions {
     let traits: Function.Traits = [.stable, .runsStatements]
     table.add("pg_input_is_valid", [.text, .text], .bool, traits) { .bool(try inputError($0) == nil) }
     let fields = ["message", "detail", "hint", "sql_error_code"].map { Field($0, .text) }
-    let details = Function.Body.rows(fields: fields) { call in
+    table.addRecord("pg_input_error_info", [.text, .text], fields: fields, traits) { call in
       let error = try inputError(call)
       let texts: [String?] = [error?.message, error?.detail, error?.hint, error?.state.code]
-      var rows = [texts.map { $0.map(Datum.text) ?? Datum.null }].makeIterator()
-      return { rows.next() }
+      return texts.map { $0.map(Datum.text) ?? Datum.null }
     }
-    table.add("pg_input_error_info", [.text, .text], .record, traits, body: details)
     table.add("to_regtypemod", [.text], .int4, .stable) { call in
       do { return .integer(try type(named: call[0].string, call).modifier) } catch let error as SQLError
         where error.state == .undefinedObject || error.state == .invalidSchemaName

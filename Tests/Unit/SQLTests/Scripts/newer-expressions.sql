@@ -54,6 +54,12 @@ select * from pg_input_error_info('99999', 'smallint')
 > value "99999" is out of range for type smallint|NULL|NULL|22003
 select * from pg_input_error_info('1', 'smallint')
 > NULL|NULL|NULL|NULL
+select * from pg_input_error_info(null, 'smallint')
+> NULL|NULL|NULL|NULL
+select v, (pg_input_error_info(v, 'date')).sql_error_code from unnest('{x,NULL,epoch}'::text[]) v where (pg_input_error_info(v, 'date')).hint is null
+> x|22007
+> NULL|NULL
+> epoch|NULL
 select (pg_input_error_info(value => '12', type_name => 'small')).sql_error_code
 > 23514
 select pg_input_is_valid('0', 'odd')
