@@ -15,7 +15,7 @@ def programs(suite="api"):
     virtualenv = TESTS.parent / f".build/{suite}-venv"
     wanted = TESTS / suite / "requirements.txt"
     installed = virtualenv / wanted.name
-    virtualenv.parent.mkdir(exist_ok=True)
+    virtualenv.parent.mkdir(parents=True, exist_ok=True)
     with open(virtualenv.with_suffix(".lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not installed.exists() or installed.read_text() != wanted.read_text():

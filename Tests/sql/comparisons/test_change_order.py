@@ -83,6 +83,7 @@ class SameOrderAsPostgreSQL(Case):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
+        reference.require_wal2json()
         cls.reference = reference.start(cls.addClassCleanup, options="-c wal_level=logical")
 
     def compare(self, plugin, seed, count, publication=""):
