@@ -225,20 +225,29 @@ final class RowWriter {
     let old = source.columns.forPartition(row.values)
     guard try source.intercept(old: old, new: nil) != nil else { return nil }
     let target = try target(router.leaf(for: values).oid)
-    guard let new = try target.intercept(old: nil, new: target.columns.forPartition(values)) else {
+    let environment = context.environment
+    let isReferenced = environment.catalog.stored.ancestors(of: source.rules.table).contains {
+      !$0.referencedBy.isEmpty
+    }
+    // As in PostgreSQL, the deletion precedes the changes of the new leaf's BEFORE triggers. A foreign key needs their result first.
+    let deletesFirst = !isReferenced && target.triggers != nil
+    if deletesFirst {
       try replace(row, old, with: nil, in: source)
+      try writePending()
+    }
+    guard let new = try target.intercept(old: nil, new: target.columns.forPartition(values)) else {
+      if !deletesFirst { try replace(row, old, with: nil, in: source) }
       return nil
     }
     let result = target.columns.forTable(new)
     try checkPolicies(result, .updated, in: target)
     if !row.leaf.isTemporary { movedKeys.append(row.key) }
-    let environment = context.environment
-    if environment.catalog.stored.ancestors(of: source.rules.table).allSatisfy({ $0.referencedBy.isEmpty }) {
-      try replace(row, old, with: nil, in: source)
-    } else {
+    if isReferenced {
       try writePending()
       try replace(row, old, with: nil, in: source)
       try environment.movingRow(to: source.columns.forPartition(result), within: modification.table, writePending)
+    } else if !deletesFirst {
+      try replace(row, old, with: nil, in: source)
     }
     try add(TableWriter.Change(new: new), to: target)
     try transitions?.record(old: row.values, new: result)
