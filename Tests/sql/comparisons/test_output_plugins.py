@@ -1,5 +1,6 @@
 """Compares the output of test_decoding and wal2json with that of the real plugins, byte for byte."""
 
+import itertools
 import json
 import re
 import select
@@ -16,6 +17,8 @@ from connection import Connection
 SCHEMA = """
     create schema other; create type other.mood as enum ('ok'); create type "Odd type" as enum ('a''b');
     create domain count as int; create domain small as count; create domain code as varchar(5); create type pair as (a int, b text);
+    create domain flag as bool; create domain blob as bytea; create domain bits as bit(2); create domain padded as char(2);
+    create table domains (a flag, b blob, c bits, d padded);
     create table typed (
         id serial primary key, dropped int, a count default 4, b small, c code, "D d" "Odd type", e "char", f bpchar, g char(2), h bit(2),
         i varbit, j other.mood, k int[], l "Odd type"[], m bytea, n numeric(4, 1), o int generated always as (id * 2) stored, p float8,
@@ -39,6 +42,7 @@ CHANGES = (
         e'q"\\\n\t\x01''é', '2020-01-02 03:04:05.678+01', '1 day 2 s', '{"a": [1]}', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', 7,
         (1, 'b c'), '{ab}', -9223372036854775808, 1e30)""",
     "insert into typed (n, p, q, big) values ('NaN', 'Infinity', '-Infinity', '-Infinity')",
+    "insert into domains values (true, 'a', '01', 'a')",
     "update typed set s = null where id = 2", "delete from typed where id = 1",
     "insert into keyless values (1, null)", "update keyless set a = 2", "delete from keyless",
     "insert into whole values (1, null)", "update whole set a = 2", "delete from whole",
@@ -47,6 +51,9 @@ CHANGES = (
     "insert into blind values (1, 1)", "update blind set v = 2", "delete from blind",
     """insert into other."Two, keys.*" values ('b', 1, 0)""", 'update other."Two, keys.*" set v = 1', 'delete from other."Two, keys.*"',
     "insert into tree values (1); insert into tree values (2); insert into scratch values (1)",
+    "select pg_logical_emit_message(true, 'in', 'a\"b'); insert into keyless values (5)", "select pg_logical_emit_message(false, 'out', 'c')",
+    "insert into blind values (1, 1); update blind set k = 2", "insert into keyed_whole values (1); update keyed_whole set k = 2",
+    """insert into other."Two, keys.*" values ('b', 1); update other."Two, keys.*" set a = 2""",
     "truncate keyless", "truncate whole, blind restart identity cascade",
     "alter table keyless rename a to c; alter table keyless add d date default '2020-01-01'", "insert into keyless values (3)",
 )
@@ -58,7 +65,7 @@ WAL2JSON_OPTIONS = (
     {"include-typmod": "0", "include-domain-data-type": "1"}, {"include-transaction": "0"},
     {"include-types": "0", "include-schemas": "0", "include-pk": "1", "include-type-oids": "1"},
     {"actions": "delete, truncate"}, {"add-tables": ""}, {"add-tables": r"other.Two\,\ keys\.\*, *.whole"},
-    {"add-tables": "public.*", "filter-tables": r"*.typed,public.\*"},
+    {"filter-msg-prefixes": "in"}, {"add-msg-prefixes": "in, other"}, {"add-tables": "public.*", "filter-tables": r"*.typed,public.\*"},
 )
 INVALID_OPTIONS = (
     ("wal2json", {"format-version": "3"}), ("wal2json", {"format-version": "x"}), ("wal2json", {"actions": "select"}),
@@ -82,8 +89,6 @@ def comparable(text):
 
 
 class Case(unittest.TestCase):
-    maxDiff = None
-
     @classmethod
     def setUpClass(cls):
         cls.servers = cls.start_servers()
@@ -115,7 +120,8 @@ class SameOutputAsTheRealPlugins(Case):
     def compare(self, plugin, options):
         with self.subTest(options):
             found, expected = ([comparable(text) for text in self.data(plugin, options, sql=sql)] for sql in self.connections)
-            self.assertEqual(found, expected)
+            for ours, theirs in itertools.zip_longest(found, expected):
+                self.assertTrue(ours == theirs, f"\n{ours}\n{theirs}")
 
     def test_test_decoding(self):
         for options in ({}, {"include-xids": "off", "skip-empty-xacts": "on"}, {"include-timestamp": "on", "stream-changes": "on"}):

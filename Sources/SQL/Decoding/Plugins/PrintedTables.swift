@@ -65,7 +65,8 @@ extension NameResolver {
   /// Returns the name of a type as `format_type` does without a modifier.
   func plainName(of type: SQLType) -> String {
     let element = type.element ?? type
-    return element == .bpchar || element == .bit ? type.displayName : displayName(type, modifier: -1)
+    return type.definition == nil && (element == .bpchar || element == .bit)
+      ? type.displayName : displayName(type, modifier: -1)
   }
 }
 
@@ -78,8 +79,11 @@ extension TableDescriptor {
 }
 
 extension SQLType {
-  /// Whether the textual plugins print values without quotes. That does not extend to domains.
+  /// Whether the textual plugins print values without quotes.
   var isPrintedAsNumber: Bool { isNumber || self == .oid }
+
+  /// The type that decides how a value is printed. A domain's values are always strings, whatever its base type is.
+  var printedType: SQLType { isDomain ? .text : self }
 }
 
 extension SQLError {

@@ -137,10 +137,10 @@ final class TestDecoding: OutputPlugin {
 
   private func append(_ value: Datum, as type: SQLType, to out: inout [UInt8]) throws {
     if value.isNull { return out += "null".utf8 }
-    if type == .bool { return out += (value.isTrue ? "true" : "false").utf8 }
-    if type.isPrintedAsNumber { return try TextFormat.append(value, as: type, to: &out, statement) }
+    if type.printedType == .bool { return out += (value.isTrue ? "true" : "false").utf8 }
+    if type.printedType.isPrintedAsNumber { return try TextFormat.append(value, as: type, to: &out, statement) }
     let quote = UInt8(ascii: "'")
-    if type == .bit || type == .varbit { out.append(UInt8(ascii: "B")) }
+    if type.printedType == .bit || type.printedType == .varbit { out.append(UInt8(ascii: "B")) }
     out.append(quote)
     for byte in try TextFormat.format(value, as: type, statement) {
       if byte == quote { out.append(quote) }

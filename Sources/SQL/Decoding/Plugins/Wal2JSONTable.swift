@@ -104,10 +104,10 @@ struct Wal2JSONTable {
 
   private func json(_ value: Datum, as type: SQLType) throws -> JSONFragment {
     if value.isNull { return JSONFragment(jsonLiteral: "null") }
-    if type == .bool { return JSONFragment(jsonLiteral: value.isTrue) }
-    if type == .bytea { return JSONFragment(jsonString: Hex.encode(value.bytes)) }
+    if type.printedType == .bool { return JSONFragment(jsonLiteral: value.isTrue) }
+    if type.printedType == .bytea { return JSONFragment(jsonString: Hex.encode(value.bytes)) }
     let text = try TextFormat.format(value, as: type, statement)
-    guard type.isPrintedAsNumber, !quotesNumbers else { return JSONFragment(jsonString: text[...]) }
+    guard type.printedType.isPrintedAsNumber, !quotesNumbers else { return JSONFragment(jsonString: text[...]) }
     // JSON has neither NaN nor infinities.
     return text.last?.isDigit == true ? text : JSONFragment(jsonLiteral: "null")
   }
