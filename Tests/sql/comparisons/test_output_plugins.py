@@ -84,6 +84,8 @@ def comparable(text):
     """Hides the IDs and times of transactions, LSNs, and the OIDs of custom types."""
     text = re.sub(r'(^BEGIN |^COMMIT |"xid": ?)\d+', r"\1X", text)
     text = re.sub(r'(\(at |"timestamp": ?")\d{4}-\d\d-\d\d [\d:.]+\+00', r"\1X", text)
+    # wal2json 2.5 can put a comma before a message that is not transactional, which is invalid JSON.
+    text = re.sub(r'("change": ?\[\s*),', r"\1", text)
     text = re.sub(r'(lsn": ?")[0-9A-F]+/[0-9A-F]+', r"\1X", text)
     return re.sub(r'typeoids?": ?(\[[^]]*|\d+)', lambda match: re.sub(r"\d{5,}", "X", match[0]), text)
 

@@ -61,7 +61,7 @@ final class TestDecoding: OutputPlugin {
       try emit(change.lsn, line(for: change, of: table))
     case .truncate(let truncated, let lsn): try encode(truncationOf: truncated, at: lsn, emit)
     case .message(let message):
-      if message.isTransactional { try sendBegin(emit) }
+      // As in PostgreSQL 15, a message does not make its transaction count for `skip-empty-xacts`.
       let head =
         "message: transactional: \(message.isTransactional ? 1 : 0) prefix: \(message.prefix), "
         + "sz: \(message.content.count) content:"
