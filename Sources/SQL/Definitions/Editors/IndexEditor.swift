@@ -136,7 +136,8 @@ struct IndexEditor {
       let named = try column.operatorClass.map { try OperatorClass.named($0, index.method) }
       try named?.check(accepts: key.type)
       let hasClass = index.method == .gin || named ?? OperatorClass.standard(for: key.type, index.method) != nil
-      guard hasClass || index.method == .btree && !key.type.isUnordered || index.method == .hash,
+      guard
+        hasClass || index.method == .btree && !key.type.isUnordered || index.method == .hash && !key.type.isEmbedding,
         index.method.isInverted ? scheme != nil : key.type.isComparable && key.type.isStorable
       else { throw OperatorClass.missingDefault(for: key.type, index.method) }
     }

@@ -84,7 +84,9 @@ struct PartitionClauses {
     guard !value.freeColumns.isEmpty else {
       throw SQLError(.invalidObjectDefinition, "cannot use constant expression as partition key")
     }
-    guard type.isComparable else { throw OperatorClass.missingDefault(for: type, method) }
+    guard type.isComparable, method != .hash || !type.isEmbedding else {
+      throw OperatorClass.missingDefault(for: type, method)
+    }
     guard method != .hash || PortableHash.supports(type) else {
       throw SQLError.unsupported("hash partitioning by type \(type.displayName)")
     }
