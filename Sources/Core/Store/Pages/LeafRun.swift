@@ -52,4 +52,9 @@ import FSPrimitives
     prefetch(record + 64)
     prefetch(record + 127)
   }
+
+  /// Prefetches the start of a record, if the run has it. This suits wide records, of which a leaf has few.
+  @inlinable @inline(__always) package func prefetchHeader(at index: Int) {
+    if index < count { prefetch(record(index), bytes: 128) }
+  }
 }

@@ -29,6 +29,9 @@ final class ProgramRegisters {
   /// The rows that have passed all conditions so far.
   private(set) var rows = Rows(count: 0)
 
+  /// Set if the program ends by keeping the nearest rows, and a reader may skip the others.
+  private(set) var screen: DistanceScreen?
+
   private let program: ScanProgram
   private let instructions: ArraySlice<ScanProgram.Instruction>
   private let cells: CellLocator
@@ -68,6 +71,22 @@ final class ProgramRegisters {
       guard let metric = instruction.opcode.metric, let query = program.query(of: instruction)?.cell else { return nil }
       return DistanceKernel(metric, from: query)
     }
+    screen = makeScreen()
+  }
+
+  /// A skipped row is not tested, so none of the conditions may be one that can raise an error in the session.
+  private func makeScreen() -> DistanceScreen? {
+    let measuring = instructions.count - 2
+    guard program.grouping == nil, measuring >= 0, let kernel = distances[measuring], let last = instructions.last,
+      last.opcode == .keepLeast || last.opcode == .keepGreatest, last.left == firstInstruction + measuring
+    else { return nil }
+    let safe: [ScanProgram.Opcode] = [.equal, .notEqual, .less, .lessOrEqual, .isNull, .not, .and, .or, .require]
+    guard program.source == .rows,
+      (0..<measuring).allSatisfy({ safe.contains(instructions[$0].opcode) || patterns[$0] != nil })
+    else { return nil }
+    return DistanceScreen(
+      column: program.columns[instructions[measuring].left].id, kernel, queryBytes: program.queryBytesPerRow,
+      isDescending: last.opcode == .keepGreatest)
   }
 
   private func findUses() {
@@ -264,14 +283,15 @@ final class ProgramRegisters {
   }
 
   /// Keeps the nulls, the first `count` other values in an order, and their ties. The words of a column have one scale.
+  /// With a screen, the rows of earlier runs count too.
   private func keepFirst(_ count: Int, by values: ColumnView, isDescending: Bool, after number: Int) {
     func rank(_ row: Int) -> Int64 {
       let key = values.type == .float ? FloatOrder.key(values.word(at: row)) : values.word(at: row)
       return isDescending ? ~key : key
     }
-    guard count > 0, count < values.count else { return }
+    guard count > 0, count < values.count || screen != nil else { return }
     // The best ranks so far, in ascending order.
-    var best: [Int64] = []
+    var best: [Int64] = screen?.best ?? []
     for row in 0..<values.count where !values.isNull(at: row) {
       let own = rank(row)
       if best.count == count {
@@ -280,6 +300,7 @@ final class ProgramRegisters {
       }
       best.insert(own, at: best.firstIndex { $0 >= own } ?? best.count)
     }
+    screen?.update(best: best, count: count)
     guard best.count == count else { return }
     let truths = result(firstInstruction + number)
     truths.begin(.boolean)

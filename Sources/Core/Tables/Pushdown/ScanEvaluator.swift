@@ -52,8 +52,9 @@ struct ScanEvaluator {
     isFirst: Bool
   ) throws(PageMissing) -> KeyRange? {
     let block = RowBlock(keepsKeys: true)
-    // With a small limit, the first rows may suffice.
-    var blockRows = limit
+    runner.screen(block)
+    // With a small limit, the first rows may suffice. A screen works only from the second block on.
+    var blockRows = runner.hasScreen ? min(limit, 64) : limit
     var rest = range
     var hasProgress = !isFirst
     // Once the result is half full, much of another block would be read in vain.

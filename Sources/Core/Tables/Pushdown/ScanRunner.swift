@@ -27,6 +27,12 @@ package final class ScanRunner {
     groups = program.grouping.map { PartialGroups($0, cells: cells, seed: seed) }
   }
 
+  /// Whether `screen` has any effect.
+  var hasScreen: Bool { registers.screen != nil }
+
+  /// Lets the readers that fill a block skip rows, if the program is a nearest-neighbour search. This runner must get all its rows.
+  package func screen(_ block: RowBlock) { block.screen = registers.screen }
+
   /// Visits, in order, the located rows of a range that pass the filter or have no exact result. Stops if `visit` returns false.
   private func evaluate(_ range: Range<Int>, _ visit: (_ rows: Rows, _ isExact: Bool) -> Bool) -> Bool {
     if registers.run(range) {
@@ -74,6 +80,7 @@ package final class ScanRunner {
         let added = isExact && groups != nil ? addToGroups(rows) : addRows(rows)
         guard isFull else { return true }
         next = window.lowerBound + rows[added - 1] + 1
+        registers.screen?.forget()
         return false
       }
     }

@@ -91,6 +91,7 @@ struct BlockScanner {
   }
 
   private mutating func copy(_ run: LeafRun) throws(PageMissing) -> Bool {
+    if let screen = block.screen, screen.cutoff != nil { return try copy(run, through: screen) }
     var next = 0
     // The first row stands for the others in its leaf, so that the loop for narrow rows needs no further test.
     if run.count > 0, run[0].value?.count ?? 0 >= RowNarrower.rowBytesMin, block.narrower != nil {
@@ -108,6 +109,26 @@ struct BlockScanner {
       lastInLeaf = run[unchanged].key
       next = unchanged + 1
     }
+  }
+
+  /// Copies the rows that a nearest-neighbour search may still need.
+  @inline(never) private mutating func copy(_ run: LeafRun, through screen: DistanceScreen) throws(PageMissing) -> Bool
+  {
+    let block = block
+    let version = snapshot.version
+    for index in 0..<run.count {
+      guard !block.isFull || !hasProgress else { return false }
+      let (key, inline) = run[index]
+      let value: UnsafeRawBufferPointer
+      if let inline { value = inline } else { value = try rows.lazyValue(at: index, in: run).piece(at: 0) }
+      let following = index + 1 < run.count ? run[index + 1].value?.baseAddress : nil
+      run.prefetchHeader(at: index + 2)
+      if StoredValue.version(value) > version || !screen.skips(value, before: following, in: block) {
+        guard try copyOther(at: index, in: run) else { return false }
+      }
+      lastInLeaf = key
+    }
+    return true
   }
 
   private var visibleVersion: Timestamp {
@@ -145,7 +166,12 @@ struct BlockScanner {
     guard inline != nil || block.hasSpace else { return false }
     if block.hasSpace, inline?.count ?? .max >= RowNarrower.rowBytesMin, let narrower = block.narrower {
       guard !block.isFull || !hasProgress else { return false }
-      if try narrower.append(key: key, rows.lazyValue(at: index, in: run), visibleAt: snapshot.version, to: block) {
+      if let inline {
+        run.prefetchHeader(at: index + 1)
+        if narrower.append(key: key, inLeaf: inline, visibleAt: snapshot.version, to: block) { return true }
+      } else if try narrower.append(
+        key: key, rows.lazyValue(at: index, in: run), visibleAt: snapshot.version, to: block)
+      {
         return true
       }
     }

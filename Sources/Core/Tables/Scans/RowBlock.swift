@@ -31,6 +31,8 @@ package final class RowBlock {
   private let locator: CellLocator?
   /// Nil if rows have to be whole. It is created for the first wide row.
   private(set) lazy var narrower: RowNarrower? = locator?.makeNarrower()
+  /// If set, a reader of a range may omit the rows that this skips.
+  var screen: DistanceScreen?
   /// Whether the last row that was looked up by its key was wide.
   var expectsWideRow = false
 
@@ -91,9 +93,10 @@ package final class RowBlock {
     lookups = 0
   }
 
-  /// Removes all rows, and frees large buffers.
+  /// Removes all rows, frees large buffers, and removes the screen.
   package func reset() {
     begin()
+    if case .some = screen { screen = nil }
     if capacity > Self.retainedRows { reallocateWords(capacity: Self.retainedRows) }
     if arenaCapacity > Self.retainedBytes { reallocateArena(capacity: Self.retainedBytes) }
   }
@@ -195,6 +198,9 @@ package final class RowBlock {
     byteCount = offset &+ bytes
     return (base + offset, ByteSpan.word(offset: offset, length: bytes))
   }
+
+  /// Returns the last bytes of the latest `extendArena`.
+  func shrinkArena(by bytes: Int) { byteCount -= bytes }
 
   @inline(never) private func growWords() { reallocateWords(capacity: capacity * (capacity < 1_000 ? 16 : 2)) }
 

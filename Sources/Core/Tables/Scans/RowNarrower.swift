@@ -1,6 +1,7 @@
 import FSPrimitives
 import FSSchema
 import FSStore
+import FSVectors
 
 /// Copies only the wanted fields of SQL's wide rows into a block (Docs/Decisions/0185).
 ///
@@ -44,6 +45,38 @@ final class RowNarrower {
     }
     block.append(key: key, rowInArena: word)
     // Each row lies in other pages, so it takes about as long as a search.
+    block.lookups += 1
+    return true
+  }
+
+  /// Like the other `append`, for a value that lies in its leaf. It needs no list of the parts.
+  func append(
+    key: UnsafeRawBufferPointer, inLeaf value: UnsafeRawBufferPointer, visibleAt version: Timestamp, to block: RowBlock
+  )
+    -> Bool
+  {
+    guard StoredValue.version(value) <= version, let source = value.baseAddress, var fields = FieldCursor(value) else {
+      return false
+    }
+    let (target, whole) = block.extendArena(by: value.count)
+    let start = StoredValue.rowOffset(value)
+    var copied = fields.offset - start
+    ByteSpan.copy(from: source + start, to: target, count: copied)
+    var next = 0
+    while next < ids.count, !fields.isAtEnd {
+      let field = fields.offset
+      guard let id = fields.next()?.id else {
+        block.shrinkArena(by: value.count)
+        return false
+      }
+      while next < ids.count, ids[next] < id { next += 1 }
+      guard next < ids.count, ids[next] == id else { continue }
+      next += 1
+      ByteSpan.copy(from: source + field, to: target + copied, count: fields.offset - field)
+      copied += fields.offset - field
+    }
+    block.shrinkArena(by: value.count - copied)
+    block.append(key: key, rowInArena: ByteSpan.word(offset: ByteSpan.offset(whole), length: copied))
     block.lookups += 1
     return true
   }

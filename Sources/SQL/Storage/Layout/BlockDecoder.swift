@@ -84,6 +84,7 @@ package final class BlockDecoder {
     self.usesKernels = usesKernels
     guard let program else { return }
     runner = ScanRunner(program, cells: cells, limit: ScanResult.countMax, seed: seed)
+    runner?.screen(block)
     programWork = (program.registerCount / 8 + program.queryBytesPerRow / 128, program.passesPerByte)
   }
 
