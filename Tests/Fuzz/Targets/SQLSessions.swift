@@ -64,8 +64,13 @@ extension FuzzTarget {
       ("datemultirange", [0, 0, 0, 1, 0, 0, 0, 9, 12, 0, 0, 0, 4, 0, 0, 0, 7]),
       ("hstore", [0, 0, 0, 1, 0, 0, 0, 1, 0x61, 0, 0, 0, 1, 0x62]),
       ("ltree", utf8("\u{1}a.b")), ("lquery", utf8("\u{1}a.*{1,2}.!b@")), ("ltxtquery", utf8("\u{1}a & !b*")),
+      ("vector", [0, 2, 0, 0] + word), ("halfvec", [0, 4, 0, 0] + word),
+      ("sparsevec", [0, 0, 0, 2, 0, 0, 0, 1, 0, 0, 0, 0] + word),
     ]
-    let providers = ["hstore": "hstore", "ltree": "ltree", "lquery": "ltree", "ltxtquery": "ltree"]
+    let providers = [
+      "hstore": "hstore", "ltree": "ltree", "lquery": "ltree", "ltxtquery": "ltree", "vector": "vector",
+      "halfvec": "vector", "sparsevec": "vector",
+    ]
     return values.map { (type: String, bytes: [UInt8]) -> [Message] in
       let setup: [Message] = providers[type].map { [.query("create extension \($0)")] } ?? []
       return setup + [.parse("select $1::\(type)::text::\(type)"), .bind([bytes], isBinary: true), .execute(), .sync]
@@ -107,7 +112,17 @@ extension FuzzTarget {
     program.grouping = ScanProgram.Grouping(keys: [2], aggregates: [.init(.sum, of: 3), .init(.min, of: 0)])
     program.encode(into: &writer)
     writer.writeSized([1, 3, 1, 1, 5, 2, 3, 0xFF, 1, 25, 3, 1, 0x61])
-    return [writer.bytes]
+    // A dense embedding, a sparse one and a bit string, each both as the query and in a row.
+    let cells: [[UInt8]] = [[2, 0, 0x3C], [3, 2, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0x80, 0x3F], [0, 0, 0, 1, 0x80]]
+    let searches: [[UInt8]] = cells.map { cell in
+      var search = ByteWriter()
+      ScanProgram(.rows, columns: columns).keeping(
+        1, .keepLeast, of: 0, by: cell[0] == 0 ? .jaccard : .cosine, from: cell)?.encode(into: &search)
+      let row: [UInt8] = [1, 3, 1, UInt8(cell.count)] + cell
+      for _ in 0..<2 { search.writeSized(row) }
+      return search.bytes
+    }
+    return [writer.bytes] + searches
   } run: { input in
     input.bytes.withBytes { bytes in
       var reader = ByteReader(bytes)

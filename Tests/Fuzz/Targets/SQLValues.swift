@@ -52,6 +52,7 @@ private enum ValueSamples {
     (.hstore, #"a=>1, "b\"" => NULL"#), (.tsvector, "a:1A,3 'b c':2"), (.tsquery, "a:*B <2> !(b | c) & d"),
     (.ltree, "Top.é_1.a-b"), (.lquery, "a.*{1,}.!b%@*|c{,2}"), (.ltxtquery, "a* & !(b@ | c%)"),
     (.integerQuery, "1 & !(-2 | 03)"),
+    (.vector, "[1.5, -0,0x1p-149,3e38]"), (.halfvec, "[0.1,-65519,6e-8]"), (.sparsevec, "{3:1e-3, 1:-2,9:0}/4"),
     (
       .jsonpath,
       #"strict $.**{1}[0 to last] ? (-@.a.size() % 2.5 < $x || !(@ like_regex "\u0061" flag "i") && exists(@.*))"#

@@ -38,6 +38,30 @@ import Testing
     #expect(try kept(8, .keepLeast, of: values) == values)
   }
 
+  /// The query is (1, 0). The last value has another dimension, so the session has to report it.
+  @Test func theNearestRowsRemainWithThoseThatHaveNoDistance() throws {
+    func cell(_ elements: [Float]) -> [UInt8] { [1] + elements.withUnsafeBytes { Array($0) } }
+    let plain = ScanProgram(.rows, columns: [.init(id: 1, missing: .init(.opaque, cell: nil))])
+    let program = try #require(plain.keeping(1, .keepLeast, of: 0, by: .cosine, from: cell([1, 0])))
+    let table = Table(KeyValueTable.description(name: "t", group: "g"))
+    let cells = try #require(CellLocator(program.source, columns: program.columns, in: table))
+    let key = StateKey.rowPrefix(table.id) + table.key([.bytes([7])])
+    func selected(_ values: [[Float]]) throws -> [Int] {
+      let block = RowBlock(keepsKeys: true)
+      for value in values.map(cell) {
+        withBytes(key, KeyValueTable.row([1, 1, 1, UInt8(value.count)] + value)) { block.append(key: $0, row: $1) }
+      }
+      try #require(cells.locate(0..<values.count, in: block))
+      let runner = ScanRunner(program, cells: cells, limit: ScanResult.countMax, seed: 0)
+      return withExtendedLifetime((block, runner)) {
+        let rows = runner.selectRows()
+        return (0..<rows.count).map { rows[$0] }
+      }
+    }
+    #expect(try selected([[0, 0], [-1, 0], [2, 0], [1, 1], [5, 0]]) == [2, 4])
+    #expect(try selected([[0, 1], [3, 0], [1, 0], [9]]) == [1, 2, 3])
+  }
+
   @Test func aRowThatFailsTheFilterDisplacesNoOther() throws {
     let values: [Int8?] = [13, 2, 13, 4, 3]
     #expect(try kept(2, .keepGreatest, of: values) == [4, 3])

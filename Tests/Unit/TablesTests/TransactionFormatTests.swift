@@ -173,6 +173,10 @@ import Testing
         .evaluate(descending, narrowed, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "02", "0103000400",
         "0204010125", "0101080a00000000000000", "02100001", golden, "00", "05", Golden.seven)
     }
+    let nearest = try #require(matching.keeping(10, .keepLeast, of: 0, by: .cosine, from: [2, 0, 0x3C]))
+    try expect(
+      .evaluate(descending, nearest, limit: 5, at: seven), "0d", Golden.a, Golden.b, "01", "02", "0103000400",
+      "0304010125", "06010302003c", "0101080a00000000000000", "03100001", "150002", "110503", "00", "05", Golden.seven)
     try expect(
       snapshotRead(.program(descending, program, limit: 5)), "59", "0164000000", "00", "03", Golden.a, Golden.b, "01",
       "01", "0103000200", "0101010105", "01020001", "01", "0100", "010302", "05")

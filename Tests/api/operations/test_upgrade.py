@@ -408,7 +408,7 @@ class UpgradeFromPreviousRelease(Case):
         new.execute("create type pair as (a smallint, b text); create table t of pair")
         for statement in ("create policy n on t using ((a, a) > (select 1, 2))", "create view n as select t::pair from t",
                           "create function n() returns pg_lsn return pg_lsn('0/1')", "create extension ltree", "create extension intarray",
-                          "create table n () inherits (t)", "create table n (like t); alter table n inherit t"):
+                          "create extension vector", "create table n () inherits (t)", "create table n (like t); alter table n inherit t"):
             self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
         merge = "merge into t using (select 1 as k) s on a = k when"
         values = ["uuidv7()", "to_bin(1)", "random(1, 2)", "1::bytea", "system_user", "now() at local", "array_sort('{1}'::int[])",
