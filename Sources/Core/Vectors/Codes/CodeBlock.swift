@@ -1,3 +1,5 @@
+import FSCSIMD
+
 /// The codes of some entries of an index, in the form in which their bounds are computed fastest. It serves any query of that index.
 package struct CodeBlock: Sendable {
   package private(set) var count = 0

@@ -1,3 +1,5 @@
+import FSCSIMD
+
 /// Estimates the angle between two embeddings from one bit for each dimension of the first (Gao and Long, "RaBitQ: Quantizing
 /// High-Dimensional Vectors with a Theoretical Error Bound for Approximate Nearest Neighbor Search", SIGMOD 2024).
 ///
@@ -127,18 +129,22 @@ enum SignCode {
     var tables = [UInt8](repeating: UInt8(bias), count: 4 * direction.count)
     var offset = 2 * bias * (direction.count / 4)
     var squaredError: Float = 0
+    var magnitudes: (exact: Float, rounded: Float) = (0, 0)
     for (position, element) in direction.enumerated() {
       let weight: Float = step > 0 ? (element / step).rounded() : 0
       let table = 16 * (position >> 3) + (position & 4 == 0 ? 0 : tables.count / 2)
       let bit = 1 << (position & 3)
       for entry in table..<table + bit { tables[entry + bit] = tables[entry] &+ UInt8(bitPattern: Int8(weight)) }
       offset += Int(weight)
+      magnitudes.exact += element.magnitude
+      magnitudes.rounded += weight.magnitude
       squaredError += (element - weight * step) * (element - weight * step)
     }
     let count = Float(direction.count)
     let variance: Float = (.pi / 2 - (format.isProjected ? 0 : 1)) / count
+    // This step makes the estimate 1 for the query's own code, so that no search misses a value that equals its query.
     let parameters = Parameters(
-      offset: Float(offset), step: step, length: Float(length),
+      offset: Float(offset), step: step > 0 ? magnitudes.exact / magnitudes.rounded : 0, length: Float(length),
       margin: confidence * (squaredError * .pi / 2 / count).squareRoot(), deviation: confidence * variance.squareRoot())
     return tables + withUnsafeBytes(of: parameters) { [UInt8]($0) }
   }
