@@ -211,7 +211,10 @@ final class PlanCompiler {
         join, left: left, batches, right: right, outerColumns: inputs[1].freeColumns, tables: subqueryTables, self)
     }
     let right = try compile(inputs[1])
-    if !join.lookups.isEmpty { return try IndexLookupJoinOperator(join, left: left, batches, right: right, self) }
+    if !join.lookups.isEmpty {
+      let isRanked = RankingCutoff.hasRanking(inputs[0])
+      return try IndexLookupJoinOperator(join, left: left, isRanked: isRanked, batches, right: right, self)
+    }
     // Only a join with keys can spill.
     return join.keepsOrder && !join.keys.isEmpty
       ? try OrderedHashJoinOperator(join, left: left, batches, right: right, self)

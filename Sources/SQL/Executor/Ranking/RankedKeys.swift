@@ -95,7 +95,7 @@ private struct SearchEffort {
       return
     }
     let probes = try environment.integerSetting("ivfflat.probes")
-    let lists = index.hints?.parameters.first { $0.name == "lists" }.flatMap { Double($0.value) } ?? Self.defaultLists
+    let lists = index.hints?.number("lists") ?? Self.defaultLists
     guard Double(probes) < lists else { return nil }
     rowsMin = Self.standard * probes
   }

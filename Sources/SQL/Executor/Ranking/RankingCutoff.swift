@@ -84,8 +84,8 @@ final class RankingCutoff {
     return found
   }
 
-  /// Spares other sorts the work on their keys. Only the inputs that `rankings` follows matter.
-  private static func hasRanking(_ root: Plan) -> Bool {
+  /// Whether `rankings` can find any for some key.
+  static func hasRanking(_ root: Plan) -> Bool {
     var pending = [root]
     while let plan = pending.popLast() {
       switch plan.operation {

@@ -170,7 +170,7 @@ package final class CodeSearch {
 
   /// Codes arrive in the order of their keys.
   private func add(_ codes: CodeBlock, key: (_ position: Int) throws -> RowKey) throws {
-    environment.charge(work: codes.byteCount / 256)
+    environment.charge(work: codes.byteCount / 64)
     query.computeBounds(of: codes, into: &bounds)
     let least = floor?.bound ?? -.infinity
     var position = 0

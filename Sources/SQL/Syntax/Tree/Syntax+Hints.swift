@@ -20,6 +20,9 @@ package struct StorageHints: Codable, Sendable {
 
   package subscript(property: Property) -> String? { items.first { $0.name == property.rawValue }?.value }
 
+  /// Returns the value of a numeric parameter, if it is set.
+  package func number(_ name: String) -> Double? { items.first { $0.name == name }.flatMap { Double($0.value) } }
+
   /// The storage parameters, in the order in which they were set.
   package var parameters: [(name: String, value: String)] {
     items.filter { Property(rawValue: $0.name) == nil }.map { ($0.name, $0.value) }

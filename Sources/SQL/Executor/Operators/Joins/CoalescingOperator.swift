@@ -8,12 +8,14 @@ final class CoalescingOperator: UnaryOperator {
   /// The needed columns of the input, and `output` under the same columns.
   private let source: VectorSet
   private let rows: VectorSet
+  private let combinesBatches: Bool
 
   /// No further batch is added to rows of this size.
   private static let bytesMax = 256 << 10
 
   /// Returns only the `needed` columns. Nil stands for all.
-  init(_ input: Operator, needed: Set<ColumnID>?) {
+  init(_ input: Operator, needed: Set<ColumnID>?, combinesBatches: Bool = true) {
+    self.combinesBatches = combinesBatches
     let source = input.output.restricted(to: needed)
     let rows = source.withNewVectors()
     self.source = source
@@ -24,7 +26,9 @@ final class CoalescingOperator: UnaryOperator {
   override func produce(wanted: Int) throws -> Int? {
     var total = 0
     var bytes = 0
-    while 2 * total < wanted, bytes < Self.bytesMax, let count = try input.next(wanted - total) {
+    while 2 * total < wanted, total == 0 || combinesBatches, bytes < Self.bytesMax,
+      let count = try input.next(wanted - total)
+    {
       total += count
       if 2 * total < wanted { bytes += source.byteCount(rows: count) }
       rows.takeAll(from: source)

@@ -22,8 +22,11 @@ final class IndexLookupJoinOperator: UnaryOperator {
 
   private static let slicesPerOverflow = 8
 
-  init(_ join: Join, left: Operator, _ batches: LeftBatches, right: Operator, _ plans: PlanCompiler) throws {
-    let coalesced = CoalescingOperator(left, needed: plans.demand.ofInputs)
+  /// The rows of an `Access.Ranking` are joined as they come, because its scan reads on until they have reached their sort.
+  init(_ join: Join, left: Operator, isRanked: Bool, _ batches: LeftBatches, right: Operator, _ plans: PlanCompiler)
+    throws
+  {
+    let coalesced = CoalescingOperator(left, needed: plans.demand.ofInputs, combinesBatches: !isRanked)
     self.right = right
     self.batches = batches
     probe = try JoinProbe(join, left: coalesced.output, right: right.output, plans)
