@@ -41,6 +41,9 @@ struct HintEditor {
     guard !index.parameters.isEmpty else { return nil }
     var hints: StorageHints?
     try StorageParameters.index(index.method).apply(index.parameters, to: &hints)
+    guard index.method != .hnsw || hints?.number("ef_construction") ?? 64 >= 2 * (hints?.number("m") ?? 16) else {
+      throw SQLError.invalidParameter("ef_construction must be greater than or equal to 2 * m")
+    }
     return hints
   }
 

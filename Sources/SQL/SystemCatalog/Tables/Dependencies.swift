@@ -42,7 +42,7 @@ struct Dependencies {
   static let classes: [OID] = [
     AddOnKind.extension.list, AddOnKind.configuration.list, AddOnKind.dictionary.list, SystemOID.operatorClass,
     SystemOID.operatorFamily, AddOnKind.collation.list, SystemOID.template, AddOnKind.operator.list,
-    AddOnKind.cast.list, AddOnKind.statistics.list,
+    AddOnKind.cast.list, AddOnKind.statistics.list, SystemOID.accessMethod,
     SystemOID.type, SystemOID.relation, SystemOID.defaultValue, SystemOID.constraint, SystemOID.namespace,
     SystemOID.rule, SystemOID.trigger, SystemOID.policy, SystemOID.routine,
     SystemOID.publication, SystemOID.publishedTable, SystemOID.publishedSchema,

@@ -123,6 +123,10 @@ struct ProvidedObject {
         return ProvidedObject(list: list, oid: $0.oid, provider: $0.provider, description: description)
       }
     }
+    all += IndexMethod.allCases.map {
+      ProvidedObject(
+        list: SystemOID.accessMethod, oid: $0.oid, provider: $0.provider, description: "access method \($0.rawValue)")
+    }
     all += DictionaryDefinition.Template.allCases.map {
       ProvidedObject(
         list: SystemOID.template, oid: $0.oid, provider: $0.provider, description: "text search template \($0.rawValue)"

@@ -216,6 +216,7 @@ enum SystemOID {
   static let relation: OID = 1259
   static let role: OID = 1260
   static let database: OID = 1262
+  static let accessMethod: OID = 2601
   static let defaultValue: OID = 2604
   static let constraint: OID = 2606
   static let namespace: OID = 2615
