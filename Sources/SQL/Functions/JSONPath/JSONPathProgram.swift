@@ -56,6 +56,19 @@ final class JSONPathProgram: Sendable {
     }
   }
 
+  /// The keys of a path that has no other steps, such as `$.a.b`.
+  var keys: [[UInt8]]? {
+    var keys: [[UInt8]] = []
+    for step in steps[firstStep...] {
+      switch step {
+      case .member(let key): keys.append(constants.withView { [UInt8](copying: $0[key].payload) })
+      case .end: return keys
+      case .allMembers, .allElements, .elements, .filter: return nil
+      }
+    }
+    preconditionFailure("a chain of steps has an end")
+  }
+
   /// `variables` is an object with all `variableNames`, or any value if there are none.
   @inline(__always) func walk<Result>(
     _ document: JSONBView, variables: JSONBView, _ context: any FunctionContext,

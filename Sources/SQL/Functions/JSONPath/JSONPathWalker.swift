@@ -15,7 +15,8 @@ struct JSONPathWalker: JSONPathResults {
   let isLax: Bool
   let document: JSONBView
   let variables: JSONBView
-  let context: any FunctionContext
+  /// Each step of the recursion copies the walker, which is cheap only without a counted reference.
+  unowned(unsafe) let context: any FunctionContext
 
   func forEachResult(_ visit: (JSONBView) throws -> Void) throws {
     _ = try follow(firstStep, from: document) {

@@ -9,15 +9,29 @@ package final class PreparedPath: Equatable, Sendable {
   let parsed: JSONPath
   /// Nil if the path needs the evaluator.
   private let program: JSONPathProgram?
+  /// Nil unless the path consists of keys.
+  private let keys: [[UInt8]]?
 
   /// `text` is a value of the type `jsonpath`.
   package init(_ text: [UInt8]) throws {
     self.text = text
     parsed = try JSONPath(text: text)
     program = try JSONPathProgram(parsed)
+    keys = program?.keys
   }
 
   package static func == (a: PreparedPath, b: PreparedPath) -> Bool { a.text == b.text }
+
+  /// Returns the only item of a path of keys, if each key is found in an object. Otherwise it declines with nil, and `walk` decides.
+  @inline(__always) func member(of document: JSONBView) -> JSONBView? {
+    guard let keys else { return nil }
+    var item = document
+    for key in keys {
+      guard let next = item[key: key] else { return nil }
+      item = next
+    }
+    return item
+  }
 
   /// Calls `body` with a walker of the document. Returns nil if the path or its variables need the evaluator.
   @inline(__always) func walk<Result>(

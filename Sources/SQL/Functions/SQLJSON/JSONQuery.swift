@@ -53,6 +53,10 @@ package struct JSONQuery: Equatable, Sendable {
     defaults: Defaults
   ) throws -> Datum {
     try handlingErrors(context, defaults) {
+      if kind != .exists, wrapper == .without {
+        let member: Datum? = try document.withView { try path.member(of: $0).map { try convert($0, context) } }
+        if let member { return member }
+      }
       let walked = try document.withView { try path.walk($0, variables, context) { try evaluate($0, context) } }
       if let walked { return walked }
       // SQL/JSON may always use the session's time zone.
@@ -114,10 +118,15 @@ package struct JSONQuery: Equatable, Sendable {
     case .array, .object: throw JSONPathFailure(.scalarRequired, "the path of \(subject) must return a scalar item")
     case .null: return try fit(.null, context)
     case _ where isJSON && returning.type.definition == nil: return try parse(item.text, context)
+    case .boolean where returning.type == .bool: return try fit(.bool(item.isTrue), context)
     case .boolean where !returning.type.hasDomains: return try parse(Array((item.isTrue ? "t" : "f").utf8), context)
     case .boolean: return try parse(item.text, context)
     case .number where returning.type == .numeric: return try fit(.numeric(item.number), context)
-    case .number, .string: return try parse([UInt8](copying: item.payload), context)
+    case .number, .string:
+      if let integer = TextFormat.plainInteger(item.payload, as: returning.type) {
+        return try fit(.int(integer), context)
+      }
+      return try parse([UInt8](copying: item.payload), context)
     }
   }
 
