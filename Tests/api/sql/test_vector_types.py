@@ -65,17 +65,39 @@ class ExactSearch(unittest.TestCase):
             session = self.connect(node)
             notices = []
             session.add_notice_handler(notices.append)
-            session.execute("select id from item_1 order by v <-> probe() limit 3")
-            self.assertLess(len(notices), 200)
+            session.execute("set filestore.disabled_rules = 'evaluate_stable_once'")
+            for kernels, calls in ("on", range(3, 200)), ("off", range(1900, 2001)):
+                notices.clear()
+                session.execute(f"set enable_kernels = {kernels}; select id from item_1 order by v <-> probe() limit 3")
+                self.assertIn(len(notices), calls)
+
+    def test_a_search_of_wide_rows_keeps_its_snapshot(self):
+        """The rows lie in their leaves, in one overflow page, or with the vector in a second one. Later rows are mostly worse."""
+        writer = self.connect()
+        writer.execute("""
+            create table page (id int primary key, body text, v vector);
+            insert into page select n, repeat('x', case when n % 97 = 0 then 20000 when n % 31 = 0 then 6000 else 1100 end),
+                                    array[n % 485 * 7 + n / 1000.0] from generate_series(1, 1500) n""")
+        search = "select id, length(body) from page where id <> 485 order by v <-> '[0]' limit 4"
+        readers = [self.connect(node) for node in NODES]
+        for reader in readers:
+            reader.execute("begin isolation level repeatable read; select from page limit 1")
+        writer.execute("update page set v = '[9999]' where id = 1455; delete from page where id = 970; update page set v = '[0]' where id = 1209")
+        for reader in readers:
+            self.assertEqual(reader.execute(search).fetchall(), [(970, 20000), (1455, 20000), (1, 1100), (486, 1100)])
+            reader.execute("commit")
+            self.assertEqual(reader.execute(search).fetchall(), [(1209, 6000), (1, 1100), (486, 1100), (971, 1100)])
 
     def test_a_row_that_is_dropped_hides_no_error(self):
         self.connect().execute("""
             create table mixed (id int primary key, v vector);
-            insert into mixed select n, case n when 700 then '[9]' else array[n, n]::vector end from generate_series(1, 1000) n""")
+            insert into mixed select n, case n when 1700 then '[9]' else array[n, n]::vector end from generate_series(1, 2000) n""")
         for node in NODES:
             session = self.connect(node)
             self.assertRaises(errors.DataException, session.execute, "select id from mixed order by v <-> '[0,0]' limit 1")
-            self.assertEqual(session.execute("select id from mixed where id <> 700 order by v <-> '[0,0]' limit 1").fetchall(), [(1,)])
+            self.assertEqual(session.execute("select id from mixed where id <> 1700 order by v <-> '[0,0]' limit 1").fetchall(), [(1,)])
+            self.assertRaises(errors.DivisionByZero, session.execute,
+                              "select id from mixed where id <> 1700 and 1 / (id - 1900) < 5 order by v <-> '[0,0]' limit 1")
 
     def test_the_largest_values_and_the_writes_of_a_transaction_are_found(self):
         self.connect().execute("""
