@@ -99,10 +99,12 @@ class Definitions(Case):
                              (indexes, [options]), statement)
 
     def test_a_dump_for_postgresql_has_only_the_index(self):
-        self.sql.execute(f"create table dumped {COLUMNS} with (expiry_column = ends, fillfactor = 50)")
-        for value, options in (("on", "WITH (fillfactor='50', expiry_column=ends);"), ("off", "WITH (fillfactor='50');")):
-            dump = postgres.run(self.cluster, "pg_dump", "-t", "dumped", f"dbname=filestore options='-c filestore.dump_expiry={value}'")
-            self.assertIn(options, dump)
+        self.sql.execute(f"create table dumped {COLUMNS} with (expiry_column = ends, fillfactor = 50, partition = hash)")
+        # The node must not serve a dump from the rows that it has cached for the previous one.
+        for setting, has_expiry, has_sharding in (("expiry=on", True, False), ("expiry=off", False, False), ("sharding=on", True, True)):
+            dump = postgres.run(self.cluster, "pg_dump", "-t", "dumped", f"dbname=filestore options='-c filestore.dump_{setting}'")
+            self.assertEqual(("expiry_column=ends" in dump, "partition=" in dump), (has_expiry, has_sharding), dump)
+            self.assertIn("fillfactor='50'", dump)
             self.assertIn("CREATE INDEX dumped_ends_expiry_idx", dump)
 
     def test_the_row_api_and_fscluster(self):

@@ -12,6 +12,9 @@ package final class SystemRowCache: Sendable {
     /// See `PlanningScope.bytesWithUsers`.
     let scope: [UInt8]
     let policyVersion: [UInt8]?
+    /// These parameters decide what `pg_class.reloptions` shows.
+    let dumpsSharding: Bool
+    let dumpsExpiry: Bool
     /// A view can read the table of another version than the session's.
     let table: ObjectIdentifier
     let positions: [Int]
@@ -43,12 +46,13 @@ package final class SystemRowCache: Sendable {
       let session = transaction.session
       let policy = try session.access.currentPolicy()
       let scope = PlanningScope(session)
+      let settings = session.settings.current
       guard scope.isShareable, !transaction.changesPolicy, !transaction.stored.isProvisional, !policy.isProvisional,
-        session.settings.current.hasStandardStrings
+        settings.hasStandardStrings
       else { return nil }
       return Key(
-        scope: scope.bytesWithUsers, policyVersion: policy.version, table: ObjectIdentifier(table),
-        positions: positions,
+        scope: scope.bytesWithUsers, policyVersion: policy.version, dumpsSharding: settings.dumpsSharding,
+        dumpsExpiry: settings.dumpsExpiry, table: ObjectIdentifier(table), positions: positions,
         keyPositions: keys?.map(\.position), keyValues: keys?.map(\.values) ?? [])
     }
     guard let key = try currentKey() else { return try compute() }
