@@ -155,6 +155,9 @@ class Calls(Case):
         on = self.client.on
         self.assertEqual(self.once(insert, on("by_identity"), {"v": 1}).json, {"k": 1})
         self.fails("conflict", insert, keyed(on("by_identity")), {"v": 1})
+        self.sql("create table by_serial (k bigserial primary key)")
+        self.assertEqual(self.once(insert, on("by_serial"), {"k": None}).json, {"k": 1})
+        self.assertGreater(self.once(insert, self.database.create("by_clock"), {"k": None, "v": 1}).json["k"], 1)
         for table in ("by_uuid", "by_text"):
             self.assertEqual(uuid.UUID(self.once(insert, on(table), {}).json["k"]).version, 4)
         self.assertEqual(self.once(insert, on("by_date"), {}).json, {"day": "2027-01-01", "k": "::1"})

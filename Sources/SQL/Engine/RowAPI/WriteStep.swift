@@ -129,7 +129,10 @@ extension WriteStep {
       step.key = try layout.key(values)
       step.computation = .increment(try Increment(json: amounts, creatingAt: creates ? values : nil, in: table))
     case .insert(let row):
-      step.assignments = try table.assignments(json: row[...])
+      // A client's row type has a member for the key, which is null until the key has been generated.
+      step.assignments = try table.assignments(json: row[...]).filter { position, value in
+        !value.isNull || !table.keyPositions.contains(position)
+      }
       step.computation = .insertion
     case .range(let bounds, let limit):
       let range = try RowReads.range(bounds, types: table.keyTypes, table, layout)
