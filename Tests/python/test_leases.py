@@ -41,6 +41,12 @@ class Leases(ClusterCase):
         self.assertRaises(filestore.Rejected, lease.renew)
         lease.revoke()
 
+    def test_a_wrong_argument_is_named(self):
+        for ttl in ("10s", float("inf")):
+            self.assertRaisesRegex(filestore.CodingError, "`ttl`", self.client.grant_lease, ttl)
+        with self.client.lease(60) as lease, self.assertRaisesRegex(filestore.CodingError, "`id`"):
+            self.client.table("any").put(1, {"v": 1}, lease=lease)
+
     def test_a_holder_learns_that_its_lease_was_revoked(self):
         with self.client.lease(3) as lease:
             self.administer("DELETE", f"/v1/leases/{lease.id}")

@@ -1,5 +1,6 @@
 """The calls that take one request: how each is written, and how its response is read. Nothing here does I/O."""
 
+import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from decimal import Decimal
@@ -7,7 +8,7 @@ from typing import Any, Generic, Literal, TypedDict, TypeVar
 
 from . import _coding
 from ._coding import Key, quote
-from ._errors import Rejected
+from ._errors import CodingError, Rejected
 from ._messages import Request, Response, Safety
 
 Row = TypeVar("Row")
@@ -288,7 +289,11 @@ class RowCalls(Generic[Row]):
 
 def attaching(request: Request, lease: int | None) -> Request:
     """Makes a write attach its rows to a lease."""
-    return request if lease is None else replace(request, headers={**request.headers, "fs-lease": f"{lease:d}"})
+    if lease is None:
+        return request
+    if not isinstance(lease, int):
+        raise CodingError(f"`lease` takes the `id` of a lease, but is a {type(lease).__name__}.")
+    return replace(request, headers={**request.headers, "fs-lease": f"{lease:d}"})
 
 
 def read_values(response: Response) -> Result:
@@ -385,6 +390,8 @@ def drop_table(name: str) -> Request:
 
 
 def grant_lease(ttl: float) -> Request:
+    if not isinstance(ttl, (int, float)) or not math.isfinite(ttl):
+        raise CodingError(f"`ttl` must be a number of seconds, but is {ttl!r}.")
     # If an attempt's response is lost, its lease expires unused.
     return Request("grant_lease", "POST", "/v1/leases", Safety.READ, _coding.encode({"ttl": f"{round(ttl * 1000)}ms"}))
 
