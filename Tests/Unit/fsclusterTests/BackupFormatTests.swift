@@ -104,6 +104,12 @@ import Testing
       let decoded = try JSONDecoder().decode(MigrationRecord.self, from: Data(golden.utf8))
       #expect(Console.json(decoded) == golden)
     }
+    let partial = MigrationRecord(
+      name: "m", origin: "7_5", selection: Selection(tables: ["a.*"], skipped: ["SCHEMA b"]))
+    let golden =
+      #"{"identities":{},"name":"m","origin":"7_5","phase":"following","selection":{"skipped":["SCHEMA b"],"tables":["a.*"]}}"#
+    #expect(Console.json(partial) == golden)
+    #expect(try JSONDecoder().decode(MigrationRecord.self, from: Data(golden.utf8)).selection == partial.selection)
   }
 
   @Test(arguments: [false, true]) func anyDamageIsDetected(isEncrypted: Bool) throws {

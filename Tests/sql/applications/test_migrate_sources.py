@@ -118,7 +118,7 @@ class Selections(Source):
             create table places (k int primary key, at point) partition by list (k); create table here partition of places default;
             create table visits (k int primary key, place int references places); insert into visits values (1, null);
             create schema old; create table old.t (x xml); create function old.f() returns int language sql as 'select 1';
-            create table numbers (n int); alter table numbers alter n set default old.f(); select lo_create(0)""")
+            create table numbers (n int); create policy few on numbers as restrictive using (n < old.f()); select lo_create(0)""")
         self.superuser("""
             create extension pgstattuple; create extension pg_buffercache; create extension pg_stat_statements;
             grant select on pg_buffercache, pg_stat_statements_info to pruned_owner; create view buffers as table pg_buffercache;
@@ -128,11 +128,11 @@ class Selections(Source):
         labels = "TABLE public.cache", "TABLE public.places", "SCHEMA old", "EXTENSION fuzzy*", "large objects", "ROLE vendor"
         skip = [word for label in labels for word in ("--skip", label)]
         report = self.step("check", *skip, codes=(1,))
-        self.assert_lines(report, "problem  DEFAULT public.numbers n: It depends on SCHEMA old", ".*found 1 problem,",
+        self.assert_lines(report, "problem  POLICY public.numbers few: It depends on SCHEMA old", ".*found 1 problem,",
                           "note     VIEW public.twice: It is left out with TABLE public.cache", "note     FK CONSTRAINT public.visits",
                           "note     EXTENSION pgstattuple", "note     VIEW public.buffers", "note     SETTING log_lock_waits",
                           "note     MEMBERSHIP pruned_owner in pg_read_server_files")
-        self.step("start", *skip, "--skip", "DEFAULT public.numbers n")
+        self.step("start", *skip, "--skip", "POLICY public.numbers few")
         self.assertEqual(self.target("select relname from pg_class where relnamespace = 'public'::regnamespace and relkind in ('r', 'S') order by 1"),
                          [("numbers",), ("visits",)])
         self.assertEqual(self.target("select has_table_privilege('public', 'visits', 'select')"), [(True,)])
@@ -287,7 +287,8 @@ class Version13(Source):
         migration = Migration(self.server, self.cluster, "returning_db")
         execute(migration.source, "create table t (id serial primary key, g int generated always as (id + 1) stored); insert into t default values")
         migration.run("start")
-        migration.run("cutover", "--replicate-back")
+        # This version's libpq does not match the IP addresses in a certificate.
+        migration.run("cutover", "--replicate-back", "--target-for-source", f"sslmode=verify-ca sslrootcert={migration.authority}")
         execute(migration.target, "insert into t default values")
         migration.run("status")
         migration.run("abort", "--keep", "postgresql")

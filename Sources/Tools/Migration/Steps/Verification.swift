@@ -88,7 +88,7 @@ struct Verification {
         remedies.append("Copy a table again with `fscluster migrate start --copy-again schema.table`.")
       } else if isReplicating {
         remedies.append(
-          "Write the rows again in FileStore, or correct them in PostgreSQL with the table's fence disabled.")
+          "Correct the rows in PostgreSQL, in a transaction that briefly disables the trigger \(WriteFence.trigger).")
       } else {
         remedies.append("PostgreSQL does not follow FileStore, so any write since the cutover is a difference.")
       }
