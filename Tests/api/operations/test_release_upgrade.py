@@ -4,7 +4,10 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import pathlib
 import random
+import struct
+import tempfile
 import threading
 import time
 import unittest
@@ -14,20 +17,63 @@ from psycopg import errors
 
 import marks
 import postgres
-from client import CUTS, NODES, retrying
+from client import A, CUTS, NODES, retrying
 from test_upgrade import OLD, Case, Transfers
 
 SCHEMA = """
     create table orders (id int primary key, tenant text not null, label text);
     create index on orders (label);
-    create table total (orders int); insert into total values (0);
-    create role clerk; grant select on orders to clerk"""
+    create table total (orders int, id int primary key); insert into total values (0, 1);
+    create role clerk; grant select on orders to clerk;
+    create table sessions (id int primary key, until timestamptz); insert into sessions values (1, '2000-01-01'), (2, null);
+    create table notes (id int primary key, doc jsonb, span interval, path text, tags int[]);
+    insert into notes values (1, '{"a": 1}', '1 day', 'a.b', '{3,1}');
+    create table tenants (id int primary key) partition by list (id);
+    create table tenant partition of tenants for values in (1); insert into tenants values (1);
+    create publication everything for all tables"""
 CONTENTS = "select array(select id from orders order by id), orders from total"
-# Each of these needs cluster version 3.
-GATED = (
-    "create view first_order as select id from orders where (id, tenant) = (select 0, 'clerk'::text)",
-    "create function first_lsn() returns pg_lsn return pg_lsn('0/1')",
-    "select pg_create_logical_replication_slot('json', 'wal2json', true)",
+EXTENSION = {"shop.control": "default_version = 1", "shop--1.sql": "create view note_count as select count(*) from notes"}
+# The features that need cluster version 3: a transaction that uses one, and a condition that it makes true in the old tables.
+GATED = {
+    "create view first_order as select id from orders where (id, tenant) = (select 0, 'clerk'::text)": "(table first_order) = 0",
+    "create function first_lsn() returns pg_lsn return pg_lsn('0/1')": "first_lsn() = '0/1'",
+    "alter table sessions set (expiry_column = 'until')": "array(select id from sessions) = '{2}'",
+    "alter table sessions add token uuid default uuidv7()": "(select uuid_extract_version(token) from sessions where id = 2) = 7",
+    "alter table sessions add writer xid8 default '7'": "(select writer from sessions where id = 2) = '7'::xid8",
+    "alter table sessions set (partition = 'hash')": "exists (select from sessions where id = 2)",
+    "alter table tenants set (colocation = 'apart')":
+        "(table tenants) = 1 and (select colocation_group from fs_table_sharding where table_name = 'tenant') like '%apart%'",
+    "set local filestore.shard_by = 'schema'; create schema own; create table own.copied as table tenants":
+        "(select shard_by from fs_table_sharding where table_name = 'copied') = 'schema' and (table own.copied) = 1",
+    "alter table notes set (replicas = 3)": "(select 'replicas=3' = any(reloptions) from pg_class where relname = 'notes')",
+    "update notes set span = 'infinity', doc = doc || '{\"b\": 2}'": "(select not isfinite(span) and doc ?& '{a,b}' from notes)",
+    "create view fields as select a from notes, json_table(doc, '$' columns (a int))": "(table fields) = 1",
+    "create statistics together on id, path from notes; analyze notes": "exists (select from pg_statistic_ext)",
+    "create extension ltree; alter table sessions add path ltree default 'a'": "(select path::ltree <@ 'a' from notes)",
+    "create extension intarray": "(select sort(tags) from notes) = '{1,3}'",
+    "create extension vector; alter table sessions add embedding vector(2) default '[3,4]'":
+        "(select embedding <-> '[0,0]' from sessions where id = 2) = 5",
+    "create extension shop": "(table note_count) = 1",
+    "create table memos () inherits (notes); insert into memos (id) values (2)": "(select count(*) from notes) = 2",
+    "grant maintain on orders to clerk": "has_table_privilege('clerk', 'orders', 'maintain')",
+    "create role junior; grant clerk to junior with set false": "not pg_has_role('junior', 'clerk', 'set')",
+    "alter database filestore replicas 3": "true",
+    "alter database filestore connection limit 500": "(select datconnlimit from pg_database where datname = 'filestore') = 500",
+    "alter database filestore set transaction_timeout = '1h'": "current_setting('transaction_timeout') = '1h'",
+    "alter database filestore set temp_file_limit = '1GB'": "current_setting('temp_file_limit') = '1GB'",
+    "alter database filestore set filestore.postgres_version = 17": "current_setting('server_version') like '17%'",
+    "select pg_current_snapshot()": "pg_snapshot_xmin(pg_current_snapshot()) is not null",
+    "select pg_create_logical_replication_slot('text', 'test_decoding')": "exists (select from pg_replication_slots where slot_name = 'text')",
+    "select pg_create_logical_replication_slot('json', 'wal2json')": "exists (select from pg_replication_slots where slot_name = 'json')",
+    "select pg_logical_emit_message(true, 'shop', 'hello')":
+        "exists (select from pg_logical_slot_peek_changes('text', null, null) where data like '%hello')",
+}
+# The same for the row API, which rejects them with `not-supported`. They leave the accounts as they are.
+GATED_CALLS = (
+    ("POST", "/v1/batch", {"operations": [{"op": "increment", "table": "accounts", "key": A, "by": {"v": 0}}]}),
+    ("DELETE", "/v1/tables/accounts/rows?end=0"),
+    ("POST", "/v1/leases", {"ttl": "1h"}),
+    ("PUT", "/v1/settings/dead-after", {"value": "10m"}),
 )
 # These are added to the old tables after the upgrade.
 FEATURES = (
@@ -89,7 +135,7 @@ class Orders:
 
 
 class Mirror:
-    """A copy of two tables that follows a subscription. Each change must start from the row that the previous one has left."""
+    """A copy of two tables that follows a bookmark, under its name of release 1.1. Each change must start from the row that the previous one has left."""
 
     def __init__(self, client):
         self.client, self.tables = client, {"accounts": {}, "orders": {}}
@@ -106,44 +152,87 @@ class Mirror:
         retrying(self.client.call, "PATCH", "/v1/subscriptions/mirror", {"cursor": lines[-1]["resolved"]})
 
 
+class SlotConsumer:
+    """Reads a slot through `pgoutput`, and records the keys that were inserted into each table, in their order."""
+
+    def __init__(self, cluster, name):
+        self.cluster, self.name = cluster, name
+        self.inserted, self._tables = {"accounts": [], "orders": []}, {}
+        self._execute(1, "select pg_create_logical_replication_slot(%s, 'pgoutput')")
+
+    def _execute(self, node, statement, *parameters):
+        """Repeats the statement while leaders move after a restart."""
+        end = time.monotonic() + 120
+        while True:
+            try:
+                with postgres.connect(self.cluster, node) as session:
+                    return session.execute(statement, [self.name, *parameters]).fetchall()
+            except psycopg.OperationalError as error:
+                if not (error.sqlstate or "08").startswith(("08", "40", "57", "55006")) or time.monotonic() > end:
+                    raise
+                time.sleep(0.05)
+
+    def peek(self, node):
+        """Returns the LSN and the bytes of each message that has not been confirmed."""
+        return self._execute(node, """select lsn::text, data
+            from pg_logical_slot_peek_binary_changes(%s, null, null, 'proto_version', '1', 'publication_names', 'everything')""")
+
+    def catch_up(self, node):
+        messages = self.peek(node)
+        for _, message in messages:
+            if message.startswith(b"R"):
+                self._tables[message[1:5]] = message[5:].split(b"\0")[1].decode()
+            elif message.startswith(b"I") and (table := self._tables[message[1:5]]) in self.inserted:
+                # The first column follows the table, the kind of tuple, the number of columns and its own format.
+                [length] = struct.unpack_from(">i", message, 9)
+                self.inserted[table].append(int(message[13:13 + length]))
+        if messages:
+            self._execute(node, "select pg_replication_slot_advance(%s, %s::pg_lsn)", messages[-1][0])
+
+
 @marks.full
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
 class WholeUpgradeFromPreviousRelease(Case):
-    def test_a_cluster_with_a_standby_a_backup_and_a_subscription_is_upgraded_under_load(self):
+    def test_a_cluster_with_a_standby_a_backup_a_slot_and_a_bookmark_is_upgraded_under_load(self):
         with self.previous_release():
             east, west = self.site(), self.site()
             accounts = east.create("accounts", CUTS)
             self.execute(east, 1, SCHEMA)
             token = self.command(east, "dc", "token").strip()
             self.command(west, "dc", "link", "--primary", f"127.0.0.1:{east.cluster.ports[0]}", "--token", token)
-        mirror = Mirror(east.client)
+        mirror, consumer, unread = Mirror(east.client), SlotConsumer(east.cluster, "read"), SlotConsumer(east.cluster, "unread")
+        extensions = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, text in EXTENSION.items():
+            (extensions / name).write_text(text)
+        settings = {2: OLD, 3: {"FILESTORED_EXTENSION_DIRECTORY": str(extensions)}}
         old_backup, chain = (f"{east.cluster.directory}/{name}" for name in ("old-backup", "chain"))
 
         with Transfers(accounts) as transfers, Orders(east.cluster).running() as orders:
             def work(node=1):
-                """Waits for new writes, and until the subscription and the standby have them."""
+                """Waits for new writes, and until the bookmark, the slot and the standby have them."""
                 transfers.advance()
                 orders.advance()
                 mirror.catch_up(node)
+                consumer.catch_up(node)
                 self.wait_for_standby(west, orders.count)
 
             def restart_all(newest_version):
                 for node in NODES:
                     for site in (west, east):
-                        self.restart(site, OLD, node)
+                        self.restart(site, settings[newest_version], node)
                     work(node)
                 for site in (west, east):
                     self.assertEqual([node["newest_supported_version"] for node in self.status(site)["nodes"]], [newest_version] * 3)
                 self.command(east, "backup", "create", chain, "--incremental")
 
             work()
+            old_messages = unread.peek(1)
             with self.previous_release():
                 counts_at_backup = (orders.count, len(transfers.receipts))
                 for place in (old_backup, chain):
                     self.command(east, "backup", "create", place, "--incremental")
             restart_all(newest_version=3)
-            for feature in GATED:
-                self.assertRaises(errors.ObjectNotInPrerequisiteState, self.execute, east, 1, feature)
+            self.assert_features_are_rejected(east)
             with self.previous_release():
                 restart_all(newest_version=2)
             restart_all(newest_version=3)
@@ -155,6 +244,10 @@ class WholeUpgradeFromPreviousRelease(Case):
         self.assertEqual({key: row["v"] for key, row in mirror.tables["accounts"].items()}, transfers.rows)
         self.assertEqual(sorted(mirror.tables["orders"]), list(range(orders.count)))
         self.assertEqual(self.contents(east), (orders.count, transfers.rows))
+        self.assertEqual(unread.peek(3)[:len(old_messages)], old_messages, "the messages of release 1.1 keep their LSNs")
+        for slot in (consumer, unread):
+            slot.catch_up(2)
+            self.assertEqual(slot.inserted, {"accounts": list(transfers.rows), "orders": list(range(orders.count))})
 
         self.use_new_features(east, orders.count)
         west.cluster.wait(lambda: self.contents(west) == (orders.count, transfers.rows), "the standby has all rows", 120)
@@ -188,16 +281,30 @@ class WholeUpgradeFromPreviousRelease(Case):
         self.command(site, "restore", backups)
         return self.contents(site)
 
+    def assert_features_are_rejected(self, site):
+        for feature in GATED:
+            with self.subTest(feature):
+                self.assertRaisesRegex(errors.ObjectNotInPrerequisiteState, "cluster version 3", self.execute, site, 1, feature)
+        for call in GATED_CALLS:
+            with self.subTest(call):
+                self.assertRegex(self.rejection(site, *call), "^not-supported: .*cluster version 3")
+
     def use_new_features(self, site, count):
         """Uses orders 0 and 1, which release 1.1.0 has written."""
-        for feature in GATED + FEATURES:
+        for feature, condition in GATED.items():
+            with self.subTest(feature):
+                self.execute(site, 1, feature)
+                # Only the expiry of rows takes effect later.
+                site.cluster.wait(lambda: self.execute(site, 2, f"select {condition}") == [(True,)], condition, 120)
+        for call in GATED_CALLS:
+            retrying(site.client.call, *call)
+        for feature in FEATURES:
             self.execute(site, 1, feature)
         with postgres.connect(site.cluster, 2) as session:
             def value(statement):
                 return session.execute(statement).fetchone()[0]
 
             self.assertEqual([value(f'select label from orders order by label collate "{name}" limit 1') for name in ("C", "en-x-icu")], ["B", "a"])
-            self.assertEqual(value("select id || ' ' || first_lsn()::text from first_order"), "0 0/1")
             self.assertRaises(errors.ExclusionViolation, session.execute, "update orders set tenant = 'clerk' where id = 1")
             with session.transaction(force_rollback=True):
                 self.assertEqual(value("update history set id = -1 where id = 1 returning tableoid::regclass::text"), "archive")
