@@ -52,6 +52,17 @@ import Testing
     #expect(Array(table.encoded()[13..<22]) == [0x0A, 1, 0, 0, 0, 3, 0, 0, 0])
   }
 
+  @Test func aTableOutsideItsDatabaseHasItsGoldenBytes() {
+    var table = KeyValueTable.description(name: "t", group: "g")
+    let plain = table.encoded()
+    table.database = "d"
+    // The flags follow the name and two counters. The database follows the shards, the replicas and the colocation.
+    var golden = plain
+    golden[13] |= 4
+    golden.insert(contentsOf: [1, 0x64], at: 28)
+    #expect(table.encoded() == golden)
+  }
+
   @Test func rulesHaveTheirGoldenBytes() {
     var writer = CommandWriter()
     writer.replicaRule(ReplicaRuleCommand(.database("a"), count: 5))

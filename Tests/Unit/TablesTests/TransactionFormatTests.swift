@@ -185,6 +185,43 @@ import Testing
       "6400000000000000", Golden.seven)
   }
 
+  @Test func fencesHaveTheirGoldenBytes() throws {
+    let fences: [(TableFence, String)] = [
+      (TableFence(level: .writes, raisedAt: seven, cachedAt: nil), "01\(Golden.seven)"),
+      (TableFence(level: .all, raisedAt: seven, cachedAt: nil), "02\(Golden.seven)"),
+      (TableFence(level: .open, raisedAt: .zero, cachedAt: seven), "00\(Golden.zero)\(Golden.seven)"),
+    ]
+    for (fence, golden) in fences {
+      var writer = ByteWriter()
+      fence.encode(into: &writer)
+      #expect(hex(writer.bytes) == golden)
+      let decoded = try decode(writer.bytes) { (reader) throws(DecodeError) in try TableFence(from: &reader) }
+      #expect(decoded == fence)
+    }
+
+    func expectPassing(_ action: ShardRequest.Action, _ golden: String...) throws {
+      let request = ShardRequest(id, action.passingFences(of: [TableID(100)]))
+      var writer = ByteWriter()
+      request.encode(into: &writer)
+      try check(request, writer.bytes, [Golden.id, "00", "c801"] + golden) {
+        (reader) throws(DecodeError) in try ShardRequest(from: &reader)
+      }
+    }
+    let write = RowWrite(key: a, version: seven, row: nil, generation: 4)
+    try expectPassing(.commit([write], []), "08", "01", Golden.a, Golden.seven, "00", "04000000", "80", "00")
+    var run = SortedRun()
+    withBytes(b, []) { run.append(.delete, key: $0, row: $1) }
+    try expectPassing(
+      .stage(RunRequest(run, generation: 4, attempt: 1, anchor: b)), "66", "04000000", "01000080", Golden.b, "0d",
+      "00060000000000200000006462")
+  }
+
+  @Test func returnedValuesHaveTheirGoldenBytes() throws {
+    let reply = CommandResult.returned([.created(seven)], ReturnedValues([[0x37], []]))
+    let golden: [String] = ["017c", "01", "01", Golden.seven, "02", "0137", "00"]
+    try check(reply, reply.encoded(), golden) { (reader) throws(DecodeError) in try CommandResult(from: &reader) }
+  }
+
   @Test func shardResponsesHaveTheirGoldenBytes() throws {
     func expect(_ response: ShardResponse, _ golden: String...) throws {
       var writer = ByteWriter()
