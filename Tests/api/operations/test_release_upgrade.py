@@ -57,7 +57,7 @@ GATED = {
     "create table memos () inherits (notes); insert into memos (id) values (2)": "(select count(*) from notes) = 2",
     "grant maintain on orders to clerk": "has_table_privilege('clerk', 'orders', 'maintain')",
     "create role junior; grant clerk to junior with set false": "not pg_has_role('junior', 'clerk', 'set')",
-    "alter database filestore replicas 3": "true",
+    "alter database filestore replicas 5": "(select replicas from fs_table_sharding where table_name = 'orders') = 5",
     "alter database filestore connection limit 500": "(select datconnlimit from pg_database where datname = 'filestore') = 500",
     "alter database filestore set transaction_timeout = '1h'": "current_setting('transaction_timeout') = '1h'",
     "alter database filestore set temp_file_limit = '1GB'": "current_setting('temp_file_limit') = '1GB'",

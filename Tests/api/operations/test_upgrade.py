@@ -368,7 +368,8 @@ class UpgradeFromPreviousRelease(Case):
                 holder.execute("reset lock_timeout; begin; insert into c values (1); delete from p where id = 2")
                 waiter.execute("set lock_timeout = '500ms'")
                 for statement in ("delete from p where id = 1", "insert into c values (2)"):
-                    self.assertRaises(psycopg.errors.LockNotAvailable, waiter.execute, statement)
+                    with self.subTest(statement, holder="new" if holder is new else "old"):
+                        self.assertRaises(psycopg.errors.LockNotAvailable, waiter.execute, statement)
                 holder.execute("rollback")
 
     def test_a_link_works_in_both_directions_between_the_releases(self):
