@@ -45,7 +45,7 @@ GATED = {
         "(table tenants) = 1 and (select colocation_group from fs_table_sharding where table_name = 'tenant') like '%apart%'",
     "set local filestore.shard_by = 'schema'; create schema own; create table own.copied as table tenants":
         "(select shard_by from fs_table_sharding where table_name = 'copied') = 'schema' and (table own.copied) = 1",
-    "alter table notes set (replicas = 3)": "(select 'replicas=3' = any(reloptions) from pg_class where relname = 'notes')",
+    "alter table notes set (replicas = 3)": "(select own_replicas from fs_table_sharding where table_name = 'notes') = 3",
     "update notes set span = 'infinity', doc = doc || '{\"b\": 2}'": "(select not isfinite(span) and doc ?& '{a,b}' from notes)",
     "create view fields as select a from notes, json_table(doc, '$' columns (a int))": "(table fields) = 1",
     "create statistics together on id, path from notes; analyze notes": "exists (select from pg_statistic_ext)",
