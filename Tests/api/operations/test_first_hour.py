@@ -62,8 +62,8 @@ class DevelopmentMode(Case):
         self.shell(psql.replace("sslmode=require", "sslmode=disable"), code=2)
         loaded = printed("Shell", text)
         self.assertEqual(self.shell(f"{loaded}; psql -Atc 'table t'"), "42\n")
-        nodes = self.shell(f'{loaded}; curl -sS --cacert "$FS_CA" --user "admin:$FS_PASSWORD" "$FS_ENDPOINTS/v1/nodes"')
-        self.assertIn('"zone":"desk"', nodes)
+        settings = self.shell(f'{loaded}; curl -sS --cacert "$FS_CA" --user "admin:$FS_PASSWORD" "$FS_ENDPOINTS/v1/diagnostics?details=true"')
+        self.assertIn("desk", settings)
         for name in ("env", "dev-password"):
             self.assertEqual((self.place / "it's mine" / name).stat().st_mode & 0o777, 0o600)
         self.assertIn(f"already running, with pid {node.pid}", self.shell(f'{FILESTORED} --dev --data "it\'s mine"', code=2))

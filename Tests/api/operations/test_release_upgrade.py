@@ -53,6 +53,8 @@ GATED = {
     "create extension intarray": "(select sort(tags) from notes) = '{1,3}'",
     "create extension vector; alter table sessions add embedding vector(2) default '[3,4]'":
         "(select embedding <-> '[0,0]' from sessions where id = 2) = 5",
+    "create extension if not exists vector; create index nearest on sessions using hnsw (embedding vector_l2_ops)":
+        "(select id from sessions order by embedding <-> '[3,3]' limit 1) = 2",
     "create extension shop": "(table note_count) = 1",
     "create table memos () inherits (notes); insert into memos (id) values (2)": "(select count(*) from notes) = 2",
     "grant maintain on orders to clerk": "has_table_privilege('clerk', 'orders', 'maintain')",
