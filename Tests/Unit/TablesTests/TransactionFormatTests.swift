@@ -1,5 +1,6 @@
 import FSEncoding
 import FSPrimitives
+import FSVectors
 import Testing
 
 @testable import FSSchema
@@ -214,6 +215,27 @@ import Testing
     try expectPassing(
       .stage(RunRequest(run, generation: 4, attempt: 1, anchor: b)), "66", "04000000", "01000080", Golden.b, "0d",
       "00060000000000200000006462")
+  }
+
+  @Test func programsForEmbeddingsHaveTheirGoldenBytes() throws {
+    let opcodes: [ScanProgram.Opcode] = [
+      .euclidean, .negativeInnerProduct, .cosine, .taxicab, .hamming, .jaccard, .innerProduct, .squaredEuclidean,
+      .hasBoundWithin,
+    ]
+    #expect(hex(opcodes.map { $0.rawValue }) == "131415161718191a1b")
+
+    // The Hamming distance from 64 bits, between 1 and 2.
+    let query = CodeQuery(bytes: [Metric.hamming.rawValue, 5, 0, 0, 0, 0, 0, 0, 0])
+    let program = ScanProgram(selectingCodesOf: query, within: 1...2)
+    var writer = ByteWriter()
+    ShardRequest(id, .evaluate(KeyRange(lower: a, upper: b), program, limit: 5, at: seven)).encode(into: &writer)
+    let golden: [String] = [
+      Golden.id, "00", "c801", "0d", Golden.a, Golden.b, "00",
+      "03", "0101000400",  // source, column
+      "01", "06", "01", "11", "0000803f", "00000040", "04", "0500000000000000",  // constant
+      "02", "1b0001", "0f0202", "00", "05", Golden.seven,
+    ]
+    #expect(hex(writer.bytes) == golden.joined())
   }
 
   @Test func returnedValuesHaveTheirGoldenBytes() throws {
