@@ -29,7 +29,7 @@ final class RankedKeys: KeySource {
 
   private static var portionRowsMin: Int { 16 }
   /// A second pass costs far more than candidates that are never read.
-  private static var firstCandidatesMin: Int { 512 }
+  private static var firstCandidatesMin: Int { 256 }
 
   init(_ scan: Scan, _ ranking: Access.Ranking, _ compiler: ExpressionCompiler) throws {
     guard let used = scan.access.index else { preconditionFailure("an index provides the ranking") }
@@ -70,7 +70,7 @@ final class RankedKeys: KeySource {
     guard let query = ranking.format.query(value, confidence: effort.confidence, environment) else { return nil }
     rowsMin = effort.rowsMin
     let expected = Access.Ranking.rowsRead(toFind: Double(count) / ranking.selectivity) * effort.weight
-    let candidates = max(Self.firstCandidatesMin, Int(min(2 * expected, 1e6)), rowsMin)
+    let candidates = max(Self.firstCandidatesMin, Int(min(3 * expected, 1e6)), rowsMin)
     search = CodeSearch(
       in: try index.resolve(environment), for: query, candidates: candidates, usesPrograms: context.usesKernels,
       environment)
