@@ -175,9 +175,10 @@ class SlotConsumer:
                 time.sleep(0.05)
 
     def peek(self, node):
-        """Returns the LSN and the bytes of each message that has not been confirmed."""
-        return self._execute(node, """select lsn::text, data
+        """Returns the LSN and the bytes of each unconfirmed message, without those of a begin or a commit, whose time is an estimate."""
+        rows = self._execute(node, """select lsn::text, data
             from pg_logical_slot_peek_binary_changes(%s, null, null, 'proto_version', '1', 'publication_names', 'everything')""")
+        return [(lsn, data[:1] if data.startswith((b"B", b"C")) else data) for lsn, data in rows]
 
     def catch_up(self, node):
         messages = self.peek(node)
