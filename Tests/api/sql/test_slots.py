@@ -292,6 +292,11 @@ class Retention(Case):
         self.assertGreater(create(self.a), announced)
         self.assert_decodes(("insert into t values (-1)", "I t -1,"))
 
+
+@marks.full
+class Monitoring(Case):
+    SETTINGS = Retention.SETTINGS
+
     def test_the_lag_is_in_bytes(self):
         sizes = "array[lag_bytes, safe_wal_size] from fs_replication_slots"
         self.assertLess(value(self.b, sizes)[0], 20_000)
