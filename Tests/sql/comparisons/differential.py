@@ -96,6 +96,16 @@ def show(result, other):
     return f"{result.names} {result.types} {len(result.rows)} rows {rows[:3]}"[:400]
 
 
+def statements(generator, count, succeeded):
+    """Yields `count` random statements with their forms, and then further ones of each form that chance has kept out of `succeeded`."""
+    for _ in range(count):
+        yield generator.statement()
+    for form in sorted(generator.forms) * 10:
+        if form not in succeeded:
+            generator.aliases = []
+            yield form, generator.forms[form]()
+
+
 def compare(server, reference, seed, count, extra_variants=(), kernels=False, newer=False):
     """Runs `count` statements. Prints the problems, and returns them.
 
@@ -117,8 +127,7 @@ def compare(server, reference, seed, count, extra_variants=(), kernels=False, ne
     for connection in postgres, variants["plain"]:
         connection.require("create extension hstore")
     counts, forms, types, problems = collections.Counter(), set(), set(), []
-    for number in range(count):
-        form, statement = generator.statement()
+    for number, (form, statement) in enumerate(statements(generator, count, forms)):
         # A NaN's binary form depends on the instruction that produced it.
         binary = number % 4 == 0 and "NaN" not in statement and "float" not in statement and "Infinity" not in statement
         theirs = outcome(postgres, form, statement, binary)
