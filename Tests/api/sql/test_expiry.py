@@ -99,7 +99,7 @@ class Definitions(Case):
                              (indexes, [options]), statement)
 
     def test_a_dump_for_postgresql_has_only_the_index(self):
-        self.sql.execute(f"create table dumped {COLUMNS} with (expiry_column = ends, fillfactor = 50, partition = hash)")
+        self.sql.execute(f"create table dumped {COLUMNS} with (expiry_column = ends, fillfactor = 50, partition = hash, shards = 2)")
         # The node must not serve a dump from the rows that it has cached for the previous one.
         for setting, has_expiry, has_sharding in (("expiry=on", True, False), ("expiry=off", False, False), ("sharding=on", True, True)):
             dump = postgres.run(self.cluster, "pg_dump", "-t", "dumped", f"dbname=filestore options='-c filestore.dump_{setting}'")
