@@ -6,6 +6,9 @@ import itertools
 import json
 import os
 import pathlib
+import select
+import socket
+import socketserver
 import subprocess
 import threading
 import unittest
@@ -23,6 +26,28 @@ ROUNDS = 6
 STEPS = ("created", "paid", "message", "shipped")
 
 
+class LoadBalancer(socketserver.ThreadingTCPServer):
+    """Passes each connection to the first node that accepts it. Debezium takes only one host."""
+
+    daemon_threads = True
+
+    def __init__(self, host, ports):
+        super().__init__((host, 0), None)
+        self.nodes = [(host, port) for port in ports]
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, client, _):
+        for address in self.nodes:
+            with contextlib.suppress(OSError), socket.create_connection(address) as node:
+                return self.forward(client, node)
+
+    @staticmethod
+    def forward(client, node):
+        with contextlib.suppress(OSError):
+            while data := (source := select.select([client, node], [], [])[0][0]).recv(1 << 16):
+                (node if source is client else client).sendall(data)
+
+
 @unittest.skipUnless(os.environ.get("FS_LONG"), "Debezium runs only with --long")
 class Outbox(unittest.TestCase):
     def setUp(self):
@@ -31,6 +56,8 @@ class Outbox(unittest.TestCase):
         self.cluster = self.database.cluster
         self.source = psycopg.conninfo.make_conninfo(**postgres.settings(
             self.cluster, host=",".join([self.cluster.host] * 3), port=",".join(map(str, self.cluster.ports[:3])), connect_timeout=10))
+        self.balancer = self.enterContext(LoadBalancer(self.cluster.host, self.cluster.ports[:3]))
+        self.addCleanup(self.balancer.shutdown)
         self.directory = pathlib.Path(self.cluster.directory)
         self.threads = self.enterContext(concurrent.futures.ThreadPoolExecutor())
         self.stop_writing = threading.Event()
@@ -38,11 +65,9 @@ class Outbox(unittest.TestCase):
         self.numbers, self.acknowledged, self.writers = itertools.count(), [], []
 
     def start_debezium(self):
-        *others, last = (f"{self.cluster.host}:{port}" for port in self.cluster.ports[:3])
         properties = {
             "name": "outbox", "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "topic.prefix": "shop",
-            # The connector appends the port to the list of hosts.
-            "database.hostname": ",".join([*others, self.cluster.host]), "database.port": last.rpartition(":")[2],
+            "database.hostname": self.cluster.host, "database.port": self.balancer.server_address[1],
             "database.user": "admin", "database.password": self.cluster.token, "database.dbname": "filestore", "database.sslmode": "require",
             "plugin.name": "pgoutput", "table.include.list": "public.outbox", "snapshot.mode": "no_data",
             "offset.storage": "org.apache.kafka.connect.storage.FileOffsetBackingStore",
@@ -67,7 +92,8 @@ class Outbox(unittest.TestCase):
             for writer in self.writers:
                 if writer.done():
                     writer.result()
-            self.assertIsNone(self.debezium.poll(), (self.directory / "debezium.log").read_text()[-6000:])
+            if self.debezium.poll() is not None:
+                raise RuntimeError(f"Debezium has ended:\n{(self.directory / 'debezium.log').read_text()[-6000:]}")
             return condition()
 
         self.cluster.wait(check, what, seconds=300, pause=0.5)
@@ -106,7 +132,7 @@ class Outbox(unittest.TestCase):
             create table outbox (id uuid primary key, aggregatetype text, aggregateid text, type text, payload text) with (colocation = 'outbox')""")
         self.start_debezium()
         self.wait(lambda: sql.require("select from pg_stat_replication where state = 'streaming'").rows, "the stream")
-        self.assertNotIn(" ERROR ", (self.directory / "debezium.log").read_text())
+        self.assertNotIn("[ERROR]", (self.directory / "debezium.log").read_text())
         self.writers = [self.threads.submit(self.write) for _ in range(2)]
         self.wait_for_new_events()
         for number in range(ROUNDS):
