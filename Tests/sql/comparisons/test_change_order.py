@@ -235,6 +235,14 @@ class Recording(Case):
         self.assertEqual(events(self.c, "pgoutput"), [r"M (0, 'é', b'\x00\xff')", "B", r"M (1, 'é', b'\x00\xff')", "C", "M (0, 'kept', b'')"])
         self.assertEqual(self.read(), [])
 
+    def test_a_message_is_not_repeated_after_a_change_of_a_partition(self):
+        self.a.require("create table r (k int, at pg_lsn) partition by list (k); create table t partition of r default; create publication p")
+        self.create_slot(self.a)
+        self.a.require("begin; truncate t")
+        insert = "insert into r select k, pg_logical_emit_message(true, 'outbox', 'once') from generate_series(1, 1) k"
+        self.while_waiting(lambda: self.b.require(insert), "commit")
+        self.assertEqual(self.read(), [["M (1, 'outbox', b'once')"]])
+
     def test_the_row_api(self):
         self.a = self.connect(postgres.connection_string(self.cluster))
         self.c = self.a

@@ -58,6 +58,7 @@ package struct RecordedChanges {
     }
     if try transaction.existingCatalogTable() == nil { try node.requireCatalog(of: transaction.database) }
     statement.noteValue(bytes: message.content.count)
+    statement.hasEmittedMessage = true
     guard !message.isTransactional else {
       return try recorder.add(other: .message(message), statement)
     }

@@ -54,6 +54,8 @@ package final class StatementContext {
   private(set) var freesSpace = false
   /// See `ExecutionEnvironment.locksLater`.
   package internal(set) var locksLater = false
+  /// Whether the statement has called `pg_logical_emit_message`. Running it again would repeat the message.
+  var hasEmittedMessage = false
   /// While this is the action of a foreign key: the statement that has caused it.
   var cause: StatementContext?
   /// While foreign keys are handled: the AFTER triggers of the statement and of the actions.
@@ -75,6 +77,7 @@ package final class StatementContext {
     counters = StatementCounters()
     if tablesInUse != nil { tablesInUse = nil }
     locksLater = false
+    hasEmittedMessage = false
     routineAccess = enclosing.routineAccess
     readMode = enclosing.readMode
     actingOwner = enclosing.actingOwner
@@ -327,7 +330,9 @@ extension StatementContext: ExecutionEnvironment {
     let transaction = session.transaction
     // The partitioned table is locked first. If that is still pending, the statement has had no effect.
     try transaction.checkPreconditions()
-    do { try transaction.lock(partition: partition, mode) } catch is StaleCatalog where !isRestartable || cause != nil {
+    do { try transaction.lock(partition: partition, mode) } catch is StaleCatalog
+      where !isRestartable || hasOtherEffects
+    {
       throw SQLError.concurrentSchemaChange
     }
   }
@@ -335,11 +340,15 @@ extension StatementContext: ExecutionEnvironment {
   package func lock(partitions: [TableDescriptor], _ mode: LockMode, isRestartable: Bool) throws {
     let transaction = session.transaction
     try transaction.checkPreconditions()
-    do { try transaction.lock(partitions: partitions, mode) } catch is StaleCatalog where !isRestartable || cause != nil
+    do { try transaction.lock(partitions: partitions, mode) } catch is StaleCatalog
+      where !isRestartable || hasOtherEffects
     {
       throw SQLError.concurrentSchemaChange
     }
   }
+
+  /// Whether something that the executor does not know of keeps the statement from starting again.
+  private var hasOtherEffects: Bool { cause != nil || hasEmittedMessage }
 
   package func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows {
     let checks = session.transaction.foreignKeys
