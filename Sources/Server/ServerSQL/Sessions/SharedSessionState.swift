@@ -26,8 +26,8 @@ package final class SharedSessionState: SQLProvider {
   let traps: TrapLedger
   /// Nil unless the setting `faults` is on.
   let trapInjector: TrapInjector?
-  /// The size of the result caches of all lanes together, in bytes.
   let codeCache: CodeCache
+  /// The size of the result caches of all lanes together, in bytes.
   let resultCacheBytes: Int
   /// Likewise for the plan caches.
   let planCacheBytes: Int
