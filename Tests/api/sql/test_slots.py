@@ -146,7 +146,7 @@ class Slots(Case):
             ("alter type mood rename value 'sad' to 'glad'; alter table t drop v; alter table t rename to u",),
             ("alter table u alter id type int; insert into u values (2)", "T u", "I u 1,glad", "I u 2,glad"),
             ("create table w as select 1; create materialized view m as select 1", "I w 1"),
-            ("insert into w values (2); truncate u, w; alter table u alter id type bigint; insert into w values (3)", "T u", "I w 2", "T w", "I w 3"),
+            ("insert into w values (2); truncate u, w; alter table u alter id type bigint; insert into w values (3)", "I w 2", "T u w", "I w 3"),
             ("drop table u, w",))
 
     def test_textual_plugins_need_no_publication(self):
