@@ -126,7 +126,9 @@ extension WriteBuffer {
   private func compare(_ buffer: WriteBuffer, with writes: [UInt8: [UInt8]?], in range: KeyRange, limit: Int) {
     var stored = (range.lower[0]..<range.upper[0]).filter { $0 % 3 == 0 }.map { KeyedRow(key: [$0], row: [255]) }
     if range.isDescending { stored.reverse() }
-    let expected = range.overlay(stored, with: writes.map { (key: [$0.key], row: $0.value) })
+    // A scan sees a note as a deletion.
+    let visible = writes.mapValues { (row: [UInt8]?) -> [UInt8]? in row?.first == ChangeNote.marker ? nil : row }
+    let expected = range.overlay(stored, with: visible.map { (key: [$0.key], row: $0.value) })
     let covered = expected.count > limit ? range.through(expected[limit - 1].key) : range
     let found = buffer.overlay(stored, in: range, limit: limit)
     let agrees = found.rows == Array(expected.prefix(limit)) && found.covered == covered
