@@ -91,7 +91,7 @@ final class MigratedDatabase {
       + (leftOut.isEmpty ? "" : " AND c.oid NOT IN (\(leftOut.map { "'\($0.oid)'" }.joined(separator: ", ")))")
   }
 
-  /// Limits `relations` to a selection. In the target, it also hides the tables that stand in for those that `source` leaves out.
+  /// Limits `relations` to a selection. In the target, it also hides the tables that replace those that `source` leaves out.
   func select(_ selection: Selection, like source: MigratedDatabase? = nil) throws {
     self.selection = selection
     leftOut = []

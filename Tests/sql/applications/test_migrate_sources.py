@@ -97,7 +97,7 @@ class Privileges(Source):
         self.step("abort")
         self.assertEqual(self.source("select 1 from pg_publication union all select 1 from pg_namespace where nspname ~ 'filestore'"), [])
 
-    def test_a_cutover_gives_up_on_a_writer_that_it_may_not_end(self):
+    def test_a_cutover_fails_if_it_may_not_end_a_writer(self):
         self.create("waiting", "create table items (k int primary key)")
         self.step("start")
         # This installs the fence, which would wait for the writer.

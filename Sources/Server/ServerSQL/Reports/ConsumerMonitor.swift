@@ -11,7 +11,7 @@ import FSTables
 /// Measures the replication slots, and finds the consumers of changes that cannot continue (Docs/Decisions/0241).
 ///
 /// It runs on the leader of the system shard and stores nothing. A loss follows from the consumer's position and from what the shards
-/// retain, so every leader finds it again until the consumer is dropped or has started anew.
+/// retain, so every leader finds it again until the consumer is dropped or has restarted.
 final class ConsumerMonitor {
   /// The raw values label the metric.
   private enum Kind: String, CaseIterable { case slot, backup, bookmark }
