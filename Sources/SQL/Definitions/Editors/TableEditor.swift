@@ -361,7 +361,6 @@ struct TableEditor {
     } else {
       try editor.createStorage(for: &table)
     }
-    for position in table.columns.indices { table.columns[position].missingValue = nil }
     try table.primaryKey?.refreshCollators()
     try createIndexStorage(of: &table)
   }
@@ -379,6 +378,8 @@ struct TableEditor {
     _ old: TableDescriptor, as table: inout TableDescriptor, values: (ids: [ColumnID], list: [Expression])? = nil
   ) throws {
     try replaceStorage(of: &table, retiring: old)
+    // A truncation must keep these values, because a slot decodes the transaction's earlier rows with its last descriptor.
+    for position in table.columns.indices { table.columns[position].missingValue = nil }
     try DefinitionWriter(editor.transaction).copying(old, to: table) {
       try editor.rebuilder.copy(old, to: table, values: values)
     }
