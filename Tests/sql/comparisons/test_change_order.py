@@ -235,6 +235,43 @@ class Recording(Case):
         self.assertEqual(events(self.c, "pgoutput"), [r"M (0, 'é', b'\x00\xff')", "B", r"M (1, 'é', b'\x00\xff')", "C", "M (0, 'kept', b'')"])
         self.assertEqual(self.read(), [])
 
+    def test_messages_can_be_revoked(self):
+        text, binary = (f"pg_logical_emit_message(boolean, text, {kind})" for kind in ("text", "bytea"))
+        self.a.require("create role reader; create role emitter")
+
+        def emit(role, content, transactional=True):
+            self.b.require(f"set role {role}")
+            return self.b.run(f"select pg_logical_emit_message({transactional}, 'p', {content})").state
+
+        self.assertIsNone(emit("reader", "'a'"))
+        self.b.require(f"revoke execute on function {text} from public")
+        self.assertIsNone(emit("reader", "'a'"), "only a superuser can revoke it")
+        self.a.require(f"""revoke execute on function {text}, pg_catalog.pg_logical_emit_message(bool, text, bytea, bool) from public;
+                           grant execute on function {text} to emitter""")
+        self.assertEqual([emit("reader", content, kind) for content in ("'a'", "'a'::bytea") for kind in (True, False)], ["42501"] * 4)
+        self.assertEqual([emit("emitter", "'a'"), emit("emitter", "'a'::bytea")], [None, "42501"])
+        self.assertEqual(
+            self.c.require(f"""select has_function_privilege('emitter', oid, 'execute'), proacl from pg_proc
+                               where oid in ('{text}'::regprocedure, '{binary}'::regprocedure) order by oid""").rows,
+            (("t", "{admin=X/admin,emitter=X/admin}"), ("f", "{admin=X/admin}")))
+        self.assertEqual(self.a.run("drop role emitter").state, "2BP01")
+        self.b.require("reset role")
+        self.a.require("drop owned by emitter; drop role emitter, reader")
+        self.assertEqual(self.a.run("revoke execute on function lower(text) from public").state, "0A000")
+
+    @marks.full
+    def test_the_messages_of_a_transaction_are_limited(self):
+        emit = "select pg_logical_emit_message(true, 'p', repeat('x', 1 << 23)) from generate_series(1, {})"
+        self.a.require("begin; savepoint s")
+        self.assertEqual(self.a.run(emit.format(128)).state, "54000")
+        self.a.require(f"rollback to s; {emit.format(2)}; rollback")
+
+    def test_a_row_gets_the_default_of_a_column_that_is_added_before_a_truncation(self):
+        self.a.require("create table t (k int primary key); create publication p for table t")
+        self.create_slot(self.a, "test_decoding")
+        self.b.require("insert into t values (1); alter table t add v int not null default 7; truncate t")
+        self.assertEqual(events(self.c, "test_decoding")[1], "table public.t: INSERT: k[integer]:1 v[integer]:7")
+
     def test_a_message_is_not_repeated_after_a_change_of_a_partition(self):
         self.a.require("create table r (k int, at pg_lsn) partition by list (k); create table t partition of r default; create publication p")
         self.create_slot(self.a)

@@ -163,7 +163,14 @@ struct GrantEditor {
       }
     case .routines(let list):
       let editor = RoutineEditor(SchemaEditor(session))
-      return try list.map(editor.find).map { ($0.oid, editor.securable($0)) }
+      return try list.map { name in
+        if let function = try editor.findRevocableBuiltIn(name) {
+          try session.require(.third, for: "A privilege on a built-in function")
+          return (nil, Securable(builtIn: function, in: session.transaction.database))
+        }
+        let routine = try editor.find(name)
+        return (routine.oid, editor.securable(routine))
+      }
     case .allRoutines(let kind, let schemas):
       let routines = try schemas.flatMap { try names.catalog.routines(in: schema($0).oid) }
       return routines.filter { $0.kind.isMeant(by: kind) }.map {

@@ -233,6 +233,16 @@ struct RoutineEditor {
       names.requirements(toCall: routine, in: editor.transaction.database).filter { $0.object.kind == .schema })
     return routine
   }
+
+  /// Returns nil unless the name and its parameters are those of one of `RevocableFunctions`.
+  func findRevocableBuiltIn(_ target: Syntax.RoutineName) throws -> PostgresFunction? {
+    guard RoutineKind.function.isMeant(by: target.kind), let parameters = target.parameters,
+      RevocableFunctions.all.contains(where: { $0.name == target.name.name }),
+      editor.names.routineSchemas(for: target.name).contains(SchemaDescriptor.system.oid)
+    else { return nil }
+    let types = try parameters.filter { $0.mode != .output }.map { try RoutineDeclaration(editor).resolve($0.type) }
+    return RevocableFunctions.find(target.name.name, parameters: types.map { $0.oid })
+  }
 }
 
 extension RoutineKind {

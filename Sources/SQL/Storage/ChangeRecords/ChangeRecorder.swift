@@ -15,6 +15,7 @@ package final class ChangeRecorder {
   package struct Mark {
     fileprivate var byteCount = 0
     fileprivate var recordCount = 0
+    fileprivate var messageBytes = 0
     /// Whether the net effects alone would give a consumer other changes, or another order.
     fileprivate var isNeeded = false
     /// The state key of a written row in key-value storage.
@@ -36,6 +37,8 @@ package final class ChangeRecorder {
 
   private static let unreservedBytesMax = 4 << 10
   private static let bufferBytesMax = 1 << 20
+  /// Notes do not count towards `transaction-size`, and no row bounds those of messages. This is that setting's default.
+  private static let messageBytesMax = 1 << 30
   /// The most that a note's key adds to that of its neighbor.
   private static let keySuffixBytesMax = 48
   /// Precedes the same suffix in the catalog's table.
@@ -97,8 +100,16 @@ package final class ChangeRecorder {
     if key.count + Self.keySuffixBytesMax <= StateKey.bytesMax { mark.neighbor = key }
   }
 
-  /// Records anything but the change of a row. Throws as `append` does.
+  /// Records anything but the change of a row. Throws as `append` does, or 54000 for too many messages.
   package func add(other record: ChangeRecord, _ environment: any StorageEnvironment) throws {
+    if case .message = record {
+      guard mark.messageBytes + record.byteCount <= Self.messageBytesMax else {
+        throw SQLError(
+          .programLimitExceeded, "the logical messages of a transaction can have at most \(Self.messageBytesMax) bytes",
+          hint: "Divide them among several transactions.")
+      }
+      mark.messageBytes += record.byteCount
+    }
     try append(count: 1, bytesMax: record.byteCount, areNetEffects: false, environment) { record.encode(into: &$0) }
   }
 

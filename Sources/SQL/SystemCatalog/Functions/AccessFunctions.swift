@@ -214,12 +214,9 @@ extension Securable {
       state = .invalidSchemaName
     case .function:
       let oid = try type == .oid ? OID(value.int) : session.oid(named: value.string, as: .regprocedure)
-      let builtIn = ImplementedBuiltins.function(oid).map {
-        RoutineDescriptor(
-          oid: oid, schema: SchemaDescriptor.system.oid, name: $0.name, owner: Role.administratorName, kind: .function,
-          language: .sql, source: "")
-      }
-      return (builtIn ?? names.catalog.routine(oid)).map { Securable($0, in: session.transaction.database) }
+      let database = session.transaction.database
+      if let function = ImplementedBuiltins.function(oid) { return Securable(builtIn: function, in: database) }
+      return names.catalog.routine(oid).map { Securable($0, in: database) }
     case .type:
       let oid = try type == .oid ? OID(value.int) : session.oid(named: value.string, as: .regtype)
       return names.catalog.type(oid).map { Securable($0, in: session.transaction.database) }

@@ -49,9 +49,13 @@ enum SlotFunctions {
     // A standby's progress is not measured in LSNs.
     table.add("pg_last_wal_receive_lsn pg_last_wal_replay_lsn", [], .lsn, .volatile) { _ in .null }
     table.addNew { table in
-      for type in [SQLType.text, .bytea] {
+      for (type, function) in zip([SQLType.text, .bytea], RevocableFunctions.emitMessage) {
         // Every message is durable when its commit returns, whatever `flush` says.
-        table.add("pg_logical_emit_message", [.bool, .text, type, .bool], .lsn, .volatile, optional: 1) { try emit($0) }
+        table.add(function.name, [.bool, .text, type, .bool], .lsn, .volatile, optional: 1) { call in
+          let object = Securable(builtIn: function, in: call.session.transaction.database)
+          try call.session.access.require(anyOf: .execute, on: object)
+          return try emit(call)
+        }
       }
     }
     table.add("pg_drop_replication_slot", [.name], .void, .volatile) { call in

@@ -7,11 +7,15 @@ extension SystemTable {
   static let routineTables: [SystemTable] = [
     SystemTable(
       "pg_proc", keys: ["oid": .source, "proname": .routineName],
-      builtInRows: { _ in ImplementedBuiltins.functions.map(functionRow) },
+      builtInRows: { _ in
+        let revocable: [OID] = RevocableFunctions.all.map { $0.oid }
+        return ImplementedBuiltins.functions.filter { !revocable.contains($0.oid) }.map(functionRow)
+      },
       rows: { view in
         let routines = view.sources.routines
-        let newer: [Row] = view.version == .v15 ? [] : ImplementedBuiltins.newerFunctions.map(functionRow)
-        return try routines.isEmpty ? newer : newer + routines.map(RoutineListing(view).row)
+        var rows: [Row] = try RevocableFunctions.all.map { try revocableRow($0, view) }
+        if view.version != .v15 { rows += ImplementedBuiltins.newerFunctions.map(functionRow) }
+        return try routines.isEmpty ? rows : rows + routines.map(RoutineListing(view).row)
       }),
     SystemTable(
       "pg_operator", builtInRows: { _ in ImplementedBuiltins.operators.map(operatorRow) },
@@ -63,6 +67,14 @@ extension SystemTable {
       row["proargnames"] = .list(parameters.map { .text($0.name) }, of: .text)
     }
     if !defaults.isEmpty { row["proargdefaults"] = .text(defaults.joined(separator: ", ")) }
+    return row
+  }
+
+  private static func revocableRow(_ function: PostgresFunction, _ view: SystemView) throws -> Row {
+    var row = functionRow(function)
+    if view.wantedColumns.contains("proacl") {
+      row["proacl"] = try view.accessList(of: Securable(builtIn: function, in: view.transaction.database))
+    }
     return row
   }
 

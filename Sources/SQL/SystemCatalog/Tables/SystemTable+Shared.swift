@@ -83,6 +83,9 @@ extension SystemTable {
     for item in catalog.publications { add(item.oid, in: SystemOID.publication, owner: item.owner, mentioned: []) }
     for addOn in catalog.addOns { add(addOn.oid, in: addOn.kind.list, owner: addOn.owner, mentioned: []) }
     for routine in catalog.routines { add(Securable(routine, in: database), routine.oid, in: SystemOID.routine) }
+    for function in RevocableFunctions.all {
+      add(Securable(builtIn: function, in: database), function.oid, in: SystemOID.routine)
+    }
     return rows
   }
 }
