@@ -221,6 +221,22 @@ extension Cursor {
     return LazyValue(store: store, leaf: try leaf(), slot: steps[0].slot + (run.isForward ? index : -index))
   }
 
+  /// Returns where the records of the leaf after the current run probably lie. The result may only be prefetched.
+  ///
+  /// Reading that leaf's header would wait for memory, so it is assumed to be as full as this one. The result is empty if the scan ends
+  /// here, or the leaf has another parent or is not in memory.
+  package func recordsOfLeaf(after run: LeafRun) throws(PageMissing) -> UnsafeRawBufferPointer {
+    let none = UnsafeRawBufferPointer(start: nil, count: 0)
+    let heap = try leaf().heap
+    guard !run.reachesBound, tree.pointee.height > 1, let parent = store.resident(steps[1].pointer, .tree, level: 1)
+    else { return none }
+    let slot = steps[1].slot + (run.isForward ? 1 : -1)
+    guard slot >= 0, slot < parent.count else { return none }
+    let index = Int(parent.child(slot).page.rawValue)
+    guard index < store.tableCount, let frame = store.table[index].frame else { return none }
+    return UnsafeRawBufferPointer(start: frame + heap, count: Page.contentEnd - heap)
+  }
+
   /// Moves past the run that starts at the current row. Returns whether the cursor is on a row.
   package func skip(_ run: LeafRun) throws(PageMissing) -> Bool {
     guard run.reachesBound else { return try leave(forward: run.isForward) }

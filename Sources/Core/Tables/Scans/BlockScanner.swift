@@ -112,18 +112,23 @@ struct BlockScanner {
   }
 
   /// Copies the rows that a nearest-neighbour search may still need.
+  ///
+  /// The search is limited by memory, which delivers consecutive lines fastest. Records lie in no useful order, so each row prefetches
+  /// an equal share of the next leaf, by ascending address.
   @inline(never) private mutating func copy(_ run: LeafRun, through screen: DistanceScreen) throws(PageMissing) -> Bool
   {
     let block = block
     let version = snapshot.version
+    let nextLeaf = try rows.recordsOfLeaf(after: run)
+    let shareBytes = nextLeaf.count / max(1, run.count)
     for index in 0..<run.count {
       guard !block.isFull || !hasProgress else { return false }
       let (key, inline) = run[index]
       let value: UnsafeRawBufferPointer
       if let inline { value = inline } else { value = try rows.lazyValue(at: index, in: run).piece(at: 0) }
-      let following = index + 1 < run.count ? run[index + 1].value?.baseAddress : nil
-      run.prefetchHeader(at: index + 2)
-      if StoredValue.version(value) > version || !screen.skips(value, before: following, in: block) {
+      let share = UnsafeRawBufferPointer(
+        start: nextLeaf.baseAddress?.advanced(by: index * shareBytes), count: shareBytes)
+      if StoredValue.version(value) > version || !screen.skips(value, prefetching: share, in: block) {
         guard try copyOther(at: index, in: run) else { return false }
       }
       lastInLeaf = key

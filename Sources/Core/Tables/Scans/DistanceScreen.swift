@@ -47,16 +47,15 @@ final class DistanceScreen {
   ///
   /// - Parameters:
   ///   - value: The stored value of a visible row, or its start.
-  ///   - following: The value that will be examined next. Its cell probably has the same offset, and is prefetched.
-  @inline(__always) func skips(_ value: UnsafeRawBufferPointer, before following: UnsafeRawPointer?, in block: RowBlock)
-    -> Bool
-  {
+  ///   - upcoming: Memory to prefetch meanwhile.
+  @inline(__always) func skips(
+    _ value: UnsafeRawBufferPointer, prefetching upcoming: UnsafeRawBufferPointer, in block: RowBlock
+  ) -> Bool {
     guard let cutoff, var fields = FieldCursor(value) else { return false }
     while let (id, start) = fields.next(), id <= column {
       guard id == column else { continue }
       let cell = value.part(start, fields.offset - start)
-      prefetch(following?.advanced(by: start), bytes: cell.count + 63)
-      guard let distance = kernel.distance(to: cell) else { return false }
+      guard let distance = kernel.distance(to: cell, prefetching: upcoming) else { return false }
       let key = FloatOrder.key(distance.word)
       guard (isDescending ? ~key : key) > cutoff else { return false }
       unchargedWork += rowWork + cell.count

@@ -1,3 +1,5 @@
+import FSCSIMD
+
 /// A measure of two embeddings, or of two bit strings. All are symmetric.
 package enum Metric: UInt8, Sendable, CaseIterable {
   case euclidean, negativeInnerProduct, cosine, taxicab, hamming, jaccard, innerProduct, squaredEuclidean
@@ -16,55 +18,76 @@ package enum Metric: UInt8, Sendable, CaseIterable {
 ///
 /// Terms are summed in binary32, as pgvector does, but in a fixed order (Docs/Decisions/0233). A session and a shard therefore get the
 /// same bits on any processor. A sum can overflow to infinity, and the cosine distance from a zero vector is NaN.
-package struct DistanceKernel: Sendable {
+package final class DistanceKernel: @unchecked Sendable {
   package let metric: Metric
-  private let query: [UInt8]
+  /// The kernel owns this copy, and never changes it.
+  private let query: UnsafeRawBufferPointer
+  /// A view of `query`. Nil for a bit string.
+  private let embedding: EmbeddingView?
   /// The query's squared length, which only the cosine needs.
   private let querySquare: Float
 
   /// The cell of a bit string starts with its number of bits. Eight bits follow in each byte, and unused ones are zero.
   private static var bitCountBytes: Int { 4 }
+  /// A cache line, which is also the size of a group of 16 elements in binary32.
+  private static var lineBytes: Int { 64 }
 
-  /// Returns nil unless `query` is the cell of an embedding, or of a bit string if the metric is for those.
-  package init?(_ metric: Metric, from query: [UInt8]) {
-    let square: Float? = query.withUnsafeBytes { cell in
-      guard !metric.isForBits else { return cell.count >= Self.bitCountBytes ? 0 : nil }
-      return EmbeddingView(cell).map { metric == .cosine ? Self.product($0, $0) : 0 }
+  /// Returns nil unless `cell` is that of an embedding, or of a bit string if the metric is for those.
+  package init?(_ metric: Metric, from cell: [UInt8]) {
+    guard metric.isForBits ? cell.count >= Self.bitCountBytes : cell.withUnsafeBytes({ EmbeddingView($0) != nil })
+    else {
+      return nil
     }
-    guard let square else { return nil }
+    let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: cell.count, alignment: 1)
+    copy.copyBytes(from: cell)
+    let view = metric.isForBits ? nil : EmbeddingView(UnsafeRawBufferPointer(copy))
     self.metric = metric
-    self.query = query
-    querySquare = square
+    query = UnsafeRawBufferPointer(copy)
+    embedding = view
+    querySquare = metric == .cosine ? view.map(Self.square) ?? 0 : 0
   }
 
+  deinit { query.deallocate() }
+
   /// Returns nil if the cell is malformed, or differs from the query in its kind or its dimensions. Any bytes are safe.
-  package func distance(to cell: UnsafeRawBufferPointer) -> Double? {
-    query.withUnsafeBytes { (own: UnsafeRawBufferPointer) -> Double? in
-      guard !metric.isForBits else { return distance(ofBits: cell, own) }
-      guard let a = EmbeddingView(cell), let b = EmbeddingView(own), a.kind == b.kind, a.dimensions == b.dimensions
-      else { return nil }
-      return Self.distance(metric, a, b, squareOfSecond: querySquare)
-    }
+  ///
+  /// - Parameter upcoming: Memory that the caller will read later. It is prefetched a line at a time between the steps of the
+  ///   arithmetic, which thus overlaps with the wait for it. The addresses need not be valid.
+  package func distance(
+    to cell: UnsafeRawBufferPointer, prefetching upcoming: UnsafeRawBufferPointer = .init(start: nil, count: 0)
+  ) -> Double? {
+    var prefetchedBytes = 0
+    defer { Self.prefetch(upcoming, from: prefetchedBytes) }
+    guard let b = embedding else { return distance(ofBits: cell, query) }
+    guard let a = EmbeddingView(cell), a.kind == b.kind, a.dimensions == b.dimensions else { return nil }
+    if a.kind != .sparse { prefetchedBytes = a.count / 16 * Self.lineBytes }
+    return Self.distance(metric, a, b, squareOfSecond: querySquare, ahead: upcoming.baseAddress ?? a.values)
+  }
+
+  @inline(__always) private static func prefetch(_ bytes: UnsafeRawBufferPointer, from first: Int) {
+    guard let start = bytes.baseAddress else { return }
+    for offset in stride(from: first, to: bytes.count, by: lineBytes) { fs_prefetch_to_l2(start + offset) }
   }
 
   /// The embeddings must have the same kind and dimensions.
   package static func distance(_ metric: Metric, _ a: EmbeddingView, _ b: EmbeddingView) -> Double {
     precondition(a.kind == b.kind && a.dimensions == b.dimensions, "the embeddings lie in one space")
-    return distance(metric, a, b, squareOfSecond: metric == .cosine ? product(b, b) : 0)
+    return distance(metric, a, b, squareOfSecond: metric == .cosine ? square(b) : 0, ahead: a.values)
   }
 
-  private static func distance(_ metric: Metric, _ a: EmbeddingView, _ b: EmbeddingView, squareOfSecond: Float)
-    -> Double
-  {
+  /// Each group of dense elements prefetches one more line from `ahead` on.
+  @inline(__always) private static func distance(
+    _ metric: Metric, _ a: EmbeddingView, _ b: EmbeddingView, squareOfSecond: Float, ahead: UnsafeRawPointer
+  ) -> Double {
     let result: Double
     switch metric {
-    case .euclidean: result = Double(squaredDifference(a, b)).squareRoot()
-    case .squaredEuclidean: result = Double(squaredDifference(a, b))
-    case .innerProduct: result = Double(product(a, b))
-    case .negativeInnerProduct: result = -Double(product(a, b))
-    case .taxicab: result = Double(sum(a, b, AbsoluteDifference.self))
+    case .euclidean: result = Double(sum(a, b, SquaredDifference.self, ahead)).squareRoot()
+    case .squaredEuclidean: result = Double(sum(a, b, SquaredDifference.self, ahead))
+    case .innerProduct: result = Double(sum(a, b, Product.self, ahead))
+    case .negativeInnerProduct: result = -Double(sum(a, b, Product.self, ahead))
+    case .taxicab: result = Double(sum(a, b, AbsoluteDifference.self, ahead))
     case .cosine:
-      let sums = productAndSquare(a, b)
+      let sums = productAndSquare(a, b, ahead)
       // One root of the product is exact for equal operands, so their distance is 0.
       let similarity = Double(sums.product) / (Double(sums.square) * Double(squareOfSecond)).squareRoot()
       result = similarity > 1 ? 0 : similarity < -1 ? 2 : 1 - similarity
@@ -95,45 +118,47 @@ package struct DistanceKernel: Sendable {
 
   // MARK: Sums
 
-  private static func product(_ a: EmbeddingView, _ b: EmbeddingView) -> Float { sum(a, b, Product.self) }
+  private static func square(_ a: EmbeddingView) -> Float { sum(a, a, Product.self, a.values) }
 
-  private static func squaredDifference(_ a: EmbeddingView, _ b: EmbeddingView) -> Float {
-    sum(a, b, SquaredDifference.self)
-  }
-
-  /// Returns `product(a, b)` and `product(a, a)`. It reads dense elements only once.
-  private static func productAndSquare(_ a: EmbeddingView, _ b: EmbeddingView) -> (product: Float, square: Float) {
+  /// Returns the inner product of `a` with `b`, and with itself. It reads dense elements only once.
+  @inline(__always) private static func productAndSquare(
+    _ a: EmbeddingView, _ b: EmbeddingView, _ ahead: UnsafeRawPointer
+  ) -> (product: Float, square: Float) {
     switch a.kind {
-    case .single: denseProductAndSquare(a, b, SingleElements.self)
-    case .half: denseProductAndSquare(a, b, HalfElements.self)
-    case .sparse: (product(a, b), product(a, a))
+    case .single: denseProductAndSquare(a, b, SingleElements.self, ahead)
+    case .half: denseProductAndSquare(a, b, HalfElements.self, ahead)
+    case .sparse: (sparseSum(a, b, Product.self), square(a))
     }
   }
 
-  @inline(__always) private static func sum<T: Term>(_ a: EmbeddingView, _ b: EmbeddingView, _ term: T.Type) -> Float {
+  @inline(__always) private static func sum<T: Term>(
+    _ a: EmbeddingView, _ b: EmbeddingView, _ term: T.Type, _ ahead: UnsafeRawPointer
+  ) -> Float {
     switch a.kind {
-    case .single: denseSum(a, b, term, SingleElements.self)
-    case .half: denseSum(a, b, term, HalfElements.self)
+    case .single: denseSum(a, b, term, SingleElements.self, ahead)
+    case .half: denseSum(a, b, term, HalfElements.self, ahead)
     case .sparse: sparseSum(a, b, term)
     }
   }
 
   @inline(never) private static func denseSum<T: Term, E: Elements>(
-    _ a: EmbeddingView, _ b: EmbeddingView, _: T.Type, _: E.Type
+    _ a: EmbeddingView, _ b: EmbeddingView, _: T.Type, _: E.Type, _ ahead: UnsafeRawPointer
   ) -> Float {
     var sums = PartialSums<T>()
-    for group in 0..<a.count / 16 { sums.add(E.load(group, from: a.values), E.load(group, from: b.values)) }
+    for group in 0..<a.count / 16 {
+      fs_prefetch_to_l2(ahead + lineBytes &* group)
+      sums.add(E.load(group, from: a.values), E.load(group, from: b.values))
+    }
     return sums.total(withRestOf: a, b)
   }
 
   @inline(never) private static func denseProductAndSquare<E: Elements>(
-    _ a: EmbeddingView, _ b: EmbeddingView, _: E.Type
-  )
-    -> (product: Float, square: Float)
-  {
+    _ a: EmbeddingView, _ b: EmbeddingView, _: E.Type, _ ahead: UnsafeRawPointer
+  ) -> (product: Float, square: Float) {
     var products = PartialSums<Product>()
     var squares = PartialSums<Product>()
     for group in 0..<a.count / 16 {
+      fs_prefetch_to_l2(ahead + lineBytes &* group)
       let elements = E.load(group, from: a.values)
       products.add(elements, E.load(group, from: b.values))
       squares.add(elements, elements)
