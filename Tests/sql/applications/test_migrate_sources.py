@@ -143,6 +143,14 @@ class Selections(Source):
         self.source("insert into cache default values")
         self.assertRaises(psycopg.errors.ReadOnlySqlTransaction, self.source, "delete from visits")
 
+    def test_a_policy_with_a_semicolon_in_its_name_is_not_left_out_unasked(self):
+        self.create("punctuated", """
+            create schema old; create function old.f() returns int language sql as 'select 1';
+            create table numbers (n int primary key); create policy "few; small" on numbers as restrictive using (n < old.f())""")
+        skip = "--skip", "SCHEMA old"
+        self.assert_lines(self.step("check", *skip, codes=(1,)), "problem  POLICY public.numbers few; small: It depends on SCHEMA old")
+        self.step("check", *skip, "--skip", "POLICY public.numbers few; small")
+
     def test_the_chosen_tables_can_change_during_the_move(self):
         self.create("chosen", """
             create table shop_a (k int primary key) partition by list (k); create table first partition of shop_a default;

@@ -173,11 +173,26 @@ private struct HeaderReader {
     }
     guard text.hasPrefix("-- Name: ") else { return nil }
     defer { subject = .none }
-    let fields: [Substring] = text.split(separator: ";").map { $0.drop { $0 != ":" }.dropFirst(2) }
+    let fields = Self.fields(of: text)
     guard fields.count == 4 else { return ObjectDefinition(label: String(text.dropFirst(3)), subject: subject) }
-    let kind = String(fields[1])
+    let kind = fields[1]
     return ObjectDefinition(
       label: "\(kind) " + (fields[2] == "-" ? "" : "\(fields[2]).") + fields[0], kind: kind, subject: subject,
       isAdvisory: kind == "STATISTICS" || kind == "COMMENT")
+  }
+
+  /// Returns the name, the type, the schema and the owner. Names can contain semicolons, so only the next key ends a field.
+  private static func fields(of header: String) -> [String] {
+    var keys: [String] = ["-- Name: ", " Type: ", " Schema: ", " Owner: "]
+    var values: [String] = []
+    for part in header.split(separator: ";", omittingEmptySubsequences: false) {
+      if let key = keys.first, part.hasPrefix(key) {
+        values.append(String(part.dropFirst(key.count)))
+        keys.removeFirst()
+      } else if !values.isEmpty {
+        values[values.count - 1] += ";\(part)"
+      }
+    }
+    return values
   }
 }
