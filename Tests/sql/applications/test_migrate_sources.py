@@ -270,6 +270,10 @@ class Differences(Source):
         self.step("cutover", "--accept-schema-changes")
         self.migration.check_equal()
 
+    def test_names_that_differ_only_in_their_normalization_are_rejected(self):
+        self.create("accented", 'create table "\u00e9" (k int primary key); create table "e\u0301" (k int primary key)')
+        self.assertIn("Unicode normalization", self.step("check", codes=(1,)))
+
     def test_a_generated_column_that_differs_must_be_accepted(self):
         self.create("computed", """
             create function server() returns bool immutable language sql as $$ select pg_catalog.version() like '%FileStore%' $$;

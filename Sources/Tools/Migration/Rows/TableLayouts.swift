@@ -37,6 +37,13 @@ struct TableLayouts: Equatable {
       let empty = TableLayout(schema: row[0], name: row[1])
       tables[empty.quotedName, default: empty].columns[row[2]] = row[2].isEmpty ? nil : column
     }
+    // Swift's strings are equal if they are canonically equivalent, so one name would hide the other from every comparison.
+    let counts: [Int] = tables.values.map { max($0.columns.count, 1) }
+    guard counts.reduce(0, +) == rows.count else {
+      throw CommandError.failed(
+        "two tables or columns in \(database.side.rawValue) have names that differ only in their Unicode normalization",
+        next: "Rename one of them, and run this command again.")
+    }
   }
 
   /// Returns the layouts that both databases have, or throws.
