@@ -333,10 +333,18 @@ class LibraryLocale(Source):
     def setUpClass(cls):
         directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         directory.chmod(0o755)
-        for name in "C", "en_US":
+        for name in "C", "en_US", "ja_JP":
             subprocess.run(["localedef", "-i", name, "-f", "UTF-8", directory / f"{name}.UTF-8"], check=True)
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, LOCPATH=str(directory)))
         super().setUpClass()
+
+    def test_check_rejects_money_with_other_decimals(self):
+        self.create("yen", """
+            create table prices (k int primary key, amounts money[]); create table plain (k int primary key);
+            alter database yen set lc_monetary = 'ja_JP.UTF-8'""")
+        report = self.step("check", codes=(1,))
+        self.assert_lines(report, "problem  TABLE public.prices: Its money has 0 decimals")
+        self.assertNotIn("public.plain", report)
 
     def test_check_names_the_effects_of_another_order(self):
         self.create("american", """

@@ -167,6 +167,27 @@ final class Preflight {
     for table in try source.tableLabels(where: "c.oid IN (\(triggers))") {
       problem(table, "An ALWAYS or REPLICA trigger would also fire for the copied rows. Use plain ENABLE TRIGGER.")
     }
+    try checkMoney()
+  }
+
+  /// A value of `money` counts the smallest units of the currency of `lc_monetary`, and FileStore takes them for hundredths. The
+  /// comparison cannot notice that, because it reads both databases in the locale C.
+  private func checkMoney() throws {
+    let decimals = try source.value("SET LOCAL lc_monetary TO DEFAULT; SELECT scale(1::money::numeric)")
+    guard decimals != "2" else { return }
+    let hasMoney = """
+      c.relkind = 'r' AND c.oid IN (
+        WITH RECURSIVE monetary (oid) AS (
+          SELECT 'money'::regtype::oid
+          UNION SELECT y.oid FROM pg_type y, monetary m WHERE m.oid IN (y.typbasetype, y.typelem))
+        SELECT attrelid FROM pg_attribute WHERE atttypid IN (SELECT oid FROM monetary))
+      """
+    for table in try source.tableLabels(where: hasMoney) {
+      problem(
+        table,
+        "Its money has \(decimals) decimals in PostgreSQL and 2 in FileStore, so the amounts would change. Convert it to numeric."
+      )
+    }
   }
 
   func checkRoles(existing: Set<String>, superusers: Set<String>) throws {
