@@ -2,7 +2,8 @@ import FSAdmin
 import FSPGClient
 import FoundationEssentials
 
-/// The durable state of a migration in one database. The source's record has the current phase.
+/// The durable state of a migration in one database. The source's record has the current phase. The target's changes only to
+/// `complete` and `returned`, which must still be known after the operator has dropped the source's record.
 ///
 /// It is the comment of a schema, in JSON. A table would become part of other consumers' publications of all tables.
 struct MigrationRecord: Codable {
@@ -95,6 +96,14 @@ struct StartedMigration {
   func withPauseLimit(_ body: () throws -> Void) throws {
     let deadline = Monotonic.now() + options.pauseSecondsMax
     try source.withDeadline(deadline) { try target.withDeadline(deadline, body) }
+  }
+
+  /// Records in the target that it takes the writes. This must precede the removal of the forward subscription, or `start` could
+  /// mistake the target for an unfinished copy.
+  func recordCutoverInTarget() throws {
+    guard var stored = try MigrationRecord.read(from: target) else { return }
+    stored.phase = .complete
+    try target.query(stored.updateStatement)
   }
 
   /// Records a phase, and opens or closes the source's fence with it. It uses `session` if the usual one may be unusable.

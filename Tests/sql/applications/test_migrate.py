@@ -309,6 +309,12 @@ class Migrate(unittest.TestCase):
         self.step("verify")
         self.step("cutover")
         self.migration.check_equal()
+        # FileStore remembers the cutover without PostgreSQL's record.
+        self.source("drop schema filestore_migration cascade")
+        self.assertIn("an earlier cutover", self.step("start", codes=(2,)))
+        self.assertIn("--keep filestore", self.step("abort", codes=(2,)))
+        self.step("abort", "--keep", "filestore")
+        self.assertEqual(self.target("select 1 from pg_namespace where nspname = 'filestore_migration'"), [])
 
     def test_the_output_of_a_newer_pg_dump_is_adapted(self):
         self.create("newer")

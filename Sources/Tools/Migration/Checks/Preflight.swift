@@ -53,7 +53,15 @@ final class Preflight {
   }
 
   func checkEmpty(_ target: MigratedDatabase) throws {
-    guard try target.has(target.relations) || MigrationRecord.read(from: target) != nil else { return }
+    let record = try MigrationRecord.read(from: target)
+    guard record?.phase != .complete else {
+      throw CommandError.usage(
+        "an earlier cutover has moved the application to this database of FileStore",
+        next:
+          "Keep it, and end that migration with `fscluster migrate abort --keep filestore`. For a new copy, give --target another database."
+      )
+    }
+    guard try target.has(target.relations) || record != nil else { return }
     problem(
       "DATABASE \(options.target["dbname"] ?? "")", "It is not empty in FileStore. Drop it, or choose another name.")
   }

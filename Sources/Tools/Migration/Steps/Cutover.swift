@@ -22,6 +22,7 @@ struct Cutover {
       try switchWrites(versions, replicatesBack: replicatesBack)
     }
     Console.out("PostgreSQL rejects writes, and FileStore has all of them. Connect the application to FileStore now.")
+    try migration.recordCutoverInTarget()
     try migration.forward.remove()
     let followsBack = try migration.backward.subscription.exists()
     if followsBack { try migration.backward.subscription.enable() }

@@ -8,6 +8,9 @@ struct Teardown {
   func run(keeping survivor: Migration.Survivor?) throws {
     try source.excludeOtherSteps()
     let record = try MigrationRecord.read(from: source)
+    if record == nil, let orphan = try findTarget(name: nil)?.record, orphan.phase == .complete {
+      return try cleanAfterDroppedRecord(name: orphan.name, keeping: survivor)
+    }
     switch (record?.phase, survivor) {
     case (.switched, nil), (.complete, nil):
       throw CommandError.usage(
@@ -76,14 +79,31 @@ struct Teardown {
     try clean(source, name: migration.record.name)
   }
 
-  /// Cleans the target if it belongs to this source, and to the migration `name` if that is still known.
+  /// Ends a migration whose schema the operator has dropped in the source after the cutover.
+  private func cleanAfterDroppedRecord(name: String, keeping survivor: Migration.Survivor?) throws {
+    guard survivor == .filestore else {
+      throw CommandError.usage(
+        "the cutover has already happened, and PostgreSQL no longer has the migration's record",
+        next: "Pass --keep filestore, which removes the rest of the migration and deletes no rows.")
+    }
+    try MigrationSubscription(database: source, name: name).drop()
+    try cleanTarget(name: name)
+    Console.out("The migration is removed from FileStore. Both databases accept writes.")
+  }
+
   private func cleanTarget(name: String?) throws {
+    guard let found = try findTarget(name: name) else { return }
+    try clean(found.database, name: found.record.name)
+  }
+
+  /// Returns the target if it belongs to this source, and to the migration `name` if that is still known.
+  private func findTarget(name: String?) throws -> (database: MigratedDatabase, record: MigrationRecord)? {
     guard let target = try TargetCluster(options).existingDatabase(),
       let record = try MigrationRecord.read(from: target),
       try record.origin == MigrationRecord.origin(of: source), record.name == name ?? record.name,
       record.phase != .returned
-    else { return }
-    try clean(target, name: record.name)
+    else { return nil }
+    return (database: target, record: record)
   }
 
   /// The record goes last, so that an interrupted run can be repeated.
