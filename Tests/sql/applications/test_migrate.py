@@ -178,6 +178,12 @@ class Migrate(unittest.TestCase):
         self.create("ignored")
         self.step("start")
         self.step("cutover", "--replicate-back")
+        # Neither the cutover's comparison nor one before a rewrite in FileStore is trusted.
+        self.step("verify", "--table", "log")
+        self.target("alter table log alter line type text using 'rewritten'")
+        self.source("alter table items disable trigger filestore_migration_fence;"
+                    "update items set name = 'x'; alter table items enable always trigger filestore_migration_fence")
+        self.assertIn("differences in 2 tables", self.step("abort", "--keep", "postgresql", "--trust-verify", codes=(1,)))
         (publication,), = self.target("select pubname from pg_publication")
         for side in self.source, self.target:
             side("create table extra (n int primary key)")

@@ -59,17 +59,27 @@ struct TableLayouts: Equatable {
   }
 }
 
-/// A value for each table of PostgreSQL that changes with every schema change that can alter its rows without replicating them.
+/// A value for each table that changes with every schema change that can alter its rows without replicating them.
 ///
 /// Such a change need not show in the definition: `ALTER COLUMN … TYPE … USING` can keep the type. But it always writes the column's
-/// row in the catalog, which so gets another `xmin`. A change of an enum or a composite type counts for all tables.
-struct TableVersions: Equatable {
+/// row in PostgreSQL's catalog, which so gets another `xmin`. In FileStore, it gives the table new storage, as TRUNCATE does too. A
+/// change of an enum or a composite type counts for all tables.
+struct TableVersions {
   /// By quoted name.
-  private(set) var tables: [String: String] = [:]
+  private let inSource: [String: String]
+  private let inTarget: [String: String]
+  /// A comparison before the cutover says nothing about the rows that were replicated back.
+  private let isSwitched: Bool
 
   private static let verified = "\(MigrationRecord.schema).verified"
 
-  init(_ source: MigratedDatabase) throws {
+  init(_ migration: StartedMigration) throws {
+    inSource = try Self.read(source: migration.source)
+    inTarget = try Self.read(target: migration.target)
+    isSwitched = migration.isSwitched
+  }
+
+  private static func read(source: MigratedDatabase) throws -> [String: String] {
     let rows = try source.query(
       """
       SELECT n.nspname, c.relname, encode(sha256(convert_to(concat_ws(';', c.oid,
@@ -80,28 +90,66 @@ struct TableVersions: Equatable {
         'UTF8')), 'hex')
       FROM \(source.relations) AND c.relkind = 'r'
       """)
-    for row in rows { tables[MigratedDatabase.qualifiedName(row)] = row[2] }
+    return byName(rows)
+  }
+
+  private static func read(target: MigratedDatabase) throws -> [String: String] {
+    let columns =
+      "string_agg(concat_ws(':', a.attnum, a.attname, a.atttypid, a.atttypmod), ',' ORDER BY a.attrelid, a.attnum)"
+    let rows = try target.query(
+      """
+      SELECT n.nspname, c.relname, encode(sha256(convert_to(concat_ws(';', c.oid, c.relfilenode,
+        (SELECT \(columns) FROM pg_attribute a WHERE a.attrelid = c.oid),
+        (SELECT string_agg(concat_ws(':', e.oid, e.enumlabel), ',' ORDER BY e.oid) FROM pg_enum e),
+        (SELECT \(columns) FROM pg_attribute a JOIN pg_class y ON y.oid = a.attrelid WHERE y.relkind = 'c')),
+        'UTF8')), 'hex')
+      FROM \(target.relations) AND c.relkind = 'r'
+      """)
+    return byName(rows)
+  }
+
+  private static func byName(_ rows: [[String]]) -> [String: String] {
+    var versions: [String: String] = [:]
+    for row in rows { versions[MigratedDatabase.qualifiedName(row)] = row[2] }
+    return versions
+  }
+
+  private func version(of table: String) -> String? {
+    guard let source = inSource[table], let target = inTarget[table] else { return nil }
+    let direction = isSwitched ? "backward" : "forward"
+    return "\(direction) \(source) \(target)"
   }
 
   /// Returns the tables that were last compared at their present versions, and were equal.
   func verifiedTables(in target: MigratedDatabase) throws -> Set<String> {
     try target.query("CREATE TABLE IF NOT EXISTS \(Self.verified) (name text PRIMARY KEY, version text)")
     return Set(
-      try target.query("SELECT name, version FROM \(Self.verified)").filter { tables[$0[0]] == $0[1] }.map { $0[0] })
+      try target.query("SELECT name, version FROM \(Self.verified)").filter { version(of: $0[0]) == $0[1] }.map {
+        $0[0]
+      })
   }
 
   /// Records the result of a comparison that has begun after these versions were read, and after `verifiedTables`.
   func record(_ table: String, isEqual: Bool, in target: MigratedDatabase) throws {
     try target.query(
       "INSERT INTO \(Self.verified) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET version = excluded.version", table,
-      isEqual ? tables[table] ?? "" : "")
+      isEqual ? version(of: table) ?? "" : "")
   }
 
   /// Throws if a table has been created, dropped or changed since these versions were read.
-  func requireCurrent(in source: MigratedDatabase) throws {
-    guard try TableVersions(source) != self else { return }
+  ///
+  /// FileStore counts only once it takes the writes. Before that, each replicated TRUNCATE would prevent the cutover.
+  func requireCurrent(in migration: StartedMigration) throws {
+    guard try Self.read(source: migration.source) == inSource else {
+      throw CommandError.failed(
+        "PostgreSQL's tables have changed since they were compared",
+        next: "Make the same changes in FileStore, and run this command again.")
+    }
+    guard isSwitched, try Self.read(target: migration.target) != inTarget else { return }
     throw CommandError.failed(
-      "PostgreSQL's tables have changed since they were compared",
-      next: "Make the same changes in FileStore, and run this command again.")
+      "FileStore's tables have been changed or truncated since they were compared",
+      next:
+        "Make the same schema changes in PostgreSQL, and run this command again. --trust-verify then compares only those tables."
+    )
   }
 }

@@ -91,7 +91,7 @@ struct Cutover {
       try migration.enter(.draining)
       try migration.withPauseLimit {
         try fence.waitForWriters()
-        try compared.requireCurrent(in: source)
+        try compared.requireCurrent(in: migration)
         try requireAllReplicated()
         try sequences.copy()
         try migration.forward.drain()

@@ -61,7 +61,7 @@ struct Teardown {
       // The application may have created a table during the wait.
       try wayBack.requireAllTables()
       try link.drain()
-      try compared.requireCurrent(in: source)
+      try compared.requireCurrent(in: migration)
       var sequences = SequenceCopier(link)
       try sequences.copy()
     } catch {
