@@ -199,6 +199,10 @@ class Predictions(Source):
         self.source("update sound set n = 0")
         self.assert_lines(self.step("check", codes=(1,)), "problem  MATERIALIZED VIEW public.m: .*division by zero")
 
+    def test_check_reports_a_table_that_it_cannot_try(self):
+        self.create("untried", "create table t (k int primary key, authors text default '{untried_owner}'::regrole[]::text)")
+        self.assert_lines(self.step("check", codes=(1,)), "problem  TABLE public.t: It cannot be tried", ".*found 1 problem,")
+
     def test_check_finds_the_routines_that_would_fail(self):
         self.create("calling", """
             create extension pgcrypto; create table secrets (v text); create unlogged table cache (k int);

@@ -44,13 +44,27 @@ struct SchemaLoader {
   }
 
   /// Commits the definitions that a trial needs. Roles belong to the whole cluster, so it creates none, and owns all objects itself.
+  /// It reports a definition that fails without the roles, because the trial then lacks that object.
   func commitWithoutRoles(_ loaded: [ObjectDefinition]) throws {
+    var omissions = try Omissions(source, loaded)
     let needless = Self.privileges.union(["ROLE", "DATABASE", "POLICY", "ROW SECURITY", "COMMENT"])
     // Other users must not call a SECURITY DEFINER routine that has this owner.
     try target.query("BEGIN; ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC")
     for definition in loaded where !needless.contains(definition.kind) || definition.label.hasSuffix(" of the database")
     {
-      _ = try attempt(definition.statements.filter { !($0.hasPrefix("ALTER ") && $0.contains(" OWNER TO ")) })
+      if let reason = omissions.reason(for: definition) {
+        if case .needs(let other) = reason {
+          preflight.note(definition.label, "It is not tried, because it depends on \(other).")
+        }
+        continue
+      }
+      let statements = definition.statements.filter { !($0.hasPrefix("ALTER ") && $0.contains(" OWNER TO ")) }
+      guard let error = try attempt(statements)?.error, !definition.isAdvisory else { continue }
+      omissions.omit(definition)
+      preflight.acceptableProblem(
+        definition.label,
+        "It cannot be tried, because the trial creates no roles: \(error.description) [\(error.code)]. Create the role in FileStore first."
+      )
     }
     try target.query("COMMIT")
   }
