@@ -101,6 +101,20 @@ final class MigratedDatabase {
     leftOut = list.all.filter { labels.contains($0.label) }
   }
 
+  /// Returns the migrated tables that the patterns of an option name, with their partitions and inheritors. Each pattern must match.
+  func migratedTables(matching patterns: [String], of option: String) throws -> [ListedRelation] {
+    let list = try RelationList(self)
+    let excluded = Set(leftOut.map(\.oid))
+    for pattern in patterns {
+      let named = try list.tables(matching: [pattern], of: option)
+      guard named.allSatisfy({ excluded.contains($0.oid) }) else { continue }
+      throw CommandError.usage(
+        Pretty.printable("\(option) '\(pattern)' names only tables that are left out of the migration"),
+        next: "Name a migrated table, or omit this option.")
+    }
+    return try list.tables(matching: patterns, of: option).filter { !excluded.contains($0.oid) }
+  }
+
   func isSuperuser() throws -> Bool { try has("pg_roles WHERE rolname = current_user AND rolsuper") }
 
   func newSession() throws -> MigratedDatabase { try MigratedDatabase(side, address) }

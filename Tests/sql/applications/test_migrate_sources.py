@@ -159,6 +159,8 @@ class Selections(Source):
         self.assertIn("names no table", self.step("check", "--table", "public.nothing", codes=(2,)))
         self.step("start", "--table", "public.shop_*")
         self.migration.check_equal(without=["public.other"])
+        self.assertIn("left out", self.step("start", "--copy-again", "other", codes=(2,)))
+        self.assertIn("left out", self.step("verify", "--table", "shop_a", "--table", "other", codes=(2,)))
         self.target("create table other (k int primary key); insert into other values (2), (3)")
         self.step("start", "--table", "other", "--skip", "TABLE public.shop_b")
         self.source("insert into shop_b values (1); insert into other values (4)")

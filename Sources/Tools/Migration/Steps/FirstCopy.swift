@@ -20,7 +20,7 @@ struct FirstCopy {
     let migration = try StartedMigration(source, options)
     try TableLayouts.requireEqual(source, migration.target)
     if !patterns.isEmpty {
-      try migration.forward.tables.withdraw(RelationList(source).tables(matching: patterns, of: "--copy-again"))
+      try migration.forward.tables.withdraw(source.migratedTables(matching: patterns, of: "--copy-again"))
     }
     try subscribe(migration.forward)
     try source.admitOtherSteps()

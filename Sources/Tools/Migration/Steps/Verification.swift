@@ -25,7 +25,7 @@ struct Verification {
     var tables = try TableLayouts.requireEqual(migration.source, migration.target).tables
     if !migration.isSwitched { try SubscriptionProgress(link).requireCopied(tables: tables.count) }
     if !patterns.isEmpty {
-      let named = Set(try RelationList(migration.source).tables(matching: patterns, of: "--table").map(\.quotedName))
+      let named = Set(try migration.source.migratedTables(matching: patterns, of: "--table").map(\.quotedName))
       tables = tables.filter { named.contains($0.key) }
       guard !tables.isEmpty else { throw CommandError.usage("--table names no migrated table", next: "Leave it out.") }
     }
