@@ -154,7 +154,7 @@ class Selections(Source):
     def test_the_chosen_tables_can_change_during_the_move(self):
         self.create("chosen", """
             create table shop_a (k int primary key) partition by list (k); create table first partition of shop_a default;
-            create table shop_b (k int); create table other (k int primary key);
+            create table shop_b (k int unique); create table shop_c (k int references shop_b (k)); create table other (k int primary key);
             insert into shop_a values (1); insert into other values (2)""")
         self.assertIn("names no table", self.step("check", "--table", "public.nothing", codes=(2,)))
         self.step("start", "--table", "public.shop_*")
@@ -162,7 +162,8 @@ class Selections(Source):
         self.assertIn("left out", self.step("start", "--copy-again", "other", codes=(2,)))
         self.assertIn("left out", self.step("verify", "--table", "shop_a", "--table", "other", codes=(2,)))
         self.target("create table other (k int primary key); insert into other values (2), (3)")
-        self.step("start", "--table", "other", "--skip", "TABLE public.shop_b")
+        self.assertIn('"shop_b" is no longer replicated', self.step("start", "--table", "other", "--skip", "TABLE public.shop_b"))
+        self.target("begin; insert into shop_c values (1); rollback")
         self.source("insert into shop_b values (1); insert into other values (4)")
         self.step("cutover", "--accept-schema-changes")
         self.assertEqual((self.target("table other order by 1"), self.target("table shop_b")), ([(2,), (4,)], []))

@@ -51,7 +51,33 @@ struct FirstCopy {
     try preflight.checkTables()
     try preflight.requireNoProblems()
     record.selection = selection
-    if selection != earlier { try source.query(record.updateStatement) }
+    guard selection != earlier else { return }
+    try release(leftOut: source.leftOut)
+    try source.query(record.updateStatement)
+  }
+
+  /// Drops the target's foreign keys from and to the tables that the recorded selection still includes. Their rows become stale,
+  /// so after the cutover these keys would reject valid writes. The tables remain, because the subscription may still write to them.
+  private func release(leftOut: [ListedRelation]) throws {
+    let target = try StartedMigration(source, options).target
+    defer { target.close() }
+    let migrated = Set(try target.relations(where: "c.relkind IN ('r', 'p')"))
+    for table in leftOut where migrated.contains(table.quotedName) {
+      let oid = PGQuoting.literal(table.quotedName) + "::regclass"
+      let keys = try target.query(
+        """
+        SELECT conrelid::regclass::text, conname FROM pg_constraint
+        WHERE contype = 'f' AND conparentid = 0 AND (conrelid = \(oid) OR confrelid = \(oid)) ORDER BY 1, 2
+        """)
+      for key in keys {
+        try target.queryLocking(key[0], "ALTER TABLE \(key[0]) DROP CONSTRAINT \(PGQuoting.identifier(key[1]))")
+        Console.note(Pretty.printable("Dropped the foreign key \(key[1]) of \(key[0]) in FileStore."))
+      }
+      Console.note(
+        Pretty.printable(
+          "\(table.quotedName) is no longer replicated, and its rows in FileStore become stale. Drop or empty it there after this step."
+        ))
+    }
   }
 
   /// Returns the target's record, which commits together with the definitions.
