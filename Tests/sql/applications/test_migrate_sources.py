@@ -151,6 +151,12 @@ class Selections(Source):
         self.assert_lines(self.step("check", *skip, codes=(1,)), "problem  POLICY public.numbers few; small: It depends on SCHEMA old")
         self.step("check", *skip, "--skip", "POLICY public.numbers few; small")
 
+    def test_check_names_a_parent_that_closes_for_a_partition_that_is_left_out(self):
+        self.create("divided", """
+            create table t (k int primary key) partition by list (k);
+            create table moved partition of t for values in (1); create table kept partition of t default""")
+        self.assert_lines(self.step("check", "--table", "moved", "--sample", "0"), "note     TABLE public.t: .*rejects all writes")
+
     def test_the_chosen_tables_can_change_during_the_move(self):
         self.create("chosen", """
             create table shop_a (k int primary key) partition by list (k); create table first partition of shop_a default;

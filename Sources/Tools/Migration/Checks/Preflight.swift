@@ -137,7 +137,22 @@ final class Preflight {
     for row in rows where row[0].hasPrefix("TABLE ") || !covered.contains(row[0]) { problem(row[0], row[1]) }
   }
 
+  /// The fence of a migrated parent rejects every statement on it, whichever partition or inheritor has the rows.
+  private func noteDividedParents() throws {
+    guard !source.leftOut.isEmpty else { return }
+    let oids = source.leftOut.map { "'\($0.oid)'" }.joined(separator: ", ")
+    for table in try source.tableLabels(
+      where: "c.oid IN (SELECT inhparent FROM pg_inherits WHERE inhrelid IN (\(oids)))")
+    {
+      note(
+        table,
+        "After the cutover, it rejects all writes in PostgreSQL. Write directly to its partitions or inheritors that are left out."
+      )
+    }
+  }
+
   func checkTables() throws {
+    try noteDividedParents()
     try checkPrivileges()
     for table in try source.tableLabels(where: "c.relkind = 'r' AND c.relpersistence = 'u'") {
       problem(table, "An unlogged table cannot be published. Run ALTER TABLE … SET LOGGED.")
