@@ -346,7 +346,7 @@ class LibraryLocale(Source):
     def setUpClass(cls):
         directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         directory.chmod(0o755)
-        for name in "C", "en_US", "ja_JP":
+        for name in "C", "de_DE", "en_US", "ja_JP":
             subprocess.run(["localedef", "-i", name, "-f", "UTF-8", directory / f"{name}.UTF-8"], check=True)
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, LOCPATH=str(directory)))
         super().setUpClass()
@@ -358,6 +358,14 @@ class LibraryLocale(Source):
         report = self.step("check", codes=(1,))
         self.assert_lines(report, "problem  TABLE public.prices: Its money has 0 decimals")
         self.assertNotIn("public.plain", report)
+
+    def test_money_in_another_notation_prevents_the_way_back(self):
+        self.create("euro", """
+            create type price as (amount money); create table prices (k int primary key, p price);
+            alter database euro set lc_monetary = 'de_DE.UTF-8'""")
+        self.assert_lines(self.step("start", "--skip", "SETTING lc_monetary *"), "note     TABLE public.prices: .*lc_monetary")
+        self.assertIn("does not read $1.00", self.step("cutover", "--replicate-back", codes=(1,)))
+        self.step("abort")
 
     def test_check_names_the_effects_of_another_order(self):
         self.create("american", """

@@ -197,15 +197,13 @@ final class Preflight {
   /// comparison cannot notice that, because it reads both databases in the locale C.
   private func checkMoney() throws {
     let decimals = try source.value("SET LOCAL lc_monetary TO DEFAULT; SELECT scale(1::money::numeric)")
-    guard decimals != "2" else { return }
-    let hasMoney = """
-      c.relkind = 'r' AND c.oid IN (
-        WITH RECURSIVE monetary (oid) AS (
-          SELECT 'money'::regtype::oid
-          UNION SELECT y.oid FROM pg_type y, monetary m WHERE m.oid IN (y.typbasetype, y.typelem))
-        SELECT attrelid FROM pg_attribute WHERE atttypid IN (SELECT oid FROM monetary))
-      """
-    for table in try source.tableLabels(where: hasMoney) {
+    guard decimals != "2" else {
+      for table in try WayBack.tablesWithUnreadableMoney(in: source) {
+        note(table, "`cutover --replicate-back` needs an lc_monetary that reads $1.00. \(WayBack.moneyRemedy)")
+      }
+      return
+    }
+    for table in try source.tableLabels(where: TableLayouts.hasMoney) {
       problem(
         table,
         "Its money has \(decimals) decimals in PostgreSQL and 2 in FileStore, so the amounts would change. Convert it to numeric."

@@ -41,6 +41,18 @@ struct WayBack {
     return found
   }
 
+  static let moneyRemedy = "Run in PostgreSQL: ALTER ROLE CURRENT_USER SET lc_monetary = 'C'"
+
+  /// Returns the labels of the tables whose `money` PostgreSQL could not read. FileStore sends it in the notation of the locale C,
+  /// and the worker parses it with the default `lc_monetary` of this user.
+  static func tablesWithUnreadableMoney(in source: MigratedDatabase) throws -> [String] {
+    do {
+      let probe = "SET LOCAL lc_monetary TO DEFAULT; SELECT '-$1,234.56'::money::numeric = -1234.56"
+      if try source.value(probe) == "t" { return [] }
+    } catch let error as PGError where error.code == "22P02" {}
+    return try source.tableLabels(where: TableLayouts.hasMoney)
+  }
+
   /// Returns the number of errors that have ended a worker, including lost connections. Versions before 15 do not count them.
   func errorCount() throws -> Int? {
     guard link.subscriber.majorVersion >= 15 else { return nil }

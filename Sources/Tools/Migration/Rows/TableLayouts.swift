@@ -24,6 +24,17 @@ struct TableLayouts: Equatable {
   /// By quoted name.
   private(set) var tables: [String: TableLayout] = [:]
 
+  /// Holds for a table `c` of PostgreSQL that stores `money`, also within a domain, an array, a composite type or a range.
+  static let hasMoney = """
+    c.relkind = 'r' AND c.oid IN (
+      WITH RECURSIVE parts (whole, part) AS (
+        SELECT oid, unnest(ARRAY[typbasetype, typelem]) FROM pg_type
+        UNION ALL SELECT y.oid, a.atttypid FROM pg_type y JOIN pg_attribute a ON a.attrelid = y.typrelid
+        UNION ALL SELECT unnest(ARRAY[rngtypid, (to_jsonb(r) ->> 'rngmultitypid')::oid]), rngsubtype FROM pg_range r),
+      monetary (oid) AS (SELECT 'money'::regtype::oid UNION SELECT p.whole FROM parts p JOIN monetary m ON m.oid = p.part)
+      SELECT attrelid FROM pg_attribute WHERE atttypid IN (SELECT oid FROM monetary))
+    """
+
   init(_ database: MigratedDatabase) throws {
     let rows = try database.query(
       """

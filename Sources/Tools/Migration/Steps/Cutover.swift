@@ -73,6 +73,12 @@ struct Cutover {
         Pretty.printable("updates of \(obstacle.table) could not be replicated back: \(obstacle.cause)"),
         next: "Give the table a primary key of ordinary columns in both databases.")
     }
+    if let table = try WayBack.tablesWithUnreadableMoney(in: source).first {
+      throw CommandError.failed(
+        Pretty.printable(
+          "the money in \(table) could not be replicated back: PostgreSQL's lc_monetary does not read $1.00"),
+        next: "\(WayBack.moneyRemedy). Then run this command again with --accept-schema-changes.")
+    }
     try migration.backward.tables.publish()
     try migration.backward.subscription.create(
       connectionLiteral: migration.target.connectionLiteral(overriddenBy: migration.options.targetForSource))
