@@ -25,7 +25,9 @@ package protocol BlockReads: AnyObject {
 package protocol ScanHelper: AnyObject {
   /// Runs on the lane. It hands in what `process` has produced, and reads the next block. A nil node declines every read.
   func read(from node: (any BlockReads)?) -> Bool
-  /// Runs on a worker thread, and uses nothing of the session or the lane.
+  /// The work of processing the block that has been read, in the units of `WorkCounter`.
+  var work: Int { get }
+  /// Runs on a worker thread unless it has little work, and uses nothing of the session or the lane.
   func process()
   /// Runs on the lane after `process` has trapped, and ends the scan without a result. Returns about how many bytes the helper
   /// holds, which are never freed.

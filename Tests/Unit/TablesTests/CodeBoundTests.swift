@@ -56,6 +56,23 @@ import Testing
     #expect(counts[0] > 75 && counts[1] < 45 && counts[2] == 0, "\(counts)")
   }
 
+  /// A shard may drop a row only if it computes the same distance as a session on another processor.
+  @Test(arguments: [false, true]) func sumsDoNotDependOnTheProcessor(areHalf: Bool) {
+    var random = SeededRandom(seed: 1)
+    let groupCount = 7
+    func elements() -> [UInt8] {
+      let values: [Float] = (0..<16 * groupCount).map { _ in Float(random.below(2_000_001)) / 7_001 - 140 }
+      return areHalf
+        ? values.map(HalfFloat.bits).withUnsafeBytes { [UInt8]($0) } : values.withUnsafeBytes { [UInt8]($0) }
+    }
+    for term in [fs_term.product, .productAndSquare, .squaredDifference, .absoluteDifference] {
+      let (a, b) = (elements(), elements())
+      let chosen = fs_sum_groups(term, areHalf, a, b, groupCount, a)
+      let portable = fs_sum_groups_portably(term, areHalf, a, b, groupCount, a)
+      #expect(chosen.terms != 0 && chosen.terms == portable.terms && chosen.squares == portable.squares)
+    }
+  }
+
   @Test func codesDoNotChange() throws {
     let format = try #require(CodeFormat(.cosine, of: .single, dimensions: 3))
     #expect(Hex.encode(try code(cell([1, 2, -2]), format)) == "ed1c3fb6e63179e5ca55d3af2e8a4558000040405469e03d01")

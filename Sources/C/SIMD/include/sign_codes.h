@@ -27,6 +27,3 @@ void fs_sum_tiles_portably(
 
 /// Replaces each number with its square root. Swift's may set `errno`, which keeps its loops from being vectorized.
 void fs_take_square_roots(float *_Nonnull numbers, intptr_t count);
-
-/// Prefetches a line into the second-level cache, which can wait for more lines at a time than the first. It never faults.
-static inline void fs_prefetch_to_l2(const void *_Nonnull address) { __builtin_prefetch(address, 0, 2); }

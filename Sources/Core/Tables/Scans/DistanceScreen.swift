@@ -17,10 +17,12 @@ final class DistanceScreen {
   private let column: Int
   private let kernel: DistanceKernel
   private let isDescending: Bool
-  /// What skipping a row costs apart from its cell, and the work that has not been charged to a block yet. Both count bytes.
-  private let rowWork: Int
+  private let queryBytes: Int
+  /// The work that has not been charged to a block yet. Work counts bytes.
   private var unchargedWork = 0
 
+  /// What skipping a row costs apart from its distance, which takes the time of the longer operand.
+  private static var rowWork: Int { 256 }
   /// The work that takes about as long as a search from the root of the tree.
   private static var workPerLookup: Int { 8 << 10 }
 
@@ -28,7 +30,7 @@ final class DistanceScreen {
     self.column = Int(column)
     self.kernel = kernel
     self.isDescending = isDescending
-    rowWork = 256 + queryBytes
+    self.queryBytes = queryBytes
   }
 
   /// `count` is the number of rows that the search wants.
@@ -58,7 +60,7 @@ final class DistanceScreen {
       guard let distance = kernel.distance(to: cell, prefetching: upcoming) else { return false }
       let key = FloatOrder.key(distance.word)
       guard (isDescending ? ~key : key) > cutoff else { return false }
-      unchargedWork += rowWork + cell.count
+      unchargedWork += Self.rowWork + max(cell.count, queryBytes)
       block.lookups += unchargedWork / Self.workPerLookup
       unchargedWork %= Self.workPerLookup
       return true

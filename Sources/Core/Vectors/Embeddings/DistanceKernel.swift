@@ -29,7 +29,8 @@ package final class DistanceKernel: @unchecked Sendable {
 
   /// The cell of a bit string starts with its number of bits. Eight bits follow in each byte, and unused ones are zero.
   private static var bitCountBytes: Int { 4 }
-  /// A cache line, which is also the size of a group of 16 elements in binary32.
+  private static var groupElements: Int { Int(FS_GROUP_ELEMENTS) }
+  /// A cache line, which is what each group of dense elements prefetches.
   private static var lineBytes: Int { 64 }
 
   /// Returns nil unless `cell` is that of an embedding, or of a bit string if the metric is for those.
@@ -60,7 +61,7 @@ package final class DistanceKernel: @unchecked Sendable {
     defer { Self.prefetch(upcoming, from: prefetchedBytes) }
     guard let b = embedding else { return distance(ofBits: cell, query) }
     guard let a = EmbeddingView(cell), a.kind == b.kind, a.dimensions == b.dimensions else { return nil }
-    if a.kind != .sparse { prefetchedBytes = a.count / 16 * Self.lineBytes }
+    if a.kind != .sparse { prefetchedBytes = a.count / Self.groupElements * Self.lineBytes }
     return Self.distance(metric, a, b, squareOfSecond: querySquare, ahead: upcoming.baseAddress ?? a.values)
   }
 
@@ -81,15 +82,17 @@ package final class DistanceKernel: @unchecked Sendable {
   ) -> Double {
     let result: Double
     switch metric {
-    case .euclidean: result = Double(sum(a, b, SquaredDifference.self, ahead)).squareRoot()
-    case .squaredEuclidean: result = Double(sum(a, b, SquaredDifference.self, ahead))
-    case .innerProduct: result = Double(sum(a, b, Product.self, ahead))
-    case .negativeInnerProduct: result = -Double(sum(a, b, Product.self, ahead))
-    case .taxicab: result = Double(sum(a, b, AbsoluteDifference.self, ahead))
+    case .euclidean, .squaredEuclidean:
+      let square = Double(sums(of: .squaredDifference, a, b, ahead: ahead).terms)
+      result = metric == .euclidean ? square.squareRoot() : square
+    case .innerProduct, .negativeInnerProduct:
+      let product = Double(sums(of: .product, a, b, ahead: ahead).terms)
+      result = metric == .innerProduct ? product : -product
+    case .taxicab: result = Double(sums(of: .absoluteDifference, a, b, ahead: ahead).terms)
     case .cosine:
-      let sums = productAndSquare(a, b, ahead)
+      let sums = sums(of: .productAndSquare, a, b, ahead: ahead)
       // One root of the product is exact for equal operands, so their distance is 0.
-      let similarity = Double(sums.product) / (Double(sums.square) * Double(squareOfSecond)).squareRoot()
+      let similarity = Double(sums.terms) / (Double(sums.squares) * Double(squareOfSecond)).squareRoot()
       result = similarity > 1 ? 0 : similarity < -1 ? 2 : 1 - similarity
     case .hamming, .jaccard: preconditionFailure("the metric compares embeddings")
     }
@@ -118,57 +121,24 @@ package final class DistanceKernel: @unchecked Sendable {
 
   // MARK: Sums
 
-  private static func square(_ a: EmbeddingView) -> Float { sum(a, a, Product.self, a.values) }
+  private static func square(_ a: EmbeddingView) -> Float { sums(of: .product, a, a, ahead: a.values).terms }
 
-  /// Returns the inner product of `a` with `b`, and with itself. It reads dense elements only once.
-  @inline(__always) private static func productAndSquare(
-    _ a: EmbeddingView, _ b: EmbeddingView, _ ahead: UnsafeRawPointer
-  ) -> (product: Float, square: Float) {
-    switch a.kind {
-    case .single: denseProductAndSquare(a, b, SingleElements.self, ahead)
-    case .half: denseProductAndSquare(a, b, HalfElements.self, ahead)
-    case .sparse: (sparseSum(a, b, Product.self), square(a))
+  /// The elements after the last whole group are added one by one.
+  @inline(__always) private static func sums(
+    of term: fs_term, _ a: EmbeddingView, _ b: EmbeddingView, ahead: UnsafeRawPointer
+  ) -> fs_sums {
+    guard a.kind != .sparse else { return sparseSums(of: term, a, b) }
+    let groupCount = a.count / groupElements
+    var sums = fs_sum_groups(term, a.kind == .half, a.values, b.values, groupCount, ahead)
+    for position in groupCount * groupElements..<a.count {
+      sums.add(term, a.value(at: position), b.value(at: position))
     }
-  }
-
-  @inline(__always) private static func sum<T: Term>(
-    _ a: EmbeddingView, _ b: EmbeddingView, _ term: T.Type, _ ahead: UnsafeRawPointer
-  ) -> Float {
-    switch a.kind {
-    case .single: denseSum(a, b, term, SingleElements.self, ahead)
-    case .half: denseSum(a, b, term, HalfElements.self, ahead)
-    case .sparse: sparseSum(a, b, term)
-    }
-  }
-
-  @inline(never) private static func denseSum<T: Term, E: Elements>(
-    _ a: EmbeddingView, _ b: EmbeddingView, _: T.Type, _: E.Type, _ ahead: UnsafeRawPointer
-  ) -> Float {
-    var sums = PartialSums<T>()
-    for group in 0..<a.count / 16 {
-      fs_prefetch_to_l2(ahead + lineBytes &* group)
-      sums.add(E.load(group, from: a.values), E.load(group, from: b.values))
-    }
-    return sums.total(withRestOf: a, b)
-  }
-
-  @inline(never) private static func denseProductAndSquare<E: Elements>(
-    _ a: EmbeddingView, _ b: EmbeddingView, _: E.Type, _ ahead: UnsafeRawPointer
-  ) -> (product: Float, square: Float) {
-    var products = PartialSums<Product>()
-    var squares = PartialSums<Product>()
-    for group in 0..<a.count / 16 {
-      fs_prefetch_to_l2(ahead + lineBytes &* group)
-      let elements = E.load(group, from: a.values)
-      products.add(elements, E.load(group, from: b.values))
-      squares.add(elements, elements)
-    }
-    return (products.total(withRestOf: a, b), squares.total(withRestOf: a, a))
+    return sums
   }
 
   /// Merges the two lists of indices. A dimension that neither has contributes nothing.
-  @inline(never) private static func sparseSum<T: Term>(_ a: EmbeddingView, _ b: EmbeddingView, _: T.Type) -> Float {
-    var total: Float = 0
+  @inline(never) private static func sparseSums(of term: fs_term, _ a: EmbeddingView, _ b: EmbeddingView) -> fs_sums {
+    var sums = fs_sums()
     var left = 0
     var right = 0
     while left < a.count || right < b.count {
@@ -176,94 +146,24 @@ package final class DistanceKernel: @unchecked Sendable {
       let rightIndex = right < b.count ? b.index(at: right) : .max
       let x: Float = leftIndex <= rightIndex ? a.value(at: left) : 0
       let y: Float = rightIndex <= leftIndex ? b.value(at: right) : 0
-      total += T.of(x, y)
+      sums.add(term, x, y)
       if leftIndex <= rightIndex { left += 1 }
       if rightIndex <= leftIndex { right += 1 }
     }
-    return total
+    return sums
   }
 }
 
-private typealias Lanes = SIMD4<Float>
-/// Sixteen consecutive elements, in an order that depends only on their format.
-private typealias Group = (Lanes, Lanes, Lanes, Lanes)
-
-/// Sixteen partial sums in four registers, so that no addition waits for the previous one.
-private struct PartialSums<T: Term> {
-  private var sums: Group = (.zero, .zero, .zero, .zero)
-
-  @inline(__always) mutating func add(_ a: Group, _ b: Group) {
-    sums.0 += T.of(a.0, b.0)
-    sums.1 += T.of(a.1, b.1)
-    sums.2 += T.of(a.2, b.2)
-    sums.3 += T.of(a.3, b.3)
-  }
-
-  /// Adds the sums in pairs, and then the terms of the elements after the last whole group, one by one.
-  @inline(__always) func total(withRestOf a: EmbeddingView, _ b: EmbeddingView) -> Float {
-    let first: Lanes = sums.0 + sums.1
-    let second: Lanes = sums.2 + sums.3
-    let lanes: Lanes = first + second
-    var total: Float = (lanes[0] + lanes[1]) + (lanes[2] + lanes[3])
-    for position in a.count / 16 * 16..<a.count { total += T.of(a.value(at: position), b.value(at: position)) }
-    return total
-  }
-}
-
-/// What one dimension contributes to a sum.
-private protocol Term {
-  static func of(_ a: Float, _ b: Float) -> Float
-  static func of(_ a: Lanes, _ b: Lanes) -> Lanes
-}
-
-private enum Product: Term {
-  @inline(__always) static func of(_ a: Float, _ b: Float) -> Float { a * b }
-  @inline(__always) static func of(_ a: Lanes, _ b: Lanes) -> Lanes { a * b }
-}
-
-private enum SquaredDifference: Term {
-  @inline(__always) static func of(_ a: Float, _ b: Float) -> Float { (a - b) * (a - b) }
-
-  @inline(__always) static func of(_ a: Lanes, _ b: Lanes) -> Lanes {
-    let difference: Lanes = a - b
-    return difference * difference
-  }
-}
-
-private enum AbsoluteDifference: Term {
-  @inline(__always) static func of(_ a: Float, _ b: Float) -> Float { (a - b).magnitude }
-
-  @inline(__always) static func of(_ a: Lanes, _ b: Lanes) -> Lanes {
-    unsafeBitCast(unsafeBitCast(a - b, to: SIMD4<Int32>.self) & SIMD4<Int32>(repeating: .max), to: Lanes.self)
-  }
-}
-
-/// The format of dense elements.
-private protocol Elements {
-  static func load(_ group: Int, from start: UnsafeRawPointer) -> Group
-}
-
-private enum SingleElements: Elements {
-  @inline(__always) static func load(_ group: Int, from start: UnsafeRawPointer) -> Group {
-    let first = start + 64 &* group
-    return (
-      first.loadUnaligned(as: Lanes.self), (first + 16).loadUnaligned(as: Lanes.self),
-      (first + 32).loadUnaligned(as: Lanes.self), (first + 48).loadUnaligned(as: Lanes.self)
-    )
-  }
-}
-
-private enum HalfElements: Elements {
-  /// Each lane is loaded with two elements.
-  @inline(__always) static func load(_ group: Int, from start: UnsafeRawPointer) -> Group {
-    let first = start.loadUnaligned(fromByteOffset: 32 &* group, as: SIMD4<Int32>.self)
-    let second = start.loadUnaligned(fromByteOffset: 32 &* group &+ 16, as: SIMD4<Int32>.self)
-    return (upperHalves(first &<< 16), upperHalves(first), upperHalves(second &<< 16), upperHalves(second))
-  }
-
-  /// Does what `HalfFloat.value` does. The shift copies the sign into three bits of the exponent, which the mask clears again.
-  @inline(__always) private static func upperHalves(_ pairs: SIMD4<Int32>) -> Lanes {
-    let bits: SIMD4<Int32> = (pairs &>> 3) & SIMD4<Int32>(repeating: Int32(bitPattern: 0x8FFF_E000))
-    return unsafeBitCast(bits, to: Lanes.self) * Lanes(repeating: HalfFloat.rebias)
+extension fs_sums {
+  /// Adds what one dimension contributes.
+  @inline(__always) fileprivate mutating func add(_ term: fs_term, _ a: Float, _ b: Float) {
+    switch term {
+    case .product: terms += a * b
+    case .productAndSquare:
+      terms += a * b
+      squares += a * a
+    case .squaredDifference: terms += (a - b) * (a - b)
+    case .absoluteDifference: terms += (a - b).magnitude
+    }
   }
 }

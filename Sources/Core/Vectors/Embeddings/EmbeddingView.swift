@@ -25,7 +25,7 @@ package struct EmbeddingView {
   package let values: UnsafeRawPointer
 
   /// Returns nil unless the length fits the kind. It takes constant time, and does not look at the elements or their indices.
-  package init?(_ cell: UnsafeRawBufferPointer) {
+  @inline(__always) package init?(_ cell: UnsafeRawBufferPointer) {
     guard cell.count > 1, let start = cell.baseAddress, let kind = EmbeddingKind(rawValue: cell[0]) else { return nil }
     self.kind = kind
     switch kind {
@@ -90,7 +90,7 @@ package enum HalfFloat {
   /// The smallest magnitude that rounds to infinity.
   package static var overflow: Float { 65_520 }
   /// The difference of the two formats' exponent biases, as a factor.
-  static var rebias: Float { 0x1p112 }
+  private static var rebias: Float { 0x1p112 }
 
   /// The exponent and the fraction move to their places in binary32. The multiplication then also normalizes a subnormal number.
   package static func value(of bits: UInt16) -> Float {

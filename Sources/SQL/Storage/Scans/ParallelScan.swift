@@ -235,6 +235,8 @@ private final class BlockHelper: ScanHelper {
     return !queue.isDeclined
   }
 
+  var work: Int { decoder.work }
+
   func process() {
     TrapSite.scanHelper.reach()
     do {

@@ -157,6 +157,9 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
     suspend(.waits)
   }
 
+  /// Unlike a yield, this lets the lane poll its sockets and disks first.
+  func waitForNextTurn() { wait(until: queue.work.now) }
+
   /// Suspends until another lane calls `arrive`. Nothing can wake the fiber meanwhile.
   func waitForAdoption() {
     precondition(!isOnWorker, "a fiber waits on its lane")
@@ -210,8 +213,7 @@ final class ScheduledFiber: VisitingFiber, @unchecked Sendable {
   /// The units may not have been done yet, so they have to fit in the next slice.
   @inline(never) private func endSlice(before units: Int) {
     guard shortCalls >= Self.shortCallsMin, units <= Self.sliceWork / 2 else { return moveToWorker() }
-    // Unlike a yield, this lets the lane poll its sockets and disks first.
-    wait(until: queue.work.now)
+    waitForNextTurn()
     work = units
   }
 

@@ -4,11 +4,17 @@ import FSRing
 /// Runs the helpers of a lane's parallel scans (Docs/Decisions/0099).
 ///
 /// Each helper is a fiber that reads a block on the lane and processes it on a worker. It leaves the lane after every block, so the
-/// lane handles its input in between. It is not a session, and may outlive the one that has started it by one block.
+/// lane handles its input in between. A block with only a few rows, such as a nearest-neighbour search leaves, is not worth two changes
+/// of thread, so the helper processes it on the lane and waits for the next turn.
+///
+/// A helper is not a session, and may outlive the one that has started it by one block.
 final class ScanHelpers {
   private let scheduler: FiberScheduler
   private let injector: TrapInjector?
   private var count = 0
+
+  /// Moving to a worker and back takes longer than this work.
+  private static let workOnLaneMax = ScheduledFiber.sliceWork / 8
 
   init(_ scheduler: FiberScheduler, injector: TrapInjector?) {
     self.scheduler = scheduler
@@ -28,9 +34,9 @@ final class ScanHelpers {
         // A read changes the queue that the helpers share, so only `process` is contained.
         while !session.hasTrapped, helper.read(from: node) {
           session.helperHasRead(in: lane)
-          fiber.moveToWorker()
+          if helper.work > Self.workOnLaneMax { fiber.moveToWorker() }
           fiber.containingTraps(hook: hook, in: helper.process)
-          fiber.returnToLane()
+          if fiber.isOnWorker { fiber.returnToLane() } else { fiber.waitForNextTurn() }
         }
         count -= 1
         session.helperHasRead(in: lane)
