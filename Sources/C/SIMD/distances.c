@@ -38,10 +38,10 @@ INLINED float total(const lanes sums[2]) {
   return ((s[0] + s[4]) + (s[2] + s[6])) + ((s[1] + s[5]) + (s[3] + s[7]));
 }
 
-INLINED fs_sums sum(fs_term term, bool are_half, const char *a, const char *b, intptr_t group_count, const char *ahead) {
+INLINED fs_sums sum(fs_term term, bool are_half, const char *a, const char *b, intptr_t group_count, fs_lookahead ahead) {
   lanes terms[2] = {0}, squares[2] = {0};
   for (intptr_t group = 0; group < group_count; group++) {
-    fs_prefetch_to_l2(ahead + 64 * group);
+    fs_prefetch_to_l2((const char *)ahead.start + ahead.step * group);
     lanes x[2], y[2];
     load(are_half, a, group, x);
     load(are_half, b, group, y);
@@ -64,11 +64,11 @@ INLINED fs_sums sum(fs_term term, bool are_half, const char *a, const char *b, i
 
 // These two give `sum` constant arguments, so that each combination has a loop without branches.
 
-INLINED fs_sums sum_by_format(fs_term term, bool are_half, const char *a, const char *b, intptr_t group_count, const char *ahead) {
+INLINED fs_sums sum_by_format(fs_term term, bool are_half, const char *a, const char *b, intptr_t group_count, fs_lookahead ahead) {
   return are_half ? sum(term, true, a, b, group_count, ahead) : sum(term, false, a, b, group_count, ahead);
 }
 
-INLINED fs_sums sum_by_term(fs_term term, bool are_half, const char *a, const char *b, intptr_t group_count, const char *ahead) {
+INLINED fs_sums sum_by_term(fs_term term, bool are_half, const char *a, const char *b, intptr_t group_count, fs_lookahead ahead) {
   switch (term) {
   case fs_term_product: return sum_by_format(fs_term_product, are_half, a, b, group_count, ahead);
   case fs_term_product_and_square: return sum_by_format(fs_term_product_and_square, are_half, a, b, group_count, ahead);
@@ -78,18 +78,18 @@ INLINED fs_sums sum_by_term(fs_term term, bool are_half, const char *a, const ch
   __builtin_trap();
 }
 
-fs_sums fs_sum_groups_portably(fs_term term, bool are_half, const void *a, const void *b, intptr_t group_count, const void *ahead) {
+fs_sums fs_sum_groups_portably(fs_term term, bool are_half, const void *a, const void *b, intptr_t group_count, fs_lookahead ahead) {
   return sum_by_term(term, are_half, a, b, group_count, ahead);
 }
 
 #if defined(__x86_64__)
 __attribute__((target("avx2"))) static fs_sums sum_groups_with_avx2(
-  fs_term term, bool are_half, const void *a, const void *b, intptr_t group_count, const void *ahead) {
+  fs_term term, bool are_half, const void *a, const void *b, intptr_t group_count, fs_lookahead ahead) {
   return sum_by_term(term, are_half, a, b, group_count, ahead);
 }
 #endif
 
-fs_sums fs_sum_groups(fs_term term, bool are_half, const void *a, const void *b, intptr_t group_count, const void *ahead) {
+fs_sums fs_sum_groups(fs_term term, bool are_half, const void *a, const void *b, intptr_t group_count, fs_lookahead ahead) {
 #if defined(__x86_64__)
   if (__builtin_cpu_supports("avx2")) return sum_groups_with_avx2(term, are_half, a, b, group_count, ahead);
 #endif

@@ -60,6 +60,7 @@ import Testing
   @Test(arguments: [false, true]) func sumsDoNotDependOnTheProcessor(areHalf: Bool) {
     var random = SeededRandom(seed: 1)
     let groupCount = 7
+    let ahead = fs_lookahead(start: UnsafeRawPointer(#dsohandle), step: 64)
     func elements() -> [UInt8] {
       let values: [Float] = (0..<16 * groupCount).map { _ in Float(random.below(2_000_001)) / 7_001 - 140 }
       return areHalf
@@ -67,10 +68,27 @@ import Testing
     }
     for term in [fs_term.product, .productAndSquare, .squaredDifference, .absoluteDifference] {
       let (a, b) = (elements(), elements())
-      let chosen = fs_sum_groups(term, areHalf, a, b, groupCount, a)
-      let portable = fs_sum_groups_portably(term, areHalf, a, b, groupCount, a)
+      let chosen = fs_sum_groups(term, areHalf, a, b, groupCount, ahead)
+      let portable = fs_sum_groups_portably(term, areHalf, a, b, groupCount, ahead)
       #expect(chosen.terms != 0 && chosen.terms == portable.terms && chosen.squares == portable.squares)
     }
+  }
+
+  @Test(arguments: [Metric.euclidean, .negativeInnerProduct, .cosine, .taxicab], [5, 16, 100])
+  func severalDistancesEqualSingleOnes(metric: Metric, dimensions: Int) throws {
+    let valid = randomCells(4, dimensions: dimensions)
+    let otherKind: [UInt8] = [EmbeddingKind.half.rawValue] + valid[0].dropFirst()
+    let block = block(
+      of: valid + [[], otherKind, valid[1] + [0, 0, 0, 0], cell([Float](repeating: 0, count: dimensions))])
+    let kernel = try #require(DistanceKernel(metric, from: valid[0]))
+    let cells: [UnsafeRawBufferPointer] = (0..<block.count).map { block.row(at: $0) }
+    var distances = [Double?](repeating: -1, count: cells.count)
+    cells.withUnsafeBufferPointer { cells in
+      distances.withUnsafeMutableBufferPointer { kernel.computeDistances(to: cells, prefetching: cells[0], into: $0) }
+    }
+    #expect(distances.map { $0?.bitPattern } == cells.map { kernel.distance(to: $0)?.bitPattern })
+    #expect(distances.count { $0 == nil } == 3)
+    withExtendedLifetime(block) {}
   }
 
   @Test func codesDoNotChange() throws {

@@ -22,14 +22,20 @@ typedef struct {
   float squares;
 } fs_sums;
 
+/// Each group prefetches one line, `step` bytes after that of the previous group. The addresses need not be valid.
+typedef struct {
+  const void *_Nonnull start;
+  intptr_t step;
+} fs_lookahead;
+
 /// Sums the terms of the first `group_count` groups of two embeddings, whose elements are in binary32, or with `are_half` in binary16.
-/// They need not be aligned. Each group prefetches the next 64 bytes from `ahead` on, which need not be valid addresses.
+/// They need not be aligned.
 fs_sums fs_sum_groups(
-  fs_term term, bool are_half, const void *_Nonnull a, const void *_Nonnull b, intptr_t group_count, const void *_Nonnull ahead);
+  fs_term term, bool are_half, const void *_Nonnull a, const void *_Nonnull b, intptr_t group_count, fs_lookahead ahead);
 
 /// Like `fs_sum_groups`, which calls it if the processor lacks AVX2.
 fs_sums fs_sum_groups_portably(
-  fs_term term, bool are_half, const void *_Nonnull a, const void *_Nonnull b, intptr_t group_count, const void *_Nonnull ahead);
+  fs_term term, bool are_half, const void *_Nonnull a, const void *_Nonnull b, intptr_t group_count, fs_lookahead ahead);
 
 /// Prefetches a line into the second-level cache, which can wait for more lines at a time than the first. It never faults.
 static inline void fs_prefetch_to_l2(const void *_Nonnull address) { __builtin_prefetch(address, 0, 2); }

@@ -121,17 +121,21 @@ struct BlockScanner {
     let version = snapshot.version
     let nextLeaf = try rows.recordsOfLeaf(after: run)
     let shareBytes = nextLeaf.count / max(1, run.count)
-    for index in 0..<run.count {
+    let rows = rows
+    for first in stride(from: 0, to: run.count, by: DistanceScreen.rowsMax) {
       guard !block.isFull || !hasProgress else { return false }
-      let (key, inline) = run[index]
-      let value: UnsafeRawBufferPointer
-      if let inline { value = inline } else { value = try rows.lazyValue(at: index, in: run).piece(at: 0) }
-      let share = UnsafeRawBufferPointer(
-        start: nextLeaf.baseAddress?.advanced(by: index * shareBytes), count: shareBytes)
-      if StoredValue.version(value) > version || !screen.skips(value, prefetching: share, in: block) {
-        guard try copyOther(at: index, in: run) else { return false }
+      let count = min(DistanceScreen.rowsMax, run.count - first)
+      let upcoming = nextLeaf.part(first * shareBytes, count * shareBytes)
+      let skipped = screen.skippedRows(among: count, prefetching: upcoming, in: block) { row in
+        // If an overflow page is missing, `copyOther` will report that.
+        let value = run[first + row].value ?? (try? rows.lazyValue(at: first + row, in: run).piece(at: 0))
+        return value.flatMap { StoredValue.version($0) <= version ? $0 : nil }
       }
-      lastInLeaf = key
+      for row in 0..<count where skipped &>> row & 1 == 0 {
+        if row > 0 { lastInLeaf = run[first + row - 1].key }
+        guard try copyOther(at: first + row, in: run) else { return false }
+      }
+      lastInLeaf = run[first + count - 1].key
     }
     return true
   }

@@ -20,7 +20,12 @@ final class DistanceScreen {
   private let queryBytes: Int
   /// The work that has not been charged to a block yet. Work counts bytes.
   private var unchargedWork = 0
+  /// Working space of `skippedRows`.
+  private let cells = UnsafeMutableBufferPointer<UnsafeRawBufferPointer>.allocate(capacity: DistanceScreen.rowsMax)
+  private let distances = UnsafeMutableBufferPointer<Double?>.allocate(capacity: DistanceScreen.rowsMax)
 
+  /// The rows that are examined at a time.
+  static var rowsMax: Int { UInt16.bitWidth }
   /// What skipping a row costs apart from its distance, which takes the time of the longer operand.
   private static var rowWork: Int { 256 }
   /// The work that takes about as long as a search from the root of the tree.
@@ -31,6 +36,11 @@ final class DistanceScreen {
     self.kernel = kernel
     self.isDescending = isDescending
     self.queryBytes = queryBytes
+  }
+
+  deinit {
+    cells.deallocate()
+    distances.deallocate()
   }
 
   /// `count` is the number of rows that the search wants.
@@ -45,26 +55,49 @@ final class DistanceScreen {
     cutoff = nil
   }
 
-  /// Returns whether a row can be skipped, and if so charges the block for it. Any row without a distance is kept.
+  /// Returns a bit for each row that can be skipped, and charges the block for all. Any row without a distance is kept.
+  ///
+  /// It finds all cells, and then computes all distances. Both are long chains of dependent instructions, and the processor overlaps
+  /// those of several rows only in such short loops.
   ///
   /// - Parameters:
-  ///   - value: The stored value of a visible row, or its start.
+  ///   - count: At most `rowsMax`.
   ///   - upcoming: Memory to prefetch meanwhile.
-  @inline(__always) func skips(
-    _ value: UnsafeRawBufferPointer, prefetching upcoming: UnsafeRawBufferPointer, in block: RowBlock
-  ) -> Bool {
-    guard let cutoff, var fields = FieldCursor(value) else { return false }
-    while let (id, start) = fields.next(), id <= column {
-      guard id == column else { continue }
-      let cell = value.part(start, fields.offset - start)
-      guard let distance = kernel.distance(to: cell, prefetching: upcoming) else { return false }
-      let key = FloatOrder.key(distance.word)
-      guard (isDescending ? ~key : key) > cutoff else { return false }
-      unchargedWork += Self.rowWork + max(cell.count, queryBytes)
-      block.lookups += unchargedWork / Self.workPerLookup
-      unchargedWork %= Self.workPerLookup
-      return true
+  ///   - value: Returns the stored value of a visible row or its start, and nil for a row that has to be kept.
+  @inline(__always) func skippedRows(
+    among count: Int, prefetching upcoming: UnsafeRawBufferPointer, in block: RowBlock,
+    value: (Int) -> UnsafeRawBufferPointer?
+  ) -> UInt16 {
+    precondition(count > 0 && count <= Self.rowsMax, "the result has a bit for each row")
+    guard let cutoff else { return 0 }
+    // Finding the cells takes about a third of the time.
+    let shareBytes = upcoming.count / (3 * count)
+    var work = unchargedWork
+    for row in 0..<count {
+      DistanceKernel.prefetch(upcoming.part(row * shareBytes, shareBytes))
+      let cell = value(row).flatMap(cell(in:)) ?? UnsafeRawBufferPointer(start: nil, count: 0)
+      cells.initializeElement(at: row, to: cell)
+      work += Self.rowWork + max(cell.count, queryBytes)
     }
-    return false
+    block.lookups += work / Self.workPerLookup
+    unchargedWork = work % Self.workPerLookup
+
+    let found = UnsafeBufferPointer(rebasing: cells[..<count])
+    kernel.computeDistances(to: found, prefetching: upcoming.rest(count * shareBytes), into: distances)
+    var skipped: UInt16 = 0
+    for row in 0..<count {
+      guard let distance = distances[row] else { continue }
+      let key = FloatOrder.key(distance.word)
+      if (isDescending ? ~key : key) > cutoff { skipped |= 1 &<< row }
+    }
+    return skipped
+  }
+
+  @inline(__always) private func cell(in value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    guard var fields = FieldCursor(value) else { return nil }
+    while let (id, start) = fields.next(), id <= column {
+      if id == column { return value.part(start, fields.offset - start) }
+    }
+    return nil
   }
 }

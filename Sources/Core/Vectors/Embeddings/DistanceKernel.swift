@@ -30,7 +30,6 @@ package final class DistanceKernel: @unchecked Sendable {
   /// The cell of a bit string starts with its number of bits. Eight bits follow in each byte, and unused ones are zero.
   private static var bitCountBytes: Int { 4 }
   private static var groupElements: Int { Int(FS_GROUP_ELEMENTS) }
-  /// A cache line, which is what each group of dense elements prefetches.
   private static var lineBytes: Int { 64 }
 
   /// Returns nil unless `cell` is that of an embedding, or of a bit string if the metric is for those.
@@ -51,53 +50,50 @@ package final class DistanceKernel: @unchecked Sendable {
   deinit { query.deallocate() }
 
   /// Returns nil if the cell is malformed, or differs from the query in its kind or its dimensions. Any bytes are safe.
-  ///
-  /// - Parameter upcoming: Memory that the caller will read later. It is prefetched a line at a time between the steps of the
-  ///   arithmetic, which thus overlaps with the wait for it. The addresses need not be valid.
-  package func distance(
-    to cell: UnsafeRawBufferPointer, prefetching upcoming: UnsafeRawBufferPointer = .init(start: nil, count: 0)
-  ) -> Double? {
-    var prefetchedBytes = 0
-    defer { Self.prefetch(upcoming, from: prefetchedBytes) }
+  package func distance(to cell: UnsafeRawBufferPointer) -> Double? {
     guard let b = embedding else { return distance(ofBits: cell, query) }
     guard let a = EmbeddingView(cell), a.kind == b.kind, a.dimensions == b.dimensions else { return nil }
-    if a.kind != .sparse { prefetchedBytes = a.count / Self.groupElements * Self.lineBytes }
-    return Self.distance(metric, a, b, squareOfSecond: querySquare, ahead: upcoming.baseAddress ?? a.values)
+    return metric.distance(from: Self.sums(of: metric.term, a, b), squareOfSecond: querySquare)
   }
 
-  @inline(__always) private static func prefetch(_ bytes: UnsafeRawBufferPointer, from first: Int) {
+  /// Computes `distance(to:)` for each cell, faster than separate calls would.
+  ///
+  /// - Parameter upcoming: Memory that the caller will read later. It is prefetched in even steps between those of the arithmetic,
+  ///   which thus overlaps with the wait for it. The addresses need not be valid.
+  package func computeDistances(
+    to cells: UnsafeBufferPointer<UnsafeRawBufferPointer>, prefetching upcoming: UnsafeRawBufferPointer,
+    into distances: UnsafeMutableBufferPointer<Double?>
+  ) {
+    precondition(distances.count >= cells.count, "each cell has a place for its distance")
+    guard let b = embedding, b.kind != .sparse, b.count >= Self.groupElements, !cells.isEmpty else {
+      Self.prefetch(upcoming)
+      for index in cells.indices { distances.initializeElement(at: index, to: distance(to: cells[index])) }
+      return
+    }
+    let (metric, term, square) = (metric, metric.term, querySquare)
+    let shareBytes = upcoming.count / cells.count
+    let step = shareBytes / (b.count / Self.groupElements)
+    let first = upcoming.baseAddress ?? b.values
+    for index in cells.indices {
+      var distance: Double?
+      if let a = EmbeddingView(cells[index], like: b) {
+        let sums = Self.denseSums(of: term, a, b, ahead: first + index &* shareBytes, step: step)
+        distance = metric.distance(from: sums, squareOfSecond: square)
+      }
+      distances.initializeElement(at: index, to: distance)
+    }
+  }
+
+  /// Starts to load memory whose distances will be computed soon. The addresses need not be valid.
+  package static func prefetch(_ bytes: UnsafeRawBufferPointer) {
     guard let start = bytes.baseAddress else { return }
-    for offset in stride(from: first, to: bytes.count, by: lineBytes) { fs_prefetch_to_l2(start + offset) }
+    for offset in stride(from: 0, to: bytes.count, by: lineBytes) { fs_prefetch_to_l2(start + offset) }
   }
 
   /// The embeddings must have the same kind and dimensions.
   package static func distance(_ metric: Metric, _ a: EmbeddingView, _ b: EmbeddingView) -> Double {
     precondition(a.kind == b.kind && a.dimensions == b.dimensions, "the embeddings lie in one space")
-    return distance(metric, a, b, squareOfSecond: metric == .cosine ? square(b) : 0, ahead: a.values)
-  }
-
-  /// Each group of dense elements prefetches one more line from `ahead` on.
-  @inline(__always) private static func distance(
-    _ metric: Metric, _ a: EmbeddingView, _ b: EmbeddingView, squareOfSecond: Float, ahead: UnsafeRawPointer
-  ) -> Double {
-    let result: Double
-    switch metric {
-    case .euclidean, .squaredEuclidean:
-      let square = Double(sums(of: .squaredDifference, a, b, ahead: ahead).terms)
-      result = metric == .euclidean ? square.squareRoot() : square
-    case .innerProduct, .negativeInnerProduct:
-      let product = Double(sums(of: .product, a, b, ahead: ahead).terms)
-      result = metric == .innerProduct ? product : -product
-    case .taxicab: result = Double(sums(of: .absoluteDifference, a, b, ahead: ahead).terms)
-    case .cosine:
-      let sums = sums(of: .productAndSquare, a, b, ahead: ahead)
-      // One root of the product is exact for equal operands, so their distance is 0.
-      let similarity = Double(sums.terms) / (Double(sums.squares) * Double(squareOfSecond)).squareRoot()
-      result = similarity > 1 ? 0 : similarity < -1 ? 2 : 1 - similarity
-    case .hamming, .jaccard: preconditionFailure("the metric compares embeddings")
-    }
-    // Processors differ in the sign of a NaN.
-    return result.isNaN ? .nan : result
+    return metric.distance(from: sums(of: metric.term, a, b), squareOfSecond: metric == .cosine ? square(b) : 0)
   }
 
   private func distance(ofBits a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Double? {
@@ -121,15 +117,19 @@ package final class DistanceKernel: @unchecked Sendable {
 
   // MARK: Sums
 
-  private static func square(_ a: EmbeddingView) -> Float { sums(of: .product, a, a, ahead: a.values).terms }
+  private static func square(_ a: EmbeddingView) -> Float { sums(of: .product, a, a).terms }
+
+  private static func sums(of term: fs_term, _ a: EmbeddingView, _ b: EmbeddingView) -> fs_sums {
+    a.kind == .sparse ? sparseSums(of: term, a, b) : denseSums(of: term, a, b, ahead: b.values, step: 0)
+  }
 
   /// The elements after the last whole group are added one by one.
-  @inline(__always) private static func sums(
-    of term: fs_term, _ a: EmbeddingView, _ b: EmbeddingView, ahead: UnsafeRawPointer
+  @inline(__always) private static func denseSums(
+    of term: fs_term, _ a: EmbeddingView, _ b: EmbeddingView, ahead: UnsafeRawPointer, step: Int
   ) -> fs_sums {
-    guard a.kind != .sparse else { return sparseSums(of: term, a, b) }
     let groupCount = a.count / groupElements
-    var sums = fs_sum_groups(term, a.kind == .half, a.values, b.values, groupCount, ahead)
+    var sums = fs_sum_groups(
+      term, a.kind == .half, a.values, b.values, groupCount, fs_lookahead(start: ahead, step: step))
     for position in groupCount * groupElements..<a.count {
       sums.add(term, a.value(at: position), b.value(at: position))
     }
@@ -151,6 +151,34 @@ package final class DistanceKernel: @unchecked Sendable {
       if rightIndex <= leftIndex { right += 1 }
     }
     return sums
+  }
+}
+
+extension Metric {
+  fileprivate var term: fs_term {
+    switch self {
+    case .euclidean, .squaredEuclidean: .squaredDifference
+    case .innerProduct, .negativeInnerProduct: .product
+    case .taxicab: .absoluteDifference
+    case .cosine: .productAndSquare
+    case .hamming, .jaccard: preconditionFailure("the metric compares embeddings")
+    }
+  }
+
+  /// Takes the sums of `term`. Only the cosine needs the squared length of the second operand.
+  @inline(__always) fileprivate func distance(from sums: fs_sums, squareOfSecond: Float) -> Double {
+    var result = Double(sums.terms)
+    if self == .cosine {
+      // One root of the product is exact for equal operands, so their distance is 0.
+      let similarity = result / (Double(sums.squares) * Double(squareOfSecond)).squareRoot()
+      result = similarity > 1 ? 0 : similarity < -1 ? 2 : 1 - similarity
+    } else if self == .euclidean {
+      result = result.squareRoot()
+    } else if self == .negativeInnerProduct {
+      result = -result
+    }
+    // Processors differ in the sign of a NaN.
+    return result.isNaN ? .nan : result
   }
 }
 

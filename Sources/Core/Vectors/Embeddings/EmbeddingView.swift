@@ -25,7 +25,7 @@ package struct EmbeddingView {
   package let values: UnsafeRawPointer
 
   /// Returns nil unless the length fits the kind. It takes constant time, and does not look at the elements or their indices.
-  @inline(__always) package init?(_ cell: UnsafeRawBufferPointer) {
+  package init?(_ cell: UnsafeRawBufferPointer) {
     guard cell.count > 1, let start = cell.baseAddress, let kind = EmbeddingKind(rawValue: cell[0]) else { return nil }
     self.kind = kind
     switch kind {
@@ -42,6 +42,18 @@ package struct EmbeddingView {
       values = start + 5 + 4 * count
     }
     guard count <= EmbeddingKind.countMax, dimensions > 0, dimensions <= kind.dimensionsMax else { return nil }
+  }
+
+  /// Returns nil unless the cell has the kind and the dimensions of a dense embedding. It is cheaper than the other initializer.
+  @inline(__always) init?(_ cell: UnsafeRawBufferPointer, like dense: EmbeddingView) {
+    let elementBytes = dense.kind == .half ? 2 : 4
+    guard cell.count == 1 &+ dense.count &* elementBytes, let start = cell.baseAddress,
+      start.load(as: UInt8.self) == dense.kind.rawValue
+    else { return nil }
+    kind = dense.kind
+    dimensions = dense.dimensions
+    count = dense.count
+    values = start + 1
   }
 
   /// Returns a stored element. The position is below `count`.
