@@ -169,6 +169,20 @@ class Indexes(Case):
                             for key in ("v <+> %s", "(v <+> %s) + 0"))
             self.assertEqual(found, exact)
 
+    def test_an_operand_that_is_computed_above_the_scan_gets_no_index(self):
+        self.sql.execute("create extension pg_trgm; create table words (word text); create index on words using gist (word gist_trgm_ops)")
+        self.sql.execute("insert into words select md5(n::text) from generate_series(1, 500) n; analyze words")
+        sql = self.connect()
+        sql.execute("set enable_seqscan = off")
+        for table, column, values in (("items", "v", f"array['{QUERY}']::vector[]"), ("words", "word", "array['c4ca']")):
+            for operand in (f"unnest({values})", f"({values})[1 + (random() < 0)::int]", f"(select x from unnest({values}) x where {column} is not null)"):
+                with self.subTest(operand=operand):
+                    distance = "v <+> q" if table == "items" else "word <-> q"
+                    query, exact = (f"select {distance} from (select {column}, {operand} as q from {table}) s order by {key} limit 5"
+                                    for key in (distance, f"({distance}) + 0"))
+                    self.assertNotIn("Order By", self.plan(sql, query))
+                    self.assertEqual(sql.execute(query).fetchall(), sql.execute(exact).fetchall())
+
     def test_a_selective_filter_gets_an_exact_search(self):
         nearest = f"order by v <=> '{QUERY}' limit 5"
         self.assertIn("Index Scan using items_angle", self.plan(self.sql, f"select id from items {nearest}"))

@@ -11,7 +11,7 @@ struct GoalPlanner {
 
   /// The caller adds a filter for `conditions.kept`.
   func plan(_ logical: Plan, _ conditions: ConditionPushdown, _ consumer: PlanGoal) throws -> Plan {
-    var goal = consumer
+    var goal = consumer.lacking(logical.newColumns)
     if let rows = goal.rows, !conditions.kept.isEmpty {
       goal.rows = rows / max(planner.estimator.selectivity(of: conditions.kept), .ulpOfOne)
     }

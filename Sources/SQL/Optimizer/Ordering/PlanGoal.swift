@@ -49,7 +49,17 @@ struct PlanGoal {
 
   /// Returns the same goal for the input of some projections.
   func below(_ projections: [Projection]) -> PlanGoal {
-    PlanGoal(order: Self.order(order, below: projections), rows: rows)
+    PlanGoal(order: Self.order(order, below: projections), rows: rows).lacking(projections.map(\.column))
+  }
+
+  /// Returns the same goal for an input above which some columns are computed. A key that uses one of them loses its expression, so
+  /// that no input provides it. Otherwise a scan would take the column for a value of an outer query.
+  func lacking(_ columns: [ColumnID]) -> PlanGoal {
+    var goal = self
+    for position in order.indices where order[position].value?.freeColumns.isDisjoint(with: columns) == false {
+      goal.order[position].value = nil
+    }
+    return goal
   }
 
   /// Expresses an order by the columns from which projections compute its keys. A key that is volatile or has a subquery stays
