@@ -272,6 +272,15 @@ class Recording(Case):
         self.b.require("insert into t values (1); alter table t add v int not null default 7; truncate t")
         self.assertEqual(events(self.c, "test_decoding")[1], "table public.t: INSERT: k[integer]:1 v[integer]:7")
 
+    def test_tables_that_are_truncated_with_a_rewritten_one_stay_with_it(self):
+        self.a.require("""create table r (k int not null) partition by list (k); create table t partition of r default;
+                          create table a (k int primary key); create table b (k int references a); create table c (k int references a);
+                          create publication p for table r, a, b, c with (publish_via_partition_root = true)""")
+        self.create_slot(self.a)
+        self.b.require("truncate r; insert into r values (1), (2); alter table t add primary key (k)")
+        self.b.require("truncate a, b, c; insert into a values (1); insert into b values (1); alter table b alter k type bigint")
+        self.assertEqual([[event[0] for event in each] for each in self.read()], [["T", "I", "I"], ["T", "I", "I"]])
+
     def test_a_message_is_not_repeated_after_a_change_of_a_partition(self):
         self.a.require("create table r (k int, at pg_lsn) partition by list (k); create table t partition of r default; create publication p")
         self.create_slot(self.a)

@@ -102,8 +102,7 @@ final class RecordedTransaction {
     var last: Link?
   }
 
-  /// The tables whose truncations are recorded. Never iterated.
-  private var truncated: Set<OID> = []
+  private var truncated = TruncationGroups()
   /// The tables whose records are ignored. Never iterated.
   private var rewritten: Set<OID> = []
   /// Set if the commit has nothing but this message.
@@ -148,6 +147,8 @@ final class RecordedTransaction {
         try read(page.after ?? [])
       } else {
         guard unparsed.isEmpty else { throw SQLError.invalidChangeRecord }
+        // The truncation of a rewritten table precedes all changes. It must not be separated from those of its root and its parents.
+        rewritten.formUnion(truncated.tables(inGroupsOf: rewritten))
         state = .readingNetEffects
       }
     case .readingNetEffects:
@@ -197,7 +198,7 @@ final class RecordedTransaction {
     case .message(let message) where !message.isTransactional:
       immediateMessage = message
       return
-    case .truncation(let tables, _): truncated.formUnion(tables)
+    case .truncation(let tables, _): truncated.add(statement: tables)
     case .message: break
     }
     var writer = ByteWriter()
