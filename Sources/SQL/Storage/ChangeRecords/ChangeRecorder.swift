@@ -51,6 +51,7 @@ package final class ChangeRecorder {
 
   /// Whether there is anything to write at the commit.
   package var isNeeded: Bool { mark.isNeeded }
+  package var isEmpty: Bool { mark.recordCount == 0 }
 
   // MARK: - Recording
 
