@@ -266,6 +266,14 @@ class Recording(Case):
         self.assertEqual(self.a.run(emit.format(128)).state, "54000")
         self.a.require(f"rollback to s; {emit.format(2)}; rollback")
 
+    @marks.full
+    def test_a_message_that_grows_too_much_in_json_can_be_skipped(self):
+        self.create_slot(self.a, "wal2json")
+        self.a.require("select pg_logical_emit_message(true, 'large', repeat(chr(1), 48000000)), pg_logical_emit_message(true, 'small', 'x')")
+        peek = "select count(*) from pg_logical_slot_peek_changes('s', null, null, 'format-version', '2'{})"
+        self.assertEqual(self.a.run(peek.format("")).state, "54000")
+        self.assertEqual(self.a.require(peek.format(", 'filter-msg-prefixes', 'large'")).rows, [("3",)])
+
     def test_a_row_gets_the_default_of_a_column_that_is_added_before_a_truncation(self):
         self.a.require("create table t (k int primary key); create publication p for table t")
         self.create_slot(self.a, "test_decoding")

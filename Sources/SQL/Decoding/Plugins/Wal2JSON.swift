@@ -45,7 +45,7 @@ final class Wal2JSON: OutputPlugin {
       for truncation in truncated where options.actions.contains(.truncate) {
         if let table = try printed(truncation.table) { try format.truncate(table, at: lsn, emit) }
       }
-    case .message(let message): if options.includes(messagePrefix: message.prefix) { try format.message(message, emit) }
+    case .message(let message): if options.includes(messagePrefix: message.prefix) { try encode(message, emit) }
     case .commit: try format.commit(emit)
     }
   }
@@ -62,6 +62,24 @@ final class Wal2JSON: OutputPlugin {
     try format.change(of: table, from: rows.old, to: rows.new, at: change.lsn, emit)
   }
 
+  /// Throws 54000 or 53200 before it builds a text that is too large. An escape can have six bytes.
+  private func encode(_ message: DecodedMessage, _ emit: Emit) throws {
+    let bytes = JSONFragment.bytesMax(ofString: message.prefix.utf8) + JSONFragment.bytesMax(ofString: message.text)
+    do {
+      guard bytes <= SQLLimits.messageBytesMax else {
+        throw SQLError(
+          .programLimitExceeded, "a logical message is larger than \(SQLLimits.messageBytesMax) bytes in JSON")
+      }
+      // The escaped content, and the object around it.
+      let memory = try MemoryReservation(statement.memory, bytes: 2 * bytes)
+      defer { memory.releaseAll() }
+      try format.message(message, emit)
+    } catch var error as SQLError where error.state == .programLimitExceeded || error.state == .outOfMemory {
+      error.hint = error.hint ?? "Skip the message with the option filter-msg-prefixes, or use pgoutput."
+      throw error
+    }
+  }
+
   private func printed(_ table: TableDescriptor) throws -> Wal2JSONTable? {
     try tables.printed(table) { names in
       guard options.includes(schema: names.schemaName(of: table), table: table.name) else { return nil }
@@ -71,6 +89,9 @@ final class Wal2JSON: OutputPlugin {
 }
 
 extension DecodedMessage {
-  /// The content up to its first NUL, in quotes. It is valid JSON only if that part is valid UTF-8.
-  var jsonContent: JSONFragment { JSONFragment(jsonString: content.prefix { $0 != 0 }) }
+  /// The content up to its first NUL.
+  fileprivate var text: ArraySlice<UInt8> { content.prefix { $0 != 0 } }
+
+  /// That text in quotes. It is valid JSON only if the text is valid UTF-8.
+  var jsonContent: JSONFragment { JSONFragment(jsonString: text) }
 }

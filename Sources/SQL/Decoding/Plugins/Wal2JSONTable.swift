@@ -19,6 +19,13 @@ extension JSONFragment {
     self = out
   }
 
+  /// Returns an upper bound of the size of a text in quotes.
+  static func bytesMax(ofString text: some Sequence<UInt8>) -> Int {
+    text.reduce(2) { (sum: Int, byte: UInt8) -> Int in
+      sum + (byte < 0x20 ? 6 : byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") ? 2 : 1)
+    }
+  }
+
   /// For a number, a Boolean value or null.
   init(jsonLiteral value: some CustomStringConvertible) { self = Array(value.description.utf8) }
 }
