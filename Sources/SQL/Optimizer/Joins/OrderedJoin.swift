@@ -51,7 +51,8 @@ struct OrderedJoin {
     for first in graph.inputs.indices where first != input && inputs.canStart(first) && inputs.whole[first].readsOneRow
     {
       let links = graph.links.indices.filter { graph.links[$0].inputs == [min(first, input), max(first, input)] }
-      if let scan = try ParameterizedScan(of: input, by: links, inputs, goal), scan.plan.match(goal.order).isUseful {
+      // A ranked scan does not qualify, because a sort stops only those on the left of a join.
+      if let scan = try ParameterizedScan(of: input, by: links, inputs, goal), scan.plan.match(goal.order).count > 0 {
         return JoinInputs.Start(input: first, plan: inputs.whole[first], second: (input, scan))
       }
     }
