@@ -29,6 +29,8 @@ import Testing
       (.rewrite(300), "03000000 06 ac02"),
       (Self.message(isTransactional: true), "05000000 07 0170 00ff"),
       (Self.message(isTransactional: false), "05000000 08 0170 00ff"),
+      (.definition(ChangeRecord.Definition(object: 300, row: [0xAA], isInitial: false)), "04000000 09 ac02 aa"),
+      (.definition(ChangeRecord.Definition(object: 300, row: nil, isInitial: true)), "03000000 0a ac02"),
     ]
     for (record, golden) in samples {
       var writer = ByteWriter()
@@ -49,7 +51,7 @@ import Testing
   }
 
   @Test func invalidBytesAreAnError() {
-    let invalid: [[UInt8]] = [[0, 0, 0, 0], [1, 0, 0, 0, 9], [4, 0, 0, 0, 1, 1, 1, 0x20]]
+    let invalid: [[UInt8]] = [[0, 0, 0, 0], [1, 0, 0, 0, 11], [4, 0, 0, 0, 1, 1, 1, 0x20]]
     for bytes in invalid {
       #expect(throws: SQLError.self) {
         var offset = 0

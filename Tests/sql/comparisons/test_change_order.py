@@ -133,6 +133,30 @@ class SameOrderAsPostgreSQL(Case):
                 group = []
         return groups + ([(change_forms.Statement("a message outside its transaction"), group)] if group else [])
 
+    def compare_schema_changes(self, plugin, options=""):
+        self.use_database(self.reference)
+        expected = self.connect(f"{self.reference} dbname={self.name}")
+        for sql in (expected, self.b):
+            sql.require(change_forms.CHANGING_SCHEMA.format(options))
+            self.create_slot(sql, plugin)
+        self.addCleanup(expected.require, "select pg_drop_replication_slot('s')")
+        for transaction in change_forms.SCHEMA_CHANGES:
+            for sql in (expected, self.b):
+                sql.require(f"begin; {transaction}; commit")
+            self.assertEqual(transactions(events(self.c, plugin)), transactions(events(expected, plugin)), transaction)
+
+    def test_schema_changes_in_pgoutput(self):
+        self.compare_schema_changes("pgoutput")
+
+    def test_schema_changes_through_the_root(self):
+        self.compare_schema_changes("pgoutput", "with (publish_via_partition_root)")
+
+    def test_schema_changes_in_test_decoding(self):
+        self.compare_schema_changes("test_decoding")
+
+    def test_schema_changes_in_wal2json(self):
+        self.compare_schema_changes("wal2json")
+
     def test_pgoutput(self):
         self.compare("pgoutput", seed=1, count=30, publication=f"table {', '.join(change_forms.PUBLISHED)}")
 
@@ -274,11 +298,11 @@ class Recording(Case):
         self.assertEqual(self.a.run(peek.format("")).state, "54000")
         self.assertEqual(self.a.require(peek.format(", 'filter-msg-prefixes', 'large'")).rows, [("3",)])
 
-    def test_a_row_gets_the_default_of_a_column_that_is_added_before_a_truncation(self):
-        self.a.require("create table t (k int primary key); create publication p for table t")
-        self.create_slot(self.a, "test_decoding")
-        self.b.require("insert into t values (1); alter table t add v int not null default 7; truncate t")
-        self.assertEqual(events(self.c, "test_decoding")[1], "table public.t: INSERT: k[integer]:1 v[integer]:7")
+    def test_a_transaction_can_create_the_publication_after_a_change(self):
+        self.a.require("create table t (k int primary key); create publication other for table t")
+        self.create_slot(self.a)
+        self.b.require("insert into t values (1); create publication p for table t; insert into t values (2)")
+        self.assertEqual(self.read(), [["I ('t', 'N', ('2',))"]])
 
     def test_tables_that_are_truncated_with_a_rewritten_one_stay_with_it(self):
         self.a.require("""create table r (k int not null) partition by list (k); create table t partition of r default;

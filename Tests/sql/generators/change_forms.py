@@ -36,6 +36,26 @@ SCHEMA = """
 PUBLISHED = ("child", "parent", "outbox", "journal", "total", "stay", "loaded")
 TABLES = (*PUBLISHED, "private")
 
+# The second publication makes FileStore record the changes of `loose`.
+CHANGING_SCHEMA = """
+    create table t (k int primary key, v text); create table loose (k int primary key, v text);
+    create table r (k int primary key, v text) partition by range (k); create table low partition of r for values from (0) to (100);
+    insert into t values (1, null); insert into r values (1, 'old');
+    create publication p for table t, r {}; create publication other for table loose"""
+# Each is one transaction that changes the schema between changes of rows.
+SCHEMA_CHANGES = [
+    "update t set v = 'a'; alter table t alter v set not null; create unique index by_v on t (v); alter table t replica identity using index by_v",
+    "update t set v = 'b'; alter table t replica identity full; update t set v = 'c'; alter table t replica identity default; delete from t",
+    "insert into loose values (101, 'gone'); truncate loose; alter table r attach partition loose default",
+    "insert into r values (2, 'new'); delete from r where k = 1; alter table r detach partition low",
+    "insert into t values (2, 'd'); alter table t add n int not null default 7; update t set v = 'e'; truncate t",
+    "alter table t rename v to w; insert into t values (3, 'f'); alter table t rename to u; alter table u drop n; update u set w = 'g'",
+    "insert into u values (4, 'h'); savepoint s; alter table u rename w to x; insert into u values (5, 'i'); rollback to s; insert into u values (6, 'j')",
+    "alter table u add m int; insert into u values (7, 'k', 1); savepoint s; alter table u drop m; rollback to s; alter table u rename m to n",
+    "insert into u values (8, 'l', 2); alter publication p drop table u",
+    "insert into r values (102, 'm')",
+]
+
 
 @dataclass
 class Statement:

@@ -10,6 +10,8 @@ final class PrintedTables<Printed> {
   private let statement: StatementContext
   private let searchPath: [String]
   private var current: DecodedTransaction?
+  /// Set while it differs from the transaction's.
+  private var intermediateCatalog: CatalogSnapshot?
   /// By OID, with nil for a table that is left out. Never iterated.
   private var tables: [OID: Printed?] = [:]
 
@@ -36,15 +38,23 @@ final class PrintedTables<Printed> {
   }
 
   func begin(_ next: DecodedTransaction) {
-    if next.catalogGeneration != current?.catalogGeneration { tables = [:] }
+    if next.catalogGeneration != current?.catalogGeneration || intermediateCatalog != nil { tables = [:] }
     current = next
+    intermediateCatalog = nil
+  }
+
+  /// Replaces the catalog for the rest of the transaction.
+  func use(_ catalog: CatalogSnapshot) {
+    intermediateCatalog = catalog
+    tables = [:]
   }
 
   /// Returns nil for an unlogged table, or if `prepare` does. Records the read in the audit log, and throws 58030 if that fails.
   func printed(_ table: TableDescriptor, prepare: (NameResolver) throws -> Printed?) throws -> Printed? {
     if let known = tables[table.oid] { return known }
     statement.charge(work: Self.columnWork * table.columns.count)
-    let names = NameResolver(transaction.catalog, database: statement.database.name, searchPath: searchPath)
+    let names = NameResolver(
+      intermediateCatalog ?? transaction.catalog, database: statement.database.name, searchPath: searchPath)
     let found: Printed? = table.isPublishable ? try prepare(names) : nil
     if found != nil {
       let read = Requirement(

@@ -55,6 +55,7 @@ final class TestDecoding: OutputPlugin {
       tables.begin(transaction)
       hasSentBegin = false
       if !skipsEmptyTransactions { try sendBegin(emit) }
+    case .catalog(let catalog): tables.use(catalog)
     case .change(let change):
       guard let table = try printed(change.table) else { return }
       try sendBegin(emit)

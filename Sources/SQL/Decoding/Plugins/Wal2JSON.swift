@@ -40,6 +40,7 @@ final class Wal2JSON: OutputPlugin {
     case .begin(let transaction):
       tables.begin(transaction)
       try format.begin(emit)
+    case .catalog(let catalog): tables.use(catalog)
     case .change(let change): try encode(change, emit)
     case .truncate(let truncated, let lsn):
       for truncation in truncated where options.actions.contains(.truncate) {

@@ -8,7 +8,7 @@ import FSSQLTypes
 ///
 ///     Begin   (Type* Relation)?  Insert | Update | Delete | Truncate | Message   …   Commit
 ///
-/// Each transaction is judged by the catalog as of its commit, so it yields the same rows whenever it is read. A transaction without
+/// Each change is judged by the catalog of its time, so a transaction yields the same rows whenever it is read. A transaction without
 /// a published change yields nothing.
 final class PGOutput: OutputPlugin {
   private let access: SessionAccess
@@ -19,6 +19,8 @@ final class PGOutput: OutputPlugin {
   private let sendsMessages: Bool
   /// The current or the last transaction.
   private var transaction: DecodedTransaction?
+  /// Set while it differs from the transaction's.
+  private var intermediateCatalog: CatalogSnapshot?
   private var hasSentBegin = false
   /// By the OID of the changed table, with nil if that is not published. Never iterated.
   private var tables: [OID: PublishedTable?] = [:]
@@ -50,12 +52,13 @@ final class PGOutput: OutputPlugin {
   func encode(_ event: DecodedEvent, emit: Emit) throws {
     switch event {
     case .begin(let next):
-      if next.catalogGeneration != transaction?.catalogGeneration {
-        tables = [:]
-        described = [:]
-      }
+      if next.catalogGeneration != transaction?.catalogGeneration || intermediateCatalog != nil { forgetTables() }
       transaction = next
+      intermediateCatalog = nil
       hasSentBegin = false
+    case .catalog(let next):
+      intermediateCatalog = next
+      forgetTables()
     case .change(let change): try encode(change, emit)
     case .truncate(let truncated, let lsn): try encode(truncationOf: truncated, at: lsn, emit)
     case .message(let message):
@@ -69,6 +72,13 @@ final class PGOutput: OutputPlugin {
   private var current: DecodedTransaction {
     guard let transaction else { preconditionFailure("a change belongs to a transaction") }
     return transaction
+  }
+
+  private var catalog: CatalogSnapshot { intermediateCatalog ?? current.catalog }
+
+  private func forgetTables() {
+    tables = [:]
+    described = [:]
   }
 
   private func encode(_ change: DecodedChange, _ emit: Emit) throws {
@@ -114,15 +124,15 @@ final class PGOutput: OutputPlugin {
     try sendBeginOnce(emit)
     guard described.updateValue(identity, forKey: table.shown.oid) != identity else { return }
     for type in table.positions.map({ table.shown.columns[$0].type }) where type.oid >= PGOutputWriter.firstCustomType {
-      try emit(lsn, writer.type(type, in: current.catalog))
+      try emit(lsn, writer.type(type, in: catalog))
     }
-    try emit(lsn, writer.relation(table, identity: identity, in: current.catalog))
+    try emit(lsn, writer.relation(table, identity: identity, in: catalog))
   }
 
   private func published(_ table: TableDescriptor) throws -> PublishedTable? {
     if let known = tables[table.oid] { return known }
     statement.charge(work: Self.columnWork * publicationNames.count * table.columns.count)
-    let found = try PublishedTable(table, by: publicationNames.map(publication), in: current.catalog, statement)
+    let found = try PublishedTable(table, by: publicationNames.compactMap(publication), in: catalog, statement)
     if let found {
       let read: [Requirement] = [table, found.shown].map {
         Requirement(object: Securable(Relation.table($0), in: access.identity.database), privileges: .select)
@@ -134,8 +144,10 @@ final class PGOutput: OutputPlugin {
     return found
   }
 
-  private func publication(named name: String) throws -> Publication {
-    if let found = current.catalog.stored.publication(named: name) { return found }
+  /// Returns nil if the transaction has yet to create it.
+  private func publication(named name: String) throws -> Publication? {
+    if let found = catalog.stored.publication(named: name) { return found }
+    guard current.catalog.stored.publication(named: name) == nil else { return nil }
     var error = Publication.missing(name)
     error.detail = "It did not exist when the transaction that ends at \(current.endLSN.text) committed."
     error.hint = "Create a publication before its slot. pg_replication_slot_advance skips older transactions."

@@ -32,7 +32,7 @@ final class RecordedTransaction {
 
   enum Step {
     case change(Change)
-    /// A truncation or a message.
+    /// A truncation, a message or a definition.
     case other(ChangeRecord)
   }
 
@@ -105,6 +105,8 @@ final class RecordedTransaction {
   private var truncated = TruncationGroups()
   /// The tables whose records are ignored. Never iterated.
   private var rewritten: Set<OID> = []
+  /// The transaction's writes of the catalog before its first record. Nil unless it has written the catalog after one.
+  private(set) var initialDefinitions: [StoredCatalog.RowUpdate]?
   /// Set if the commit has nothing but this message.
   private(set) var immediateMessage: ChangeRecord.Message?
 
@@ -200,6 +202,11 @@ final class RecordedTransaction {
       return
     case .truncation(let tables, _): truncated.add(statement: tables)
     case .message: break
+    case .definition(let definition):
+      if initialDefinitions == nil { initialDefinitions = [] }
+      guard definition.isInitial else { break }
+      initialDefinitions?.append((.object(definition.object), definition.row))
+      return
     }
     var writer = ByteWriter()
     record.encode(into: &writer)

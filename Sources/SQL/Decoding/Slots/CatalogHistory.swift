@@ -59,6 +59,24 @@ final class CatalogHistory {
     stored = try undone.isEmpty ? latest : latest.applying(undone, version: nil)
   }
 
+  private init(_ stored: StoredCatalog, _ node: NodeClient, _ statement: StatementContext) {
+    self.stored = stored
+    self.node = node
+    self.statement = statement
+  }
+
+  /// Returns a separate history that starts at the same catalog.
+  func branch() -> CatalogHistory { CatalogHistory(stored, node, statement) }
+
+  /// Throws XX001.
+  func apply(_ updates: [StoredCatalog.RowUpdate]) throws {
+    node.leaveLane()
+    stored = try stored.applying(updates, version: nil)
+    generation += 1
+    layouts = [:]
+    recordedLayouts = [:]
+  }
+
   var snapshot: CatalogSnapshot {
     CatalogSnapshot(
       stored: stored, directory: node.identity.database == .standard ? node.directory : nil, hidden: [],
@@ -110,10 +128,7 @@ final class CatalogHistory {
     var effects = Effects()
     guard !updates.isEmpty else { return effects }
     let old = snapshot
-    stored = try stored.applying(updates, version: nil)
-    generation += 1
-    layouts = [:]
-    recordedLayouts = [:]
+    try apply(updates)
     for case (.object(let oid), _) in updates {
       if let table = old.table(oid), table.hasNamedStorage, stored.table(storedIn: table.storage) == nil {
         effects.released.insert(Name(table.storage))

@@ -10,6 +10,8 @@ import FSTables
 /// not transactional is between two transactions. The LSNs increase, and are the same for every slot and each time.
 enum DecodedEvent {
   case begin(DecodedTransaction)
+  /// The rest of the transaction has this catalog, until the next such event.
+  case catalog(CatalogSnapshot)
   case truncate([DecodedTruncation], lsn: LogSequenceNumber)
   case change(DecodedChange)
   case message(DecodedMessage)
@@ -20,7 +22,7 @@ enum DecodedEvent {
     switch self {
     case .commit: true
     case .message(let message): !message.isTransactional
-    case .begin, .truncate, .change: false
+    case .begin, .catalog, .truncate, .change: false
     }
   }
 }

@@ -32,6 +32,8 @@ final class TransactionDecoder {
     case begin, truncation, deletionsAndUpdates
     case secondHalves(next: Int)
     case insertions, recordedChanges
+    /// The catalog for this step has just been returned.
+    case afterCatalog(RecordedTransaction.Step)
     case skipping
   }
 
@@ -41,6 +43,10 @@ final class TransactionDecoder {
   private let round: ChangeRound
   private let catalog: CatalogHistory
   private let effects: CatalogHistory.Effects
+  /// The catalog as of the current record. Nil unless the transaction has changed it after its first record.
+  private var intermediate: CatalogHistory?
+  /// The definitions that have yet to be applied to `intermediate`. Nil if the consumer has that catalog as it is.
+  private var pendingDefinitions: [StoredCatalog.RowUpdate]?
   private let transaction: DecodedTransaction
   /// Nil if the transaction has no records, or is skipped.
   private let recorded: RecordedTransaction?
@@ -67,6 +73,7 @@ final class TransactionDecoder {
     self.slot = slot
     self.node = node
     self.statement = statement
+    intermediate = commit.hasRecords ? catalog.branch() : nil
     effects = try catalog.apply(commit, of: round)
     let count = LogNumbering.lsnCount(transactions: 1, changes: commit.changeCount)
     end = LogPosition(commit.timestamp, previous + count)
@@ -97,6 +104,8 @@ final class TransactionDecoder {
     case .joining(let recorded):
       guard try recorded.prepare() else { break }
       if let message = recorded.immediateMessage { return .ended(commit: event(message, at: transaction.endLSN)) }
+      pendingDefinitions = recorded.initialDefinitions
+      if pendingDefinitions == nil { intermediate = nil }
       state = .begin
     case .begin:
       state = .truncation
@@ -119,8 +128,12 @@ final class TransactionDecoder {
       if let change = try nextNetEffect(through: .insertions) { return event(.insert, change) }
       state = .recordedChanges
     case .recordedChanges:
-      if let step = try recorded?.nextStep() { return event(for: step, at: takeLSN()).map(Step.event) ?? .skipped }
-      return .ended(commit: .commit(transaction))
+      guard let step = try recorded?.nextStep() else { return .ended(commit: .commit(transaction)) }
+      if let update = try catalogStep(for: step) { return update }
+      return event(for: step, at: takeLSN()).map(Step.event) ?? .skipped
+    case .afterCatalog(let step):
+      state = .recordedChanges
+      return event(for: step, at: takeLSN()).map(Step.event) ?? .skipped
     case .skipping:
       if try round.takeChange(of: commit, through: .insertions) == nil { return .ended(commit: nil) }
     }
@@ -157,11 +170,27 @@ final class TransactionDecoder {
 
   // MARK: - Recorded changes
 
+  /// Collects definitions, and applies them together before the next other step, because only that catalog is consistent. Returns nil
+  /// if the step can be decoded as it is.
+  private func catalogStep(for step: RecordedTransaction.Step) throws -> Step? {
+    guard let intermediate else { return nil }
+    if case .other(.definition(let definition)) = step {
+      if pendingDefinitions == nil { pendingDefinitions = [] }
+      pendingDefinitions?.append((.object(definition.object), definition.row))
+      return .skipped
+    }
+    guard let updates = pendingDefinitions.take() else { return nil }
+    try intermediate.apply(updates)
+    state = .afterCatalog(step)
+    return .event(.catalog(intermediate.snapshot))
+  }
+
   /// Returns nil for the changes of a table that the transaction has dropped.
   private func event(for step: RecordedTransaction.Step, at lsn: LogSequenceNumber) -> DecodedEvent? {
     switch step {
     case .change(let change):
-      guard let layout = catalog.layout(of: change), !isReleased(layout.table) else { return nil }
+      guard let committed = catalog.layout(of: change), !isReleased(committed.table) else { return nil }
+      let layout = intermediate?.layout(of: change) ?? committed
       let rows = change.rows
       let kind: DecodedChange.Kind = rows.before == nil ? .insert : rows.after == nil ? .delete : .update
       return .change(
@@ -169,10 +198,11 @@ final class TransactionDecoder {
           lsn: lsn, kind: kind, stored: rows, oldKey: change.oldKey, layout: layout, slot: slot, node: node,
           statement: statement))
     case .other(.truncation(let oids, let options)):
-      let tables = oids.filter { recorded?.hasTruncations(of: $0) == true }.compactMap { catalog.stored.table($0) }
+      let kept: [OID] = oids.filter { recorded?.hasTruncations(of: $0) == true && catalog.stored.table($0) != nil }
+      let tables: [TableDescriptor] = kept.compactMap { (intermediate ?? catalog).stored.table($0) }
       return tables.isEmpty ? nil : .truncate(tables.map { DecodedTruncation(table: $0, options: options) }, lsn: lsn)
     case .other(.message(let message)): return event(message, at: lsn)
-    case .other(.row), .other(.rewrite): preconditionFailure("the join has consumed these records")
+    case .other(.row), .other(.rewrite), .other(.definition): preconditionFailure("these records have been consumed")
     }
   }
 

@@ -35,6 +35,7 @@ package struct DefinitionWriter {
         session.statement)
     }
     let row = value.map(KeyValueTable.row)
+    if case .object(let oid) = key { try RecordedChanges(transaction).add(definitionOf: oid, row: row) }
     definitions.note(WrittenEntry(key: key, row: row, source: source))
     try transaction.storage.write([(try transaction.catalogTable().key(key), row)])
   }

@@ -55,6 +55,22 @@ package struct RecordedChanges {
     for oid in oids.sorted() { try recorder.add(other: .rewrite(oid), statement) }
   }
 
+  /// Must precede each write of an object in the catalog, so that earlier changes keep their definitions (Docs/Decisions/0252).
+  func add(definitionOf object: OID, row: [UInt8]?) throws {
+    guard !object.isTemporary, let recorder = transaction.recorder, !recorder.isEmpty else { return }
+    func add(_ object: OID, _ row: [UInt8]?, isInitial: Bool) throws {
+      let definition = ChangeRecord.Definition(object: object, row: row, isInitial: isInitial)
+      try recorder.add(other: .definition(definition), statement)
+    }
+    if !recorder.hasDefinitions {
+      let reader = CatalogReader(try transaction.catalogTable(), in: transaction.storage, node)
+      for case .object(let earlier) in transaction.changes.writes.keys.distinctEntries {
+        try add(earlier, try reader.rows([.object(earlier)])[0], isInitial: true)
+      }
+    }
+    try add(object, row, isInitial: false)
+  }
+
   /// Implements `pg_logical_emit_message`. Throws 25006 on a standby, 54000, or 55000 before cluster version 3.
   package func emit(_ message: ChangeRecord.Message) throws {
     let feature = "pg_logical_emit_message()"

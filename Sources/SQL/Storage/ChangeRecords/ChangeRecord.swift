@@ -15,6 +15,7 @@
 // 1. The records are in the order in which the changes were made, and a rollback to a savepoint removes the later ones.
 // 2. Each update or deletion but the first of a key has the row that it replaces.
 // 3. The chunks of a large value that a transaction both writes and deletes are notes too.
+// 4. If the catalog is written after any record, the records have all of the transaction's writes of objects.
 //
 // Docs/Internals/Formats-sql.md has the format.
 
@@ -74,14 +75,33 @@ package enum ChangeRecord: Equatable {
     }
   }
 
+  /// A write of an object in the catalog, which applies to the changes after it (Docs/Decisions/0252).
+  package struct Definition: Equatable {
+    package let object: OID
+    /// The stored row, or nil if the object is dropped.
+    package let row: [UInt8]?
+    /// Whether the write has preceded all other records, and so applies from the start.
+    package let isInitial: Bool
+
+    package init(object: OID, row: [UInt8]?, isInitial: Bool) {
+      self.object = object
+      self.row = row
+      self.isInitial = isInitial
+    }
+  }
+
   case row(Row)
   /// One TRUNCATE statement.
   case truncation([OID], TruncateOptions)
   /// The table's rows were copied to new storage, so the records of its rows cannot be matched with the net effects.
   case rewrite(OID)
   case message(Message)
+  case definition(Definition)
 
-  private enum Tag: UInt8 { case insert = 1, update, delete, keyChange, truncation, rewrite, message, immediateMessage }
+  private enum Tag: UInt8 {
+    case insert = 1
+    case update, delete, keyChange, truncation, rewrite, message, immediateMessage, definition, initialDefinition
+  }
 
   private static var tagMask: UInt8 { 0x0F }
   private static var typedFlag: UInt8 { 0x10 }
@@ -100,6 +120,7 @@ package enum ChangeRecord: Equatable {
     case .truncation(let tables, _): 16 + 5 * tables.count
     case .rewrite: 16
     case .message(let message): 16 + message.prefix.utf8.count + message.content.count
+    case .definition(let definition): 16 + (definition.row?.count ?? 0)
     }
   }
 
@@ -119,6 +140,10 @@ package enum ChangeRecord: Equatable {
       writer.write((message.isTransactional ? Tag.message : Tag.immediateMessage).rawValue)
       writer.writeSized(message.prefix)
       writer.writeBytes(message.content)
+    case .definition(let definition):
+      writer.write((definition.isInitial ? Tag.initialDefinition : Tag.definition).rawValue)
+      writer.writeVarint(UInt64(definition.object))
+      writer.writeBytes(definition.row ?? [])
     }
     writer.patch(UInt32(writer.count - start - Self.lengthBytes), at: start)
   }
@@ -187,6 +212,10 @@ package enum ChangeRecord: Equatable {
       let prefix = String(decoding: try reader.readSized(limit: bytes.count), as: UTF8.self)
       return .message(
         Message(isTransactional: tag == .message, prefix: prefix, content: Array(bytes.rest(reader.offset))))
+    case .definition, .initialDefinition:
+      let object = try readOID(&reader)
+      let row: [UInt8]? = reader.isAtEnd ? nil : Array(bytes.rest(reader.offset))
+      return .definition(Definition(object: object, row: row, isInitial: tag == .initialDefinition))
     }
   }
 

@@ -16,6 +16,7 @@ package final class ChangeRecorder {
     fileprivate var byteCount = 0
     fileprivate var recordCount = 0
     fileprivate var messageBytes = 0
+    fileprivate var hasDefinitions = false
     /// Whether the net effects alone would give a consumer other changes, or another order.
     fileprivate var isNeeded = false
     /// The state key of a written row in key-value storage.
@@ -52,6 +53,7 @@ package final class ChangeRecorder {
   /// Whether there is anything to write at the commit.
   package var isNeeded: Bool { mark.isNeeded }
   package var isEmpty: Bool { mark.recordCount == 0 }
+  package var hasDefinitions: Bool { mark.hasDefinitions }
 
   // MARK: - Recording
 
@@ -112,6 +114,7 @@ package final class ChangeRecorder {
       mark.messageBytes += record.byteCount
     }
     try append(count: 1, bytesMax: record.byteCount, areNetEffects: false, environment) { record.encode(into: &$0) }
+    if case .definition = record { mark.hasDefinitions = true }
   }
 
   /// Throws 53200, or the errors of `TemporaryFile`. `areNetEffects` says that a transaction with only one such record needs no note.
