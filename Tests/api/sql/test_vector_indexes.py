@@ -183,6 +183,17 @@ class Indexes(Case):
                     self.assertNotIn("Order By", self.plan(sql, query))
                     self.assertEqual(sql.execute(query).fetchall(), sql.execute(exact).fetchall())
 
+    def test_a_new_type_chooses_other_overloads_in_indexes_and_checks(self):
+        self.sql.execute(f"create table narrowed {COLUMNS}; alter table narrowed add check (vector_dims(v) = {DIMENSIONS})")
+        key = f"binary_quantize(v)::bit({DIMENSIONS})"
+        self.sql.execute(f"create index on narrowed using hnsw (({key}) bit_hamming_ops)")
+        fill(self.sql, "narrowed", range(1, 31))
+        self.sql.execute(f"alter table narrowed alter v type halfvec({DIMENSIONS})")
+        fill(self.sql, "narrowed", range(31, 36))
+        self.assert_exact(self.sql, "narrowed", f"{key} <~> '{'10' * (DIMENSIONS // 2)}'")
+        with self.assertRaisesRegex(errors.UndefinedFunction, r"function (vector_dims|binary_quantize)\(integer\)"):
+            self.sql.execute("alter table narrowed alter v type int using 1")
+
     def test_a_selective_filter_gets_an_exact_search(self):
         nearest = f"order by v <=> '{QUERY}' limit 5"
         self.assertIn("Index Scan using items_angle", self.plan(self.sql, f"select id from items {nearest}"))

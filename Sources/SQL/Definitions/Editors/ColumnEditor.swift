@@ -447,6 +447,7 @@ struct ColumnEditor {
           "default for column \"\(column.name)\" cannot be cast automatically to type \(column.type.displayName)")
       }
     }
+    binder.resolvesOverloadsAgain = true
     let rules = try binder.rules(for: table)
     for position in table.checks.indices {
       table.checks[position].expression = try binder.stored(rules.checks[position])

@@ -50,7 +50,9 @@ extension Binder {
     guard name.location >= 0 else { return [] }
     guard isInDefinition else { return isInternal ? [] : try resolver.routines(named: name) }
     let oid = isBindingStored ? OID(name.name) : view?.references.first { $0.location == name.location }?.oid
-    return oid.flatMap { names.catalog.routine($0) }.map { [$0] } ?? []
+    guard let pinned = oid.flatMap({ names.catalog.routine($0) }) else { return [] }
+    guard isBindingStored, resolvesOverloadsAgain else { return [pinned] }
+    return names.catalog.routines(named: pinned.name).filter { $0.schema == pinned.schema }
   }
 
   /// Records the dependency on a routine, and the privileges that calling it needs.

@@ -72,6 +72,8 @@ package final class Binder {
   var usesCollations: Bool
   /// Whether the expression that is being bound comes from the catalog, and so has numbers in place of names.
   var isBindingStored = false
+  /// Whether a call in such an expression may choose another routine of the same name and schema, because a column's type has changed.
+  package var resolvesOverloadsAgain = false
   /// Whether the server has written the text that is being bound. It then means only built-in functions, operators and casts.
   var isInternal = false
   /// The view whose query is being bound. Its names refer to what they did when it was created.

@@ -83,8 +83,9 @@ struct RoutineBinder {
   private var signature: String {
     let positional = [String](repeating: "", count: arguments.count - syntax.argumentNames.count)
     let labels: [String] = positional + syntax.argumentNames.map { $0 + " => " }
-    return
-      "\(syntax.name.description)(\(zip(labels, arguments).map { $0 + $1.type.displayName }.joined(separator: ", ")))"
+    let pinned = binder.isBindingStored ? OID(syntax.name.name).flatMap { binder.names.catalog.routine($0) } : nil
+    let name: String = pinned?.name ?? syntax.name.description
+    return "\(name)(\(zip(labels, arguments).map { $0 + $1.type.displayName }.joined(separator: ", ")))"
   }
 
   /// Returns 3F000, 42725 or 42883.
