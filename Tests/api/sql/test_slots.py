@@ -137,7 +137,7 @@ class Slots(Case):
             ("drop publication p; update t set v = null; update t set v = substr('c B', id + 1, 1); create publication p for all tables",
              "D t 0,", "D t 1,", "D t 2,", "I t 0,c", "I t 1, ", "I t 2,B"))
 
-    def test_rows_have_the_schema_of_their_commit(self):
+    def test_rows_have_the_schema_of_their_time(self):
         self.assert_decodes(
             ("insert into t values (1, '01')", "I t 1,01"),
             ("alter table t alter v type int using v::int; alter table t alter id type bigint; create index on t (v)",),

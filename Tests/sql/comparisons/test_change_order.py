@@ -310,17 +310,16 @@ class Recording(Case):
                           create publication p for table r, a, b, c with (publish_via_partition_root = true)""")
         self.create_slot(self.a)
         self.b.require("truncate r; insert into r values (1), (2); alter table t add primary key (k)")
-        self.b.require("truncate a, b, c; insert into a values (1); insert into b values (1); alter table b alter k type bigint")
+        self.b.require("truncate a, b, c; insert into a values (1); insert into b values (1); alter table b alter k type smallint")
         self.assertEqual([[event[0] for event in each] for each in self.read()], [["T", "I", "I"], ["T", "I", "I"]])
 
-    def test_a_table_gets_new_storage_while_it_is_not_published(self):
+    def test_a_table_is_rewritten_while_it_is_not_published(self):
         self.a.require("create table t (k int primary key, v int); create publication p for table t")
         self.create_slot(self.a)
-        unpublished = "insert into t values ({0}, 10), ({0} + 1, 20); alter publication p drop table t; {1}; alter publication p add table t"
-        self.b.require(unpublished.format(1, "alter table t alter v type text"))
-        self.b.require(unpublished.format(3, "truncate t; insert into t values (5, 'x')"))
-        self.assertEqual([[event if event[0] == "I" else event[0] for event in each] for each in self.read()],
-                         [["T", "I ('t', 'N', ('1', '10'))", "I ('t', 'N', ('2', '20'))"], ["T", "I ('t', 'N', ('5', 'x'))"]])
+        self.b.require("""insert into t values (1, 10), (2, 20); alter publication p drop table t; alter table t alter v type text;
+                          alter publication p add table t""")
+        (truncation, *insertions), = self.read()
+        self.assertEqual([truncation[0], *insertions], ["T", "I ('t', 'N', ('1', '10'))", "I ('t', 'N', ('2', '20'))"])
 
     def test_a_message_is_not_repeated_after_a_change_of_a_partition(self):
         self.a.require("create table r (k int, at pg_lsn) partition by list (k); create table t partition of r default; create publication p")

@@ -48,11 +48,14 @@ SCHEMA_CHANGES = [
     "update t set v = 'b'; alter table t replica identity full; update t set v = 'c'; alter table t replica identity default; delete from t",
     "insert into loose values (101, 'gone'); truncate loose; alter table r attach partition loose default",
     "insert into r values (2, 'new'); delete from r where k = 1; alter table r detach partition low",
+    "alter table r attach partition low for values from (0) to (100)",
+    "insert into r values (3, 'new'); alter table r detach partition low; update low set v = 'private'; truncate low",
     "insert into t values (2, 'd'); alter table t add n int not null default 7; update t set v = 'e'; truncate t",
     "alter table t rename v to w; insert into t values (3, 'f'); alter table t rename to u; alter table u drop n; update u set w = 'g'",
     "insert into u values (4, 'h'); savepoint s; alter table u rename w to x; insert into u values (5, 'i'); rollback to s; insert into u values (6, 'j')",
     "alter table u add m int; insert into u values (7, 'k', 1); savepoint s; alter table u drop m; rollback to s; alter table u rename m to n",
-    "insert into u values (8, 'l', 2); alter publication p drop table u",
+    "delete from u where k = 7; alter publication p drop table u; insert into u values (7, 'private'); alter publication p add table u",
+    "insert into u values (8, 'l', 2); alter publication p drop table u; delete from u where k = 8",
     "insert into r values (102, 'm')",
 ]
 

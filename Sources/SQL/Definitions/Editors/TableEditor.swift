@@ -378,7 +378,7 @@ struct TableEditor {
     _ old: TableDescriptor, as table: inout TableDescriptor, values: (ids: [ColumnID], list: [Expression])? = nil
   ) throws {
     try replaceStorage(of: &table, retiring: old)
-    // A truncation must keep these values, because a slot decodes the transaction's earlier rows with its last descriptor.
+    // The copy stores these values in the rows.
     for position in table.columns.indices { table.columns[position].missingValue = nil }
     try DefinitionWriter(editor.transaction).copying(old, to: table) {
       try editor.rebuilder.copy(old, to: table, values: values)

@@ -29,24 +29,15 @@ package struct RecordedChanges {
     statement.recordsChanges(of: table, isPublished: transaction.stored.publishes(table))
   }
 
-  /// Whether earlier records may describe rows of a table. It may have left its publication since, and may return before the commit.
-  private func mayHaveRecords(of table: TableDescriptor) -> Bool {
-    table.isPublishable && transaction.recorder?.isEmpty == false
-  }
-
   /// Records one TRUNCATE statement, which has given these tables new storage.
   package func add(truncated tables: [TableDescriptor], _ options: TruncateOptions) throws {
     let oids: [OID] = tables.filter(include).map { $0.oid }
     if !oids.isEmpty { try recorder.add(other: .truncation(oids, options), statement) }
-    // Later changes of the others are not recorded, so only their net effects have the right order.
-    for table in tables where mayHaveRecords(of: table) && !include(table) {
-      try recorder.add(other: .rewrite(table.oid), statement)
-    }
   }
 
   /// Records that the rows of `old` have been copied to the storage of `new`.
   func add(rewriteOf old: TableDescriptor, as new: TableDescriptor) throws {
-    guard include(old) || include(new) || mayHaveRecords(of: old) else { return }
+    guard include(old) || include(new) else { return }
     var oids: Set<OID> = [old.oid, new.oid]
     // The transaction may have written to the table before it has adopted it.
     if old.hasNamedStorage, let stored = node.directory.table(named: old.storage) {
@@ -65,7 +56,8 @@ package struct RecordedChanges {
     if !recorder.hasDefinitions {
       let reader = CatalogReader(try transaction.catalogTable(), in: transaction.storage, node)
       for case .object(let earlier) in transaction.changes.writes.keys.distinctEntries {
-        try add(earlier, try reader.rows([.object(earlier)])[0], isInitial: true)
+        let row: [UInt8]? = try transaction.storage.seeingAllWrites { try reader.rows([.object(earlier)])[0] }
+        try add(earlier, row, isInitial: true)
       }
     }
     try add(object, row, isInitial: false)

@@ -195,6 +195,8 @@ extension StatementContext: ExecutionEnvironment {
   package var changeRecorder: ChangeRecorder { RecordedChanges(session.openTransaction()).recorder }
 
   package func recordsChanges(of table: TableDescriptor, isPublished: Bool) -> Bool {
+    // The table may have left its publication. Its later changes complete the versions of its earlier ones.
+    if session.currentTransaction?.recorder?.hasDefinitions == true { return table.isPublishable }
     let directory = node.directory
     guard isPublished || !directory.databasesDecodedWhole.isEmpty, directory.clusterVersion >= .third else {
       return false
