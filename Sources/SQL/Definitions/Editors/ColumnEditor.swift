@@ -343,7 +343,7 @@ struct ColumnEditor {
     }
     let keepsRows = table.fitsStorage && keepsOrder && changed.allSatisfy { Self.keepsValues(values[$0], of: ids[$0]) }
     if keepsRows {
-      try validateChecks(of: table, afterChangingCollationsOf: old)
+      try validateChecks(of: table, afterChangingTypesOf: old)
     } else {
       try TableEditor(editor).rewrite(old, as: &table, values: (ids, values))
     }
@@ -377,11 +377,15 @@ struct ColumnEditor {
     }
   }
 
-  /// With another collation, a check can reject a value that it has accepted. Throws 23514.
-  private func validateChecks(of table: TableDescriptor, afterChangingCollationsOf old: TableDescriptor) throws {
+  /// With another collation or another overload of a routine, a check can reject a value that it has accepted. Throws 23514.
+  private func validateChecks(of table: TableDescriptor, afterChangingTypesOf old: TableDescriptor) throws {
     let changed = zip(old.columns, table.columns).filter { $0.collation != $1.collation }.map(\.1.id)
-    let affected = table.checks.filter { $0.isValidated && $0.expression.columns.contains(where: changed.contains) }
-    if !affected.isEmpty { try editor.rebuilder.validate(table, checks: affected.map(\.name)) }
+    var affected: [String] = []
+    for (before, check) in zip(old.checks, table.checks) where check.isValidated {
+      let usesOtherObjects = before.expression.objects != check.expression.objects
+      if usesOtherObjects || check.expression.columns.contains(where: changed.contains) { affected.append(check.name) }
+    }
+    if !affected.isEmpty { try editor.rebuilder.validate(table, checks: affected) }
   }
 
   /// Returns the expression for a column's new values. Throws if the column cannot get its new type.
