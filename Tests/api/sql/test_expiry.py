@@ -239,6 +239,21 @@ class Deletions(Case):
         self.wait_for("deleters", [1, 2, 3])
         self.assertEqual(self.column("select name from deleters order by k"), ["app", "tenant", "tenant"])
 
+    def test_a_role_that_refers_to_a_table_gains_no_rights_through_a_cascade(self):
+        self.sql.execute(f"""
+            create role referrer; grant create on schema public to referrer;
+            create table referred {COLUMNS} {EXPIRING}; grant references on referred to referrer; insert into referred (k) values (1);
+            set role referrer;
+            create table referring (k int references referred on delete cascade); insert into referring values (1);
+            create table callers (name text);
+            create function note_caller() returns trigger language plpgsql as $$ begin insert into callers values (current_user); return null; end $$;
+            create trigger note after delete on referring for each row execute function note_caller();
+            reset role; update referred set ends = {PAST}""")
+        self.wait_for_warning("table referred cannot be deleted: error 42501")
+        self.sql.execute("alter function note_caller security definer")
+        self.wait_for("referred", [])
+        self.assertEqual(self.column("select name from callers"), ["referrer"])
+
     def warnings(self):
         return [one["cause"] for one in self.client.call("GET", "/v1/warnings").json["warnings"] if one["kind"] == "expiry"]
 

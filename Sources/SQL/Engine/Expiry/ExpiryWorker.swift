@@ -56,6 +56,7 @@ package final class ExpiryWorker {
   package init(_ target: ExpiryTarget, from progress: ExpiryProgress, engine: SQLEngine, host: any SessionHost) {
     session = SessionState(engine: engine, host: host, user: progress.role, processID: 0)
     session.nested.host = .withoutClient
+    session.access.isUnattended = true
     session.identity.database = target.database
     self.target = target
     result = Result(progress: progress)

@@ -19,6 +19,8 @@ package final class SessionAccess {
 
   /// Whether `usableSchemas` checks privileges. The node's own sessions and the row API name their schemas.
   package var checksSearchPath = false
+  /// Whether the session writes in the name of a role that has run no statement, as the expiry of rows does.
+  package var isUnattended = false
   /// Whether its last call has left out a schema.
   private(set) var hidesSchemas = false
 
@@ -73,6 +75,18 @@ package final class SessionAccess {
     throw SQLError(
       .insufficientPrivilege, "cannot set parameter \"\(parameter)\" while acting as the owner of a table or a function"
     )
+  }
+
+  /// Throws if an unattended session would give the author of a trigger's function its own role's rights. A role that may only refer
+  /// to a table can add such a trigger, on a table to which deletions cascade.
+  func checkMayFire(_ routine: RoutineDescriptor, forTrigger name: String) throws {
+    guard isUnattended, statements.current.actingOwner == nil, !routine.isSecurityDefiner, routine.language != .c,
+      !Principal(routine.owner, in: try policy()).canSetRole(identity.user)
+    else { return }
+    throw SQLError(
+      .insufficientPrivilege,
+      "trigger \"\(name)\" would run a function of role \"\(routine.owner)\" as role \"\(identity.user)\"",
+      hint: "Make function \(routine.name) SECURITY DEFINER, or give it to role \"\(identity.user)\".")
   }
 
   // MARK: - The policy
