@@ -185,11 +185,13 @@ final class TransactionDecoder {
     return .event(.catalog(intermediate.snapshot))
   }
 
-  /// Returns nil for the changes of a table that the transaction has dropped.
+  /// Returns nil for the changes of a table that the transaction has dropped, or has left unlogged.
   private func event(for step: RecordedTransaction.Step, at lsn: LogSequenceNumber) -> DecodedEvent? {
     switch step {
     case .change(let change):
       guard let committed = catalog.layout(of: change), !isReleased(committed.table) else { return nil }
+      // CREATE UNLOGGED TABLE AS marks its table only after it has filled it.
+      guard committed.table.isPublishable else { return nil }
       let layout = intermediate?.layout(of: change) ?? committed
       let rows = change.rows
       let kind: DecodedChange.Kind = rows.before == nil ? .insert : rows.after == nil ? .delete : .update
