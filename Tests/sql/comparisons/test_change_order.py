@@ -296,7 +296,7 @@ class Recording(Case):
         self.a.require("select pg_logical_emit_message(true, 'large', repeat(chr(1), 48000000)), pg_logical_emit_message(true, 'small', 'x')")
         peek = "select count(*) from pg_logical_slot_peek_changes('s', null, null, 'format-version', '2'{})"
         self.assertEqual(self.a.run(peek.format("")).state, "54000")
-        self.assertEqual(self.a.require(peek.format(", 'filter-msg-prefixes', 'large'")).rows, [("3",)])
+        self.assertEqual(self.a.require(peek.format(", 'filter-msg-prefixes', 'large'")).rows, (("3",),))
 
     def test_a_transaction_can_create_the_publication_after_a_change(self):
         self.a.require("create table t (k int primary key); create publication other for table t")
