@@ -93,7 +93,8 @@ class StoredState(unittest.TestCase):
         """Yields the name and the rows of each table of keys and values."""
         storage = self.client.using({"fs-schema": "fs_storage"})
         names = [table["name"] for table in storage.call("GET", "/v1/tables").json["tables"] if table["name"].startswith("sql.")]
-        for name in sorted(names):
+        # The names of users' tables have a random part, which must not decide their place among the others.
+        for name in sorted(names, key=lambda name: (name.count(".") > 1, name)):
             has_text_keys = name.count(".") == 1
             rows = storage.call("GET", f"/v1/tables/{name}/rows?limit=1000").json["rows"]
             if rows:
