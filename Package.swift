@@ -413,8 +413,7 @@ if isFuzzing {
       name: "Fuzz",
       dependencies: [
         "CFuzzer", "FSAdmin", "FSImport", "FSServer", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables",
-        "FSSchema",
-        "FSEncoding", "FSTransport", "FSPrimitives", "FSSQLTypes", "FSPGWire", "TestSQL",
+        "FSSchema", "FSEncoding", "FSTransport", "FSPrimitives", "FSSQLTypes", "FSSQLSubscriber", "FSPGWire", "TestSQL",
       ],
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=address"])]),
