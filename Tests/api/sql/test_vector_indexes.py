@@ -191,7 +191,8 @@ class Indexes(Case):
         self.sql.execute(f"alter table narrowed alter v type halfvec({DIMENSIONS})")
         fill(self.sql, "narrowed", range(31, 36))
         self.assert_exact(self.sql, "narrowed", f"{key} <~> '{'10' * (DIMENSIONS // 2)}'")
-        self.assertRaises(errors.UndefinedFunction, self.sql.execute, "alter table narrowed alter v type int using 1")
+        with self.assertRaisesRegex(errors.UndefinedFunction, r"function (vector_dims|binary_quantize)\(integer\)"):
+            self.sql.execute("alter table narrowed alter v type int using 1")
         self.sql.execute("""create function fits(int) returns bool immutable return true; create function fits(bigint) returns bool immutable return false;
                             alter table narrowed add check (fits(kind))""")
         self.assertRaises(errors.CheckViolation, self.sql.execute, "alter table narrowed alter kind type bigint")

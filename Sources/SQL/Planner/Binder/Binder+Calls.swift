@@ -75,6 +75,9 @@ extension Binder {
     {
       return try place(result, syntax, sortedBy: syntax.order.map { try bind($0.expression, in: scope) }, in: scope)
     }
+    if isBindingStored, !routines.isEmpty {
+      throw RoutineBinder(self, syntax, arguments: arguments).failure(.function, isAmbiguous: false)
+    }
     let isFound =
       FunctionTable.informationSchemaNames.contains(name)
       ? isInDefinition || names.schemas(for: syntax.name).contains { $0.oid == SchemaDescriptor.information.oid }
