@@ -106,7 +106,7 @@ final class RecordedTransaction {
   /// The tables whose records are ignored. Never iterated.
   private var rewritten: Set<OID> = []
   /// The transaction's writes of the catalog before its first record. Nil unless it has written the catalog after one.
-  private(set) var initialDefinitions: [StoredCatalog.RowUpdate]?
+  private(set) var initialDefinitions: [OID: [UInt8]?]?
   /// Set if the commit has nothing but this message.
   private(set) var immediateMessage: ChangeRecord.Message?
 
@@ -149,7 +149,7 @@ final class RecordedTransaction {
         try read(page.after ?? [])
       } else {
         guard unparsed.isEmpty else { throw SQLError.invalidChangeRecord }
-        // The truncation of a rewritten table precedes all changes. It must not be separated from those of its root and its parents.
+        // A rewritten table is truncated before all changes. Its partition root and the tables that it refers to must be truncated with it.
         rewritten.formUnion(truncated.tables(inGroupsOf: rewritten))
         state = .readingNetEffects
       }
@@ -203,9 +203,9 @@ final class RecordedTransaction {
     case .truncation(let tables, _): truncated.add(statement: tables)
     case .message: break
     case .definition(let definition):
-      if initialDefinitions == nil { initialDefinitions = [] }
+      if initialDefinitions == nil { initialDefinitions = [:] }
       guard definition.isInitial else { break }
-      initialDefinitions?.append((.object(definition.object), definition.row))
+      initialDefinitions?[definition.object] = .some(definition.row)
       return
     }
     var writer = ByteWriter()

@@ -45,8 +45,9 @@ final class TransactionDecoder {
   private let effects: CatalogHistory.Effects
   /// The catalog as of the current record. Nil unless the transaction has changed it after its first record.
   private var intermediate: CatalogHistory?
-  /// The definitions that have yet to be applied to `intermediate`. Nil if the consumer has that catalog as it is.
-  private var pendingDefinitions: [StoredCatalog.RowUpdate]?
+  /// The rows that have yet to be applied to `intermediate`, or nil if the consumer has that catalog as it is. Only an object's last row
+  /// is kept, so the size of the catalog bounds them.
+  private var pendingDefinitions: [OID: [UInt8]?]?
   private let transaction: DecodedTransaction
   /// Nil if the transaction has no records, or is skipped.
   private let recorded: RecordedTransaction?
@@ -175,11 +176,12 @@ final class TransactionDecoder {
   private func catalogStep(for step: RecordedTransaction.Step) throws -> Step? {
     guard let intermediate else { return nil }
     if case .other(.definition(let definition)) = step {
-      if pendingDefinitions == nil { pendingDefinitions = [] }
-      pendingDefinitions?.append((.object(definition.object), definition.row))
+      if pendingDefinitions == nil { pendingDefinitions = [:] }
+      pendingDefinitions?[definition.object] = .some(definition.row)
       return .skipped
     }
-    guard let updates = pendingDefinitions.take() else { return nil }
+    guard let rows = pendingDefinitions.take() else { return nil }
+    let updates: [StoredCatalog.RowUpdate] = rows.sorted { $0.key < $1.key }.map { (.object($0.key), $0.value) }
     try intermediate.apply(updates)
     state = .afterCatalog(step)
     return .event(.catalog(intermediate.snapshot))
