@@ -86,7 +86,7 @@ package final class SessionAccess {
     throw SQLError(
       .insufficientPrivilege,
       "trigger \"\(name)\" would run a function of role \"\(routine.owner)\" as role \"\(identity.user)\"",
-      hint: "Make function \(routine.name) SECURITY DEFINER, or give it to role \"\(identity.user)\".")
+      hint: "Make function \(routine.name) SECURITY DEFINER, so that it runs as its owner.")
   }
 
   // MARK: - The policy
