@@ -254,6 +254,21 @@ class Deletions(Case):
         self.wait_for("referred", [])
         self.assertEqual(self.column("select name from callers"), ["referrer"])
 
+    def test_a_role_that_refers_to_a_table_cannot_borrow_the_owners_trigger_function(self):
+        self.sql.execute(f"""
+            create role borrower; grant create on schema public to borrower;
+            create table lending {COLUMNS} {EXPIRING}; grant references on lending to borrower; insert into lending (k) values (1);
+            create table arguments (value text);
+            create function note_argument() returns trigger language plpgsql as $$ begin insert into arguments values (tg_argv[0]); return null; end $$;
+            set role borrower;
+            create table borrowing (k int references lending on delete cascade); insert into borrowing values (1);
+            create trigger note after delete on borrowing for each row execute function note_argument('chosen');
+            reset role; update lending set ends = {PAST}""")
+        self.wait_for_warning("table lending cannot be deleted: error 42501")
+        self.sql.execute("drop trigger note on borrowing")
+        self.wait_for("lending", [])
+        self.assertEqual(self.column("select value from arguments"), [])
+
     def warnings(self):
         return [one["cause"] for one in self.client.call("GET", "/v1/warnings").json["warnings"] if one["kind"] == "expiry"]
 

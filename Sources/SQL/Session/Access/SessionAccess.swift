@@ -77,15 +77,18 @@ package final class SessionAccess {
     )
   }
 
-  /// Throws if an unattended session would give the author of a trigger's function its own role's rights. A role that may only refer
-  /// to a table can add such a trigger, on a table to which deletions cascade.
-  func checkMayFire(_ routine: RoutineDescriptor, forTrigger name: String) throws {
-    guard isUnattended, statements.current.actingOwner == nil, !routine.isSecurityDefiner, routine.language != .c,
-      !Principal(routine.owner, in: try policy()).canSetRole(identity.user)
+  /// Throws if an unattended session would give its own role's rights to the author of a trigger. A role that may only refer to a table
+  /// can add a trigger to its own table, to which deletions cascade. It then chooses the arguments and the types of the row, so the
+  /// owner of the table counts as well as that of the function.
+  func checkMayFire(_ routine: RoutineDescriptor, at site: TriggerCall.Site, in catalog: CatalogSnapshot) throws {
+    guard isUnattended, statements.current.actingOwner == nil, !routine.isSecurityDefiner, routine.language != .c
     else { return }
+    let authors = [routine.owner, catalog.relation(site.relation)?.owner].compactMap { $0 }
+    let policy = try policy()
+    guard let author = authors.first(where: { !Principal($0, in: policy).canSetRole(identity.user) }) else { return }
     throw SQLError(
       .insufficientPrivilege,
-      "trigger \"\(name)\" would run a function of role \"\(routine.owner)\" as role \"\(identity.user)\"",
+      "trigger \"\(site.trigger.name)\" would give role \"\(author)\" the rights of role \"\(identity.user)\"",
       hint: "Make function \(routine.name) SECURITY DEFINER, so that it runs as its owner.")
   }
 
