@@ -102,6 +102,9 @@ class LaterVersions(unittest.TestCase):
             create materialized view paths as select path_in_use(); grant maintain on paths, swept to janitor""")
         self.sql.execute("set role janitor; refresh materialized view paths; reindex table swept; reset role")
         self.assertEqual(self.rows("table paths"), [("pg_catalog, pg_temp",)])
+        self.sql.execute("set role janitor; create temp view shadow as select 1")
+        self.assertRaises(errors.InsufficientPrivilege, self.sql.execute, "refresh materialized view paths")
+        self.sql.execute("discard temp; refresh materialized view paths; reset role")
         self.sql.execute("""create function twice(int) returns int immutable language plpgsql as 'begin return 2 * $1; end';
             create index on swept (twice(v)); set role janitor""")
         self.assertRaises(errors.InsufficientPrivilege, self.sql.execute, "reindex table swept")

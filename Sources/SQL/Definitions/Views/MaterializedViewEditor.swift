@@ -75,6 +75,13 @@ struct MaterializedViewEditor {
     // A role that only has MAINTAIN must not choose what the names in the owner's functions mean.
     let object = editor.access.securable(.table(table))
     if try !editor.access.allows({ $0.owns(object) }) {
+      let catalog = editor.transaction.catalog
+      guard catalog.relations(in: .temporarySchema).isEmpty, catalog.stored.types(in: .temporarySchema).isEmpty else {
+        throw SQLError(
+          .insufficientPrivilege,
+          "only the owner can refresh materialized view \"\(table.name)\" in a session that has temporary objects",
+          hint: "Run DISCARD TEMP first.")
+      }
       try editor.session.set("search_path", to: "pg_catalog, pg_temp", isLocal: true)
     }
     let count = try editor.access.acting(asOwnerOf: table) { () -> Int in
