@@ -219,7 +219,9 @@ struct ObjectDropper {
       where column.generation?.objects.contains(oid) == true || column.typeAndCollation.contains(oid) {
         try cascade(to: "column \(column.name) of table \(table.name)", from: object)
         if !column.typeAndCollation.contains(oid) {
-          try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table)
+          try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table) { expression, _ in
+            expression.objects.contains(oid)
+          }
         }
         try dropColumn(column.name, of: table.oid, ifExists: true)
       }
@@ -297,7 +299,9 @@ struct ObjectDropper {
     try editor.transaction.triggers.checkHasNoEvents(.table(table), command: "ALTER TABLE")
     for column in table.columns where column.generation?.columns.contains(id) == true {
       try cascade(to: "column \(column.name) of table \(table.name)", from: "column \(name) of table \(table.name)")
-      try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table)
+      try InheritanceEditor(editor).checkCascadeCanDrop(column, of: table) { expression, parent in
+        parent.columns.contains { $0.name == name && expression.columns.contains($0.id) }
+      }
       try dropColumn(column.name, of: oid, ifExists: false)
       // That may have removed some of the other dependents.
       table = try editor.lockTable(oid)

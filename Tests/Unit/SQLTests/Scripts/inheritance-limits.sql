@@ -9,3 +9,17 @@ create trigger t after insert on parent referencing new table as fresh for each 
 > ERROR 0A000
 alter table parent drop a cascade
 > ERROR 0A000
+create table generating (a int, b int generated always as (a * 2) stored)
+> CREATE TABLE
+create table deviating (z int) inherits (generating)
+> CREATE TABLE
+alter table deviating alter b set expression as (a + z)
+> ALTER TABLE
+alter table deviating drop z cascade
+> ERROR 0A000
+create function doubled(int) returns int immutable return 2 * $1
+> CREATE FUNCTION
+alter table deviating alter b set expression as (doubled(a))
+> ALTER TABLE
+drop function doubled cascade
+> ERROR 0A000
