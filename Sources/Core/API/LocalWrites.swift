@@ -23,7 +23,7 @@ package protocol LocalWrites: AnyObject {
 
   /// Takes the place of KEY SHARE locks on some rows of one table, at least one, and on its descriptor, which must be the latest.
   /// Returns false to decline, because the table is not cached or lacks one of the rows.
-  func reference(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), in slot: SessionRequest.Slot) -> Bool
+  func reference(_ keys: [[UInt8]], descriptor: ReferencedDescriptor, in slot: SessionRequest.Slot) -> Bool
 
   /// Buffers a write of a row that is locked for update. A nil row is a deletion. Returns false to decline, because the buffer
   /// is full or the transaction has ended.
@@ -61,4 +61,24 @@ package enum DirectLock {
   case declined
   /// Nil if there is no row.
   case locked(row: [UInt8]?)
+}
+
+/// The descriptor of a cached table, against whose copy a foreign key has been checked.
+package struct ReferencedDescriptor: Sendable {
+  /// Its state key.
+  package let key: [UInt8]
+  /// The stored row with which the check was made.
+  private let row: [UInt8]?
+  private let namesSameStorage: @Sendable ([UInt8]) -> Bool
+
+  /// `namesSameStorage` decodes a later stored row, which the node cannot do.
+  package init(key: [UInt8], row: [UInt8]?, namesSameStorage: @escaping @Sendable ([UInt8]) -> Bool) {
+    self.key = key
+    self.row = row
+    self.namesSameStorage = namesSameStorage
+  }
+
+  /// Whether the table's rows are still in the same stored table, given the descriptor's latest row. A new index or foreign key changes
+  /// the descriptor, but moves no row.
+  package func hasSameStorage(as latest: [UInt8]?) -> Bool { latest == row || latest.map(namesSameStorage) == true }
 }

@@ -132,6 +132,13 @@ class CachedTables(Case):
         with self.assertRaises(errors.ForeignKeyViolation):
             removal.result()
 
+    def test_a_schema_change_that_moves_no_row_does_not_fail_the_commit(self):
+        self.begin_cached_sale(7)
+        self.admin.execute("create index on products (price)")
+        self.admin.execute("create table returns (product int references products)")
+        self.admin.execute("update products set price = 2 where id = 8")
+        self.sql.execute("commit")
+
     def test_a_rewrite_waits(self):
         self.begin_cached_sale(7)
         rewrite = self.start_waiting("alter table products alter price type numeric")

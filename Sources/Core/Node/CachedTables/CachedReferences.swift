@@ -16,13 +16,12 @@ final class ReferencedRows {
 
   fileprivate let table: TableID
   fileprivate let period: TableLease.Period
-  /// The state key of the table's descriptor, and the row with which the checks were made.
-  fileprivate let descriptor: (key: [UInt8], row: [UInt8]?)
+  fileprivate let descriptor: ReferencedDescriptor
   /// Each with the generation of its first check. Iterated only if followed by a sort.
   fileprivate var keys: [[UInt8]: UInt32] = [:]
   fileprivate var protection = Protection.lease
 
-  fileprivate init(_ table: TableID, _ period: TableLease.Period, descriptor: (key: [UInt8], row: [UInt8]?)) {
+  fileprivate init(_ table: TableID, _ period: TableLease.Period, descriptor: ReferencedDescriptor) {
     self.table = table
     self.period = period
     self.descriptor = descriptor
@@ -76,7 +75,7 @@ final class CachedReferences {
   // MARK: - Checking
 
   /// Executes `LocalWrites.reference`.
-  func add(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), to transaction: Transaction) -> Bool {
+  func add(_ keys: [[UInt8]], descriptor: ReferencedDescriptor, to transaction: Transaction) -> Bool {
     let table = StateKey.table(of: keys[0])
     lane.hooks.tableLeaseHolder.noteDemand(for: table)
     let earlier = transaction.leased?.references ?? []
@@ -208,7 +207,7 @@ final class CachedReferences {
         switch result {
         case .failure(let problem): done(problem)
         case .success(let found):
-          if found[0].isOwn || found[0].row == rows.descriptor.row {
+          if found[0].isOwn || rows.descriptor.hasSameStorage(as: found[0].row) {
             done(nil)
           } else {
             fail(SchemaEpoch.schemaKey(of: rows.table))

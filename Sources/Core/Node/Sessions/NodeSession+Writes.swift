@@ -27,7 +27,7 @@ extension NodeSession: LocalWrites {
 
   func isCached(_ table: TableID) -> Bool { components.directReads.copies.current(table) != nil }
 
-  func reference(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), in name: SessionRequest.Slot) -> Bool {
+  func reference(_ keys: [[UInt8]], descriptor: ReferencedDescriptor, in name: SessionRequest.Slot) -> Bool {
     guard let transaction = slot(name).owned else { return false }
     return components.lane.hooks.cachedReferences.add(keys, descriptor: descriptor, to: transaction)
   }

@@ -50,7 +50,7 @@ package final class Reference {
   /// Whether the key refers to the primary key of a table in another shard, which the lane may have cached.
   let mayUseCopy: Bool
   /// The last result of `parentDescriptor`, and the arguments for which it holds.
-  private var knownParent: (table: CatalogTable, catalog: StoredCatalog, key: [UInt8], row: [UInt8]?)?
+  private var knownParent: (table: CatalogTable, catalog: StoredCatalog, descriptor: ReferencedDescriptor)?
   /// Whether either table may be outside its database's colocation group.
   let hasOwnSharding: Bool
   /// A deep cascade runs the same statement for each level. Never iterated.
@@ -196,13 +196,17 @@ package final class Reference {
     return true
   }
 
-  /// Returns the state key and the stored row of the referenced table's descriptor.
-  private func parentDescriptor(in table: CatalogTable, as catalog: StoredCatalog) -> (key: [UInt8], row: [UInt8]?) {
-    if let known = knownParent, known.catalog === catalog, known.table == table { return (known.key, known.row) }
-    let key = table.key(.object(parent.oid))
-    let row = catalog.row(of: parent.oid)
-    knownParent = (table, catalog, key, row)
-    return (key, row)
+  private func parentDescriptor(in table: CatalogTable, as catalog: StoredCatalog) -> ReferencedDescriptor {
+    if let known = knownParent, known.catalog === catalog, known.table == table { return known.descriptor }
+    let storage = parent.storage
+    let descriptor = ReferencedDescriptor(key: table.key(.object(parent.oid)), row: catalog.row(of: parent.oid)) {
+      row in
+      guard case .table(let later)? = try? CatalogEntry(json: Array(KeyValueTable.value(in: row))) else { return false }
+      // Only a generated name is never used again.
+      return later.storage == storage && StorageName.isStored(storage)
+    }
+    knownParent = (table, catalog, descriptor)
+    return descriptor
   }
 
   /// Continues as if the parents existed. Returns false, without an effect, if they have to be locked now.

@@ -114,7 +114,7 @@ final class GuardedSession: LocalSession {
     CriticalSection.run { node.isCached(table) }
   }
 
-  func reference(_ keys: [[UInt8]], descriptor: (key: [UInt8], row: [UInt8]?), in slot: SessionRequest.Slot) -> Bool {
+  func reference(_ keys: [[UInt8]], descriptor: ReferencedDescriptor, in slot: SessionRequest.Slot) -> Bool {
     CriticalSection.run { node.reference(keys, descriptor: descriptor, in: slot) }
   }
 
