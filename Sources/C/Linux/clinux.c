@@ -126,6 +126,8 @@ int fs_open(const char *path, int flags, unsigned mode) { return open(path, flag
 
 void fs_name_thread(const char *name) { prctl(PR_SET_NAME, name); }
 
+void fs_become_subreaper(void) { prctl(PR_SET_CHILD_SUBREAPER, 1UL); }
+
 int fs_lock_whole(int fd) {
   struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
   return fcntl(fd, F_OFD_SETLK, &lock);

@@ -55,6 +55,9 @@ int fs_exchange(const char *one, const char *other);
 /// The magic number of the file system that holds `path` (linux/magic.h), or -1 and errno.
 int64_t fs_file_system_magic(const char *path);
 
+/// Makes this process the parent of those of its descendants whose own parent ends (PR_SET_CHILD_SUBREAPER).
+void fs_become_subreaper(void);
+
 /// signalfd(2) and eventfd(2), close-on-exec; `mask` is a sigset_t. A descriptor, or -1 and errno.
 int fs_signalfd(const void *mask);
 int fs_eventfd(void);

@@ -28,13 +28,7 @@ struct NodeProcess {
   }
 
   /// Returns whether the process exists and is not a zombie.
-  static func isAlive(_ pid: Int32) -> Bool {
-    guard let text = try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8),
-      let name = text.lastIndex(of: ")")
-    else { return false }
-    let state = text[text.index(after: name)...].split(separator: " ").first
-    return state != "Z" && state != "X"
-  }
+  static func isAlive(_ pid: Int32) -> Bool { ProcessStatus(of: pid)?.isAlive == true }
 
   /// Starts `filestored` in its own session, so that it outlives this command. Its output is appended to the log file.
   func start(program: String) throws(CommandError) -> Int32 {
