@@ -17,6 +17,8 @@ package final class NodeClient: StorageSession {
   package let memory: MemoryAccount
   package let timer: StatementTimer
   package private(set) var oldestSnapshot: Timestamp?
+  /// Replaces `lock_timeout`. Changing the setting itself would discard what the session has compiled.
+  package var lockTimeoutOverride: Nanoseconds?
   var traffic = DataTraffic()
   /// Whether a plan or a commit has used several colocation groups since the client's statement began.
   var hasCrossedGroups = false
@@ -96,7 +98,7 @@ package final class NodeClient: StorageSession {
 
   // MARK: - Requests
 
-  var lockTimeout: Nanoseconds? { settings.current.lockTimeout }
+  var lockTimeout: Nanoseconds? { lockTimeoutOverride ?? settings.current.lockTimeout }
   package var loginUser: String { identity.loginUser }
   package var local: (any LocalSession)? { needsRequests ? nil : host.local }
   package var lane: (any SessionLane)? { needsRequests ? nil : host.lane }
@@ -120,7 +122,7 @@ package final class NodeClient: StorageSession {
     var request = request
     let statement = statements.current
     request.readTimeout = timer.remaining
-    request.lockTimeout = settings.current.lockTimeout
+    request.lockTimeout = lockTimeout
     request.reportsShards = statement.shardsRead != nil
     request.freesSpace = statement.freesSpace
     for call in request.calls where call.mayWaitForLock { synchronizations &+= 1 }

@@ -19,7 +19,7 @@ struct LeaseDeleter {
   private let call: RowCall
 
   /// A deletion that waited longer for a client's transaction would keep the other leases from their turn.
-  private static let lockTimeoutMilliseconds: UInt16 = 250
+  private static let lockTimeout = Nanoseconds.milliseconds(250)
 
   init(_ id: ClientLeaseID, _ call: RowCall) {
     self.id = id
@@ -35,10 +35,13 @@ struct LeaseDeleter {
     let database = try database(oid)
     let inner = try call.moved(to: database ?? .standard, as: record.owner)
     guard let own = try LeaseAttachments(of: id, inner) else { return }
+    call.node.lockTimeoutOverride = Self.lockTimeout
+    defer { call.node.lockTimeoutOverride = nil }
     do {
       try inner.transaction { try delete(own, in: oid, exists: database != nil, inner, $0) }
     } catch let error where error.sqlError?.state == .lockNotAvailable {
-      throw Problem(.conflict, "A transaction has locked one of the lease's rows. `fscluster transactions` shows it.")
+      throw Problem(
+        .conflict, "A transaction has locked one of the lease's rows or tables. `fscluster transactions` shows it.")
     }
   }
 
@@ -52,7 +55,7 @@ struct LeaseDeleter {
   private func delete(
     _ attachments: LeaseAttachments, in database: OID, exists: Bool, _ call: RowCall, _ transaction: SQLTransaction
   ) throws {
-    if let count = try attachments.lockCount(timeoutMilliseconds: Self.lockTimeoutMilliseconds) {
+    if let count = try attachments.lockCount() {
       guard count.database == database else { throw Problem(.conflict, "The lease has just got its first row.") }
       // The lock has waited for the last writers, and the snapshot must include them.
       try transaction.renewSnapshot()
@@ -79,9 +82,7 @@ struct LeaseDeleter {
   ) throws {
     // A row that is no longer attached may be locked by somebody who has nothing to do with the lease.
     let candidates = try attachments.attached(among: listed)
-    var lock = SessionLock(.update)
-    lock.timeoutMilliseconds = Self.lockTimeoutMilliseconds
-    _ = try transaction.storage.lock(candidates.map(\.key), lock)
+    _ = try transaction.storage.lock(candidates.map(\.key), SessionLock(.update))
     let rows = try attachments.attached(among: candidates).sorted { $0.key.lexicographicallyPrecedes($1.key) }
     var rest = rows[...]
     while let table = rest.first?.table {
