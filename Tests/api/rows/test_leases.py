@@ -169,6 +169,43 @@ class Leases(Case):
         lease.revoke()
         self.assertEqual(table.on("renamed").scan(), [(2, 0), (3, 0)])
 
+    def test_rows_stay_attached_when_a_column_is_dropped(self):
+        table = self.database.create(self.name)
+        lease = Lease(self.client)
+        lease.attaching(table).write({1: 1, 2: 2}, padding=10)
+        self.sql(f"alter table {self.name} drop column padding")
+        table.row("PUT", 2, {"v": 0})
+        lease.revoke()
+        self.assertEqual(table.scan(), [(2, 0)])
+
+    def test_large_values_show_whether_a_row_was_written_after_a_rewrite(self):
+        table = self.sql_table()
+        lease = Lease(self.client)
+        for key in (1, 2):
+            lease.attaching(table).row("PUT", key, {"v": 0, "padding": "x" * 300_000})
+        self.sql(f"alter table {self.name} add column n serial")
+        table.row("PATCH", 2, {"padding": "y" * 300_000})
+        lease.revoke()
+        self.assertEqual(table.scan(), [(2, 0)])
+
+    def test_a_locked_table_does_not_delay_the_deletion_of_other_leases(self):
+        table, other = self.sql_table(), self.database.create("unlocked")
+        # There are more of them than the keeper deletes at a time.
+        waiting = [Lease(self.client) for _ in range(17)]
+        for key, lease in enumerate(waiting):
+            lease.attaching(table).put(key, 0)
+        unrelated = Lease(self.client)
+        unrelated.attaching(other).put(1, 1)
+        with postgres.connect(self.cluster) as session, session.transaction():
+            session.execute(f"lock table {self.name}")
+            for lease in waiting:
+                with self.assertRaises(Problem):
+                    self.client.using({"fs-timeout-ms": "200"}).call("DELETE", lease.path)
+            self.cluster.wait(lambda: "has locked" in waiting[0].describe().get("waits_for", ""), "the deletion stops waiting")
+            unrelated.revoke()
+            self.assertEqual(other.scan(), [])
+        self.cluster.wait(lambda: table.scan() == [], "the other rows are deleted")
+
     def test_keys_of_all_kinds_can_be_attached(self):
         self.sql(f"create table {self.name} (a text, b bytea, c timestamptz, d uuid, e numeric, f date, g bool, primary key (a, b, c, d, e, f, g))")
         key = ["a,/é", "AP8=", "2020-01-02T03:04:05.678Z", "123e4567-e89b-12d3-a456-426614174000", "1.50", "2020-02-29", True]
@@ -345,7 +382,8 @@ class Leases(Case):
         self.assertEqual(self.lock("--wait", "0", "--", "true").wait(), 0)
 
     def test_lock_ends_its_command_when_the_lease_is_lost(self):
-        holder = self.lock("--ttl", "3s", "--", "sh", "-c", "trap '' TERM; echo started; read line")
+        # The output ends only with the last process. One of them is a child of the shell, and the other one has lost its parent.
+        holder = self.lock("--ttl", "3s", "--", "sh", "-c", "trap '' TERM; (sh -c 'sleep 30; echo orphan' &); echo started; sh -c 'sleep 30; echo child'; true")
         holder.stdout.readline()
         self.client.call("DELETE", f"/v1/leases/{self.client.on('locks').row('GET', self.name).json['lease']}")
         self.assertEqual(holder.wait(), 1)
@@ -399,9 +437,10 @@ class Standby(test_standby.Case):
         kept.attaching(self.table).put(A, 4)
         self.passes(self.west, *self.link_options(self.east))
         abandoned.attaching(self.table).put(B, 5)
+        abandoned.attaching(self.table).put(A + 1, 5)
         kept.attaching(self.table).put(C, 6)
         self.table.put(C, 7)
-        self.wait_for(self.copy, {A: 4, B: 5, C: 7})
+        self.wait_for(self.copy, {A: 4, A + 1: 5, B: 5, C: 7})
         for method, path in (("POST", f"{kept.path}/renew"), ("GET", kept.path), ("DELETE", kept.path)):
             self.fails("standby", self.west.client.call, method, path)
 
@@ -409,8 +448,10 @@ class Standby(test_standby.Case):
         self.fails("standby", kept.renew)
         kept.client = abandoned.client = self.west.client
         self.assertEqual(retrying(kept.renew)["epoch"], 1)
+        # A write of the same values detaches a row here too.
+        self.copy.put(A + 1, 5)
         abandoned.revoke()
-        self.wait_for(self.table, {A: 4, C: 7})
+        self.wait_for(self.table, {A: 4, A + 1: 5, C: 7})
 
         short = Lease(self.west.client, "5s")
         short.attaching(self.copy).put(B, 8)
@@ -421,7 +462,7 @@ class Standby(test_standby.Case):
         self.assertEqual(retrying(kept.renew)["epoch"], 2)
         self.east.cluster.wait(lambda: retrying(self.table.get, B) is None, "the short lease expires")
         kept.revoke()
-        self.assertEqual(self.table.scan(), [(C, 7)])
+        self.assertEqual(self.table.scan(), [(A + 1, 5), (C, 7)])
 
 
 @marks.full

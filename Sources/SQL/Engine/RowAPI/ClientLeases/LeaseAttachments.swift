@@ -12,7 +12,7 @@ import FSTables
 ///
 ///     count/ID       database 4 | count 4     the number of entries in the list. Its lock orders attaching and deleting
 ///     list/ID/ROW    table 4 | key as JSON    a row that has been attached, and may still be. ROW is a hash of this value
-///     row/ROW        a `Claim`                the lease to which the row was last attached
+///     row/ROW        a `LeaseClaim`           the lease to which the row was last attached
 ///
 /// A claim is written in the same transaction as its row, so both have the same etag. Any later write of the row thus detaches it,
 /// and no other writer has to know about leases.
@@ -43,39 +43,10 @@ struct LeaseAttachments {
     let key: [UInt8]
   }
 
-  /// A restore and a rewrite of the table give a row a new etag. Its values then show whether it has been written since.
-  ///
-  ///     lease 8 | place 8 | last column 2 | digest 8
-  private struct Claim {
-    let lease: ClientLeaseID
-    /// A hash of the cluster's ID and of the name of the table's storage.
-    let place: UInt64
-    /// A hash of the values of the columns whose IDs are at most `lastColumn`.
-    let lastColumn: UInt16
-    let digest: UInt64
-
-    var value: [UInt8] {
-      var writer = ByteWriter()
-      writer.write(lease.rawValue)
-      writer.write(place)
-      writer.write(lastColumn)
-      writer.write(digest)
-      return writer.bytes
-    }
-
-    static func of(_ state: RowState) -> Claim? {
-      guard let row = state.row else { return nil }
-      return try? decode(Array(KeyValueTable.value(in: row))) { (reader) throws(DecodeError) in
-        Claim(
-          lease: ClientLeaseID(try reader.read()), place: try reader.read(), lastColumn: try reader.read(),
-          digest: try reader.read())
-      }
-    }
-  }
-
   let id: ClientLeaseID
   private let call: RowCall
   private let leases: ServiceTable
+  private let largeValues = LargeValueReader()
 
   /// The work that is counted for each row (`WorkCounter`).
   private static let rowWork = 512
@@ -107,9 +78,8 @@ struct LeaseAttachments {
   }
 
   /// Returns nil if no row has been attached.
-  func lockCount(timeoutMilliseconds: UInt16? = nil) throws -> Count? {
-    var lock = SessionLock(.update, ignoresSnapshot: true)
-    lock.timeoutMilliseconds = timeoutMilliseconds
+  func lockCount() throws -> Count? {
+    let lock = SessionLock(.update, ignoresSnapshot: true)
     return Self.count(in: try storage.lock([leases.key(countKey)], lock)[0].map { Array(KeyValueTable.value(in: $0)) })
   }
 
@@ -135,15 +105,13 @@ struct LeaseAttachments {
     var listed: [(key: String, value: [UInt8]?)] = []
     for (table, row) in rows {
       call.node.charge(work: Self.rowWork)
-      let values = try table.layout().decodeInline(key: row.key, row: row.row)
+      let values = try values(of: row, table)
       let entry = entry(table: table.descriptor.oid, key: try keyJSON(of: values, table))
       guard stateKey(of: entry, in: table) == row.key else {
         throw Problem(
           .notSupported, "A row with this key cannot be attached to a lease, because JSON cannot express it.")
       }
-      let last = table.descriptor.lastColumn
-      let claim = Claim(
-        lease: id, place: place(of: table), lastColumn: last, digest: try digest(of: values, through: last, table))
+      let claim = LeaseClaim(lease: id, place: place(of: table), columns: try hashes(of: values, table))
       claims.append((entry.claimKey, claim.value))
       listed.append((listPrefix + entry.name, entry.value))
     }
@@ -178,13 +146,23 @@ struct LeaseAttachments {
     try? table.layout().key(table.key(json: entry.key[...]))
   }
 
-  private func place(of table: RowTable) -> UInt64 {
-    Array("\(call.request.clusterID ?? "")/\(table.descriptor.storage)".utf8).withBytes { stableHash($0) }
+  private func place(of table: RowTable) -> LeaseClaim.Place {
+    func hash(_ text: String) -> UInt32 { UInt32(truncatingIfNeeded: Array(text.utf8).withBytes { stableHash($0) }) }
+    return LeaseClaim.Place(cluster: hash(call.request.clusterID ?? ""), storage: hash(table.descriptor.storage))
   }
 
-  private func digest(of values: [Datum], through lastColumn: UInt16, _ table: RowTable) throws -> UInt64 {
-    let positions = table.allPositions.filter { table.descriptor.columns[$0].id <= lastColumn }
-    return try json(of: values, at: positions, table).withBytes { stableHash($0) }
+  /// Returns the values of the latest version of a row, including the large ones. They are paid for until the next call.
+  private func values(of row: KeyedRow, _ table: RowTable) throws -> [Datum] {
+    largeValues.release()
+    return try largeValues.decode(key: row.key, row: row.row, in: table.layout(), from: .lockedRow, call.statement)
+  }
+
+  private func hashes(of values: [Datum], _ table: RowTable) throws -> [LeaseClaim.Column] {
+    try table.allPositions.map { position in
+      let json = try json(of: values, at: [position], table)
+      call.node.charge(work: json.count / 8)
+      return LeaseClaim.Column(id: table.descriptor.columns[position].id, hash: json.withBytes { stableHash($0) })
+    }
   }
 
   // MARK: - Finding the attached rows
@@ -227,11 +205,10 @@ struct LeaseAttachments {
     #if PLANTED_BUGS
       if PlantedBug.clientLeaseDeletesReplacedRow.isPlanted { return state.row != nil }
     #endif
-    guard let stored = state.row, let claim = Claim.of(claimState), claim.lease == id else { return false }
+    guard let stored = state.row, let claim = LeaseClaim.of(claimState), claim.lease == id else { return false }
     if state.visibleVersion == claimState.visibleVersion { return true }
-    guard claim.place != place(of: row.table) else { return false }
-    let values = try row.table.layout().decodeInline(key: row.key, row: stored)
-    return try digest(of: values, through: claim.lastColumn, row.table) == claim.digest
+    guard !claim.hasKeptEtag(at: place(of: row.table), isReplicated: claimState.origin != nil) else { return false }
+    return claim.hasValues(of: try hashes(of: values(of: KeyedRow(key: row.key, row: stored), row.table), row.table))
   }
 
   /// Removes entries from the list, and those of their claims that no other lease has taken over.
@@ -239,7 +216,7 @@ struct LeaseAttachments {
     let keys = entries.map(\.claimKey)
     try leases.lock(keys, in: storage)
     let claims = try storage.inspect(keys.map(leases.key), .latest)
-    let own = zip(keys, claims).filter { Claim.of($0.1)?.lease == id }.map { $0.0 }
+    let own = zip(keys, claims).filter { LeaseClaim.of($0.1)?.lease == id }.map { $0.0 }
     try leases.write((own + entries.map { listPrefix + $0.name }).map { ($0, nil) }, in: storage)
   }
 }
