@@ -28,10 +28,12 @@ struct FeedAccess {
       return try access.require(.readAllData, to: "read the changes of a stored table")
     }
     var requirements = source.requirements
-    if WatchedRows.applies(to: source, call) {
+    let needsSnapshot = try WatchedRows.hasLostStorage(source, call) && access.unmet(requirements) != nil
+    if needsSnapshot || WatchedRows.applies(to: source, call) {
       for position in requirements.indices { requirements[position].unfilteredTable = nil }
     }
     try check(requirements, isAudited: isAudited)
+    if needsSnapshot { throw Problem.replaced(source.table.descriptor) }
     // An access list under the storage's name may have been a successor's, unless the table is still current.
     guard source.table.descriptor.hasNamedStorage, source.end == nil, try !readsAllRows(),
       try !call.node.readRetention().isCurrent(table.id)

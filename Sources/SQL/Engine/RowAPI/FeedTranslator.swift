@@ -25,6 +25,8 @@ final class FeedTranslator {
   /// The space for the JSON of the page's large values.
   private var jsonBytes: Int { RowTable.jsonBytes(forBytes: values.byteCount) }
   private var isUnscoped: Bool { call.request.scope.database == nil && call.request.scope.schema == nil }
+  /// The scope only resolves the name of such a table. The feed then follows it into any schema.
+  private var followsOneTable = false
 
   /// The work that is counted for an event, apart from its rows (`WorkCounter`).
   private static let eventWork = 16
@@ -77,6 +79,7 @@ final class FeedTranslator {
   /// `checkpoint` is the one that precedes the page.
   private func translate(_ page: FeedPage, after checkpoint: Timestamp) throws -> FeedPage {
     let followed = try page.cursor.table.map { try FeedOpener.storedTable($0, call.node) }
+    followsOneTable = followed != nil
     var seen: Set<TableID> = []
     let tables = page.events.compactMap(\.tableWithRow).filter { seen.insert($0.id).inserted }
     // The page may have changes that are later than a revocation, so it is checked once it has been read.
@@ -181,11 +184,11 @@ final class FeedTranslator {
   }
 
   /// Keeps an event of the default schema in the node's form.
-  private func unchanged(_ event: FeedEvent) -> [FeedEvent] { call.isInDefaultSchema ? [event] : [] }
+  private func unchanged(_ event: FeedEvent) -> [FeedEvent] { followsOneTable || call.isInDefaultSchema ? [event] : [] }
 
   private func inScope(_ changes: [SQLChange]) -> [FeedEvent] {
     let scope = TableScope(call.database, schema: call.schemaName)
-    return changes.filter { isUnscoped || $0.scope == scope }.map(FeedEvent.sql)
+    return changes.filter { followsOneTable || isUnscoped || $0.scope == scope }.map(FeedEvent.sql)
   }
 
   private func schemaChange(_ action: SQLChange.SchemaAction, of source: FeedSource, at mark: TimeMark) throws
@@ -302,7 +305,7 @@ extension RowChange {
 }
 
 extension Problem {
-  fileprivate static func replaced(_ table: TableDescriptor) -> Problem {
+  static func replaced(_ table: TableDescriptor) -> Problem {
     .cursorTooOld(because: "table \(table.name) was truncated or rewritten")
   }
 }

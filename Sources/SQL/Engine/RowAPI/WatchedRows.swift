@@ -27,6 +27,12 @@ struct WatchedRows {
     return feed.isForWatchers && source.end == nil && source.table.descriptor.rowSecurity.isEnabled
   }
 
+  /// Whether `applies` is false only because the table has been truncated or rewritten. A new watch would be served.
+  static func hasLostStorage(_ source: FeedSource, _ call: RowCall) -> Bool {
+    guard case .feed(let feed) = call.request.operation, case .replaced? = source.end else { return false }
+    return feed.isForWatchers && source.table.descriptor.rowSecurity.isEnabled
+  }
+
   /// Returns nil unless `applies`. `source` must have been found after the page was read.
   init?(of stored: Table, _ source: FeedSource, _ call: RowCall) {
     guard Self.applies(to: source, call) else { return nil }
