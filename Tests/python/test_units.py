@@ -143,12 +143,21 @@ class Retries(unittest.TestCase):
 class Resuming(unittest.TestCase):
     def test_repeated_changes_and_early_checkpoints_are_dropped(self):
         position = Position(after=10)
-        script = [
-            ({"key": "a", "timestamp": "12"}, True), ({"key": "a", "timestamp": "15"}, True),
-            # The watch resumes after 10.
+        self.check(position, [({"key": "a", "timestamp": "12"}, True), ({"key": "a", "timestamp": "15"}, True)])
+        position.resume()
+        self.check(position, [
             ({"key": "b", "timestamp": "12"}, True), ({"key": "a", "timestamp": "12"}, False), ({"resolved": "13"}, False),
             ({"key": "a", "timestamp": "15"}, False), ({"resolved": "15"}, True),
-        ]
+        ])
+
+    def test_equal_changes_without_a_key_are_counted(self):
+        position = Position(after=10)
+        one, two = ({"key": None, "before": None, "after": {"v": value}, "timestamp": "12"} for value in (1, 2))
+        self.check(position, [(one, True), (one, True)])
+        position.resume()
+        self.check(position, [(two, True), (one, False), (one, False), (one, True)])
+
+    def check(self, position, script):
         self.assertEqual([position.is_new(line) for line, _ in script], [is_new for _, is_new in script])
 
     def test_a_snapshot_cannot_be_resumed_between_its_first_row_and_its_checkpoint(self):

@@ -40,13 +40,28 @@ package final class ChangeStream {
     func hash(into hasher: inout Hasher) { hasher.combine(halves.0) }
   }
 
+  /// How often an event has been returned, and how often the present request has received it. Only the changes of a table without a
+  /// primary key can be equal.
+  private struct Occurrences {
+    var returned: UInt32 = 0
+    var received: UInt32 = 0
+
+    /// Counts one that has been received, and returns whether it is new.
+    mutating func add() -> Bool {
+      received += 1
+      guard received > returned else { return false }
+      returned = received
+      return true
+    }
+  }
+
   private let client: Client
   private var options: Options
   private var lines: [Line] = []
   /// The length of the incomplete line at the start of the body. A line with large values arrives in thousands of pieces.
   private var searchedBytes = 0
   /// The events that were returned after the last checkpoint, and the latest of their timestamps.
-  private var returned: Set<Fingerprint> = []
+  private var returned: [Fingerprint: Occurrences] = [:]
   private var latest: UInt64 = 0
   private var isInSnapshot = false
   private var isOpen = false
@@ -92,6 +107,7 @@ package final class ChangeStream {
     if options.selection != nil { request.attemptMilliseconds = Self.watchSilenceMilliseconds }
     var hasBegun = false
     searchedBytes = 0
+    returned = returned.mapValues { Occurrences(returned: $0.returned) }
     let exchange = Exchange(request, now: client.ring.now()) { [unowned self] in
       ended($0.mapError(FileStoreError.init), request, hasBegun: hasBegun)
     }
@@ -118,7 +134,8 @@ package final class ChangeStream {
   private func take(_ body: UnsafeRawBufferPointer) -> Int {
     var start = 0
     while let newline = body[max(start, searchedBytes)...].firstIndex(of: UInt8(ascii: "\n")) {
-      take(line: UnsafeRawBufferPointer(rebasing: body[start..<newline]))
+      // An empty line keeps a watch alive.
+      if newline > start { take(line: UnsafeRawBufferPointer(rebasing: body[start..<newline])) }
       start = newline + 1
     }
     searchedBytes = body.count - start
@@ -136,13 +153,13 @@ package final class ChangeStream {
       (options.after, options.startsWithSnapshot, isInSnapshot) = (timestamp, false, false)
       // A resumed feed may set its first checkpoints earlier than the events that it has already returned.
       guard timestamp >= latest else { return }
-      returned = []
+      returned = [:]
     } else if options.startsWithSnapshot {
       isInSnapshot = true
     } else {
       let event = UnsafeRawBufferPointer(rebasing: line[..<quotes[4]])
-      guard returned.insert(Fingerprint(halves: (stableHash(event, seed: 1), stableHash(event, seed: 2)))).inserted
-      else { return }
+      let fingerprint = Fingerprint(halves: (stableHash(event, seed: 1), stableHash(event, seed: 2)))
+      guard returned[fingerprint, default: Occurrences()].add() else { return }
       latest = max(latest, timestamp)
     }
     lines.append(Line(json: Array(line), timestamp: timestamp, isCheckpoint: isCheckpoint))

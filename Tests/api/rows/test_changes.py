@@ -32,7 +32,8 @@ class Feed:
             for line in self.response:
                 if line.startswith(b"error: "):
                     raise ConnectionError(line.decode())
-                yield json.loads(line)
+                if line.strip():
+                    yield json.loads(line)
         except http.client.HTTPException as error:
             raise ConnectionError(repr(error)) from error
 

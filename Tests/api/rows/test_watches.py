@@ -55,7 +55,7 @@ class Watches:
                 if kind == frames.DATA:
                     position = first + stream // 2
                     *lines, self._rest[position] = (self._rest[position] + payload).split(b"\n")
-                    self.lines[position] += map(json.loads, lines)
+                    self.lines[position] += map(json.loads, filter(None, lines))
                 if not socket.pending():
                     break
 
@@ -178,6 +178,24 @@ class KeyWatches(TransactionCase):
         self.assertEqual(brief(before.through(written[0])[0]), [("c", 1, None, 1)])
         self.assertEqual(brief(after.through(written[1])[0]), [("c", 1, None, 2)])
 
+    def test_a_watch_follows_its_table_into_another_schema(self):
+        self.admin.execute(f"create schema first; create schema second; create table first.{self.name} (k int primary key, v int)")
+        watch = self.watch(self.client.using({"fs-schema": "first"}))
+        for value, change in enumerate([f"alter table first.{self.name} set schema second", "alter schema second rename to first_again"]):
+            self.admin.execute(change)
+            written = etag(self.client.using({"fs-schema": change.split()[-1]}).put(value, value))
+            self.assertEqual(brief(watch.through(written)[0]), [("c", value, None, value)])
+
+    def test_a_truncation_asks_for_a_new_snapshot_also_under_policies(self):
+        self.admin.execute(f"""create role lodger login in role fs_changes; create table {self.name} (k int primary key, v int);
+                               grant select on {self.name} to lodger; alter table {self.name} enable row level security;
+                               create policy shown on {self.name} using (v > 0)""")
+        lodger = self.client.via(2).using({"authorization": f"Bearer {self.cluster.make_token('lodger')}"})
+        watch = self.watch(lodger)
+        self.admin.execute(f"begin; insert into {self.name} values (1, -1); commit; truncate {self.name}")
+        self.assert_aborted(watch, "cursor-too-old")
+        self.fails("cursor-too-old", lodger.call, "GET", f"/v1/watch?table={self.name}&after={watch.start}&follow=false")
+
     def test_privileges_and_policies_apply_to_each_user(self):
         table = self.database.create(self.name)
         self.admin.execute(f"""create role ann login in role fs_changes; create role bob login in role fs_changes;
@@ -292,6 +310,14 @@ class KeyWatches(TransactionCase):
         for options, keys in ((["--key", "3"], [3]), (["--start", "1", "--end", "3"], [1, 2])):
             lines = map(json.loads, subprocess.run(command + options, capture_output=True, check=True, timeout=60).stdout.splitlines())
             self.assertEqual([line["key"] for line in lines if "op" in line], keys)
+
+    def test_fscluster_prints_equal_rows_of_a_table_without_a_key(self):
+        self.admin.execute(f"create table {self.name} (v int)")
+        start = self.watch().start
+        self.admin.execute(f"insert into {self.name} values (1), (1), (2)")
+        command = [FSCLUSTER, "watch", self.name, "--after", start, "--no-follow", "--directory", self.cluster.path]
+        lines = map(json.loads, subprocess.run(command, capture_output=True, check=True, timeout=60).stdout.splitlines())
+        self.assertCountEqual([(line["key"], line["after"]["v"]) for line in lines if "op" in line], [(None, 1), (None, 1), (None, 2)])
 
 
 class WatchesUnderFaults(test_changes.ChangesUnderFaults):

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import json
 import time
+from collections import Counter
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
 from datetime import datetime
@@ -84,12 +85,18 @@ class Position:
 
     def __init__(self, after: int | None) -> None:
         self.after = after
-        self._returned: set[tuple[int, str]] = set()
+        # How often each change has been returned, and how often the present request has received it.
+        self._returned: Counter[tuple[int, str]] = Counter()
+        self._received: Counter[tuple[int, str]] = Counter()
         self._latest = 0
 
     @property
     def can_resume(self) -> bool:
         return self.after is not None or self._latest == 0
+
+    def resume(self) -> None:
+        """Notes that the lines after `after` will be sent again."""
+        self._received.clear()
 
     def is_new(self, line: dict[str, Any]) -> bool:
         """Records a line, and returns whether the application should see it."""
@@ -99,16 +106,21 @@ class Position:
             if self.after < self._latest:
                 return False
             self._returned.clear()
+            self._received.clear()
             return True
         timestamp = int(line["timestamp"])
         self._latest = max(self._latest, timestamp)
         # Nothing before the first checkpoint is sent again, and a snapshot can have any size.
         if self.after is None:
             return True
-        identity = (timestamp, json.dumps(line.get("key")))
-        is_new = identity not in self._returned
-        self._returned.add(identity)
-        return is_new
+        # The changes of a table without a primary key have only their rows, which can be equal.
+        key = line.get("key")
+        identity = (timestamp, repr((line.get("before"), line.get("after"))) if key is None else json.dumps(key))
+        self._received[identity] += 1
+        if self._received[identity] <= self._returned[identity]:
+            return False
+        self._returned[identity] += 1
+        return True
 
 
 async def watch(dispatcher: Dispatcher, calls: RowCalls[Row], options: WatchOptions, timeout: float) -> AsyncGenerator[Event[Row], None]:
@@ -135,6 +147,7 @@ async def watch(dispatcher: Dispatcher, calls: RowCalls[Row], options: WatchOpti
             elif time.monotonic() >= deadline:
                 raise Unavailable(f"No node could continue the watch. The last error was: {failure}") from None
         failures += 1
+        position.resume()
         await asyncio.sleep(_retries.backoff(failures))
         if position.after is not None:
             request = _request(calls.table, {**options, "snapshot": False, "after": position.after})
@@ -177,7 +190,11 @@ class _LineReader:
     async def next(self) -> dict[str, Any] | None:
         """Returns None at the end. Raises `AttemptFailure` if another node may continue, and otherwise `Rejected`."""
         searched = 0
-        while (end := self._buffer.find(b"\n", searched)) < 0:
+        while (end := self._buffer.find(b"\n", searched)) <= 0:
+            if end == 0:
+                # An empty line keeps the watch alive.
+                del self._buffer[0]
+                continue
             searched = len(self._buffer)
             if not await self._fill():
                 return None
