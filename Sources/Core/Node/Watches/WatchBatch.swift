@@ -16,8 +16,8 @@ final class WatchBatch {
   let latest: Timestamp
   /// Whether the feed has ended.
   let isLast: Bool
-  /// The rows, followed by the table's drop and the checkpoint.
-  private let events: [FeedEvent]
+  /// The rows, followed by the table's drop and the checkpoint. An event that is too large is nil, so that a slow watcher does not keep it.
+  private let events: [(event: FeedEvent?, timestamp: Timestamp)]
   private var lines: [[UInt8]?]
   private var messages: [[UInt8]?]
 
@@ -33,7 +33,9 @@ final class WatchBatch {
     }
     rows.sort { $0.key == $1.key ? $0.position < $1.position : $0.key.lexicographicallyPrecedes($1.key) }
     keys = rows.map(\.key)
-    events = rows.map { page.events[$0.position] } + others
+    events = (rows.map { page.events[$0.position] } + others).map {
+      ($0.largeValueBytes <= Self.changeBytesMax ? $0 : nil, $0.timestamp)
+    }
     checkpoint = if case .checkpoint(let mark)? = page.events.last { mark } else { nil }
     latest = page.events.lazy.map(\.timestamp).max() ?? .zero
     isLast = page.isLast
@@ -50,13 +52,13 @@ final class WatchBatch {
   func encoded(at position: Int, for output: any WatchOutput) throws(Problem) -> [UInt8] {
     let asMessage = output.takesMessages
     if let known = asMessage ? messages[position] : lines[position] { return known }
-    guard events[position].largeValueBytes <= Self.changeBytesMax else {
+    guard let event = events[position].event else {
       throw Problem(
         .tooLarge,
         "A change has more than \(Self.changeBytesMax) bytes, which is the limit for a watch. Read it with "
           + "GET /v1/changes, or start again with `snapshot=true`.")
     }
-    let bytes = try output.encode(events[position])
+    let bytes = try output.encode(event)
     if asMessage { messages[position] = bytes } else { lines[position] = bytes }
     return bytes
   }

@@ -67,17 +67,21 @@ final class WatchReader {
   private var recipients: [Watcher] = []
   private var awaitingCheckpoint: [Watcher] = []
   private var idleCheckpointAt: Instant
+  private var keepAliveAt: Instant
   private(set) var queuedCount = 0
   private(set) var blockedCount = 0
 
   /// How often the watchers without changes get a checkpoint. Each costs about as much as a change.
   static let idleCheckpointInterval = Nanoseconds.seconds(10)
+  /// A snapshot or a large transaction can delay that checkpoint for any time, and clients take a long silence for a failed node.
+  private static let keepAliveInterval = Nanoseconds.seconds(15)
 
   init(of table: TableID, in scope: TableScope, seed: UInt64, at now: Instant) {
     index = RangeIndex(seed: seed)
     source = Source(table: table, scope: WatchScope(scope))
     self.scope = scope
     idleCheckpointAt = now + Self.idleCheckpointInterval
+    keepAliveAt = now + Self.keepAliveInterval
   }
 
   var watcherCount: Int { index.count }
@@ -158,16 +162,25 @@ final class WatchReader {
       if !watcher.needsCheckpoint { awaitingCheckpoint.append(watcher) }
       watcher.needsCheckpoint = true
     }
-    guard batch.checkpoint != nil || batch.isLast else { return recipients }
+    guard batch.checkpoint != nil || batch.isLast else {
+      if now >= keepAliveAt { keepIdleWatchersAlive(at: now) }
+      return recipients
+    }
     if batch.isLast || now >= idleCheckpointAt {
       awaitingCheckpoint = watchers
       idleCheckpointAt = now + Self.idleCheckpointInterval
+      keepAliveAt = now + Self.keepAliveInterval
     }
     for watcher in exchange(&awaitingCheckpoint, with: []) where watcher.membership?.reader === self {
       watcher.needsCheckpoint = false
       if watcher.state == .idle { assign(0..<0, of: batch, to: watcher) }
     }
     return recipients
+  }
+
+  private func keepIdleWatchersAlive(at now: Instant) {
+    keepAliveAt = now + Self.keepAliveInterval
+    for watcher in watchers where watcher.state == .idle { watcher.output?.keepAlive() }
   }
 
   private func assign(_ rows: Range<Int>, of batch: WatchBatch, to watcher: Watcher) {

@@ -27,6 +27,8 @@ package protocol WatchOutput: AnyObject {
   func isReady() throws(Problem) -> Bool
   /// Returns whether there is space for more.
   func write(_ bytes: [UInt8]) -> Bool
+  /// Shows the client that the node is alive, without an event.
+  func keepAlive()
   /// Ends the response. After a problem, the client can resume from `checkpoint`.
   func end(_ problem: Problem?, checkpoint: Timestamp?)
 }

@@ -95,6 +95,11 @@ final class WatchStream: WatchOutput {
     return hasSpace
   }
 
+  /// An empty line. A client of gRPC has pings for this.
+  func keepAlive() {
+    if hasBegun, !takesMessages { _ = write([UInt8(ascii: "\n")]) }
+  }
+
   func end(_ problem: Problem?, checkpoint: Timestamp?) {
     endedAt = shared.clock.now
     let replies = shared.replies

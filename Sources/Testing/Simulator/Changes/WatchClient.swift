@@ -75,6 +75,7 @@ final class WatchClient: WatchOutput {
 
   var takesMessages: Bool { false }
   func begin() {}
+  func keepAlive() {}
   func isReady() -> Bool { world.isHealing || world.now >= readsAgainAt }
 
   func encode(_ event: FeedEvent) -> [UInt8] {

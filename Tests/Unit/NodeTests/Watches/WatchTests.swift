@@ -40,6 +40,7 @@ private final class WatchModel {
     /// The lines for which it has space.
     var credit = Int.max
     var changes: [UInt64] = []
+    var keepAliveCount = 0
     /// Each checkpoint, with the number of changes before it.
     var checkpoints: [(timestamp: UInt64, changeCount: Int)] = []
     var failure: (problem: Problem?, checkpoint: Timestamp?)?
@@ -51,6 +52,7 @@ private final class WatchModel {
 
     var takesMessages: Bool { false }
     func begin() {}
+    func keepAlive() { keepAliveCount += 1 }
     func isReady() -> Bool { credit > 0 }
     func end(_ problem: Problem?, checkpoint: Timestamp?) { failure = (problem, checkpoint) }
 
@@ -237,7 +239,20 @@ private final class WatchModel {
       model.write(1)
       model.run(milliseconds: 1000)
     }
-    #expect(other.changes.isEmpty && other.checkpoints.count == 2)
+    #expect(other.changes.isEmpty && other.checkpoints.count == 2 && other.keepAliveCount == 0)
+  }
+
+  @Test func aLongRoundDoesNotLeaveAWatcherInSilence() {
+    let model = WatchModel()
+    let other = model.watch(5..<6)
+    model.run(milliseconds: 100)
+    for _ in 0..<150 { model.write(1) }
+    let checkpointCount = other.checkpoints.count
+    for _ in 0..<40 {
+      model.advance(milliseconds: 1000)
+      if !model.pending.isEmpty { model.reply(to: 0) }
+    }
+    #expect(other.checkpoints.count == checkpointCount && other.keepAliveCount == 2)
   }
 
   @Test func noRoleTakesAllWatchers() {
