@@ -136,6 +136,8 @@ class Scenarios:
         sql.execute(f"drop table {table}")
         self.create()
         self.restore("--database {} --schema {} --table {}".format(NAME, *table.split(".")))
+        # The key is restored as NOT VALID, which PostgreSQL would reject for a partitioned table.
+        sql.execute(f"alter table {table} validate constraint entries_tenant_account_fkey")
         self.assertEqual(self.contents(sql), latest)
         self.check_groups(self.client)
         self.write(sql)
