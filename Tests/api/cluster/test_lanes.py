@@ -37,9 +37,11 @@ class Lanes(unittest.TestCase):
     def wait_for_lanes(self, count):
         self.cluster.wait(lambda: [node["lanes"] for node in self.nodes()] == [count] * 3, f"each node uses {count} lanes")
 
-    def replicas_per_lane(self):
-        lanes = [[replica["lane"] for replica in node["replicas"] if replica["table"] in TABLES] for node in self.nodes()]
-        return [[own.count(lane) for lane in range(max(own) + 1)] for own in lanes]
+    def is_balanced(self, lane_count):
+        """The scheduler counts the shard of SQL's catalog, but not the system shard."""
+        lanes = [[replica["lane"] for replica in node["replicas"] if replica["table"]] for node in self.nodes()]
+        counts = [[own.count(lane) for lane in range(lane_count)] for own in lanes]
+        return all(sum(own) >= len(TABLES) and max(own) - min(own) <= 1 for own in counts)
 
     def fill(self):
         for number, table in enumerate(TABLES):
@@ -63,11 +65,16 @@ class Lanes(unittest.TestCase):
     def test_connections_and_replicas_use_all_lanes(self):
         self.start(4)
         self.fill()
-        self.cluster.wait(lambda: self.replicas_per_lane() == [[2, 2, 2, 2]] * 3, "the replicas are balanced")
+        self.cluster.wait(lambda: self.is_balanced(4), "the replicas are balanced")
         clients = [self.new_client() for _ in range(12)]
         transactions = [client.begin() for client in clients]
         self.assertTrue(all(count >= 2 for count in self.metrics(1, "lane_connections{")), self.metrics(1, "lane_connections{"))
-        self.assertEqual((len(self.database.transactions()), self.metrics(1, "transactions_active")), (12, [12]))
+        # The background jobs of a new cluster have transactions too, for a short time.
+        own = {transaction.id for transaction in transactions}
+        self.assertLessEqual(own, set(self.database.transactions()))
+        self.cluster.wait(
+            lambda: (set(self.database.transactions()), self.metrics(1, "transactions_active")) == (own, [12]),
+            "the node counts the transactions of all lanes")
         for number, transaction in enumerate(transactions):
             # Another connection, and so often another lane, continues the transaction.
             joined = clients[number - 1].join(transaction.id)
@@ -82,7 +89,7 @@ class Lanes(unittest.TestCase):
         self.start(1)
         self.fill()
         self.restart(4)
-        self.cluster.wait(lambda: self.replicas_per_lane() == [[2, 2, 2, 2]] * 3, "the replicas use the new lanes")
+        self.cluster.wait(lambda: self.is_balanced(4), "the replicas use the new lanes")
         self.check_rows()
         self.restart(2)
         self.cluster.wait(lambda: all((self.data(node) / "lanes").read_text() == "2\n" for node in NODES), "two lanes are empty")
@@ -90,7 +97,7 @@ class Lanes(unittest.TestCase):
         self.cluster.start()
         self.cluster.wait_ready()
         self.assertEqual(sorted(path.name for path in self.data(1).glob("lane-*")), ["lane-0", "lane-1"])
-        self.cluster.wait(lambda: self.replicas_per_lane() == [[4, 4]] * 3, "the replicas are balanced")
+        self.cluster.wait(lambda: self.is_balanced(2), "the replicas are balanced")
         self.check_rows()
 
     def test_an_operator_moves_a_replica_between_lanes(self):
