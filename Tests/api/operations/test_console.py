@@ -204,6 +204,8 @@ class Pages(SignedIn):
     def test_groups_are_shown_with_the_statements_that_cross_them(self):
         sql("create table apart (id bigint primary key) with (colocation = 'elsewhere')")
         self.addCleanup(sql, "drop table apart")
+        # A join with an empty table would not read the other one.
+        sql("insert into apart values (1)")
         sql("select count(*) from apart, people")
         browser.open("shards", "Shards")
         browser.wait_for("td:nth-child(2)", "elsewhere")

@@ -150,7 +150,8 @@ class Doctor(Case):
 
     def test_a_hot_key(self):
         self.table.put(B, 1)
-        with repeating(lambda number: self.table.get(B if number % 2 else 100 + number % 100), threads=2):
+        # A follower with a lease would serve the reads itself.
+        with repeating(lambda number: self.table.via(2).get(B if number % 2 else 100 + number % 100), threads=2):
             [finding] = self.finds(["hot-key"], "--keys", *HOT)
             self.assertEqual((finding["table"], finding["key"], finding["nodes"]), ("orders", str(B), ["n2"]))
             [finding] = self.finds(["hot-key"], *HOT)

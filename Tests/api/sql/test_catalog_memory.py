@@ -178,7 +178,7 @@ class OverTheLimit(CatalogCase):
     """The definitions were written when the node had more memory."""
 
     def fill(self, count, text):
-        self.start(FILESTORED_MEMORY="2GiB", FILESTORED_CORES="2")
+        self.start(FILESTORED_MEMORY="2GiB", FILESTORED_CATALOG_MEMORY="1GiB", FILESTORED_CORES="2")
         self.create_owner("eve", "large")
         eve = self.login("eve", "large")
         eve.execute("create table t (k int primary key, v int); create index i on t (v)")

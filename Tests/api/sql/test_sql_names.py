@@ -208,13 +208,14 @@ class Sweep(Case):
         self.assertIn("/v1/shards", paths)
         queries = {
             "/v1/tables/{table}/row": "?key=%5B%22eu%22,1%5D",
+            "/v1/watch": "?table=orders&snapshot=true&follow=false",
             "/v1/changes": "?snapshot=true&follow=false", "/v1/diagnostics": "?keys=true&details=true", "/v1/profile": "?seconds=1"}
         for path in paths:
             target = re.sub(r"\{(\w+)\}", lambda found: str(segments.get(found[1], 1)), path) + queries.get(path, "")
             for node in (1, 2, 3):
                 with self.subTest(target, node=node):
                     response = self.cluster.call("GET", target, node=node, note=False)
-                    self.assertTrue(response.status == 200 or "/transactions/" in path or "/join" in path, response.body)
+                    self.assertTrue(response.status == 200 or re.search("/transactions/|/leases/|/join|/leaderz", path), response.body)
                     self.assertNotRegex(response.body.decode(errors="replace"), LEAK)
         command = ["curl", "-sN", "--max-time", "60", "--cacert", f"{self.cluster.path}/ca/nodes.pem", "-H",
                    f"authorization: Bearer {self.cluster.token}", self.cluster.url(3, "/v1/shards?watch=true")]

@@ -158,7 +158,8 @@ class Reads(unittest.TestCase):
         self.assert_no_request_to_the_oracle("select id from lookups where code = -%s::integer")
 
     def assert_one_round_trip(self, query):
-        """The node also renews its lease on the catalog up to four times a second, and reads the catalog if it is too late."""
+        """A read needs no request while the node has a follower's lease, and otherwise one. The node also renews its lease on the catalog
+        up to four times a second, and reads the catalog if it is too late."""
         node = next(node for node in NODES if node != leader())
         keys = range(2, 502)
         with postgres.connect(cluster, node=node) as connection:
@@ -171,14 +172,14 @@ class Reads(unittest.TestCase):
             forwarded = cluster.metric(node, "filestore_forwarded_total") - forwarded
             oracle_requests = total("oracle_requests") - oracle_requests
             periodic_max = PERIODIC_REQUESTS_PER_SECOND * (1 + time.monotonic() - start)
-        self.assertGreaterEqual(forwarded, len(keys))
+        self.assertGreater(forwarded, 0)
         self.assertLessEqual(forwarded, len(keys) + 2 * periodic_max)
         self.assertLessEqual(oracle_requests, periodic_max)
 
-    def test_a_read_by_key_on_another_node_takes_one_round_trip(self):
+    def test_a_read_by_key_on_another_node_takes_at_most_one_round_trip(self):
         self.assert_one_round_trip("select abalance from pgbench_accounts where aid = %s")
 
-    def test_a_read_by_index_on_another_node_takes_one_round_trip(self):
+    def test_a_read_by_index_on_another_node_takes_at_most_one_round_trip(self):
         self.assert_one_round_trip("select id, note from lookups where code = -%s::integer")
 
     def test_the_counter_sees_a_read_that_takes_a_snapshot(self):
