@@ -61,8 +61,8 @@ final class SnapshotReceiver {
   /// message was lost.
   private static let gapTimeout = Nanoseconds.milliseconds(50)
 
-  /// How long a complete snapshot waits for an announced round after the last offer. Installing it is correct, but the next
-  /// transfer then has to read the whole shard again.
+  /// How long a complete snapshot waits for an announced round after its last rows or the last offer. Installing it is
+  /// correct, but the next transfer then has to read the whole shard again.
   private static let roundTimeout = Nanoseconds.seconds(10)
 
   private static let batchBytesMax = 64 << 10
@@ -423,6 +423,8 @@ final class SnapshotReceiver {
     }
     guard isSet else { return }
     replica.receiving.incoming?.phase = .settling(begun: 0, finished: 0)
+    // Each request postpones the next offer, so the announcement may be as old as the transfer.
+    if all.awaitsRoundUntil != .zero { replica.receiving.incoming?.awaitsRoundUntil = lane.now + Self.roundTimeout }
     #if PLANTED_BUGS
       if PlantedBug.lastRoundNotDurable.isPlanted, all.update?.base != nil {
         replica.receiving.incoming?.phase = .settling(begun: 2, finished: 2)
