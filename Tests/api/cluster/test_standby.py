@@ -417,12 +417,18 @@ class Bank:
                 step(transaction)
                 self.counts[site, step.__name__] += 1
             except (Problem, ConnectionError) as error:
-                # The standby has no tables at first, and a restarted coordinator does not find its transactions.
-                if getattr(error, "retry", None) == "never" and error.code not in ("table-not-found", "transaction-not-found"):
+                if isinstance(error, Problem) and not self._is_expected(error):
                     raise
                 if transaction:
                     with contextlib.suppress(Problem, ConnectionError):
                         transaction.rollback()
+
+    @staticmethod
+    def _is_expected(problem):
+        """A standby has no tables at first, and they can arrive during a transaction. A restarted coordinator loses its transactions."""
+        if problem.code == "snapshot-too-old":
+            return "was replicated to this cluster" in str(problem)
+        return problem.retry != "never" or problem.code in ("table-not-found", "transaction-not-found")
 
     def _transfer(self, transaction):
         number, (source, target), amount = next(self._numbers), random.sample(self.ACCOUNTS, 2), random.randint(1, 100)
