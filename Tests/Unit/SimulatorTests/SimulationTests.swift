@@ -61,10 +61,18 @@ import Testing
     let (first, second) = (Simulation.run(options), Simulation.run(options))
     #expect(first.violation == nil)
     #expect(first.traceHash == second.traceHash)
-    let missing = first.counters.missing(in: nil, hasStandby: true, hasSQL: true)
-    for state in [InterestingState.sqlCommitted, .cacheChecked, .sqlStandbyChecked] {
-      #expect(!missing.contains(state.name))
+
+    // The faults of some seeds leave SQL little time.
+    var counters = first.counters
+    let wanted = Set([InterestingState.sqlCommitted, .cacheChecked, .sqlStandbyChecked].map(\.name))
+    func missing() -> Set<String> { wanted.intersection(counters.missing(in: nil, hasStandby: true, hasSQL: true)) }
+    for seed: UInt64 in 6...12 where !missing().isEmpty {
+      options.seed = seed
+      let result = Simulation.run(options)
+      #expect(result.violation == nil)
+      counters.add(result.counters)
     }
+    #expect(missing().isEmpty)
   }
 
   @Test(arguments: [true, false]) func plannedChangesAbortTransactionsOnlyWithoutTheLockDrain(drains: Bool) {

@@ -43,6 +43,8 @@ package final class SystemTable: Sendable {
       \.oid))
   /// The rows for fewer values of a key are computed about as fast as they would be found.
   private static let cachedValuesMin = 32
+  /// Enough to make the statement report all the work that it has counted.
+  private static let loadingWork = 256
 
   /// The owner of the built-in objects.
   static let owner = SystemView.roleOID(Role.administratorName)
@@ -171,7 +173,11 @@ package final class SystemTable: Sendable {
     return RowSources(view.catalog, version: view.version, only: oids)
   }
 
+  /// Only the first call in a process makes the rows, for which it may read the policy and count work. The other calls have the same
+  /// effects on their sessions, because a simulation would otherwise depend on the seeds that have run before it.
   private func loadBuiltInRows(_ view: SystemView) throws -> BuiltInRows {
+    if makeBuiltInRows != nil { _ = try view.policy }
+    defer { view.node.charge(work: Self.loadingWork) }
     if let known = builtInRows.withLock({ $0 }) { return known }
     let rows = try makeBuiltInRows?(view) ?? []
     let loaded = BuiltInRows(vectors: vectors(Array(columns.indices), of: rows), keys: descriptor.keys)
