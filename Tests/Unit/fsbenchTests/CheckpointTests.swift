@@ -166,7 +166,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
       let small = command + ["--rows", "1000", "--rate", "200", "--seconds", "0.3"]
       let result = try run(small)
       #expect(result.exitCode == 1 && result.lines.isEmpty)
-      #expect(try cluster.client().metric("filestore_rows{shard=\"100\"}") ?? 0 >= 1000)
+      #expect(try MetricsPage(cluster.client().send(.get, "/metrics").text).total("filestore_rows") >= 1000)
       #expect(try run(command + ["--rows", "2000", "--filled"]).exitCode == 1, "they are not all there")
     }
   }
