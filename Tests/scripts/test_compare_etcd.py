@@ -209,6 +209,11 @@ class Counters(unittest.TestCase):
             self.assertRaisesRegex(
                 Failed, "100 requests, but . rose by", runs.check_counters, self.request, {"a": 5, "b": 0}, after, 100)
 
+    def test_the_work_of_the_server_itself_may_add_to_them(self):
+        request = Request("FileStore", [], "http://127.0.0.1:1/", [], None, dict, False, counts_own_work=True)
+        runs.check_counters(request, {"reads": 5}, {"reads": 142}, 100)
+        self.assertRaisesRegex(Failed, "rose by 99", runs.check_counters, request, {"reads": 5}, {"reads": 104}, 100)
+
     def test_a_flush_serves_at_most_what_was_in_flight(self):
         runs.check_flushes(self.request, 7, 100, (4, 4))
         self.assertRaisesRegex(Failed, "only 6 flushes", runs.check_flushes, self.request, 6, 100, (4, 4))

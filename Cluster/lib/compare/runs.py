@@ -46,8 +46,9 @@ class Runner:
 def check_counters(request, before, after, count):
     """h2load counts a gRPC error as a success. So check that the servers counted every request."""
     for name, value in after.items():
-        if value - before[name] != count:
-            raise Failed(f"{request.system}: {count} requests, but {name} rose by {value - before[name]:.0f}")
+        increase = value - before[name]
+        if increase < count or (increase > count and not request.counts_own_work):
+            raise Failed(f"{request.system}: {count} requests, but {name} rose by {increase:.0f}")
 
 
 def check_flushes(request, rose, count, shape):

@@ -29,6 +29,12 @@ import Testing
     #expect(Counter.fault(counters(5), counters(106), requests: 100) != nil)
   }
 
+  @Test func theWorkOfTheServerItselfMayAddToACounter() {
+    func reads(_ value: Double) -> [Counter] { [Counter(name: "reads", value: value, countsOwnWork: true)] }
+    #expect(Counter.fault(reads(5), reads(142), requests: 100) == nil)
+    #expect(Counter.fault(reads(5), reads(104), requests: 100) != nil)
+  }
+
   @Test func aFlushCoversOnlyTheWritesInFlight() {
     #expect(Counter.flushFault(rose: 7, requests: 100, inFlight: 16) == nil)
     #expect(Counter.flushFault(rose: 6, requests: 100, inFlight: 16)?.contains("only 6 flushes") == true)

@@ -90,9 +90,12 @@ final class FileStoreSystem: LoadedSystem {
     guard page.total("filestore_raft_role", #"shard="\#(shard)",role="leader""#) == 1 else {
       throw .failed("\(endpoint) is no longer the leader")
     }
-    return switch task {
-    case .write: [Counter(name: "commands applied", value: page.total("filestore_commands_applied_total"))]
-    case .read: [Counter(name: "reads", value: page.total("filestore_reads_total"))]
-    }
+    let (name, metric) =
+      switch task {
+      case .write: ("commands applied", "filestore_commands_applied_total")
+      case .read: ("reads", "filestore_reads_total")
+      }
+    // A node also reads and writes by itself, for example to refresh a table's statistics.
+    return [Counter(name: name, value: page.total(metric), countsOwnWork: true)]
   }
 }

@@ -22,11 +22,15 @@ protocol LoadedSystem: AnyObject {
 struct Counter: Equatable {
   var name: String
   var value: Double
+  /// Whether the server's own work counts too, so that the counter can rise by more than the number of requests.
+  var countsOwnWork = false
 
-  /// Describes the first counter that did not rise by exactly `requests`, or returns nil.
+  /// Describes the first counter that did not rise by `requests`, or returns nil.
   static func fault(_ before: [Counter], _ after: [Counter], requests: Int) -> String? {
-    for (old, new) in zip(before, after) where new.value - old.value != Double(requests) {
-      return "\(requests) requests, but \(new.name) rose by \(BenchMeasurement.number(new.value - old.value))"
+    for (old, new) in zip(before, after) {
+      let increase = new.value - old.value
+      let matches = new.countsOwnWork ? increase >= Double(requests) : increase == Double(requests)
+      if !matches { return "\(requests) requests, but \(new.name) rose by \(BenchMeasurement.number(increase))" }
     }
     return nil
   }
