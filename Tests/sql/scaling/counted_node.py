@@ -1,5 +1,6 @@
 """Runs one node under callgrind, which counts the instructions of all its threads."""
 
+import contextlib
 import os
 import pathlib
 import re
@@ -57,13 +58,33 @@ class Node:
         commands = [f"--command={statement}" for statement in (f"set search_path = {schema}", *statements)]
         return run("psql", "-XqAt", "--set=ON_ERROR_STOP=1", *commands, env=self.environment, input=data).strip()
 
-    def control(self, option):
-        run("callgrind_control", option, str(self.process.pid))
+    def control(self, *command):
+        """Sends one of callgrind's monitor commands."""
+        # The node runs often enough to notice it. By default vgdb interrupts it with ptrace, which can leave it stopped.
+        run("vgdb", "--max-invoke-ms=0", f"--pid={self.process.pid}", *command)
+
+    def runnable_seconds(self):
+        """Returns how long the node's threads have run or waited for a CPU."""
+        nanoseconds = 0
+        for path in pathlib.Path(f"/proc/{self.process.pid}/task").glob("*/schedstat"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                nanoseconds += sum(map(int, path.read_text().split()[:2]))
+        return nanoseconds / 1e9
+
+    def wait_until_idle(self):
+        """Waits for the work that follows a large commit, such as resolving its intents. A node that has some is nearly always runnable."""
+        deadline = time.monotonic() + 600
+        while time.monotonic() < deadline:
+            before = self.runnable_seconds()
+            time.sleep(1)
+            if self.runnable_seconds() - before < 0.25:
+                return
+        sys.exit("the node did not become idle")
 
     def count(self, job):
         """Returns the job's result, the instructions while it ran, and the file with their profile."""
-        self.control("--zero")
+        self.control("zero")
         result = job()
-        self.control("--dump")
+        self.control("dump")
         profile = max(self.directory.glob("profile.*"), key=lambda path: int(path.suffix[1:]))
         return result, int(re.search(rb"^(?:totals|summary): (\d+)", profile.read_bytes(), re.M)[1]), profile
