@@ -142,5 +142,5 @@ class FileStore:
             return {"reads": sum(metrics.total(page, "filestore_reads_total") for page in pages)}
 
         uri = f"{self.address(node)}/v1/tables/{TABLE['name']}/rows/{key.decode()}"
-        # The nodes also read and write by themselves, for example to refresh a table's statistics.
+        # The nodes also read and write by themselves, for example in the catalog.
         return Request("FileStore", self.children, uri, headers, body, counters, is_write, counts_own_work=True)

@@ -95,7 +95,7 @@ final class FileStoreSystem: LoadedSystem {
       case .write: ("commands applied", "filestore_commands_applied_total")
       case .read: ("reads", "filestore_reads_total")
       }
-    // A node also reads and writes by itself, for example to refresh a table's statistics.
+    // A node also reads and writes by itself, for example in the catalog.
     return [Counter(name: name, value: page.total(metric), countsOwnWork: true)]
   }
 }
