@@ -275,7 +275,8 @@ class Failback(test_standby.Case):
         self.east.cluster.wait(lambda: self.status(self.east)["state"] == "deposed", "the old primary is deposed")
         self.passes(self.east, "link", "--yes", "--save-stored", "stored.ndjson")
 
-        saved = self.unreplicated(self.east.cluster.directory)
+        # The two databases have their own shards, whose changes can come in any order.
+        saved = sorted(self.unreplicated(self.east.cluster.directory), key=lambda one: int(one["timestamp"]))
         self.assertEqual([(one.get("op") or one["schema"], one.get("database"), one["table"], one.get("key")) for one in saved], [
             ("c", None, "notes", 5), ("u", None, "notes", 1), ("d", None, "notes", 2),
             ("create", "shop", "gone", None), ("c", "shop", "gone", 9), ("drop", "shop", "gone", None)])
