@@ -89,6 +89,9 @@ private final class WatchModel {
 
   init(limits: WatchLimits = WatchLimits()) { hub = WatchHub(limits: limits, seed: 1) }
 
+  /// A watcher and its reader refer to each other until the watch ends.
+  deinit { hub.endAll(.noQuorum) }
+
   func write(_ key: UInt8) {
     latest += 1
     history.append((latest, key))
