@@ -120,10 +120,12 @@ class Standby(Case):
     @marks.alone
     def test_the_largest_values_are_copied_and_followed(self):
         query = "select id, n, length(body), md5(body) from t order by id"
-        with postgres.connect(self.east.cluster) as primary, postgres.connect(self.west.cluster) as standby:
+        with postgres.connect(self.east.cluster) as primary:
             primary.execute("create table t (id integer primary key, n integer, body bytea)")
             primary.execute("insert into t values (1, 0, %b)", [os.urandom(64 << 20)])
-            self.passes(self.west, *self.link_options(self.east))
+        # A cluster that becomes a standby ends its sessions.
+        self.passes(self.west, *self.link_options(self.east))
+        with postgres.connect(self.east.cluster) as primary, postgres.connect(self.west.cluster) as standby:
             self.west.cluster.wait(lambda: standby.execute("select to_regclass('t')").fetchone()[0], "the standby has the table", 300)
             primary.execute("insert into t values (2, 0, %b)", [os.urandom(64 << 20)])
             primary.execute("update t set n = 1")
