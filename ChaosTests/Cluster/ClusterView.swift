@@ -51,8 +51,10 @@ struct NodesResponse: Decodable {
     return leaders.max { $0.1.term < $1.1.term }
   }
 
-  func applied(_ node: String) -> UInt64? {
-    nodes.first { $0.id == node && $0.state == "up" }.flatMap { replica($0, of: shard)?.appliedIndex }
+  /// Returns whether `node` has applied what `goal` had committed. A split may have changed the shard under load since then.
+  func hasReached(_ goal: Replica, on node: String) -> Bool {
+    let replicas = nodes.first { $0.id == node && $0.state == "up" }?.replicas ?? []
+    return replicas.contains { $0.shard == goal.shard && $0.appliedIndex >= goal.commitIndex }
   }
 
   /// Returns whether all nodes are up and `node` is within `entries` of the commit index of every shard.
@@ -118,14 +120,14 @@ final class ClusterView {
 
   /// Waits until there is a leader and `nodes` have applied everything that is currently committed.
   func awaitCatchUp(of nodes: [String]) throws(ChaosError) {
-    var goal: UInt64?
+    var goal: NodesResponse.Replica?
     var last = "no node responded"
     let time = wait(.seconds(30)) { nodesResponse in
       last = nodesResponse.summary
       guard let leader = nodesResponse.leader else { return false }
-      let index = goal ?? leader.replica.commitIndex
-      goal = index
-      return nodes.allSatisfy { (nodesResponse.applied($0) ?? 0) >= index }
+      let first = goal ?? leader.replica
+      goal = first
+      return nodes.allSatisfy { nodesResponse.hasReached(first, on: $0) }
     }
     guard time != nil else {
       throw ChaosError(message: "\(nodes.joined(separator: ", ")) did not catch up within 30 s: \(last)")

@@ -71,10 +71,10 @@ struct KillScenario {
   }
 
   private func restart(_ node: String, _ view: ClusterView) throws(ChaosError) -> Nanoseconds {
-    let goal = view.poll()?.leader?.replica.commitIndex ?? 0
+    let goal = view.poll()?.leader?.replica
     let begun = Clock.now()
     try cluster.start([node])
-    let caughtUp = view.wait(Self.rejoinWithin) { ($0.applied(node) ?? 0) >= goal }
+    let caughtUp = view.wait(Self.rejoinWithin) { response in goal.map { response.hasReached($0, on: node) } ?? true }
     guard caughtUp != nil else {
       throw ChaosError(message: "\(node) did not catch up within \(Self.rejoinWithin.seconds) s of its restart")
     }
