@@ -245,35 +245,13 @@ package struct FunctionTable: Sendable {
     body: Function.Body
   ) {
     for name in names.split(separator: " ").map(String.init) {
-      let body = traits.contains(.volatile) && !Self.passPendingLocks.contains(name) ? Self.awaitingLocks(body) : body
+      let body = traits.contains(.volatile) ? VolatileFunctions.guarding(body, named: name) : body
       for omitted in 0...optional {
         let required = Array(parameters.dropLast(omitted))
         let kernel = ScalarKernel.forFunction(name, required)
         functions[name, default: []].append(
           Function(name, required, result, traits, body, kernel: kernel, isNew: isAddingNew))
       }
-    }
-  }
-
-  /// The volatile functions that may run while a routine's locks are pending. Any other one may observe time or other sessions, or have
-  /// an effect that a rollback does not undo (Docs/Decisions/0195).
-  private static let passPendingLocks = [
-    "nextval", "currval", "lastval", "random", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "pg_notify",
-  ]
-
-  private static func awaitingLocks(_ body: Function.Body) -> Function.Body {
-    switch body {
-    case .scalar(let scalar):
-      return .scalar { call in
-        try call.context.awaitLocks()
-        return try scalar(call)
-      }
-    case .rows(let fields, let start):
-      return .rows(fields: fields) { call in
-        try call.context.awaitLocks()
-        return try start(call)
-      }
-    case .aggregate, .window: return body
     }
   }
 

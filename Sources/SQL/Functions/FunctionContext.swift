@@ -20,6 +20,8 @@ package protocol FunctionContext: TypeContext {
 
   /// Takes the locks that earlier statements of a routine have left pending. Throws the error of such a statement.
   func awaitLocks() throws
+  /// Precedes an effect of a function, after which the statement cannot be planned again. Throws if the plan is out of date.
+  func beginEffect() throws
 
   func random() -> UInt64
   /// Throws 57014 or 57P01 if the statement has to stop. It counts as work, so it may switch threads (`WorkCounter`).

@@ -26,12 +26,13 @@
 //
 // A statement is planned with the engine's cached catalog, which may be out of date. `SQLTransaction.prepare` arranges for the
 // statement's first request to also compare the catalog's version, and to lock the descriptors of the tables that it changes. If
-// either has changed, the request fails with `StaleCatalog` before it has any effect. The catalog is then loaded, and the
-// statement is planned again.
+// either has changed, the request fails with `StaleCatalog`. The catalog is then loaded, and the statement is planned again. A
+// later check can fail too, such as the lock on a partition. `SQLTransaction.replanning` repeats no statement that has had an effect.
 //
 // - Client/: `Session` has a method for each message of PostgreSQL's protocol. It keeps the portals, and gives each
 //   statement a context. `StatementDispatcher` starts a statement, plans it again if the catalog has changed, and retries it
 //   after a conflict if it is the whole transaction. `TransactionBlocks` runs BEGIN, COMMIT and the savepoints.
+// - Repetition/: the effects of statements, and the loop that plans a statement again.
 // - Idempotency/: runs a statement with an idempotency key.
 // - Copy/: the formats of COPY.
 // - Replication/: the commands of a replication connection.

@@ -26,6 +26,7 @@ private final class PlainContext: FunctionContext {
   func name(of oid: OID, as type: SQLType) -> String? { nil }
   func check(_ value: Datum, against domain: UserType) {}
   func awaitLocks() {}
+  func beginEffect() {}
   func random() -> UInt64 { 0 }
   func checkInterrupt() {}
   func checkInterruptOccasionally() {}

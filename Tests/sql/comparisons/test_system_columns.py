@@ -5,6 +5,7 @@
 
 import concurrent.futures
 import contextlib
+import itertools
 import time
 import unittest
 
@@ -54,6 +55,31 @@ class Scenarios:
                     self.fail(f"{second} did not wait: {future.exception()}")
                 time.sleep(0.005)
         return future.result()
+
+    def test_ranges_of_pages_divide_a_table(self):
+        # PostgreSQL then has all rows in the first page.
+        for table in TABLES:
+            self.b.execute(f"truncate {table}; insert into {table} select g, 0 from generate_series(1, 4) g")
+        for table, place in itertools.product(TABLES, ("ctid", "(select ctid offset 0)")):
+            for pages in (0, 1), (0, 4294967295), (0, 1, 1000, 2000), (0, 1000, 4294967295):
+                found = [row for first, end in itertools.pairwise(pages)
+                         for row in self.rows(f"select id from {table} where {place} between '({first},0)'::tid and '({end},0)'::tid")]
+                self.assertCountEqual(found, [(1,), (2,), (3,), (4,)], (table, place, pages))
+        self.assertEqual(self.rows("select p.ctid < '(1,0)' from (values (1), (9)) v (id) left join plain p using (id) order by id"),
+                         [(True,), (None,)])
+
+    def test_a_ctid_fits_signed_integers_and_finds_its_row(self):
+        self.a.execute("insert into keyless select generate_series(5, 35000)")
+        for _ in range(2):
+            with self.a.transaction():
+                places = dict(self.rows("select id, ctid from keyless"))
+                self.assertEqual(len(set(places.values())), 35000)
+                blocks, offsets = zip(*(map(int, place.strip("()").split(",")) for place in places.values()))
+                self.assertLess(max(blocks), 2**31)
+                self.assertLessEqual(set(offsets), set(range(1, 292)))
+                chosen = list(range(1, 35001, 127))
+                self.assertCountEqual(self.rows("select id from keyless where ctid = any (%s::tid[])", [places[number] for number in chosen]),
+                                      [(number,) for number in chosen])
 
     def test_a_ctid_finds_its_row_until_that_changes(self):
         for table in TABLES:
@@ -273,9 +299,9 @@ class SystemColumns(Scenarios, unittest.TestCase):
                 self.assertIn("Tid Scan", plan)
 
     def test_what_cannot_be_answered_is_rejected(self):
-        for statement in ("select from plain where ctid between '(0,0)' and '(4294967295,0)'",
-                          "select from (select ctid as place from whole) s where (place, 1) > ('(0,0)', 1)",
-                          "select from keyless where ctid < any ('{\"(9,9)\"}')", "select cmin from plain",
+        for statement in ("select from plain where ctid between '(0,2)' and '(4294967295,0)'", "select from plain where ctid > '(1073741824,0)'",
+                          "select from (select ctid as place from whole) s where (place, 1) > ('(0,1)', 1)",
+                          "select from keyless where ctid < any ('{\"(0,9)\"}')", "select cmin from plain",
                           "update plain set n = 1 returning old.xmin", "select ctid from pg_class",
                           "create policy own on plain using (xmin = '1')", "create index on plain (ctid)",
                           "insert into plain values (1) on conflict (id) do update set n = 1 where plain.xmin = '1'",

@@ -2,7 +2,7 @@
 rows of joins, and deadlocks. The same tests run on FileStore and on PostgreSQL.
 
 No test depends on timing. A wait is shown by pg_blocking_pids, and its absence by a statement that completes while the other transaction
-is still open.
+is still open. An unrelated table is changed during every wait, which must make no difference.
 """
 
 import concurrent.futures
@@ -21,10 +21,12 @@ from client import Database
 from elections import AssumesStableLeaders
 
 DEADLINE_SECONDS = 60
+COMMENTS = itertools.count()
 SCHEMA = """
     create table t (id serial primary key, code int unique, n int);
     create table other (id int primary key, v int);
-    create table filler (v text)"""
+    create table filler (v text);
+    create table unrelated (v int)"""
 RESET = """
     delete from t; delete from other;
     alter sequence t_id_seq increment 1 restart;
@@ -73,7 +75,7 @@ class Sessions:
             self.a.execute(end)
 
     def start_waiting(self, statement, session=None):
-        """Runs a statement in the session `b`, and returns its future once it waits for `a`."""
+        """Runs a statement in the session `b`, and returns its future once it waits for `a`. The catalog changes during the wait."""
         session = session or self.b
         pids = [self.a.info.backend_pid, session.info.backend_pid]
         future = self.threads.submit(session.execute, statement)
@@ -81,6 +83,7 @@ class Sessions:
             if future.done():
                 self.fail(f"{statement} did not wait: {future.exception()}")
             time.sleep(0.005)
+        self.c.execute(f"comment on table unrelated is '{next(COMMENTS)}'")
         return future
 
     def after(self, held, statement, end="commit"):
@@ -163,7 +166,57 @@ class ConflictScenarios(Sessions):
                 self.a.execute(RESET)
 
 
-class Scenarios(SequenceScenarios, ConflictScenarios):
+class RepetitionScenarios(Sessions):
+    """A statement that has written must not run again because the catalog has changed."""
+
+    PARENT = "create table p (id int primary key, u int unique, n int); insert into p values (1, 1, 0)"
+    # Each child refers to the row of p with {key}. Only the first has no reason to read at a snapshot of its own.
+    CHILDREN = {
+        "plain": "create table c (t int, r int {key}); insert into c values (0, 1)",
+        "partitioned": """create table c (t int, r int {key}) partition by list (t); create table c0 partition of c default;
+            create table c1 partition of c for values in (1); insert into c values (0, 1)""",
+        "partitioned grandchild": """create table c (t int, r int unique {key}); insert into c values (0, 1);
+            create table g (t int, r int references c (r) on delete cascade on update cascade) partition by list (t);
+            create table g0 partition of g default; insert into g values (0, 1)""",
+    }
+    CHANGES = {"id": "delete from p where id = 1", "u": "update p set u = u + 1000, n = n + 1 where id = 1"}
+
+    def use_new_schema(self, definitions):
+        schema = f"repetition_{next(COMMENTS)}"
+        self.a.execute(f"create schema {schema}")
+        for session in self.a, self.b:
+            session.execute(f"set search_path = {schema}")
+        self.a.execute(definitions)
+
+    def test_a_change_of_a_referenced_row_happens_once_and_keeps_its_foreign_key(self):
+        for (child, definition), (column, change), action, form in itertools.product(
+                self.CHILDREN.items(), self.CHANGES.items(), ("no action", "cascade"), ("{}", "do $$ begin {}; end $$")):
+            with self.subTest(child=child, change=change, action=action, form=form):
+                key = f"references p ({column}) on delete {action} on update {action}"
+                self.use_new_schema(f"{self.PARENT}; {definition.format(key=key)}")
+                if action == "cascade":
+                    self.assertIn(self.after("select from p for share", form.format(change)).statusmessage, ("DELETE 1", "UPDATE 1", "DO"))
+                    expected = [] if column == "id" else [(1001, 1, 1001)]
+                else:
+                    self.assertRaises(errors.ForeignKeyViolation, self.after, "select from p for share", form.format(change))
+                    expected = [(1, 0, 1)]
+                self.assertEqual(self.b.execute("select u, n, r from p full join c on r = u").fetchall(), expected)
+
+    def test_a_change_of_a_key_without_references_happens_once(self):
+        self.use_new_schema(f"{self.PARENT}; {self.CHILDREN['partitioned'].format(key='references p (u)')}; delete from c")
+        self.after("select from p for share", self.CHANGES["u"])
+        self.assertEqual(self.b.execute("select u, n from p").fetchall(), [(1001, 1)])
+
+    def test_a_function_with_an_effect_is_called_once_by_a_session_with_an_old_catalog(self):
+        self.use_new_schema(self.PARENT)
+        self.b.execute("set app.calls = ''; select from p")
+        self.a.execute("comment on table p is 'changed'")
+        self.b.execute("select n from (select set_config('app.calls', current_setting('app.calls') || 'x', false) offset 0) s (v), "
+                       "lateral (select n from p where n < length(v) offset 0) r")
+        self.assertEqual(self.value("show app.calls"), "x")
+
+
+class Scenarios(SequenceScenarios, ConflictScenarios, RepetitionScenarios):
     numbers = itertools.count()
 
     # -- sequences

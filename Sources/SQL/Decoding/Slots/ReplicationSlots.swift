@@ -314,7 +314,7 @@ struct ReplicationSlots: SlotCommands {
     }
     // A statement that has changed a slot must not be planned or run again.
     try session.currentTransaction?.checkPreconditions()
-    session.advisoryLocks.noteSlotChange()
+    session.node.effects.noteLasting()
     if let store = try SlotStore(session.node, session.advisoryLocks) { return store }
     try session.node.requireCatalog(of: .standard)
     guard let store = try SlotStore(session.node, session.advisoryLocks) else { throw SQLError.invalidCatalog }

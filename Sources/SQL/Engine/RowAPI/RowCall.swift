@@ -96,6 +96,7 @@ final class RowCall {
   ) throws -> Result {
     let start = session.node.host.now
     let outer = request.transaction
+    let effects = session.node.effects.mark
     var isDirectoryCurrent = false
     while true {
       let transaction = openTransaction(isolation)
@@ -117,7 +118,7 @@ final class RowCall {
         // This node may not know a new table yet.
         try session.node.perform(.refreshDirectory)
         isDirectoryCurrent = true
-      } catch let error where outer == nil && error.allowsRetry {
+      } catch let error where outer == nil && error.allowsRetry && session.node.effects.areRevocable(since: effects) {
         noteRetry(after: error)
         guard try session.node.pauseBeforeRetry(since: start) else { throw error }
         try session.node.perform(.refreshDirectory)

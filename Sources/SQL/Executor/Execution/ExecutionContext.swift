@@ -177,18 +177,6 @@ package final class ExecutionContext: WriteContext, SortContext {
     try largeValueWriter?.flush()
   }
 
-  /// Locks a partition that the statement has reached. `isRestartable` says that the caller has had no effect so far.
-  func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws {
-    try environment.lock(
-      partition: partition, mode, isRestartable: isRestartable && !holdsWrites && !callsVolatileRoutine)
-  }
-
-  /// Like `lock(partition:)`, for several partitions with one request.
-  func lock(partitions: [TableDescriptor], _ mode: LockMode, isRestartable: Bool) throws {
-    try environment.lock(
-      partitions: partitions, mode, isRestartable: isRestartable && !holdsWrites && !callsVolatileRoutine)
-  }
-
   func openTriggerQueue() -> TriggerQueue {
     let queue = triggerQueue ?? environment.makeTriggerQueue()
     triggerQueue = queue

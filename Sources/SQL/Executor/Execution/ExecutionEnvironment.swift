@@ -67,10 +67,10 @@ package protocol ExecutionEnvironment: StorageEnvironment {
 
   /// For the plans of partitions, which are made while the statement runs.
   var planning: any PlanningContext { get }
-  /// Locks a partition's descriptor. If that has changed, it throws `StaleCatalog` for a statement that can start again, or else 40001.
-  func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws
+  /// Locks a partition's descriptor. Throws `StaleCatalog` if that has changed.
+  func lock(partition: TableDescriptor, _ mode: LockMode) throws
   /// Like `lock(partition:)`, for several partitions with one request.
-  func lock(partitions: [TableDescriptor], _ mode: LockMode, isRestartable: Bool) throws
+  func lock(partitions: [TableDescriptor], _ mode: LockMode) throws
   /// Runs the deletion of a row that moves to another partition of `table`. `new` has the columns of the partition that it leaves.
   func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows
   /// Records that the rows with these keys, which are locked, move to other partitions.

@@ -15,7 +15,7 @@ final class PartitionInsertOperator: ModifyOperator {
   /// Set for COPY.
   private let source: (any FieldSource)?
   private let router: PartitionRouter
-  private lazy var rowWriter = RowWriter(modification, router: router, self, isRestartable: source == nil)
+  private lazy var rowWriter = RowWriter(modification, router: router, self)
   private var load: (leaf: OID, writer: InsertLoad)?
   private var rowCount = 0
 

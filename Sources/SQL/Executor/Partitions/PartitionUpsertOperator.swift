@@ -34,7 +34,6 @@ final class PartitionUpsertOperator: ModifyOperator {
   private let leaves: PartitionCache<Operator>
   /// The compiled plan keeps its compiler.
   private unowned let plans: PlanCompiler
-  private var hasWritten = false
 
   init(
     _ input: Operator, _ modification: Modification, _ conflict: Modification.OnConflict, _ tree: PartitionTree,
@@ -61,7 +60,7 @@ final class PartitionUpsertOperator: ModifyOperator {
     var rest = try (0..<count).map { try router.leaf(for: values.vectors.row($0)) }[...]
     if count > 1, modification.table.sharding.groupsPartitions {
       var seen: Set<OID> = []
-      try context.lock(partitions: rest.filter { seen.insert($0.oid).inserted }, .share, isRestartable: !hasWritten)
+      try context.environment.lock(partitions: rest.filter { seen.insert($0.oid).inserted }, .share)
     }
     var affected = 0
     while let table = rest.first {
@@ -73,8 +72,7 @@ final class PartitionUpsertOperator: ModifyOperator {
   }
 
   private func writeRun(to table: TableDescriptor) throws -> Int {
-    try context.lock(partition: table, .share, isRestartable: !hasWritten)
-    hasWritten = true
+    try context.environment.lock(partition: table, .share)
     let leaf = try leaves.value(for: table.oid) { try compile(table) }
     defer { leaf.close() }
     context.enter(leaf: table.oid, of: tree)
@@ -103,6 +101,5 @@ final class PartitionUpsertOperator: ModifyOperator {
     super.release()
     values.reset()
     output.vectors.reset()
-    hasWritten = false
   }
 }

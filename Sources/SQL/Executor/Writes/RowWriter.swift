@@ -70,10 +70,8 @@ final class RowWriter {
   private let log: WriteLog?
   private let targets: PartitionCache<Target>
   private let context: ExecutionContext
-  private let isRestartable: Bool
   /// Pays for the further columns of the batch's rows.
   private let largeValues = LargeValueReader()
-  private var hasWritten = false
   private var opened: [Target] = []
   private var unwritten: [Target] = []
   /// For each pending change that gets a `ChangeRecord`, in order: its leaf, and its position among that leaf's changes.
@@ -83,11 +81,10 @@ final class RowWriter {
   /// The row of the batch to which the current work, or an error, belongs.
   private(set) var currentRow = 0
 
-  /// Takes the triggers and the policies of `owner`, which it does not retain. `isRestartable` is false if the input can be read only once.
-  init(_ modification: Modification, router: PartitionRouter?, _ owner: ModifyOperator, isRestartable: Bool = true) {
+  /// Takes the triggers and the policies of `owner`, which it does not retain.
+  init(_ modification: Modification, router: PartitionRouter?, _ owner: ModifyOperator) {
     self.modification = modification
     self.router = router
-    self.isRestartable = isRestartable
     transitions = modification.partitions == nil ? nil : owner.triggers
     policies = owner.policies
     log = owner.writer.log
@@ -106,7 +103,6 @@ final class RowWriter {
     unwritten.recycle()
     if !recorded.isEmpty { recorded = [] }
     movedKeys.recycle()
-    hasWritten = false
     largeValues.release()
   }
 
@@ -124,7 +120,7 @@ final class RowWriter {
     let unlocked = Set(leaves).subtracting(opened.map { $0.rules.table.oid }).sorted()
     guard unlocked.count > 1 else { return }
     let tables: [TableDescriptor] = try unlocked.map { try tree.table($0) }
-    try context.lock(partitions: tables, .share, isRestartable: isRestartable && !hasWritten)
+    try context.environment.lock(partitions: tables, .share)
   }
 
   private func target(_ oid: OID) throws -> Target {
@@ -137,7 +133,7 @@ final class RowWriter {
     }
     guard !target.isOpen else { return target }
     if modification.partitions != nil {
-      try context.lock(partition: target.rules.table, .share, isRestartable: isRestartable && !hasWritten)
+      try context.environment.lock(partition: target.rules.table, .share)
     }
     try target.writer.open()
     target.writer.log = log
@@ -150,7 +146,6 @@ final class RowWriter {
   func rulesForLoad(into leaf: OID) throws -> TableRules? {
     let target = try target(leaf)
     guard target.triggers == nil, target.generator == nil else { return nil }
-    hasWritten = true
     var rules = target.rules
     rules.partition = nil
     return rules
@@ -293,13 +288,11 @@ final class RowWriter {
     }
     let writesTogether = unwritten.count > 1 && context.environment.spansShards(unwritten.map { $0.rules.table })
     if writesTogether {
-      hasWritten = true
       try TableWriter.apply(unwritten.map { (writer: $0.writer, changes: $0.pending) }) { number, position in
         currentRow = unwritten[number].origins[position]
       }
     }
     for target in unwritten {
-      hasWritten = true
       if !writesTogether {
         try target.writer.apply(
           target.pending, progress: { if let position = $0 { currentRow = target.origins[position] } })

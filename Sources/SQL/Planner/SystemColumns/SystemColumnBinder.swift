@@ -24,7 +24,8 @@ package final class SystemColumnFunctions: Sendable {
   /// Returns the key of a `ctid`, or null. The second takes an array, and returns the keys of those elements that have one.
   package let storedKey: Function
   package let storedKeys: Function
-  /// The operators that order `tid`s. They throw 0A000 if only one operand is a `ctid` of the transaction. Never iterated.
+  /// The operators that order `tid`s. They throw 0A000 if one operand is a `ctid` of the transaction, and the other is neither that
+  /// nor the bound of a page. Never iterated.
   let orders: [Comparison: Function]
 
   package init(
@@ -154,6 +155,10 @@ struct SystemColumnBinder {
 
   // MARK: - Comparisons
 
+  /// Takes a row's key, which is null where an outer join has found no row.
+  private static let pagePosition = Function(
+    "page_position", [.bytea], .tid, .stable, .scalar { _ in TupleIDs.inFirstPage }, countsOwnWork: true)
+
   /// Returns the call that replaces a comparison of two `tid`s, or of an `xid` with an integer. Returns nil for any other call.
   func adapt(_ function: Function, _ operands: [Expression]) throws -> Expression? {
     guard let comparison = function.comparison else { return nil }
@@ -161,6 +166,13 @@ struct SystemColumnBinder {
     if function.parameters[0] == .tid, binder.usesSystemColumns, !binder.isBindingStored, operands[0] != operands[1],
       let checked = binder.context.systemColumns.orders[comparison]
     {
+      // A client that reads a large table by ranges of pages must not pay for a handle for each row.
+      if operands[0].function === binder.context.systemColumns.ctid, let bound = operands[1].constant, !bound.isNull,
+        TupleIDs.isPageBound(bound)
+      {
+        let position = Expression(.call(Self.pagePosition), [operands[0].arguments[0]], type: .tid)
+        return Expression(.call(function), [position, operands[1]], type: .bool)
+      }
       return Expression(.call(checked), operands, type: .bool)
     }
     // A negative integer stands for the ID with the same bits.

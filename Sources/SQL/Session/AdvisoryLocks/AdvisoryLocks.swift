@@ -27,8 +27,6 @@ package final class AdvisoryLocks: TransactionParticipant {
   /// The transaction-level locks of both kinds, oldest first, each with the latest savepoint before it.
   private var transactionLocks: [(lock: AdvisoryLock, savepoint: Cursors.SavepointNumber)] = []
   private lazy var memory = MemoryReservation(node.memory)
-  /// When a session-level lock was last acquired or released.
-  private var changedAt: Instant?
   /// The replication slots whose tickets the session holds. See `SlotLock`.
   package var lockedSlots: [String] = []
 
@@ -73,7 +71,7 @@ package final class AdvisoryLocks: TransactionParticipant {
     }
     guard try hold(lock, waits: waits, in: transaction) else { return false }
     held[lock, default: Uses()].count += 1
-    changedAt = node.host.now
+    node.effects.noteLasting()
     return true
   }
 
@@ -148,7 +146,7 @@ package final class AdvisoryLocks: TransactionParticipant {
     guard held[lock]?.count ?? 0 > 0 else { return false }
     try verify()
     held[lock]?.count -= 1
-    changedAt = node.host.now
+    node.effects.noteLasting()
     releaseUnused(among: [lock])
     return true
   }
@@ -162,7 +160,7 @@ package final class AdvisoryLocks: TransactionParticipant {
       $0.key == $1.key ? $0.isExclusive && !$1.isExclusive : $0.key.lexicographicallyPrecedes($1.key)
     }
     for lock in locks { held[lock]?.count = 0 }
-    changedAt = node.host.now
+    node.effects.noteLasting()
     releaseUnused(among: locks)
   }
 
@@ -219,13 +217,6 @@ package final class AdvisoryLocks: TransactionParticipant {
     }
   }
 
-  /// Prevents the retry of a statement that has changed a replication slot under its `SlotLock`.
-  package func noteSlotChange() { changedAt = node.host.now }
-
-  /// Whether a statement that began at `start` can be rolled back and repeated. A rollback neither undoes a change of
-  /// session-level locks, nor resolves a deadlock in which they take part.
-  package func allowsRetry(after error: SQLError, ofStatementAt start: Instant) -> Bool {
-    if let changedAt, changedAt >= start { return false }
-    return error.state != .deadlockDetected || held.isEmpty
-  }
+  /// Whether the error is a deadlock in which the session's locks may take part. A rollback does not resolve such a deadlock.
+  func mayCause(_ error: SQLError) -> Bool { error.state == .deadlockDetected && !held.isEmpty }
 }

@@ -74,6 +74,7 @@ final class StatementDispatcher {
   {
     let isRetried = commits && blocks.isAlone && session.openTransaction().isUnused && statement.isRetryable
     let deadline = session.timer.transactionDeadline
+    let effects = session.node.effects.mark
     session.sequences.beginStatement()
     defer { session.sequences.endStatement(session.node) }
     while true {
@@ -83,7 +84,7 @@ final class StatementDispatcher {
         return result
       } catch let error as SQLError where isRetried && error.isTransient {
         blocks.rollBack()
-        guard blocks.allowsRetry(after: error, ofStatementAt: start) else { throw error }
+        guard blocks.allowsRetry(after: error, since: effects) else { throw error }
         session.notices.pending = []
         // The deadline also limits the pause. After an error, ending the statement's transaction stops the timer.
         session.timer.continueTransaction(until: deadline)
@@ -105,13 +106,11 @@ final class StatementDispatcher {
     return try run(statement, [], rowsWanted: 1)
   }
 
-  /// Begins a statement, and repeats `body` while it finds that it has used an old catalog. Only executed statements are counted.
+  /// Begins a statement, and runs `body` under `SQLTransaction.replanning`. Only executed statements are counted.
   private func withCatalog<Result>(isCounted: Bool = true, _ body: () throws -> Result) throws -> Result {
-    try session.openTransaction().beginStatement(isCounted: isCounted)
-    for _ in 1..<SQLTransaction.plansMax {
-      do { return try body() } catch is StaleCatalog { try session.transaction.reloadCatalog() }
-    }
-    return try body()
+    let transaction = session.openTransaction()
+    try transaction.beginStatement(isCounted: isCounted)
+    return try transaction.replanning(body)
   }
 
   private func run(_ statement: PreparedStatement, _ parameters: [Datum], rowsWanted: Int) throws -> StatementResult {

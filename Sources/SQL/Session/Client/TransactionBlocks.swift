@@ -68,9 +68,8 @@ final class TransactionBlocks {
   }
 
   /// Whether a statement that was a whole transaction can run again after its rollback, which does not undo all effects.
-  func allowsRetry(after error: SQLError, ofStatementAt start: Instant) -> Bool {
-    session.advisoryLocks.allowsRetry(after: error, ofStatementAt: start)
-      && session.nested.allowsRetry(ofStatementAt: start)
+  func allowsRetry(after error: SQLError, since mark: StatementEffects.Mark) -> Bool {
+    session.node.effects.areRevocable(since: mark) && !session.advisoryLocks.mayCause(error)
   }
 
   func rollBack() {

@@ -299,7 +299,7 @@ package final class Reference {
       groups[table.oid, default: []].append(values)
     }
     for table in tables {
-      try session.statement.lock(partition: table, .keyShare, isRestartable: false)
+      try session.statement.lock(partition: table, .keyShare)
       let leaf = try reference(to: table, partitions)
       missing.formUnion(try leaf.missingInLeaves(among: groups[table.oid] ?? [], read: read))
     }

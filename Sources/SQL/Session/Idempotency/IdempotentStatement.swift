@@ -45,6 +45,7 @@ package struct IdempotentStatement {
     let write = IdempotentWrite(key: key, anchor: try anchor(), fingerprint: fingerprint)
     try blocks.transaction.checkWritable("a statement with an idempotency key")
     let start = node.host.now
+    let effects = node.effects.mark
     while true {
       do {
         try blocks.transaction.storage.execute([.setAnchor(write.anchor)])
@@ -53,7 +54,7 @@ package struct IdempotentStatement {
       } catch let error as SQLError where error.cause == nil || error.isTransient {
         blocks.rollBack()
         guard error.isTransient else { return try earlierResponse(of: write, orThrow: error) }
-        guard blocks.allowsRetry(after: error, ofStatementAt: start), try node.pauseBeforeRetry(since: start),
+        guard blocks.allowsRetry(after: error, since: effects), try node.pauseBeforeRetry(since: start),
           node.host.now < deadline
         else { throw error }
         try node.perform(.refreshDirectory)

@@ -66,8 +66,6 @@ package struct RecordedChanges {
   /// Implements `pg_logical_emit_message`. Throws 25006 on a standby, 54000, or 55000 before cluster version 3.
   package func emit(_ message: ChangeRecord.Message) throws {
     let feature = "pg_logical_emit_message()"
-    // A statement that has had an effect must not be planned and run again.
-    try transaction.checkPreconditions()
     if node.isStandby { try transaction.checkWritable(feature) }
     try node.require(.third, for: feature)
     guard message.prefix.utf8.count + message.content.count <= SQLLimits.valueBytesMax else {
@@ -75,10 +73,10 @@ package struct RecordedChanges {
     }
     if try transaction.existingCatalogTable() == nil { try node.requireCatalog(of: transaction.database) }
     statement.noteValue(bytes: message.content.count)
-    statement.hasEmittedMessage = true
     guard !message.isTransactional else {
       return try recorder.add(other: .message(message), statement)
     }
+    node.effects.noteLasting()
     try node.autonomously { storage in
       let separate = ChangeRecorder(storage, node.memory)
       try separate.add(other: .message(message), statement)

@@ -44,7 +44,10 @@ extension NestedStatements {
       frame.running = nil
       noteScope()
     }
-    do { return try session.statements.run { try body(frame) } } catch let error as SQLError {
+    do { return try session.statements.run { try body(frame) } } catch is StaleCatalog {
+      // The routine's exception handlers can catch this error.
+      throw SQLError.concurrentSchemaChange
+    } catch let error as SQLError {
       guard statement.routine == nil else { throw error.withoutPosition }
       throw error.withoutPosition.adding(context: "SQL statement \"\(statement.prepared.excerpt)\"")
     }
@@ -79,12 +82,9 @@ extension NestedStatements {
       try transaction.storage.beginCommand(sharesSnapshot: true)
       frame.reading = .shared
     }
-    for _ in 0..<SQLTransaction.plansMax {
-      do { return try attempt(statement, in: frame, transaction) } catch is StaleCatalog {
-        if frame.reading != .shared { try transaction.reloadCatalog() }
-      }
+    return try transaction.replanning(reloadsCatalog: frame.reading != .shared) {
+      try attempt(statement, in: frame, transaction)
     }
-    throw SQLError.concurrentSchemaChange
   }
 
   private func attempt(_ statement: PreparedStatement, in frame: RoutineFrame, _ transaction: SQLTransaction) throws
@@ -172,13 +172,13 @@ extension NestedStatements {
       throw SQLError.unsupported("a schema change in a function that another schema change calls")
     case .prepare?, .deallocate?:
       try frame.context.routineAccess.checkCanLeave("PREPARE or DEALLOCATE")
-      noteLastingEffect()
+      session.node.effects.noteLasting()
     case .notification(.listen)?, .notification(.unlisten)?:
       try frame.context.routineAccess.checkCanLeave("LISTEN or UNLISTEN")
     case .cursor(.close)?:
       try frame.context.routineAccess.checkCanLeave("CLOSE")
-      noteLastingEffect()
-    case .cursor?: noteLastingEffect()
+      session.node.effects.noteLasting()
+    case .cursor?: session.node.effects.noteLasting()
     default: break
     }
     if !prepared.allowsParkedQueries { try session.cursors.materializeParked() }
@@ -236,7 +236,7 @@ extension NestedStatements {
     let cursor = try session.cursors.cursor(named: name, session)
     if cursor.isHeld {
       try session.currentTransaction?.storage.awaitLocks()
-      noteLastingEffect()
+      session.node.effects.noteLasting()
     }
     let next = try cursor.move(movement)
     var last: [Datum]?
@@ -251,8 +251,4 @@ extension NestedStatements {
 
   /// Keeps the cursor of a loop open when the transaction ends.
   package func holdCursor(named name: String) throws { try session.cursors.cursor(named: name, session).hold() }
-}
-
-extension SQLError {
-  package static let concurrentSchemaChange = SQLError(.serializationFailure, "the schema was changed concurrently")
 }

@@ -23,14 +23,12 @@ package protocol ProceduralCall: AnyObject {
 /// Invariants:
 /// - A nested statement has computed all its rows before the routine gets the first. Statements thus end in the reverse order
 ///   of their starts, and no snapshot is in use between two statements of a volatile routine.
-/// - `StaleCatalog` never leaves a frame, because the caller would then run again.
+/// - `StaleCatalog` never leaves a frame, because it says nothing about the caller's plan.
 /// - No lock is pending outside `confirmingLocks`, or inside a subtransaction.
 package final class NestedStatements {
   package unowned(unsafe) let session: SessionState
   /// Nil in those of the node's own sessions that evaluate no expressions of users.
   package var host: NestedDispatcher?
-  /// When a routine last did something that a rollback does not undo, after which the client's statement must not be retried.
-  private var lastingEffectAt: Instant?
   private(set) var innermost: RoutineFrame?
   /// The language's own record of its innermost call, from which it lists the call stack.
   package var proceduralCaller: AnyObject?
@@ -46,9 +44,6 @@ package final class NestedStatements {
 
   /// A `BoundExpression` is valid whenever this has the value that it had just after the expression was bound.
   package var generation: Int { scopes.current }
-
-  package func allowsRetry(ofStatementAt start: Instant) -> Bool { lastingEffectAt.map { $0 < start } ?? true }
-  func noteLastingEffect() { lastingEffectAt = session.node.host.now }
 
   func requireHost() throws -> NestedDispatcher {
     guard let host else { throw SQLError.unsupported("calling a user-defined function in this operation") }
@@ -67,7 +62,9 @@ package final class NestedStatements {
     guard frame.depth <= Self.depthMax else {
       throw SQLError(.statementTooComplex, "stack depth limit exceeded", hint: "Check for endless recursion.")
     }
-    if volatility != .volatile {
+    if volatility == .volatile {
+      session.node.effects.noteRevocable()
+    } else {
       // A simple expression is no statement, so the transaction's current one may be unrelated to this call.
       let isShared = innermost?.context === frame.context ? innermost?.reading == .shared : storage.isSnapshotShared
       frame.reading = isShared ? .shared : .newForFirstStatement
@@ -291,7 +288,7 @@ package final class NestedStatements {
     }
     try session.transaction.storage.awaitLocks()
     let kept = chains ? try SQLTransaction.characteristics.map { try session.show($0) } : []
-    noteLastingEffect()
+    session.node.effects.noteLasting()
     try requireHost().endTransaction(commits: commits)
     session.statements.hasReadPolicy = false
     session.openTransaction().startTime = session.node.clockTime
@@ -312,7 +309,7 @@ package final class NestedStatements {
 
   func sendNotices() throws {
     for notice in exchange(&session.notices.pending, with: []) {
-      noteLastingEffect()
+      if session.identity.hasClient { session.node.effects.noteLasting() }
       try host?.send(notice)
     }
   }

@@ -281,6 +281,7 @@ package final class Sequences {
       )
     }
     try Self.store(SequenceCounter(value: value, isUsed: isUsed), in: sequence, transaction)
+    transaction.node.effects.noteLasting()
     cached[sequence.counter] = nil
     if isUsed { latest[oid] = value }
   }

@@ -19,6 +19,7 @@ package final class NodeClient: StorageSession {
   package private(set) var oldestSnapshot: Timestamp?
   /// Replaces `lock_timeout`. Changing the setting itself would discard what the session has compiled.
   package var lockTimeoutOverride: Nanoseconds?
+  package var effects = StatementEffects()
   var traffic = DataTraffic()
   /// Whether a plan or a commit has used several colocation groups since the client's statement began.
   var hasCrossedGroups = false

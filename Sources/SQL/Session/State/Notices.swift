@@ -16,4 +16,7 @@ package final class Notices {
       pending.append(SQLError(state, message).with(severity: severity))
     }
   }
+
+  /// Keeps only the first `count` pending notices, because the statement that has added the others is going to be repeated.
+  func discard(after count: Int) { pending.removeLast(max(0, pending.count - count)) }
 }

@@ -154,6 +154,7 @@ package final class SessionState: CatalogContext {
     on database: DatabaseDescriptor, evenIfDropped: Bool = false, _ body: () throws -> Result
   ) throws -> Result {
     let start = node.host.now
+    let effects = node.effects.mark
     while true {
       let transaction = SQLTransaction(self, database: database, isolation: .readCommitted)
       if evenIfDropped { transaction.definitions.allowDroppedDatabase() }
@@ -167,7 +168,9 @@ package final class SessionState: CatalogContext {
         return result
       } catch {
         transaction.rollBack()
-        guard error is StaleCatalog || SQLError(error).isTransient, try node.pauseBeforeRetry(since: start) else {
+        guard error is StaleCatalog || SQLError(error).isTransient, node.effects.areRevocable(since: effects),
+          try node.pauseBeforeRetry(since: start)
+        else {
           throw error
         }
       }

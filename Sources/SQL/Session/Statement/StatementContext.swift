@@ -54,8 +54,6 @@ package final class StatementContext {
   private(set) var freesSpace = false
   /// See `ExecutionEnvironment.locksLater`.
   package internal(set) var locksLater = false
-  /// Whether the statement has called `pg_logical_emit_message`. Running it again would repeat the message.
-  var hasEmittedMessage = false
   /// While this is the action of a foreign key: the statement that has caused it.
   var cause: StatementContext?
   /// While foreign keys are handled: the AFTER triggers of the statement and of the actions.
@@ -72,14 +70,13 @@ package final class StatementContext {
     timer = session.timer
   }
 
-  /// Makes this the context of a new statement. It inherits everything except the counters and the tables.
+  /// Makes this the context of a new statement. It inherits nothing that belongs to the enclosing statement's plan.
   func begin(inside enclosing: StatementContext) {
     counters = StatementCounters()
     if tablesInUse != nil { tablesInUse = nil }
     locksLater = false
-    hasEmittedMessage = false
     routineAccess = enclosing.routineAccess
-    readMode = enclosing.readMode
+    readMode = .snapshot
     actingOwner = enclosing.actingOwner
     shardsRead = enclosing.shardsRead
     freesSpace = enclosing.freesSpace
@@ -113,6 +110,10 @@ extension StatementContext: FunctionContext {
     try domainChecks.check(value, against: domain, self)
   }
   package func awaitLocks() throws { try session.currentTransaction?.storage.awaitLocks() }
+  package func beginEffect() throws {
+    try session.currentTransaction?.checkPreconditions()
+    node.effects.noteRevocable()
+  }
   package func random() -> UInt64 { node.host.random() }
   package func checkInterrupt() throws { try timer.check() }
   package func checkInterruptOccasionally() throws { try timer.checkOccasionally() }
@@ -279,16 +280,20 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func noteInserted(count: Int, into table: TableDescriptor) {
+    node.effects.noteRevocable()
     let counters = session.transaction.changedRows.add(count, to: table.oid) { usage(of: table.oid) }
     counters.inserts.wrappingAdd(count, ordering: .relaxed)
   }
 
   package func noteUpdated(count: Int, in table: TableDescriptor) {
+    node.effects.noteRevocable()
     let counters = session.transaction.changedRows.add(count, to: table.oid) { usage(of: table.oid) }
     counters.updates.wrappingAdd(count, ordering: .relaxed)
   }
 
   package func note(_ changes: [TableWriter.Change], of table: TableDescriptor) throws {
+    // The executor may hold the writes back, but their foreign keys are noted now.
+    node.effects.noteRevocable()
     let transaction = session.transaction
     let counters = transaction.changedRows.add(changes.count, to: table.oid) { usage(of: table.oid) }
     var inserts = 0
@@ -303,6 +308,7 @@ extension StatementContext: ExecutionEnvironment {
   }
 
   package func note(rowKeys: [[UInt8]], toCheckAgainst index: IndexDescriptor, of table: TableDescriptor) throws {
+    // This precedes the write, and is no effect: the check reads the rows again, and skips those that do not exist.
     try session.transaction.foreignKeys.note(ConflictCheck(session).event(for: rowKeys, in: index, of: table))
   }
 
@@ -328,29 +334,16 @@ extension StatementContext: ExecutionEnvironment {
 
   package var planning: any PlanningContext { self }
 
-  package func lock(partition: TableDescriptor, _ mode: LockMode, isRestartable: Bool) throws {
-    let transaction = session.transaction
-    // The partitioned table is locked first. If that is still pending, the statement has had no effect.
-    try transaction.checkPreconditions()
-    do { try transaction.lock(partition: partition, mode) } catch is StaleCatalog
-      where !isRestartable || hasOtherEffects
-    {
-      throw SQLError.concurrentSchemaChange
-    }
+  package func lock(partition: TableDescriptor, _ mode: LockMode) throws {
+    // The partitioned table is locked first.
+    try session.transaction.checkPreconditions()
+    try session.transaction.lock(partition: partition, mode)
   }
 
-  package func lock(partitions: [TableDescriptor], _ mode: LockMode, isRestartable: Bool) throws {
-    let transaction = session.transaction
-    try transaction.checkPreconditions()
-    do { try transaction.lock(partitions: partitions, mode) } catch is StaleCatalog
-      where !isRestartable || hasOtherEffects
-    {
-      throw SQLError.concurrentSchemaChange
-    }
+  package func lock(partitions: [TableDescriptor], _ mode: LockMode) throws {
+    try session.transaction.checkPreconditions()
+    try session.transaction.lock(partitions: partitions, mode)
   }
-
-  /// Whether something that the executor does not know of keeps the statement from starting again.
-  private var hasOtherEffects: Bool { cause != nil || hasEmittedMessage }
 
   package func movingRow(to new: [Datum], within table: TableDescriptor, _ delete: () throws -> Void) rethrows {
     let checks = session.transaction.foreignKeys

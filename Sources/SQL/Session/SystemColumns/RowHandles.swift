@@ -7,30 +7,47 @@ import FSSQLTypes
 /// Rows are stored by key and have no position, so a `ctid` is a handle for a key together with the row's contents. A row that is
 /// updated, or deleted and inserted again with other values, therefore gets a new handle, as in PostgreSQL.
 ///
-/// The handles of a transaction are consecutive within blocks, and each block comes from the database's `TransactionCounter`. The
-/// session's next transaction continues in the last block.
+/// The handles of a transaction are consecutive within extents of blocks, and each extent comes from the database's
+/// `TransactionCounter`. The session's next transaction continues in the last extent.
 ///
 /// Invariants:
 ///
-/// 1. No number is assigned twice, by this session or by another one, until the counter has advanced by 2³².
+/// 1. No number is assigned twice, by this session or by another one, until the counter has advanced by 2³⁰.
 /// 2. Only the handles of the current transaction are found.
+/// 3. Each handle is within `TupleIDs.handleBlocks` and `TupleIDs.offsets`.
 final class RowHandles {
+  /// Consecutive blocks. They wrap around at the end of `TupleIDs.handleBlocks`.
+  private struct Extent {
+    /// The distance of the first block from the start of `TupleIDs.handleBlocks`.
+    let start: Int
+    let blockCount: Int
+    /// The position of the extent's first handle. It is negative if earlier transactions have used a part of the extent.
+    var firstPosition: Int
+
+    var endPosition: Int { firstPosition + blockCount * TupleIDs.offsets.count }
+
+    /// Returns the number of the extent's blocks that precede a block, or nil if the block is outside the extent.
+    func index(ofBlock distance: Int) -> Int? {
+      let index = (distance - start + TupleIDs.handleBlocks.count) % TupleIDs.handleBlocks.count
+      return index < blockCount ? index : nil
+    }
+
+    func overlaps(_ other: Extent) -> Bool { index(ofBlock: other.start) != nil || other.index(ofBlock: start) != nil }
+  }
+
   /// The keys in the order of their handles. Each ends at its element of `ends`.
   private var keys: [UInt8] = []
   private var ends: [Int] = []
   /// The position of each handle by a hash of its key and its row. Never iterated.
   private var positions: [UInt64: Int] = [:]
-  /// The blocks of this transaction, and the number of offsets that earlier ones have used in the first.
-  private var blocks: [UInt32] = []
-  private var skipped = 0
+  /// The extents of this transaction, in the order of their positions.
+  private var extents: [Extent] = []
   private let memory: MemoryReservation
   /// Keeps a client from choosing rows with equal hashes.
   private let seed: UInt64
 
-  /// Offsets start at 1, as in PostgreSQL.
-  private static let offsetsPerBlock = 0xFFFF
-  /// Keeps the first blocks away from the small numbers that scripts for PostgreSQL have as literals.
-  private static let firstBlock: Int64 = 1 << 30
+  /// Each extent costs a request. A session's first extent has one block, and each further one twice as many, up to this number.
+  private static let extentBlocksMax = 256
   /// The memory of a handle apart from its key, with the spare capacity of the collections.
   private static let handleBytes = 56
 
@@ -51,7 +68,7 @@ final class RowHandles {
       hash &+= 1
     }
     transaction.hasIdentifiers = true
-    if skipped + ends.count == blocks.count * Self.offsetsPerBlock { blocks.append(try newBlock(transaction)) }
+    if ends.count == extents.last?.endPosition ?? 0 { extents.append(try newExtent(transaction)) }
     try memory.add(2 * key.count + Self.handleBytes)
     positions[hash] = ends.count
     keys += key
@@ -66,8 +83,8 @@ final class RowHandles {
 
   func transactionEnded() {
     guard !ends.isEmpty else { return }
-    skipped += ends.count - (blocks.count - 1) * Self.offsetsPerBlock
-    blocks.removeFirst(blocks.count - 1)
+    extents.removeFirst(extents.count - 1)
+    extents[0].firstPosition -= ends.count
     keys = []
     ends = []
     positions = [:]
@@ -79,31 +96,45 @@ final class RowHandles {
   }
 
   private func handle(at position: Int) -> Datum {
-    let (block, offset) = (skipped + position).quotientAndRemainder(dividingBy: Self.offsetsPerBlock)
-    return TransactionTypes.tid(UInt64(blocks[block]) << 16 | UInt64(offset + 1))
+    guard let extent = extents.last(where: { $0.firstPosition <= position }) else {
+      preconditionFailure("each position has an extent")
+    }
+    let (index, offset) = (position - extent.firstPosition).quotientAndRemainder(dividingBy: TupleIDs.offsets.count)
+    let block = TupleIDs.handleBlocks.lowerBound + (extent.start + index) % TupleIDs.handleBlocks.count
+    return TupleIDs.make(block: block, offset: TupleIDs.offsets.lowerBound + offset)
   }
 
   private func position(of handle: Datum) -> Int? {
-    let number = TransactionTypes.number(handle)
-    let offset = Int(number & 0xFFFF)
-    guard offset > 0, let block = blocks.firstIndex(of: UInt32(number >> 16)) else { return nil }
-    let position = block * Self.offsetsPerBlock + offset - 1 - skipped
-    return ends.indices.contains(position) ? position : nil
+    let (block, offset) = TupleIDs.parts(of: handle)
+    guard TupleIDs.handleBlocks.contains(block), TupleIDs.offsets.contains(offset) else { return nil }
+    for extent in extents {
+      guard let index = extent.index(ofBlock: block - TupleIDs.handleBlocks.lowerBound) else { continue }
+      let position = extent.firstPosition + index * TupleIDs.offsets.count + offset - TupleIDs.offsets.lowerBound
+      return ends.indices.contains(position) ? position : nil
+    }
+    return nil
   }
 
-  /// The counter cannot be written on a standby, or on a full disk from which a client wants to delete rows. The first block
-  /// is then random.
-  private func newBlock(_ transaction: SQLTransaction) throws -> UInt32 {
+  private func newExtent(_ transaction: SQLTransaction) throws -> Extent {
+    let blockCount = extents.last.map { min(2 * $0.blockCount, Self.extentBlocksMax) } ?? 1
+    while true {
+      let start = Int(try takeBlocks(count: blockCount, transaction) % UInt64(TupleIDs.handleBlocks.count))
+      let extent = Extent(start: start, blockCount: blockCount, firstPosition: ends.count)
+      if !extents.contains(where: extent.overlaps) { return extent }
+    }
+  }
+
+  /// Returns the first of `count` numbers. The counter cannot be written on a standby, or on a full disk from which a client wants
+  /// to delete rows. The number is then random.
+  private func takeBlocks(count: Int, _ transaction: SQLTransaction) throws -> UInt64 {
     #if PLANTED_BUGS
-      if PlantedBug.ctidBlockShared.isPlanted { return UInt32(blocks.count) }
+      if PlantedBug.ctidBlockShared.isPlanted { return UInt64(extents.last.map { $0.start + $0.blockCount } ?? 0) }
     #endif
     if !transaction.node.isStandby {
       do {
-        return UInt32(truncatingIfNeeded: Self.firstBlock &+ (try TransactionCounter(transaction).take()))
-      } catch let error
-        as SQLError where error.state == .diskFull
-      {}
+        return UInt64(try TransactionCounter(transaction).take(count: count))
+      } catch let error as SQLError where error.state == .diskFull {}
     }
-    return UInt32(truncatingIfNeeded: transaction.node.host.random())
+    return transaction.node.host.random()
   }
 }

@@ -43,13 +43,17 @@ enum SessionSystemColumns {
 
   private static func order(_ name: String, _ comparison: Comparison) -> Function {
     function(name, [.tid, .tid], .bool) { call in
-      let handles = call.session.rowHandles
-      guard handles.contains(call[0]) == handles.contains(call[1]) else {
+      var (left, right) = (call[0], call[1])
+      switch (call.session.rowHandles.contains(left), call.session.rowHandles.contains(right)) {
+      case (true, true), (false, false): break
+      case (true, false) where TupleIDs.isPageBound(right): left = TupleIDs.inFirstPage
+      case (false, true) where TupleIDs.isPageBound(left): right = TupleIDs.inFirstPage
+      default:
         throw SQLError.unsupported(
-          "a range of ctid whose bound is not a ctid of the current transaction",
+          "a range of ctid whose bound is neither the bound of a page nor a ctid of the current transaction",
           hint: "Rows have no position in a file. Divide the table by ranges of its primary key instead.")
       }
-      return .bool(comparison.holds(for: call[0].compare(call[1])))
+      return .bool(comparison.holds(for: left.compare(right)))
     }
   }
 }

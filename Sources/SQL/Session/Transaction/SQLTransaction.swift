@@ -531,8 +531,10 @@ package final class SQLTransaction {
   /// `end` commits the node's transaction.
   package func commit(by end: (StorageTransaction) throws -> Void) throws {
     let session = session
-    try triggers.fireDeferred(isCommitting: true)
-    try foreignKeys.checkPending()
+    do {
+      try triggers.fireDeferred(isCommitting: true)
+      try foreignKeys.checkPending()
+    } catch is StaleCatalog { throw SQLError.concurrentSchemaChange }
     try participants.prepareCommit(of: self, .beforeCatalog)
     if recorder?.isNeeded == true { try RecordedChanges(self).write() }
     if definitions.changes != nil { try DefinitionWriter(self).prepareCommit() }

@@ -17,15 +17,21 @@ package struct TransactionCounter {
 
   /// Returns a new number whose lower 32 bits are an ordinary `xid`.
   func take() throws -> Int64 {
+    while true {
+      let number = try take(count: 1)
+      if UInt32(truncatingIfNeeded: number) > TransactionTypes.frozenID { return number }
+    }
+  }
+
+  /// Takes `count` consecutive numbers, and returns the first.
+  func take(count: Int) throws -> Int64 {
     let first = Int64(TransactionTypes.frozenID) + 1
     guard let rule = SequenceRule(first: first, increment: 1, minimum: 3, maximum: .max, cycles: false) else {
       preconditionFailure("the rule is valid")
     }
-    while true {
-      var values = try Sequences.send(.take(rule, count: 1), to: key, node)
-      guard let number = values.removeFirst(following: rule) else { throw SQLError.invalidCatalog }
-      if UInt32(truncatingIfNeeded: number) > TransactionTypes.frozenID { return number }
-    }
+    var values = try Sequences.send(.take(rule, count: count), to: key, node)
+    guard values.count == count, let number = values.removeFirst(following: rule) else { throw SQLError.invalidCatalog }
+    return number
   }
 
   /// Returns a number above all that have been taken. No later one is lower.

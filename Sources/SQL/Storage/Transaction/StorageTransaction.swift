@@ -5,7 +5,8 @@ import FSSQLTypes
 import FSSchema
 import FSTables
 
-/// Thrown when a statement was planned with a catalog that has changed. The session plans it again.
+/// Thrown when a statement was planned with a catalog that has changed. The session plans the statement again if it has had no
+/// effect, and otherwise fails it with 40001. The code that throws does not have to know which.
 package struct StaleCatalog: Error {
   package init() {}
 }
@@ -133,8 +134,8 @@ package final class StorageTransaction {
 
   // These outlast a transaction.
 
-  /// Increases with each call that can make the node store the transaction's buffer.
-  var writeCount = 0
+  /// Increases with each call that writes rows. Each such call can make the node store the transaction's buffer.
+  package internal(set) var writeCount = 0
   /// Numbers the entries of the `KeyChangeLog`. Only their order matters.
   var keyChangeCount: UInt64 = 0
   /// Whether the last row lock has needed a request, so that the next one probably will.

@@ -158,7 +158,7 @@ final class TargetTable {
   private func open(_ table: TableDescriptor) throws -> TargetLeaf {
     if router == nil, let only = opened.first { return only }
     if let known = leaves[table.oid], known.isOpen { return known }
-    if router != nil { try statements.current.lock(partition: table, .share, isRestartable: false) }
+    if router != nil { try statements.current.lock(partition: table, .share) }
     let leaf = try leaves[table.oid] ?? TargetLeaf(table, mapping, context, statements, keepAlive: keepAlive)
     try leaf.open()
     leaves[table.oid] = leaf

@@ -96,7 +96,7 @@ final class LockRowsOperator: UnaryOperator {
   private func lockLeaves(_ oids: Vector, of tree: PartitionTree) throws -> [TableDescriptor] {
     let leaves = try oids.array.map { try tree.table(OID($0.int)) }
     for row in leaves.indices where row == 0 || leaves[row].oid != leaves[row - 1].oid {
-      try context.lock(partition: leaves[row], .keyShare, isRestartable: false)
+      try context.environment.lock(partition: leaves[row], .keyShare)
     }
     return leaves
   }
