@@ -21,6 +21,8 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
   package static let second = ClusterVersion(2)
   /// The version of release 1.2.
   package static let third = ClusterVersion(3)
+  /// The version of release 1.3.
+  package static let fourth = ClusterVersion(4)
   /// The version that adds `UpgradeCommand.setTestNote`. No release supports it.
   package static let testNote = ClusterVersion(VersionRange.release.newest.rawValue + 1)
 
@@ -43,7 +45,7 @@ package struct VersionRange: Hashable, Sendable, CustomStringConvertible {
   package init(_ range: ClosedRange<ClusterVersion>) { (oldest, newest) = (range.lowerBound, range.upperBound) }
 
   /// The range of this release.
-  package static let release = VersionRange(ClusterVersion.second...ClusterVersion.third)
+  package static let release = VersionRange(ClusterVersion.third...ClusterVersion.fourth)
   /// The versions whose data this release can read, as in a backup. Tests and benchmarks also open nodes with this range if they
   /// record no version.
   package static let readable = VersionRange(ClusterVersion.first...release.newest)
@@ -54,7 +56,7 @@ package struct VersionRange: Hashable, Sendable, CustomStringConvertible {
 
   /// Tells the operator of a cluster that is older than `release` what to do.
   package static let finalizeFirstAdvice =
-    "First run release 1.1 on all nodes of that cluster, and finalize it with `fscluster upgrade finalize`"
+    "First run release 1.2 on all nodes of that cluster, and finalize it with `fscluster upgrade finalize`"
 
   package func contains(_ version: ClusterVersion) -> Bool { oldest <= version && version <= newest }
 
