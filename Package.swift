@@ -303,7 +303,7 @@ let package = Package(
       "TestNodes",
       [
         "FSServer", "FileStoreClient", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSRing", "FSTransport",
-        "FSEncoding", "FSPrimitives", "FSServerSQL", logging,
+        "FSEncoding", "FSPrimitives", "FSServerSQL", "FSTables", logging,
       ],
       path: "Tests/Unit/Support/TestNodes"),
     tests("PrimitivesTests", ["FSPrimitives", "FSEncoding"]),

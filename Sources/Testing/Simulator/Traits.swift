@@ -28,7 +28,7 @@ struct Traits {
   var hasMinimalLoadThresholds = false
   /// Whether all tables start in a shared shard. With placement, they are detached from it during the run.
   var colocates: Bool
-  /// Whether SQL's tables are in several colocation groups (`TableGroups`). The cluster then starts at version 3.
+  /// Whether SQL's tables are in several colocation groups (`TableGroups`). The cluster then starts at version 3 or later.
   var groupsTables = false
   /// Whether nodes have datacenter and zone labels and leader preferences.
   var hasLabels: Bool
@@ -98,8 +98,15 @@ struct Traits {
   var idempotencyTime = Nanoseconds.seconds(3600)
   /// Whether one machine's memory corrupts received data.
   var hasBadMemory = false
-  /// From this time on, a node that opens a link learns that the cluster is at version 3. Until then it is at version 2.
+  /// From this time on, a node that opens a link learns that the cluster is at `finalizedVersion`. Until then it is at version 2.
   var finalizedAt = Instant.zero
+  /// When the cluster is finalized at this release's newest version.
+  var upgradedAt = Instant.zero
+
+  /// Returns the cluster version at a time from `finalizedAt` on.
+  func finalizedVersion(at now: Instant) -> ClusterVersion {
+    now >= upgradedAt ? VersionRange.release.newest : VersionRange.release.oldest
+  }
 
   /// Returns whether the client routes its own requests, as the Swift client does.
   func routesItself(_ client: Int) -> Bool { hasIdempotencyKeys && client == 3 }
@@ -145,6 +152,8 @@ struct Traits {
     if hasPlacement, seed % 29 < 8 { keys = 150 }
     if !options.standby, seed % 83 % 8 == 5 { finalizedAt = .never }
     if !options.standby, [3, 6].contains(seed % 83 % 8) { finalizedAt = .zero + .seconds(5) }
+    if !options.standby, seed % 83 % 8 == 1 { upgradedAt = .never }
+    if !options.standby, [2, 6].contains(seed % 83 % 8) { upgradedAt = .zero + .seconds(8) }
     // The standby is compared with the primary's past.
     if options.standby { historyRetention = .seconds(30) }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }

@@ -6,6 +6,7 @@ import FileStoreClient
 import FoundationEssentials
 import Glibc
 
+import struct FSTables.ClusterVersion
 import struct FSTables.VersionRange
 
 /// `fscluster join --via`: adds a node on a machine that has only a join token. Every step is idempotent.
@@ -165,6 +166,15 @@ struct TokenJoiner {
     }
   }
 
+  /// Returns what to do about a rejection. The nodes of an earlier release do not know that finalizing would help.
+  private static func advice(for detail: String) -> String {
+    let dropped = ClusterVersion.first.rawValue..<VersionRange.installed.oldest.rawValue
+    guard let version = dropped.first(where: { detail.hasPrefix("The cluster is at version \($0),") }) else {
+      return detail
+    }
+    return "The cluster is at version \(version). \(VersionRange.finalizeFirstAdvice)."
+  }
+
   /// Registers the node. If that fails and the token has certainly not been consumed, removes the files created so far.
   private func enrol(_ cluster: Cluster, isFirstTry: Bool) throws(CommandError) {
     let fields = [
@@ -178,9 +188,7 @@ struct TokenJoiner {
     do throws(ClientError) {
       let response = try cluster.client.send(Self.post("", fields.compactMapValues { $0 }))
       guard let problem = response.problem else { return }
-      // Release 1.1 does not know that finalizing would help.
-      let isTooOld = problem.detail.hasPrefix("The cluster is at version 1,")
-      let advice = isTooOld ? "The cluster is at version 1. \(VersionRange.finalizeFirstAdvice)." : problem.detail
+      let advice = Self.advice(for: problem.detail)
       failure =
         problem.retry == .never && !response.mayHaveExecutedBefore
         ? .usage("\(via) rejected the node (\(problem.code))", next: advice) : Cluster.error(problem)

@@ -23,7 +23,8 @@ final class LinkOperator {
     workload.start()
     first.after(.milliseconds(1000 + first.random.below(8000))) { [self] in
       // Linked clusters start at the newest version.
-      first.insist(.link(.attach(first.other.peer, token: "1", standbyVersion: .third))) { [self] _ in
+      first.insist(.link(.attach(first.other.peer, token: "1", standbyVersion: VersionRange.release.newest))) {
+        [self] _ in
         first.other.insist(.link(.follow(first.peer, bytesPerSecond: world.options.seed % 7 == 0 ? 50_000 : 0))) { _ in
           self.actLater()
         }

@@ -192,6 +192,8 @@ extension Simulation {
     var settings = NodeSettings(
       clusterName: "simulated", clusterID: clusterID, node: machine.id,
       addresses: hosts.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
+    // Some seeds stay at cluster version 2 for as long as its code exists.
+    settings.supportedVersions = .readable
     if traits.isLogShort { settings.raft.cacheBytesMax = 1 << 10 }
     if traits.catchesUpSlowly {
       (settings.raft.pacedLagMin, settings.raft.appendBytesMax) = (1, 1 << 10)

@@ -31,7 +31,8 @@ final class FailoverOperator {
 
   func start() {
     witness.insist(.createTable(body: Array(FailoverRecord.Witness.tableDescription.utf8))) { [self] _ in
-      first.insist(.link(.attach(first.other.peer, token: "1", standbyVersion: .third))) { [self] _ in
+      first.insist(.link(.attach(first.other.peer, token: "1", standbyVersion: VersionRange.release.newest))) {
+        [self] _ in
         first.other.insist(.link(.follow(first.peer, bytesPerSecond: 0))) { _ in self.enable() }
       }
     }

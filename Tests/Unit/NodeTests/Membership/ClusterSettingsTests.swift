@@ -4,8 +4,10 @@ import FSRaft
 import Testing
 
 import enum FSTables.ClusterSetting
+import struct FSTables.ClusterVersion
 import struct FSTables.NodeRecord
 import struct FSTables.SettingCommand
+import struct FSTables.VersionRange
 
 @testable import FSAPI
 @testable import FSNode
@@ -18,7 +20,7 @@ import struct FSTables.SettingCommand
     _ configure: (inout Harness.Resources) -> Void = { _ in }
   ) throws -> Harness {
     var resources = Harness.Resources(segmentBytes: 64 << 10, logBytesMax: 2 << 20, cacheBytesMax: 0)
-    resources.versions = { _ in .release }
+    resources.versions = { _ in VersionRange(ClusterVersion.second...VersionRange.release.newest) }
     configure(&resources)
     let world = try Harness(3, limits: limits, resources: resources)
     _ = try world.elect()

@@ -75,9 +75,9 @@ import struct FSTables.VersionRange
   @Test func anOldNodeBlocksFinalizingAndTheOthersCanStillRollBack() throws {
     let world = try makeWorld(upgraded: [1, 2])
     let problem = try execute(.upgrade(.finalize), on: world.machines[2], world).problem
-    #expect(problem?.detail.contains("n3 supports versions 2 to 3") == true)
+    #expect(problem?.detail.contains("n3 supports versions 3 to 4") == true)
     try restart(world.machines[0], with: .release, world)
-    #expect(versions(world) == [.second, .second, .second])
+    #expect(versions(world) == [.third, .third, .third])
   }
 
   @Test func aNodeThatIsDownOrHasYetToJoinBlocksFinalizing() throws {
@@ -104,8 +104,8 @@ import struct FSTables.VersionRange
     try restart(follower, with: .release, world)
     world.interceptor = nil
     #expect(try wait(for: request, world).problem?.detail.contains("\(follower.identity.node) did not record") == true)
-    #expect(versions(world) == [.second, .second, .second] && follower.node.failure == nil)
-    #expect(startupError(leader, with: .release, world).contains("is being finalized at version 4"))
+    #expect(versions(world) == [.third, .third, .third] && follower.node.failure == nil)
+    #expect(startupError(leader, with: .release, world).contains("is being finalized at version 5"))
     try restart(follower, with: .nextRelease, world)
     _ = try world.elect()
     #expect(try execute(.upgrade(.finalize), on: follower, world).problem == nil)
@@ -114,11 +114,11 @@ import struct FSTables.VersionRange
   @Test func aPromiseCountsOnlyOnceItIsDurable() throws {
     let world = try makeWorld()
     let machine = world.machines[0]
-    #expect(machine.node.versionGuard.report(promising: next).promised == .second)
+    #expect(machine.node.versionGuard.report(promising: next).promised == .third)
     world.deliver(machine, .turnEnded)
     machine.effects.peerMemory = nil
     world.deliver(machine, .peerMemoryWritten(isDurable: false))
-    #expect(machine.node.versionGuard.report(promising: next).promised == .second)
+    #expect(machine.node.versionGuard.report(promising: next).promised == .third)
     world.pass(.milliseconds(1200))
     #expect(machine.node.versionGuard.report(promising: next).promised == next)
   }
@@ -131,10 +131,10 @@ import struct FSTables.VersionRange
     filter(world) { to, message in if case .raft = message { to == away.identity.node } else { false } }
     #expect(try execute(.upgrade(.finalize), on: leader, world).problem == nil)
     (world.isolated, world.interceptor) = ([away.identity.node.rawValue], nil)
-    #expect(startupError(away, with: .release, world).contains("but this binary supports versions 2 to 3"))
+    #expect(startupError(away, with: .release, world).contains("but this binary supports versions 3 to 4"))
     for number in 0..<100 { world.request(leader, .upgradeCommand(.setTestNote("\(number)"))) }
     world.pass(.seconds(1))
-    #expect(away.node.catalog.clusterVersion == .second)
+    #expect(away.node.catalog.clusterVersion == .third)
     world.isolated = []
     try restart(away, with: .nextRelease, world)
     for _ in 0..<100 where away.node.catalog.clusterVersion < next { world.pass(.milliseconds(100)) }
@@ -151,23 +151,24 @@ import struct FSTables.VersionRange
     follower.node.checkpointer.requestCheckpoints(2)
     world.pass(.seconds(2))
     follower.files.peers = [UInt8](repeating: 0, count: PeerMemory.fileBytes)
-    #expect(startupError(follower, with: .release, world).contains("was finalized at version 4"))
+    #expect(startupError(follower, with: .release, world).contains("was finalized at version 5"))
   }
 
-  /// Returns three nodes at cluster version 1, with the range of release 1.1.
-  private func makeUnfinalizedWorld() throws -> Harness {
+  /// Returns three nodes at an old cluster version, whose binary also supports the next one.
+  private func makeUnfinalizedWorld(at version: ClusterVersion = .second) throws -> Harness {
     var resources = Harness.Resources()
-    resources.versions = { _ in VersionRange(ClusterVersion.first...ClusterVersion.second) }
+    resources.versions = { _ in VersionRange(version...ClusterVersion(version.rawValue + 1)) }
     let world = try Harness(3, resources: resources)
     world.request(try world.elect(), Harness.createTable)
     world.pass(.milliseconds(200))
     return world
   }
 
-  @Test func aBinaryThatHasDroppedTheClusterVersionDoesNotStart() throws {
-    let world = try makeUnfinalizedWorld()
+  @Test(arguments: [ClusterVersion.first, .second])
+  func aBinaryThatHasDroppedTheClusterVersionDoesNotStart(version: ClusterVersion) throws {
+    let world = try makeUnfinalizedWorld(at: version)
     let error = startupError(world.machines[0], with: .release, world)
-    #expect(error.contains("is at version 1, but this binary supports versions 2 to 3. First run release 1.1"))
+    #expect(error.contains("is at version \(version), but this binary supports versions 3 to 4. First run release 1.2"))
   }
 
   @Test(arguments: [true, false]) func aClusterThatWasFinalizedAtTheOldestVersionStarts(hasPeersFile: Bool) throws {
@@ -181,7 +182,7 @@ import struct FSTables.VersionRange
       follower.files.peers = [UInt8](repeating: 0, count: PeerMemory.fileBytes)
     }
     try restart(follower, with: .release, world)
-    #expect(follower.node.versionClaim.finalized == .second)
+    #expect(follower.node.versionClaim.finalized == .third)
   }
 
   @Test func aJoiningNodeStartsBeforeItKnowsTheVersion() throws {
@@ -193,16 +194,17 @@ import struct FSTables.VersionRange
     #expect(machine.node.versionClaim.conflict(withPeer: world.machines[0].node.versionClaim) == nil)
   }
 
-  @Test func aConflictWithVersionOneAdvisesFinalizing() {
-    var previous = VersionClaim(supported: VersionRange(ClusterVersion.first...ClusterVersion.second))
-    let current = VersionClaim(finalized: .second)
+  @Test func aConflictWithADroppedVersionAdvisesFinalizing() {
+    var previous = VersionClaim(
+      supported: VersionRange(ClusterVersion.second...ClusterVersion.third), finalized: .second)
+    let current = VersionClaim(finalized: .third)
     let conflicts = [
-      VersionClaim().conflict(withPeer: previous), current.conflict(withPrimaryAt: .first),
-      previous.conflict(withPrimaryAt: .second),
+      VersionClaim().conflict(withPeer: previous), current.conflict(withPrimaryAt: .second),
+      previous.conflict(withPrimaryAt: .third),
     ]
-    for conflict in conflicts { #expect(conflict?.contains("First run release 1.1") == true) }
-    previous.finalized = .second
-    #expect(VersionClaim().conflict(withPeer: previous) == nil && previous.conflict(withPrimaryAt: .second) == nil)
+    for conflict in conflicts { #expect(conflict?.contains("First run release 1.2") == true) }
+    previous.finalized = .third
+    #expect(VersionClaim().conflict(withPeer: previous) == nil && previous.conflict(withPrimaryAt: .third) == nil)
   }
 
   @Test func anOldNodeStopsWhenAPeerTellsItTheVersion() throws {
@@ -210,8 +212,8 @@ import struct FSTables.VersionRange
     let machine = try world.join(4)
     world.deliver(machine, .clusterVersionHeard(next))
     world.settle()
-    #expect(machine.node.failure?.text.contains("was finalized at version 4") == true)
-    #expect(startupError(machine, with: .release, world).contains("was finalized at version 4"))
+    #expect(machine.node.failure?.text.contains("was finalized at version 5") == true)
+    #expect(startupError(machine, with: .release, world).contains("was finalized at version 5"))
   }
 
   @Test func aNewClusterStartsAtItsVersionEvenWithoutAllNodes() throws {
@@ -238,22 +240,22 @@ import struct FSTables.VersionRange
     let lost = world.machines.filter { $0 !== survivor }.map(\.identity.node)
     (world.isolated, world.interceptor) = (Set(lost.map(\.rawValue)), nil)
     world.pass(.seconds(2))
-    #expect(survivor.node.catalog.clusterVersion == .second)
+    #expect(survivor.node.catalog.clusterVersion == .third)
     #expect(try execute(.recover(lost: lost), on: survivor, world).problem == nil)
     world.pass(.seconds(3))
     #expect(survivor.node.catalog.clusterVersion == next)
   }
 
   @Test func peersNeedRangesThatContainTheHigherVersion() {
-    let (old, new) = (VersionClaim(finalized: .second), VersionClaim(supported: .nextRelease, finalized: .second))
+    let (old, new) = (VersionClaim(finalized: .third), VersionClaim(supported: .nextRelease, finalized: .third))
     let finalized = VersionClaim(supported: .nextRelease, finalized: next)
     let later = VersionClaim(supported: VersionRange(next...ClusterVersion(9)), finalized: next)
     for (a, b, isCompatible) in [(old, new, true), (new, finalized, true), (new, later, true), (old, finalized, false)]
     {
       #expect((a.conflict(withPeer: b) == nil) == isCompatible && (b.conflict(withPeer: a) == nil) == isCompatible)
     }
-    #expect(new.conflict(withPrimaryAt: next) != nil && later.conflict(withPrimaryAt: .second) != nil)
-    #expect(finalized.conflict(withPrimaryAt: .second) == nil && finalized.conflict(withPrimaryAt: next) == nil)
+    #expect(new.conflict(withPrimaryAt: next) != nil && later.conflict(withPrimaryAt: .third) != nil)
+    #expect(finalized.conflict(withPrimaryAt: .third) == nil && finalized.conflict(withPrimaryAt: next) == nil)
   }
 
   @Test func versionMessagesHaveTheirGoldenBytes() throws {

@@ -39,7 +39,7 @@ import struct FSTables.VersionRange
       for lane in 0..<count {
         var resources = Harness.Resources(logBytesMax: 64 << 20)
         resources.pagesMax = { _ in UInt32(Self.partPages) }
-        resources.versions = { _ in VersionRange(version...ClusterVersion.third) }
+        resources.versions = { _ in VersionRange(version...VersionRange.release.newest) }
         resources.diskPool = { [ledger] _ in Access(ledger, lane: lane) }
         worlds.append(try Harness(1, limits: limits, resources: resources))
       }

@@ -9,6 +9,8 @@ import FSTransport
 import FileStoreClient
 import Foundation
 
+import struct FSTables.VersionRange
+
 /// A cluster of one or three nodes on free ports of 127.0.0.1, in a temporary directory that `destroy` removes.
 package final class TestCluster {
   package let directory: String
@@ -54,7 +56,7 @@ package final class TestCluster {
     )
     let pages = formatLane(identity: identity, initialVoters: Configuration(voters: initialVoters))
     try FileSystem.replace(path + "/data/lane-0/pages", with: pages)
-    try FileSystem.replace(path + "/data/peers", with: PeerMemory.initialFile(at: .third))
+    try FileSystem.replace(path + "/data/peers", with: PeerMemory.initialFile(at: VersionRange.release.newest))
     try nodeAuthority.issueNode(cluster: id, id: member.node).write(
       certificateFile: path + "/node.pem", keyFile: path + "/node.key")
   }

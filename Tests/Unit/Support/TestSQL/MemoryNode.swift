@@ -40,7 +40,7 @@ final class MemoryNode {
     largeValues: LargeValueSettings = LargeValueSettings(), loads: LoadSettings = LoadSettings()
   ) {
     directory = TableDirectory(
-      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? .third : .second)
+      generation: 1, tables: [], isStandby: false, clusterVersion: isFinalized ? VersionRange.release.newest : .second)
     engine = SQLEngine(
       version: "test", builtIns: SystemCatalog(), definitions: Definitions(), decoding: LogicalDecoding(),
       plpgsql: PLpgSQL(), budget: StatementBudget(bytes: memoryBytes),
