@@ -18,6 +18,7 @@ package struct Finding: Encodable, Equatable {
     case expiry
     case stuckLease = "stuck-lease"
     case containedTrap = "contained-trap"
+    case failedLogins = "failed-logins"
     case nearLimit = "near-limit"
     case hotKey = "hot-key"
     case tableLimit = "table-limit"

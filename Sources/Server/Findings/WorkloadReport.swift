@@ -99,6 +99,7 @@ package struct WorkloadReport: Decodable {
   var lostConsumers: [LostConsumer]?
   var stuckLeases: [StuckLease]?
   var containedTraps: [ContainedTraps]?
+  var failingLogins: [FailingLogins]?
   var standby: LinkReport?
   var mostSessions: UserSessions?
   var mostSqlMemory: MemoryHolder?

@@ -12,6 +12,7 @@ package struct WorkloadRules {
   private let lost: [LostConsumer]
   private let leases: [StuckLease]
   private let traps: [Finding]
+  private let logins: [Finding]
 
   /// The reports may lack some nodes, and need not be from the same instant.
   package init(_ reports: [WorkloadReport], snapshotAgeSeconds: UInt64) {
@@ -25,6 +26,7 @@ package struct WorkloadRules {
     leases = reports.flatMap { $0.stuckLeases ?? [] }
     let traps = reports.flatMap { report in (report.containedTraps ?? []).map { $0.finding(on: report.node) } }
     self.traps = traps.filter { $0.severity == .critical } + traps.filter { $0.severity != .critical }
+    logins = reports.flatMap { report in (report.failingLogins ?? []).map { $0.finding(on: report.node) } }
   }
 
   package var findings: [Finding] {
@@ -32,7 +34,7 @@ package struct WorkloadRules {
       lost.filter { $0.isBackup }.map { $0.finding }, lost.filter { !$0.isBackup }.map { $0.finding },
       locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },
-      leases.map { $0.finding }, traps,
+      leases.map { $0.finding }, traps, logins,
     ]
     return byRule.flatMap { $0.prefix(Self.findingsPerRuleMax) }
   }

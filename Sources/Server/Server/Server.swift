@@ -168,7 +168,7 @@ package final class Server {
     stalls = StallMonitor(log: parts.log.recording(.stall))
     diagnostics = Diagnostics(
       parts.configuration, node: parts.node, ring: parts.ring, logFiles: files.logFiles,
-      certificates: parts.certificates, stalls: stalls, diskSpace: diskSpace)
+      certificates: parts.certificates, stalls: stalls, diskSpace: diskSpace, passwords: parts.clients.access.passwords)
     remoteSites = RemoteSites(
       configuration: configuration, ring: ring, node: node, lanes: lanes, trust: clients.trust,
       certificates: certificates, faults: faults, log: log)

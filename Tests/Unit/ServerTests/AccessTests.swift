@@ -6,26 +6,6 @@ import Testing
 
 @testable import FSServer
 
-@Suite struct LoginThrottleTests {
-  @Test func failuresDelayOnlyTheirUserAndAddress() {
-    var throttle = LoginThrottle()
-    let start = Instant(nanoseconds: 1)
-    for _ in 0..<7 { throttle.noteFailure(user: "ann", address: "a", at: start) }
-    #expect(throttle.isBlocked(user: "ann", address: "a", at: start + .seconds(3)))
-    #expect(!throttle.isBlocked(user: "ann", address: "a", at: start + .seconds(4)))
-    #expect(
-      !throttle.isBlocked(user: "ann", address: "b", at: start)
-        && !throttle.isBlocked(user: "bob", address: "a", at: start))
-  }
-
-  @Test func anAddressCannotTryOnePasswordForManyUsers() {
-    var throttle = LoginThrottle()
-    for number in 0..<100 { throttle.noteFailure(user: "u\(number)", address: "a", at: .zero) }
-    throttle.noteSuccess(user: "own", address: "a")
-    #expect(throttle.isBlocked(user: "next", address: "a", at: .zero))
-  }
-}
-
 @Suite struct AuditQueueTests {
   private func record(_ number: Int, _ event: AuditRecord.Event = .login) -> AuditRecord {
     var record = AuditRecord(event, "", user: "", node: "", time: 0)

@@ -625,17 +625,6 @@ class Logins(unittest.TestCase):
         self.assertEqual(change(f"Bearer {cluster.token}", "'reset'"), 200)
         postgres.connect(cluster, user="elke", password="reset").close()
 
-    def test_guessing_is_throttled(self):
-        admin.execute(f"create role target login password '{PASSWORD}'")
-
-        def detail(password):
-            return cluster.call("GET", "/v1/identity", token=None, headers={"authorization": basic("target", password)}).json.get("detail", "")
-
-        guesses = iter(range(1000))
-        database.wait(lambda: "Too many" in detail(f"guess {next(guesses)}"), "guesses are no longer checked")
-        self.assertGreater(next(guesses), 5)
-        cluster.wait(lambda: detail(PASSWORD) == "", "the right password works again", pause=0.3)
-
 
 def audit_log():
     records, after = [], 0

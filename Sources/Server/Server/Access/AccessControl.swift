@@ -2,7 +2,7 @@
 //
 //     authenticate ─► wait for a valid policy ─► route ─► the route's `AccessRule` ─► dispatch
 //
-// A request that has to wait for the policy, for a password's hash or for its audit record stays in its stream, and is
+// A request that has to wait for the policy, for a password's check or for its audit record stays in its stream, and is
 // processed again from the start.
 
 import FSAPI
@@ -23,7 +23,7 @@ package final class AccessControl {
     case waiting
   }
 
-  /// Work that waits for the policy, for a password's hash or for an audit record.
+  /// Work that waits for the policy, for a password's check or for an audit record.
   enum Waiter {
     /// A request that is processed again from the start.
     case request(StreamHandle, Connection, ServerSession)
@@ -45,10 +45,10 @@ package final class AccessControl {
 
   private static let waitingMax = 10_000
 
-  init(node: Node, tasks: any AccessTasks, group: LaneGroup, clock: TurnClock) {
+  init(node: Node, tasks: any AccessTasks, group: LaneGroup, clock: TurnClock, log: ThrottledLog) {
     self.node = node
     lease = PolicyLease(node: node, tasks: tasks, clock: clock)
-    passwords = Passwords(tasks: tasks, logins: group.logins, lease: lease)
+    passwords = Passwords(tasks: tasks, logins: group.logins, lease: lease, clock: clock, log: log)
     auditor = Auditor(queue: group.auditQueue, tasks: tasks, node: "\(node.settings.me.node.host)")
     let retrySoon: () -> Void = { [unowned self] in nextRetry = .zero }
     (lease.finished, passwords.finished, auditor.flushed) = (retrySoon, retrySoon, retrySoon)
@@ -85,6 +85,7 @@ package final class AccessControl {
   /// Removes and returns the waiters, oldest first. Call at `nextRetry`.
   func takeWaiting() -> [Waiter] {
     nextRetry = .never
+    passwords.forgetWaiting()
     return exchange(&waiting, with: [])
   }
 

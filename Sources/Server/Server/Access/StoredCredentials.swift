@@ -62,7 +62,7 @@ struct StoredCredentials {
     guard proof != accepted else { return (claims, proof) }
     guard accepted == nil else { throw Problem(.unauthenticated, "The password has been changed or has expired.") }
     guard isFinal else { throw .awaitsPolicy }
-    switch access.passwords.check(password, of: user, from: address(), at: now, wallSeconds: wallSeconds) {
+    switch access.passwords.check(password, LoginAttempt(user: user, address: address(), start: start)) {
     case .accepted: return (claims, proof)
     case .rejected: throw Problem(.unauthenticated, "The user or the password is wrong.")
     case .throttled: throw .throttledLogin
@@ -75,5 +75,6 @@ extension Problem {
   /// The request waits instead, unless too many do.
   static let awaitsPolicy = Problem(.notReady, "The credentials have not been checked yet.")
   package static let throttledLogin = Problem(
-    .unauthenticated, "Too many logins have failed. Wait up to a minute, and try again.")
+    .unauthenticated,
+    "Too many logins from this address have failed, so the password was not checked. Try again, or use a token.")
 }

@@ -63,7 +63,7 @@ package final class Clients {
       ring: ring, lanes: lanes, clock: clock, limits: limits, counters: counters, admission: admission,
       scheduler: scheduler, scratch: parts.scratch)
     trust = ClientTrust(log: log, connections: connections, authenticator: parts.authenticator, context: parts.context)
-    access = AccessControl(node: parts.node, tasks: parts.sql.access, group: lanes.group, clock: clock)
+    access = AccessControl(node: parts.node, tasks: parts.sql.access, group: lanes.group, clock: clock, log: log)
     let identities = CredentialChecker(clock: clock, limits: limits, authenticator: parts.authenticator, access: access)
     let replies = ReplyWriter(log: log, counters: counters, names: parts.sql.names, http: parts.responder)
     let authorizer = RequestAuthorizer(

@@ -23,6 +23,7 @@ final class Diagnostics {
   private let certificates: Certificates
   private let stalls: StallMonitor
   private let diskSpace: DiskSpace
+  private let passwords: Passwords
   private let startedAt: Instant
   private var history = ActivityHistory()
   private var problems: [String] = []
@@ -32,7 +33,7 @@ final class Diagnostics {
 
   init(
     _ configuration: ServerConfiguration, node: Node, ring: Ring, logFiles: LogFiles, certificates: Certificates,
-    stalls: StallMonitor, diskSpace: DiskSpace
+    stalls: StallMonitor, diskSpace: DiskSpace, passwords: Passwords
   ) {
     self.configuration = configuration
     self.node = node
@@ -41,6 +42,7 @@ final class Diagnostics {
     self.certificates = certificates
     self.stalls = stalls
     self.diskSpace = diskSpace
+    self.passwords = passwords
     startedAt = ring.now()
     profiler = Profiler(node: configuration.node, ring: ring)
   }
@@ -89,6 +91,9 @@ final class Diagnostics {
     if case let lost = clients.lostConsumers, !lost.isEmpty { json.add("lost_consumers", lost) }
     if case let stuck = node.stuckClientLeases, !stuck.isEmpty { json.add("stuck_leases", stuck) }
     if case let traps = clients.containedTraps, !traps.isEmpty { json.add("contained_traps", traps) }
+    if node.settings.me.node.isHost, case let failing = passwords.failingLogins, !failing.isEmpty {
+      json.add("failing_logins", failing)
+    }
     return json
   }
 

@@ -14,8 +14,10 @@ final class PostgreSQLConnection: PostgreSQLClient {
   fileprivate var handshake: Handshake? = Handshake()
   fileprivate(set) var fiber: SessionFiber?
   fileprivate var credentials = Credentials.certificate
-  /// Whether the handshake waits for the access policy.
+  /// Whether the handshake waits for the access policy or for `Passwords`.
   fileprivate var isWaiting = false
+  /// Whether the proof of SCRAM was found wrong. The response may still be delayed.
+  fileprivate var hasWrongProof = false
   /// The user who has logged in, and its `Role.incarnation`.
   fileprivate var user = ""
   fileprivate var incarnation: UInt64?
@@ -55,6 +57,14 @@ private enum Credentials {
     case .scram: .password
     }
   }
+}
+
+/// The result of one event of a handshake. An event that waits is handled again later.
+private enum HandshakeProgress {
+  case handled
+  case awaitsPolicy
+  /// `Passwords` delays the check or its failure, for a limited time.
+  case awaitsPassword
 }
 
 /// Serves the connections that speak PostgreSQL's protocol.
@@ -118,16 +128,17 @@ final class PostgreSQLHandler {
     continueHandshake(from: nil, since: now, state, connection)
   }
 
-  /// `first` is an event that has waited for the access policy since `start`.
+  /// `first` is an event that has waited since `start`.
   private func continueHandshake(
     from first: Handshake.Event?, since start: Instant, _ state: PostgreSQLConnection, _ connection: Connection
   ) {
     do {
       var waiting = first
       while let event = try waiting.take() ?? state.handshake?.nextEvent() {
-        guard try !handle(event, since: start, state, connection) else { continue }
+        let progress = try handle(event, since: start, state, connection)
+        guard progress != .handled else { continue }
         state.isWaiting =
-          now < start + .seconds(5)
+          (progress == .awaitsPassword || now < start + .seconds(5))
           && access.wait(at: now) { [unowned self] in
             guard !connection.isEnding else { return }
             state.isWaiting = false
@@ -160,17 +171,16 @@ final class PostgreSQLHandler {
     connections.markDirty(connection)
   }
 
-  /// Returns false if the event has to wait for the access policy.
   private func handle(
     _ event: Handshake.Event, since start: Instant, _ state: PostgreSQLConnection, _ connection: Connection
   )
-    throws -> Bool
+    throws -> HandshakeProgress
   {
     switch event {
     case .cancel(let key):
       // Clients send this without TLS. The key is secret, and can only cancel a statement.
       cancel(key, state, connection)
-      return true
+      return .handled
     case .started(let request): return try chooseMethod(request, since: start, state, connection)
     case .password(let password, let request):
       state.credentials = .token(Array("Bearer ".utf8) + password)
@@ -182,13 +192,18 @@ final class PostgreSQLHandler {
         let exchange = try ScramExchange(message, verifier: verifier, nonce: Entropy.bytes(18), binding: binding)
         state.credentials = .scram(exchange)
         state.handshake?.continueScram(exchange.challenge)
-        return true
+        return .handled
       }
-      // The password may have changed during the exchange.
-      guard access.lease.isValid(at: now) else { return false }
-      let isCurrent = exchange.verifier == access.passwords.verifier(of: request.user, now: clock.wallSeconds)
-      let signature = try isCurrent ? exchange.finish(message) : nil
-      let outcome = access.passwords.conclude(signature != nil, request.user, from: connection.address, at: now)
+      guard access.lease.isValid(at: now) else { return .awaitsPolicy }
+      var signature: [UInt8]?
+      let attempt = LoginAttempt(user: request.user, address: connection.address, start: start)
+      let outcome = try access.passwords.checkProof(attempt, hasFailed: &state.hasWrongProof) {
+        // The password may have changed during the exchange.
+        let isCurrent = exchange.verifier == access.passwords.verifier(of: request.user, now: clock.wallSeconds)
+        signature = try isCurrent ? exchange.finish(message) : nil
+        return signature != nil
+      }
+      guard outcome != .pending else { return .awaitsPassword }
       guard outcome == .accepted, let signature else {
         var error = rejectLogin(request, outcome == .throttled ? Problem.throttledLogin.detail : nil, state, connection)
         error.hint =
@@ -219,7 +234,7 @@ final class PostgreSQLHandler {
   private func chooseMethod(
     _ request: StartupRequest, since start: Instant, _ state: PostgreSQLConnection, _ connection: Connection
   )
-    throws -> Bool
+    throws -> HandshakeProgress
   {
     guard !requiresTLS || connection.transport.isEncrypted else {
       throw SQLError(
@@ -231,7 +246,7 @@ final class PostgreSQLHandler {
     guard
       isAdministrator && (!access.lease.isStored || access.lease.isCutOff(at: now))
         || access.lease.isConfirmed(since: start, at: now)
-    else { return false }
+    else { return .awaitsPolicy }
     if case .client = connection.transport.identity { return try logIn(request, state, connection) }
     let role = access.lease.policy.role(named: request.user)
     if role != nil && role?.password == nil
@@ -241,7 +256,7 @@ final class PostgreSQLHandler {
     } else {
       state.handshake?.requestScram(certificateHash: connection.transport.channelBinding)
     }
-    return true
+    return .handled
   }
 
   /// Returns why the connection's token or certificate does not identify `user` now.
@@ -274,13 +289,13 @@ final class PostgreSQLHandler {
     return SQLError(code, "\(method) authentication failed for user \"\(request.user)\"", detail: detail)
   }
 
-  /// Returns false if the login has to wait for the access policy.
-  private func logIn(_ request: StartupRequest, _ state: PostgreSQLConnection, _ connection: Connection) throws -> Bool
+  private func logIn(_ request: StartupRequest, _ state: PostgreSQLConnection, _ connection: Connection) throws
+    -> HandshakeProgress
   {
     if let detail = credentialsProblem(request.user, state, connection) {
       throw rejectLogin(request, detail, state, connection)
     }
-    guard connection.cachedToken.isAdministrator || access.lease.isValid(at: now) else { return false }
+    guard connection.cachedToken.isAdministrator || access.lease.isValid(at: now) else { return .awaitsPolicy }
     let role = access.lease.policy.role(named: request.user)
     guard let role, role.canLogIn else {
       let message = "role \"\(request.user)\" \(role == nil ? "does not exist" : "is not permitted to log in")"
@@ -298,7 +313,7 @@ final class PostgreSQLHandler {
     if access.isAuditing {
       access.auditor.record(.login, state.credentials.kind.rawValue, user: request.user, address: connection.address)
     }
-    return true
+    return .handled
   }
 
   /// Throws 57P03, which is the only error after which libpq tries its next host.
