@@ -81,6 +81,20 @@ class Scenarios:
                 self.assertCountEqual(self.rows("select id from keyless where ctid = any (%s::tid[])", [places[number] for number in chosen]),
                                       [(number,) for number in chosen])
 
+    def test_identifiers_fit_signed_integers(self):
+        """A young PostgreSQL has no larger ones, so clients get away with that assumption."""
+        columns = self.rows("""select attrelid::regclass::text, attname from pg_attribute join pg_class c on c.oid = attrelid
+            where relnamespace = 'pg_catalog'::regnamespace and relkind = 'r' and attnum > 0 and atttypid = 'oid'::regtype""")
+        self.assertIn(("pg_attrdef", "oid"), columns)
+        with self.a.transaction(force_rollback=True):
+            self.a.execute("""create type mood as enum ('calm'); create table defaults (id serial primary key, m mood default 'calm');
+                create temporary table scratch (id serial primary key); create role member in role clerk; create view shown as select 1""")
+            for table, column in columns + [("pg_class", "xmin"), ("pg_stat_activity", "pid")]:
+                self.assertLess(self.value(f"select coalesce(max({column}::text::bigint), 0) from {table}"), 2**31, (table, column))
+        for number in range(24):
+            self.a.execute(f"update plain set n = {number} where id = 1")
+            self.assertLess(self.value("select xmin::text::bigint from plain where id = 1"), 2**31)
+
     def test_a_ctid_finds_its_row_until_that_changes(self):
         for table in TABLES:
             with self.subTest(table), self.a.transaction():

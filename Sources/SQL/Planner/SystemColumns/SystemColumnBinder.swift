@@ -124,10 +124,7 @@ struct SystemColumnBinder {
   /// The rows of a system catalog are computed, and so have no version. Their `xmin` is a hash of their values.
   private static let catalogVersion = Function(
     "catalog_xmin", [.any], .xid, [.acceptsNull, .variadic],
-    .scalar { call in
-      let range = UInt64(UInt32.max - TransactionTypes.frozenID)
-      return .integer(TransactionTypes.frozenID + 1 + UInt32(call.values.reduce(0) { hash($1, seed: $0) } % range))
-    })
+    .scalar { call in TransactionTypes.id(fromHash: call.values.reduce(0) { hash($1, seed: $0) }) })
 
   private static func hash(_ value: Datum, seed: UInt64) -> UInt64 {
     switch value {

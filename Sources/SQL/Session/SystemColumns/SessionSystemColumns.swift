@@ -2,6 +2,7 @@ import FSSQLFunctions
 import FSSQLPlanner
 import FSSQLStorage
 import FSSQLTypes
+import FSTables
 
 /// Computes the system columns with the session's `RowHandles` and `TransactionIDs`.
 enum SessionSystemColumns {
@@ -11,7 +12,7 @@ enum SessionSystemColumns {
     },
     xmin: function("xmin", [.int8], .xid) { call in
       switch RowVersion(call[0]).writer {
-      case .committed(let hash): return .integer(hash)
+      case .committed(let hash): return committedID(hash, at: call.session.node.directory.clusterVersion)
       case .own: return try ownID(call)
       case .unknown: throw SQLError.unsupported("reading xmin from a temporary table")
       }
@@ -35,6 +36,12 @@ enum SessionSystemColumns {
     _ name: String, _ parameters: [SQLType], _ result: SQLType, _ body: @escaping Function.Scalar
   ) -> Function {
     Function(name, parameters, result, .stable, .scalar(body), countsOwnWork: true)
+  }
+
+  /// From cluster version 4, the value fits a signed 32-bit integer, as in a PostgreSQL that has run under 2³¹ transactions. Before that,
+  /// it has to equal the value on nodes of release 1.2.
+  private static func committedID(_ hash: UInt32, at version: ClusterVersion) -> Datum {
+    version >= .fourth ? TransactionTypes.id(fromHash: UInt64(hash)) : .integer(hash)
   }
 
   private static func ownID(_ call: Call) throws -> Datum {

@@ -5,8 +5,9 @@ import FSSQLTypes
 ///
 /// A default's OID is packed from its table and its number among the table's defaults, so each can be found from the other:
 ///
-///     1 │ implicit: 1 bit │ the table's OID, less `firstImplicitOID` if implicit: 24 bits │ number: 6 bits
+///     the start of a range + 32 × the table's position in the range + the number
 ///
+/// Like all OIDs, the result is below 2³¹, because many clients read an OID into a signed integer.
 /// The defaults that do not fit are numbered through the whole catalog, which takes a pass over its tables.
 final class ColumnDefaults {
   struct Entry {
@@ -16,10 +17,11 @@ final class ColumnDefaults {
     let value: StoredExpression
   }
 
-  private static let packedFlag: OID = 1 << 31
-  private static let implicitFlag: OID = 1 << 30
-  private static let tableCount: OID = 1 << 24
-  private static let defaultsPerTable: OID = 1 << 6
+  /// The first OID of the stored tables and of the implicit ones, each with the OIDs of their defaults.
+  private static let ranges: [(firstTable: OID, defaults: Range<OID>)] = [
+    (0, 0x1000_0000..<0x2000_0000), (TableDescriptor.firstImplicitOID, 0x7800_0000..<0x8000_0000),
+  ]
+  private static let defaultsPerTable: OID = 32
   /// The OIDs of the defaults that do not fit.
   static let numberedOIDs: Range<OID> = 0x5000_0000..<0x5800_0000
 
@@ -30,10 +32,10 @@ final class ColumnDefaults {
   init(_ catalog: CatalogSnapshot) { self.catalog = catalog }
 
   private static func packed(_ table: OID, number: OID) -> OID? {
-    let isImplicit = table >= TableDescriptor.firstImplicitOID
-    let offset = isImplicit ? table - TableDescriptor.firstImplicitOID : table
-    guard offset < tableCount, number < defaultsPerTable else { return nil }
-    return packedFlag | (isImplicit ? implicitFlag : 0) | (offset * defaultsPerTable + number)
+    guard number < defaultsPerTable, let range = ranges.last(where: { $0.firstTable <= table }),
+      table - range.firstTable < OID(range.defaults.count) / defaultsPerTable
+    else { return nil }
+    return range.defaults.lowerBound + (table - range.firstTable) * defaultsPerTable + number
   }
 
   private func numberDefaults() -> [OID: OID] {
@@ -68,8 +70,6 @@ final class ColumnDefaults {
 
   /// Returns the OID of the table of a default, or nil unless the default's OID is packed.
   static func table(of oid: OID) -> OID? {
-    guard oid & Self.packedFlag != 0 else { return nil }
-    let offset = oid / Self.defaultsPerTable % Self.tableCount
-    return oid & Self.implicitFlag == 0 ? offset : TableDescriptor.firstImplicitOID + offset
+    ranges.first { $0.defaults.contains(oid) }.map { $0.firstTable + (oid - $0.defaults.lowerBound) / defaultsPerTable }
   }
 }

@@ -33,6 +33,11 @@ package enum TransactionTypes {
   /// The value of `datfrozenxid` and similar columns. No transaction has this ID or a lower one, and its age is always zero.
   package static var frozenID: UInt32 { 3 }
 
+  /// Returns an `xid` that is above `frozenID` and fits a signed 32-bit integer, for a version that is not a transaction's ID.
+  package static func id(fromHash hash: UInt64) -> Datum {
+    .integer(frozenID + 1 + UInt32(hash % UInt64(UInt32(Int32.max) - frozenID)))
+  }
+
   package static func xid8(_ number: UInt64) -> Datum { .bytes(withUnsafeBytes(of: number.bigEndian) { Array($0) }) }
 
   /// Returns a `tid` whose block is `number >> 16`, and whose offset is the lowest 16 bits.
