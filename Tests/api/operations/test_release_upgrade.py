@@ -1,4 +1,4 @@
-"""The whole upgrade of an installation of release 1.1.0, whose two programs are in the directory FS_PREVIOUS_RELEASE."""
+"""The whole upgrade of an installation of release 1.2.0, whose two programs are in the directory FS_PREVIOUS_RELEASE."""
 
 import concurrent.futures
 import contextlib
@@ -33,8 +33,8 @@ SCHEMA = """
     create publication everything for all tables"""
 CONTENTS = "select array(select id from orders order by id), orders from total"
 EXTENSION = {"shop.control": "default_version = 1", "shop--1.sql": "create view note_count as select count(*) from notes"}
-# The features that need cluster version 3: a transaction that uses one, and a condition that it makes true in the old tables.
-GATED = {
+# The features of cluster version 3: a transaction that uses one, and a condition that it makes true in the old tables.
+VERSION_3_FEATURES = {
     "create view first_order as select id from orders where (id, tenant) = (select 0, 'clerk'::text)": "(table first_order) = 0",
     "create function first_lsn() returns pg_lsn return pg_lsn('0/1')": "first_lsn() = '0/1'",
     "alter table sessions set (expiry_column = 'until')": "array(select id from sessions) = '{2}'",
@@ -70,8 +70,8 @@ GATED = {
     "select pg_logical_emit_message(true, 'shop', 'hello')":
         "exists (select from pg_logical_slot_peek_changes('text', null, null) where data like '%hello')",
 }
-# The same for the row API, which rejects them with `not-supported`. They leave the accounts as they are.
-GATED_CALLS = (
+# The same for the row API. They leave the accounts as they are.
+VERSION_3_CALLS = (
     ("POST", "/v1/batch", {"operations": [{"op": "increment", "table": "accounts", "key": A, "by": {"v": 0}}]}),
     ("DELETE", "/v1/tables/accounts/rows?end=0"),
     ("POST", "/v1/leases", {"ttl": "1h"}),
@@ -207,7 +207,7 @@ class WholeUpgradeFromPreviousRelease(Case):
         extensions = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for name, text in EXTENSION.items():
             (extensions / name).write_text(text)
-        settings = {2: OLD, 3: {"FILESTORED_EXTENSION_DIRECTORY": str(extensions)}}
+        settings = {3: OLD, 4: {"FILESTORED_EXTENSION_DIRECTORY": str(extensions)}}
         old_backup, chain = (f"{east.cluster.directory}/{name}" for name in ("old-backup", "chain"))
 
         with Transfers(accounts) as transfers, Orders(east.cluster).running() as orders:
@@ -234,25 +234,25 @@ class WholeUpgradeFromPreviousRelease(Case):
                 counts_at_backup = (orders.count, len(transfers.receipts))
                 for place in (old_backup, chain):
                     self.command(east, "backup", "create", place, "--incremental")
-            restart_all(newest_version=3)
-            self.assert_features_are_rejected(east)
+            restart_all(newest_version=4)
+            self.assertEqual(self.status(east)["cluster_version"], 3)
             with self.previous_release():
-                restart_all(newest_version=2)
-            restart_all(newest_version=3)
+                restart_all(newest_version=3)
+            restart_all(newest_version=4)
             for site in (west, east):
-                self.assertIn("cluster version 3", self.command(site, "upgrade", "finalize", "--yes"))
+                self.assertIn("cluster version 4", self.command(site, "upgrade", "finalize", "--yes"))
                 work()
 
         mirror.catch_up(2)
         self.assertEqual({key: row["v"] for key, row in mirror.tables["accounts"].items()}, transfers.rows)
         self.assertEqual(sorted(mirror.tables["orders"]), list(range(orders.count)))
         self.assertEqual(self.contents(east), (orders.count, transfers.rows))
-        self.assertEqual(unread.peek(3)[:len(old_messages)], old_messages, "the messages of release 1.1 keep their LSNs")
+        self.assertEqual(unread.peek(3)[:len(old_messages)], old_messages, "the messages of release 1.2 keep their LSNs")
         for slot in (consumer, unread):
             slot.catch_up(2)
             self.assertEqual(slot.inserted, {"accounts": list(transfers.rows), "orders": list(range(orders.count))})
 
-        self.use_new_features(east, orders.count)
+        self.use_features(east, orders.count)
         west.cluster.wait(lambda: self.contents(west) == (orders.count, transfers.rows), "the standby has all rows", 120)
         self.command(west, "dc", "verify")
         east.cluster.wait_equal(1)
@@ -284,22 +284,14 @@ class WholeUpgradeFromPreviousRelease(Case):
         self.command(site, "restore", backups)
         return self.contents(site)
 
-    def assert_features_are_rejected(self, site):
-        for feature in GATED:
-            with self.subTest(feature):
-                self.assertRaisesRegex(errors.ObjectNotInPrerequisiteState, "cluster version 3", self.execute, site, 1, feature)
-        for call in GATED_CALLS:
-            with self.subTest(call):
-                self.assertRegex(self.rejection(site, *call), "^not-supported: .*cluster version 3")
-
-    def use_new_features(self, site, count):
-        """Uses orders 0 and 1, which release 1.1.0 has written."""
-        for feature, condition in GATED.items():
+    def use_features(self, site, count):
+        """Uses orders 0 and 1, which release 1.2.0 has written."""
+        for feature, condition in VERSION_3_FEATURES.items():
             with self.subTest(feature):
                 self.execute(site, 1, feature)
                 # Only the expiry of rows takes effect later.
                 site.cluster.wait(lambda: self.execute(site, 2, f"select {condition}") == [(True,)], condition, 120)
-        for call in GATED_CALLS:
+        for call in VERSION_3_CALLS:
             retrying(site.client.call, *call)
         for feature in FEATURES:
             self.execute(site, 1, feature)

@@ -193,8 +193,8 @@ class AdoptionFromPreviousRelease(test_upgrade.Case):
                 self.assertRaisesRegex(errors.DependentObjectsStillExist, f"view of_{name} ", session.execute, f"drop table {name}")
 
     def test_tables_are_adopted_in_place_and_views_follow_them(self):
+        east, west = self.site_at_version_2(), self.site_at_version_2()
         with self.previous_release():
-            east, west = self.site(), self.site()
             self.execute(east, 1, "create role clerk login")
             for name, options in self.TABLES.items():
                 east.create(name, **options).write(ROWS)
@@ -205,21 +205,16 @@ class AdoptionFromPreviousRelease(test_upgrade.Case):
             self.command(east, "backup", "create", backups)
             self.command(west, "dc", "link", "--primary", f"127.0.0.1:{east.cluster.ports[0]}", "--token", self.command(east, "dc", "token").strip())
         before = self.identities(east)
+        self.assertEqual(self.implicit(east), {"plain", "hashed", "colocated"})
+
+        # The standby keeps the old definitions. It is promoted under this release, and adopts the tables by itself.
+        self.finalize_under_previous_release(west)
+        self.command(west, "dc", "pause")
+        self.finalize_under_previous_release(east)
         for site in (west, east):
             self.restart(site, test_upgrade.OLD)
-        self.command(east, "restore", backups, "--table", "hashed", "--as", "early")
-        self.assertEqual(self.implicit(east), {"plain", "hashed", "colocated", "early"})
-
-        # The standby is promoted with the old definitions, and adopts the tables by itself.
-        self.command(west, "upgrade", "finalize", "--yes")
-        self.command(west, "dc", "pause")
-        with contextlib.closing(Feed(east.client, "table=plain")) as feed:
-            feed.through(0)
-            self.command(east, "upgrade", "finalize", "--yes")
-            self.check(east)
-            self.execute(east, 3, "create index on plain (v); comment on table hashed is 'adopted'")
-            events, _ = feed.through(etag(east.client.on("plain").put(7, 7)))
-        self.assertEqual([(event["op"], event["key"]) for event in events], [("c", 7)])
+        self.check(east)
+        self.execute(east, 3, "create index on plain (v); comment on table hashed is 'adopted'")
         self.assertEqual(self.identities(east), before)
         east.cluster.kill_all()
         self.command(west, "dc", "promote", "--yes")

@@ -1,7 +1,7 @@
-"""Tests rolling upgrades. With NEW in its environment, a program plays the next release: it supports cluster version 4,
+"""Tests rolling upgrades. With NEW in its environment, a program plays the next release: it supports cluster version 5,
 which adds the command behind `PUT /v1/upgrade/test-note`.
 
-If FS_PREVIOUS_RELEASE names a directory with the `filestored` and `fscluster` of release 1.1.0, the upgrade from that release is
+If FS_PREVIOUS_RELEASE names a directory with the `filestored` and `fscluster` of release 1.2.0, the upgrade from that release is
 tested too. Tests/upgrade/run provides them.
 """
 
@@ -11,6 +11,7 @@ import json
 import os
 import pathlib
 import random
+import struct
 import subprocess
 import threading
 import time
@@ -24,8 +25,8 @@ from client import A, B, C, CUTS, NODES, Database, Problem, retrying
 from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
 
 OLD, NEW = {}, {"FS_TEST_NEXT_RELEASE": "on", "FILESTORED_FAULTS": "on"}
-TOO_OLD = "the cluster was finalized at version 4, but this binary supports versions 2 to 3"
-FINALIZE_FIRST = "First run release 1.1 on all nodes of that cluster, and finalize it"
+TOO_OLD = "the cluster was finalized at version 5, but this binary supports versions 3 to 4"
+FINALIZE_FIRST = "First run release 1.2 on all nodes of that cluster, and finalize it"
 # The rows that are moved between, and the first key of the receipts.
 ACCOUNTS, RECEIPTS = {A: 100, B: 100, C: 100}, 1000
 
@@ -150,6 +151,18 @@ class Case(unittest.TestCase):
         with unittest.mock.patch.multiple("cluster", **programs), unittest.mock.patch.dict(globals(), programs):
             yield
 
+    def site_at_version_2(self):
+        """Returns a cluster of the previous release that has not been finalized since release 1.1."""
+        with self.previous_release(), unittest.mock.patch("client.Cluster", ClusterAtVersion2):
+            site = self.site()
+        site.wait(lambda: self.status(site)["cluster_version"] == 2, "the version is recorded")
+        return site
+
+    def finalize_under_previous_release(self, site):
+        with self.previous_release():
+            self.assertIn("cluster version 3", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
+        site.wait(lambda: site.metrics("cluster_version") == [9], "all nodes know the version")
+
     def execute(self, site, node, statement):
         """Returns the rows, if any. Repeats the statement while leaders move after a restart."""
         end = time.monotonic() + 60
@@ -162,7 +175,7 @@ class Case(unittest.TestCase):
                 self.assertLess(time.monotonic(), end, statement)
 
     def finalize(self, site):
-        self.assertIn("cluster version 4", self.fscluster(0, "upgrade", "finalize", "--yes", site=site))
+        self.assertIn("cluster version 5", self.fscluster(0, "upgrade", "finalize", "--yes", site=site))
 
     def link(self, code, primary, standby):
         token = self.fscluster(0, "dc", "token", site=primary).strip()
@@ -181,6 +194,16 @@ class Case(unittest.TestCase):
         self.assertIn(reason, self.fscluster(2, "upgrade", "finalize", "--yes", site=site))
         self.assertIn(reason, self.fscluster(3, "upgrade", "status", site=site))
 
+    def assert_declines(self, site, node, reason):
+        """Stops a node, and checks that it then fails to start and leaves its data directory unchanged."""
+        site.cluster.stop(node)
+        home = pathlib.Path(site.cluster.path, f"n{node}")
+        before = digests(home / "data")
+        done = subprocess.run([FILESTORED, "--config", "config.yaml"], cwd=home, capture_output=True, text=True, timeout=60)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn(reason, done.stderr)
+        self.assertEqual(digests(home / "data"), before)
+
     def assert_old_binary_declines(self, site, node):
         site.cluster.stop(node)
         home = pathlib.Path(site.cluster.path, f"n{node}")
@@ -192,7 +215,7 @@ class Case(unittest.TestCase):
                 env=os.environ | {"FS_TEST_NEXT_RELEASE": "on"})
             self.assertEqual(done.returncode, 1)
             self.assertIn(TOO_OLD, done.stderr)
-        self.assertIn("requires cluster version 4, but", self.fscluster(2, "inspect", "--data", home / "data", release=OLD))
+        self.assertIn("requires cluster version 5, but", self.fscluster(2, "inspect", "--data", home / "data", release=OLD))
         self.assertEqual(digests(home / "data"), before)
         self.restart(site, NEW, node)
 
@@ -204,23 +227,23 @@ class Upgrade(Case):
         with Transfers(table) as load:
             self.assertEqual(self.status(site)["state"], "finalized")
             self.restart(site, NEW, 1, 2, load=load)
-            self.assert_blocked(site, "n3 supports versions 2 to 3")
+            self.assert_blocked(site, "n3 supports versions 3 to 4")
             self.assertIn("not-found", self.rejection(site, *note, node=3))
             site.cluster.stop(3)
             self.assertIn("n3 is not responding", self.rejection(site, "POST", "/v1/upgrade/finalize"))
             self.restart(site, NEW, 3, load=load)
             self.assertEqual(json.loads(self.fscluster(0, "upgrade", "status", "--json", site=site))["state"], "ready")
-            self.assertIn("requires cluster version 4, but the cluster is at version 3", self.rejection(site, *note))
+            self.assertIn("requires cluster version 5, but the cluster is at version 4", self.rejection(site, *note))
             self.fscluster(2, "upgrade", "finalize", site=site)
 
             self.restart(site, OLD, load=load)
-            self.assertEqual([node["newest_supported_version"] for node in self.status(site)["nodes"]], [3, 3, 3])
+            self.assertEqual([node["newest_supported_version"] for node in self.status(site)["nodes"]], [4, 4, 4])
             self.restart(site, NEW, load=load)
             self.finalize(site)
             for node in NODES:
                 retrying(site.client.via(node).call, *note)
             self.assertEqual(site.client.call("GET", "/v1/tables/fs_settings/rows/test_note").json["value"], note[2])
-            self.assertEqual(site.metrics("cluster_version", "oldest_supported_version", "newest_supported_version"), [12, 6, 12])
+            self.assertEqual(site.metrics("cluster_version", "oldest_supported_version", "newest_supported_version"), [15, 9, 15])
             self.assert_old_binary_declines(site, 2)
             load.advance()
         self.assertEqual(dict(retrying(table.scan)), load.rows)
@@ -229,28 +252,28 @@ class Upgrade(Case):
     def test_a_new_cluster_starts_at_the_newest_version_and_rejects_old_nodes(self):
         site = self.site(NEW)
         cluster = site.cluster
-        cluster.wait(lambda: site.client.call("GET", "/v1/cluster").json["cluster_version"] == 4, "the version is recorded")
+        cluster.wait(lambda: site.client.call("GET", "/v1/cluster").json["cluster_version"] == 5, "the version is recorded")
         token = self.fscluster(0, "token", "--join", site=site).splitlines()[0]
         address = f"127.0.0.1:{free_ports(1)[0]}"
         via = "--via", f"127.0.0.1:{cluster.ports[0]}", "--token", token, "--data", f"{cluster.directory}/far"
-        self.assertIn("the node's binary supports versions 2 to 3", self.fscluster(2, "join", *via, "--address", address, release=OLD))
-        self.assertIn("this release supports versions 2 to 3", self.fscluster(2, "join", "--address", address, site=site, release=OLD))
+        self.assertIn("the node's binary supports versions 3 to 4", self.fscluster(2, "join", *via, "--address", address, release=OLD))
+        self.assertIn("this release supports versions 3 to 4", self.fscluster(2, "join", "--address", address, site=site, release=OLD))
         self.assertEqual(len(self.status(site)["nodes"]), 3)
 
         with unittest.mock.patch.dict(os.environ, NEW):
             node = cluster.prepare()
         cluster.start(node)
         cluster.wait(lambda: TOO_OLD in cluster.log_end(node, 100), "the old node learns why it cannot join")
-        cluster.wait(lambda: "the binary of the peer supports versions 2 to 3" in cluster.log_end(1, 100), "n1 rejects it")
+        cluster.wait(lambda: "the binary of the peer supports versions 3 to 4" in cluster.log_end(1, 100), "n1 rejects it")
         self.assertEqual(self.status(site)["nodes"][3]["state"], "down")
 
     def test_a_backup_is_restored_only_at_its_version_or_later(self):
         source, target = self.site(NEW), self.site()
         source.create("accounts").write(ACCOUNTS)
         backups = f"{source.cluster.directory}/backups"
-        self.assertIn("this release supports versions 2 to 3", self.fscluster(2, "backup", "create", backups, site=source, release=OLD))
+        self.assertIn("this release supports versions 3 to 4", self.fscluster(2, "backup", "create", backups, site=source, release=OLD))
         self.fscluster(0, "backup", "create", backups, site=source)
-        self.assertIn("the backup was taken at cluster version 4", self.fscluster(2, "restore", backups, site=target))
+        self.assertIn("the backup was taken at cluster version 5", self.fscluster(2, "restore", backups, site=target))
         self.assertEqual(target.stored_tables(), set())
         self.restart(target, NEW)
         self.finalize(target)
@@ -269,7 +292,6 @@ class UpgradeFromPreviousRelease(Case):
         create view shelf as select name, mood, count(book.id) as books from author left join book on author = author.id group by 1, 2;
         create view tables as select relname, relkind from pg_class where relname in ('author', 'book');
         create role reader login; grant select on shelf to reader"""
-    GATED = "create view gated as select (id, id) = (select 1, 2) from author"
 
     def work(self, site, step):
         """Changes rows and the schema through each node, and reads the result through the next one."""
@@ -294,44 +316,18 @@ class UpgradeFromPreviousRelease(Case):
         self.execute(site, 1, self.SCHEMA)
         self.restart(site, OLD, 1, 2)
         self.work(site, "mixed")
-        self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, self.execute, site, 1, self.GATED)
+        self.assertEqual(self.status(site)["cluster_version"], 3)
+        self.assertIn("n3 supports versions 2 to 3", self.rejection(site, "POST", "/v1/upgrade/finalize"))
         with self.previous_release():
             self.restart(site, OLD, 1, 2)
         self.work(site, "rolled_back")
         self.restart(site, OLD)
-        self.assertIn("cluster version 3", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
-        self.execute(site, 3, self.GATED)
+        self.assertIn("cluster version 4", self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD))
         self.work(site, "finalized")
         self.assertEqual(self.execute(site, 2, "select count(*) from shelf"), [(9,)])
         site.cluster.wait_equal(1)
-
-    def test_computed_writes_and_a_commit_with_a_call_wait_for_the_finalization(self):
         with self.previous_release():
-            site = self.site()
-        self.restart(site, OLD)
-        table = site.create("computed")
-        begun = table.using({"fs-transaction": "begin"}).put(1, 1).headers["fs-transaction"]
-        insert = ("POST", "/v1/tables/computed/rows", {"v": 1})
-        calls = [
-            lambda: table.call(*insert), lambda: table.batch(table.operation("increment", 2, by={"v": 1}, create=True)),
-            lambda: table.via(2).join(begun).call(*insert), lambda: table.via(2).join(f"{begun}; commit").put(1, 2),
-            lambda: table.using({"idempotency-key": "k"}).call("POST", "/v1/sql", {"statement": "select 1"})]
-        for call in calls:
-            with self.assertRaisesRegex(Problem, "requires cluster version 3"):
-                call()
-        self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
-        for call in calls:
-            retrying(call)
-        self.assertEqual(sorted(value for _, value in table.scan()), [1, 1, 1, 2])
-
-    def test_leases_wait_for_the_finalization(self):
-        with self.previous_release():
-            site = self.site()
-        self.restart(site, OLD)
-        grant = ("POST", "/v1/leases", {"ttl": "1h"})
-        self.assertIn("not-supported: Leases require cluster version 3", self.rejection(site, *grant))
-        self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=OLD)
-        self.assertEqual(retrying(site.client.call, *grant).json["state"], "active")
+            self.assert_declines(site, 2, "the cluster was finalized at version 4, but this binary supports versions 2 to 3")
 
     def test_an_advisory_lock_from_before_the_finalization_excludes_later_ones(self):
         with self.previous_release():
@@ -406,72 +402,47 @@ class UpgradeFromPreviousRelease(Case):
             if old.pgconn.prepare(b"", f"select null::{name}".encode()).status != psycopg.pq.ExecStatus.COMMAND_OK:
                 with self.subTest(name), new.transaction(force_rollback=True):
                     self.assertRaises(psycopg.Error, new.execute, f"create table probe (a {name})")
-        new.execute("create type pair as (a smallint, b text); create table t of pair")
-        for statement in ("create policy n on t using ((a, a) > (select 1, 2))", "create view n as select t::pair from t",
-                          "create function n() returns pg_lsn return pg_lsn('0/1')", "create extension ltree", "create extension intarray",
-                          "create extension vector", "create table n () inherits (t)", "create table n (like t); alter table n inherit t"):
-            self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
-        merge = "merge into t using (select 1 as k) s on a = k when"
-        values = ["uuidv7()", "to_bin(1)", "random(1, 2)", "1::bytea", "system_user", "now() at local", "array_sort('{1}'::int[])",
-                  "json_value('1', '$')", "json_object('a': 1)", "'1' is json"]
-        queries = [f"select {value} as v" for value in values + ["0x1F", "'1_0'::int", "any_value(1)", "(select * from (select 1))"]]
-        queries += ["select json_agg_strict(1)", "select * from json_table('1', '$' columns (a int))"]
-        writes = ["delete from t returning old.a", f"{merge} not matched by source then delete", f"{merge} matched then delete returning a",
-                  f"with m as ({merge} matched then delete) select 1"]
-        for statement in queries + writes:
-            new.execute(statement)
-            new.execute(statement, prepare=True)
-        stored = [f"create view n as {query}" for query in queries] + [f"create table n (a text default ({value})::text)" for value in values]
-        for body in queries + writes:
-            stored += [f"create function n() returns void language sql {form}" for form in (f"as $${body}$$", f"begin atomic {body}; end")]
-        for block in "begin perform uuidv7(); end", "begin perform 1_0; end", "declare v t.a%type[]; begin end", "begin perform '1' @? '$.date()'; end":
-            stored.append(f"create function n() returns void language plpgsql as $${block}$$")
-        new.execute("create table paths (p jsonpath, ps jsonpath[]); insert into paths values ('$[0x1]'); select '$.number()'::jsonpath")
-        stored += ["insert into paths values ('$.number()')", "update paths set ps = '{$.date()}'", "create view n as select '1_0'::jsonpath",
-                   "alter table paths alter p set default '$.string()'"]
-        for statement in stored + ["select 'infinity'::interval", "create role n; grant n to admin with set false"]:
-            with self.subTest(statement):
-                self.assertRaises(psycopg.errors.ObjectNotInPrerequisiteState, new.execute, statement)
 
 
-class ClusterAtVersion1(Cluster):
-    """Without the files in which `fscluster init` records the version, release 1.1 keeps to the formats of release 1.0."""
+def crc32c(data):
+    remainder = 0xFFFFFFFF
+    for byte in data:
+        remainder ^= byte
+        for _ in range(8):
+            remainder = remainder >> 1 ^ 0x82F63B78 * (remainder & 1)
+    return remainder ^ 0xFFFFFFFF
+
+
+class ClusterAtVersion2(Cluster):
+    """Replaces the version that `fscluster init` has recorded (`PeerMemory`), so that release 1.2 keeps to the formats of release 1.1."""
 
     def __init__(self, name):
         super().__init__(name)
+        slot = b"FSpeers2" + struct.pack("<QIIHH", 1, 0, 0, 2, 2)
         for node in NODES:
-            os.remove(f"{self.path}/n{node}/data/peers")
+            with open(f"{self.path}/n{node}/data/peers", "r+b") as file:
+                file.seek(16 << 10)
+                file.write(slot + struct.pack("<I", crc32c(slot)))
 
 
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
 class UnfinalizedClusterFromPreviousRelease(Case):
     def setUp(self):
-        with self.previous_release(), unittest.mock.patch("client.Cluster", ClusterAtVersion1):
-            self.old = self.site()
-        self.assertEqual(self.status(self.old)["cluster_version"], 1)
+        self.old = self.site_at_version_2()
         self.execute(self.old, 1, """create table page (id serial primary key, body text); insert into page (body) values ('a.org');
-                                     create index on page using gin (to_tsvector('simple', body))""")
+                                     create index on page using gin (to_tsvector('simple', body)); create view pages as table page""")
 
     def assert_usable(self, site):
-        """The index keeps the parser of release 1.0, which finds the word "org", so queries must not use it."""
         self.execute(site, 1, "insert into page (body) values ('b.org')")
         for words, rows in (("a.org", [("a.org",)]), ("b.org", [("b.org",)]), ("org", [])):
-            query = f"select body from page where to_tsvector('simple', body) @@ plainto_tsquery('simple', '{words}')"
+            query = f"select body from pages where to_tsvector('simple', body) @@ plainto_tsquery('simple', '{words}')"
             self.assertEqual(self.execute(site, 2, query), rows)
 
     def test_a_node_starts_only_after_the_finalization(self):
-        self.old.cluster.stop(1)
-        home = pathlib.Path(self.old.cluster.path, "n1")
-        before = digests(home / "data")
-        done = subprocess.run([FILESTORED, "--config", "config.yaml"], cwd=home, capture_output=True, text=True, timeout=60)
-        self.assertEqual(done.returncode, 1)
-        self.assertIn(FINALIZE_FIRST, done.stderr)
-        self.assertEqual(digests(home / "data"), before)
-
+        self.assert_declines(self.old, 1, f"the cluster is at version 2, but this binary supports versions 3 to 4. {FINALIZE_FIRST}")
         with self.previous_release():
             self.restart(self.old, OLD, 1)
-            self.assertIn("cluster version 2", self.fscluster(0, "upgrade", "finalize", "--yes", site=self.old, release=OLD))
-        self.old.wait(lambda: self.old.metrics("cluster_version") == [6], "all nodes know the version")
+        self.finalize_under_previous_release(self.old)
         self.restart(self.old, OLD)
         self.assert_usable(self.old)
         self.old.cluster.wait_equal(1)
@@ -513,13 +484,13 @@ class UpgradeWithStandby(Case):
         self.link(0, east, west)
         with Transfers(table) as load:
             self.restart(east, NEW, load=load)
-            self.assert_blocked(east, "The standby is at cluster version 3")
+            self.assert_blocked(east, "The standby is at cluster version 4")
             for release in (NEW, OLD):
                 self.restart(west, release, load=load)
                 self.restart(east, release, 1, load=load)
             self.restart(east, NEW, 1, load=load)
             self.restart(west, NEW, load=load)
-            self.assert_blocked(east, "The standby is at cluster version 3")
+            self.assert_blocked(east, "The standby is at cluster version 4")
             self.finalize(west)
 
             self.assertIn("could not follow the standby", self.fscluster(2, "dc", "switchover", "--yes", site=west))
@@ -544,16 +515,16 @@ class UpgradeWithStandby(Case):
     def test_a_standby_at_an_older_version_gets_no_changes(self):
         east, west = self.site(NEW), self.site()
         east.create("accounts").write(ACCOUNTS)
-        self.assertIn("the primary is at cluster version 4", self.link(2, east, west))
+        self.assertIn("the primary is at cluster version 5", self.link(2, east, west))
 
         linking = east.client.using({"authorization": "Bearer " + self.fscluster(0, "dc", "token", site=east).strip()})
         primary, standby = (site.client.call("GET", "/v1/replication/identity").json for site in (east, west))
-        with self.assertRaisesRegex(Problem, "the standby is at version 3"):
+        with self.assertRaisesRegex(Problem, "the standby is at version 4"):
             linking.call("POST", "/v1/replication/standby", standby)
         # A false version passes the check at linking, but not the one for each pull.
-        linking.call("POST", "/v1/replication/standby", standby | {"cluster_version": "4"})
+        linking.call("POST", "/v1/replication/standby", standby | {"cluster_version": "5"})
         west.client.call("POST", "/v1/replication/primary", primary)
-        self.wait_for_problem(west, "the standby is at version 3")
+        self.wait_for_problem(west, "the standby is at version 4")
         self.restart(west, NEW)
         self.finalize(west)
         self.wait_for_copy(west, ACCOUNTS)

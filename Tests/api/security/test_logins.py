@@ -75,7 +75,7 @@ def over_grpc(node, user, password):
     options = [("grpc.enable_http_proxy", 0), ("grpc.use_local_subchannel_pool", 1)]
     with grpc.secure_channel(f"{cluster.host}:{cluster.ports[node - 1]}", credentials, options) as channel:
         try:
-            channel.unary_unary("/filestore.v1.Tables/ListTables")(b"", metadata=[("authorization", basic(user, password))], timeout=60)
+            channel.unary_unary("/filestore.v1.Tables/List")(b"", metadata=[("authorization", basic(user, password))], timeout=60)
         except grpc.RpcError as error:
             return error.details()
     return None

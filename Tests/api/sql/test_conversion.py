@@ -1,12 +1,9 @@
-"""Tests the schema changes that copy typed storage to the key-value format. At cluster version 2, all of them do."""
+"""Tests the schema changes that copy typed storage to the key-value format."""
 
 import concurrent.futures
 import itertools
-import json
-import os
 import threading
 import unittest
-import unittest.mock
 
 import psycopg
 
@@ -67,9 +64,7 @@ class Writers:
             future.result()
 
 
-class Copying:
-    """The tests for both cluster versions. Each subclass has a cluster of its own."""
-
+class Rewrite(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         global database, cluster
@@ -118,7 +113,7 @@ class Copying:
     def test_a_row_that_sql_cannot_store_is_named(self):
         table = database.create("nul")
         table.row("PUT", 7, {"v": 1, "padding": "a\0b"})
-        with self.assertRaisesRegex(psycopg.errors.CharacterNotInRepertoire, self.NAMED_ROW):
+        with self.assertRaisesRegex(psycopg.errors.CharacterNotInRepertoire, r"\(7, 1, a"):
             self.sql.execute("alter table nul add note text")
         table.put(7, 2)
         self.assertIn("nul", database.stored_tables())
@@ -149,10 +144,6 @@ class Copying:
         cluster.wait_ready()
         self.assertEqual(dict(retrying(table.scan)), {A: 2, B: 1})
 
-
-class Rewrite(Copying, unittest.TestCase):
-    NAMED_ROW = r"\(7, 1, a"
-
     def test_alter_table_loses_no_write_and_fails_no_request(self):
         for name, options in (("hashed", {"partition": "hash", "shards": 3}), ("colocated", {"colocation": "group"})):
             table = database.create(name, **options)
@@ -173,90 +164,3 @@ class Rewrite(Copying, unittest.TestCase):
             self.sql.execute("commit")
             self.assertEqual(drop.result().status, 204)
         self.assertEqual(self.code(table.get, 1), "table-not-found")
-
-
-@unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "only the previous release creates a cluster at version 2")
-class ConversionFromPreviousRelease(Copying, unittest.TestCase):
-    NAMED_ROW = r"Key \(k\)=\(7\)"
-
-    @classmethod
-    def setUpClass(cls):
-        programs = {name.upper(): f"{os.environ['FS_PREVIOUS_RELEASE']}/{name}" for name in ("filestored", "fscluster")}
-        with unittest.mock.patch.multiple("cluster", **programs):
-            super().setUpClass()
-        for node in NODES:
-            cluster.kill(node)
-        cluster.start()
-        cluster.wait_ready()
-
-    def test_a_put_on_a_converted_table_needs_no_transaction(self):
-        table = database.create("commented")
-        self.sql.execute("comment on table commented is 'converted'")
-
-        def needs_no_transaction(node):
-            before = database.metrics("transactions_committed_total")
-            table.via(node).put(1, node)
-            return database.metrics("transactions_committed_total") == before
-
-        # Only the node that leads the database has this path, and it declines while its caches are cold.
-        database.wait(lambda: any(needs_no_transaction(node) for node in NODES), "a put is one command")
-
-    def test_alter_table_loses_no_write_and_fails_no_request(self):
-        notices = []
-        self.sql.add_notice_handler(lambda notice: notices.append(notice.message_primary))
-        for name, options in (("hashed", {"partition": "hash", "shards": 3}), ("colocated", {"colocation": "group"})):
-            table = database.create(name, **options)
-            with Writers(table) as writers:
-                self.sql.execute(f"begin; alter table {name} drop column v; rollback")
-                self.assertIn(name, database.stored_tables())
-                writers.wait_for_progress()
-                self.sql.execute(f"create index on {name} (v); create table {name}_child (k bigint references {name})")
-            self.assert_converted(table, writers.acknowledged)
-        self.assertIn('table "hashed" is now partitioned by range', notices)
-        self.assertIn('table "colocated" was converted to the key-value format', notices)
-
-    def test_a_waiting_drop_removes_the_converted_table(self):
-        table = database.create("dropped")
-        self.sql.execute("begin; create index on dropped (v)")
-        with concurrent.futures.ThreadPoolExecutor(1) as threads:
-            drop = threads.submit(table.call, "DELETE", "/v1/tables/dropped?confirm=dropped")
-            database.wait(lambda: "dropped" not in database.stored_tables(), "the drop has begun")
-            self.sql.execute("commit")
-            self.assertEqual(drop.result().status, 204)
-        self.assertEqual(self.code(table.get, 1), "table-not-found")
-
-    def test_feeds_show_a_drop_and_a_creation_at_one_timestamp(self):
-        def feed(query):
-            return [json.loads(line) for line in table.call("GET", f"/v1/changes?follow=false&{query}").body.splitlines()]
-
-        def events(query):
-            # `time` is an estimate, which may differ between two feeds.
-            return [{**line, "time": None} for line in feed(f"{query}after={after}") if line.get("table") == "followed"]
-
-        table = database.create("followed")
-        after = feed("")[-1]["resolved"]
-        table.put(1, 1)
-        patch(table)
-        lines = events("")
-        self.assertEqual([line.get("op") or line["schema"] for line in lines[:2]], ["c", "drop"])
-        self.assertCountEqual([line.get("op") or line["schema"] for line in lines[2:]], ["create", "c"])
-        self.assertEqual(len({line["timestamp"] for line in lines[1:]}), 1)
-        self.assertEqual(events("table=followed&"), lines[:2])
-
-    def test_grants_and_policies_cover_the_changes_before_a_conversion(self):
-        table = database.create("grown")
-        self.sql.execute("create role eve login in role fs_changes; grant select on grown to eve")
-        eve = table.using({"authorization": f"Bearer {cluster.make_token('eve')}"})
-
-        def feed(query=""):
-            lines = map(json.loads, eve.call("GET", f"/v1/changes?follow=false&subscription=growth{query}").body.splitlines())
-            return [line.get("op") or line["schema"] for line in lines if "table" in line]
-
-        eve.call("POST", "/v1/subscriptions", {"name": "growth", "table": "grown"})
-        table.put(1, 1)
-        patch(table)
-        self.assertEqual(feed(), ["c", "drop"])
-        self.sql.execute("grant pg_read_all_data to eve; alter table grown enable row level security")
-        self.assertEqual(self.code(feed), "forbidden")
-        self.sql.execute("alter table grown disable row level security")
-        self.assertEqual(feed("&snapshot=true"), ["r"])

@@ -26,8 +26,8 @@ class Comparison:
     def connect(self, node):
         return Connection(postgres.connection_string(self.site.cluster, node))
 
-    def check(self, readers=definitions.READERS):
-        self.test.assertEqual(definitions.differences(definitions.read(self.connect(2), self.cases, readers), self.expected), [])
+    def check(self):
+        self.test.assertEqual(definitions.differences(definitions.read(self.connect(2), self.cases), self.expected), [])
 
 
 @marks.full
@@ -39,10 +39,18 @@ class StoredDefinitions(unittest.TestCase):
 @marks.full
 @unittest.skipUnless(os.environ.get("FS_PREVIOUS_RELEASE"), "FS_PREVIOUS_RELEASE is not set")
 class DefinitionsInAnUpgradeFromPreviousRelease(test_upgrade.Case):
-    def test_old_definitions_no_longer_follow_the_reader(self):
+    def test_the_definitions_of_cluster_version_2_do_not_follow_the_reader(self):
+        site = self.site_at_version_2()
+        with self.previous_release():
+            comparison = Comparison(self, site, definitions.cases(only_upgradable=True), definitions.DEFAULT_SETTINGS)
+        self.finalize_under_previous_release(site)
+        self.restart(site, test_upgrade.OLD)
+        comparison.check()
+
+    def test_the_definitions_of_the_previous_release_keep_their_meaning(self):
         with self.previous_release():
             site = self.site()
-            comparison = Comparison(self, site, definitions.cases(only_upgradable=True), definitions.DEFAULT_SETTINGS)
+            comparison = Comparison(self, site, definitions.cases(), definitions.OTHER_SETTINGS)
         self.restart(site, test_upgrade.OLD)
         comparison.check()
         self.fscluster(0, "upgrade", "finalize", "--yes", site=site, release=test_upgrade.OLD)
@@ -56,5 +64,4 @@ class DefinitionsInAnUpgradeFromPreviousRelease(test_upgrade.Case):
         comparison.check()
         with self.previous_release():
             self.restart(site, test_upgrade.OLD)
-            # The previous release looks up the names in some constants with the reader's search path.
-            comparison.check(readers=definitions.READERS[:1])
+            comparison.check()

@@ -183,10 +183,10 @@ def define(connection, selected, settings):
     return errors
 
 
-def read(connection, selected, readers=READERS):
+def read(connection, selected):
     """Returns the outcomes by case, reader and statement. No statement leaves a change."""
     outcomes = {}
-    for settings in readers:
+    for settings in READERS:
         connection.require(settings)
         for case in selected:
             for statement in case.reads:
