@@ -1753,7 +1753,7 @@ paths:
                              readers: *diagnosticList, object_names: *diagnosticList, backlogs: *diagnosticList, usage: *diagnosticList,
                              most_sessions: {type: object}, failing_subscriptions: *diagnosticList, contained_traps: *diagnosticList,
                              most_sql_memory: {type: object}, stalls: *diagnosticList, failing_expiry: *diagnosticList, stuck_leases: *diagnosticList,
-                             lost_consumers: *diagnosticList,
+                             lost_consumers: *diagnosticList, failing_logins: *diagnosticList,
                              keys: {type: object, properties: {rows: *diagnosticLines, lock_waits: *diagnosticLines}},
                              settings: *text, log: *diagnosticLines}
 
