@@ -8,7 +8,7 @@ from swift_sources import code, read_sources
 NODE_FILES = {"Node/Node.swift", "Node/Node+Driver.swift"}
 # From the lowest layer to the highest.
 LAYERS = [
-    ["Core", "DiskPool", "Tracing", "Wire"],
+    ["Core", "DiskPool", "Shares", "Tracing", "Wire"],
     ["Peers", "Routing", "Rendering"],
     ["Replication", "Reads", "MVCC", "LockDrain"],
     ["Transactions", "LockReclaim", "TableFences", "CachedTables"],

@@ -82,7 +82,7 @@ package struct FeedOptions: Equatable, Sendable {
   package var follows = true
   /// See `FeedCursor.isForLink`.
   package var isForLink = false
-  /// Owns the pinned snapshot.
+  /// Owns the pinned snapshot, and a new temporary subscription.
   package var user = ""
   /// The keys of the feed's watchers, which a session converts to `FeedPage.ranges`. The feed still has all changes of its table.
   package var selections: [KeySelection] = []
@@ -122,6 +122,8 @@ package struct FeedCursor: Equatable, Sendable {
   /// Nil stands for all tables.
   package var table: TableID?
   package var subscription: String?
+  /// See `FeedOptions.user`.
+  package var user = ""
   /// A standby's feed has idempotency records, and a round ends at each new table.
   package var isForLink = false
   /// Whether the feed serves watches, which apply row-level security where other feeds are refused.

@@ -56,6 +56,8 @@ extension Node {
   package func measure(_ tables: [TableID]) -> [[UInt8]] {
     tables.flatMap(TableSizes(lane: lane, replicaSet: replicaSet, pageLoader: pageLoader).rows)
   }
+  /// The driver keeps it current.
+  package var roles: RoleDirectory { lane.roles }
   package var statistics: NodeStatistics { lane.statistics }
   /// The nodes and their addresses, as of this node's applied state.
   package var nodeDirectory: NodeDirectory { peerSet.nodeDirectory }
@@ -101,7 +103,8 @@ extension Node {
   private func workloadRenderer(_ context: any WorkloadContext) -> WorkloadRenderer {
     WorkloadRenderer(
       lane: lane, replicaSet: replicaSet, transactions: transactions, sessions: sessions,
-      changeRetention: changeRetention, detachPolicy: detachPolicy, link: linkRunner.activity, context: context)
+      changeRetention: changeRetention, retentionAdmission: retentionAdmission, detachPolicy: detachPolicy,
+      clientLeases: clientLeases, link: linkRunner.activity, context: context)
   }
 
   /// Returns the bytes of a log write. They are 4096-aligned and stay valid until the write's completion is reported.

@@ -28,6 +28,7 @@
 //     Replication, Reads, MVCC, LockDrain  the data path, leadership transfers
 //     Routing, Peers, Rendering            pending requests, links, reply bodies
 //     Core, DiskPool, Tracing, Wire        the lane, its replicas, page reads, free space and its loans, spans, codecs
+//     Shares                               the fair pool and the queue by which roles divide a limited resource
 //
 // # Shards
 //
@@ -109,6 +110,7 @@ package final class Node {
   let clientLeases: ClientLeaseService
   let feeds: ChangeFeeds
   let changeRetention: ChangeRetention
+  let retentionAdmission: RetentionAdmission
   let linkRunner: LinkRunner
   let failover: Failover
   let versionGuard: VersionGuard
@@ -297,6 +299,7 @@ package final class Node {
       scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery,
       linkRunner: linkRunner, laneRegistration: laneRegistration)
     diagnostics = DiagnosticRelay(lane: lane, peerSet: peerSet, router: router)
+    retentionAdmission = RetentionAdmission(lane: lane)
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
       upgrades: upgrades, settings: settingsService,
@@ -307,7 +310,7 @@ package final class Node {
       resharding: ReshardingAdmission(
         lane: lane, router: router, writePath: writePath, placementAdvisor: placementAdvisor,
         participant: transactions.participant, lockDrain: lockDrain, splitCopier: splitCopier),
-      clientLeases: clientLeases)
+      clientLeases: clientLeases, retention: retentionAdmission)
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, peerRelay: peerRelay, fencing: fencing,
       router: router,

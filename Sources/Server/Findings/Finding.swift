@@ -20,6 +20,7 @@ package struct Finding: Encodable, Equatable {
     case containedTrap = "contained-trap"
     case failedLogins = "failed-logins"
     case nearLimit = "near-limit"
+    case reachedShare = "reached-share"
     case hotKey = "hot-key"
     case tableLimit = "table-limit"
     case latency

@@ -5,7 +5,9 @@ struct LimitRules {
   /// A detach is permanent, and a larger disk takes time to get.
   private static let largeDatabasePercent: UInt64 = 70
   /// Only the leader of the system shard reports these limits.
-  private static let clusterLimits = ["pinned-snapshots", "subscriptions", "shards"]
+  private static let clusterLimits = [
+    "pinned-snapshots", "subscriptions", "shards", "leases", "lease-deletions", "expiry-workers",
+  ]
 
   let reports: [WorkloadReport]
 
@@ -14,12 +16,26 @@ struct LimitRules {
     var findings: [Finding] = []
     for report in reports {
       var seen: Set = ["database-shard"]
-      for usage in report.usage ?? [] where Self.reaches(usage, percent: Self.nearPercent) {
+      for usage in report.usage ?? [] where usage.role == nil && Self.reaches(usage, percent: Self.nearPercent) {
         if seen.insert(usage.limit).inserted { findings.append(describe(usage, in: report)) }
       }
       // The finding for the whole node already names the user.
       if !seen.contains("sql-memory"), let share = report.mostSqlMemory?.finding(on: report.node) {
         findings.append(share)
+      }
+    }
+    return findings
+  }
+
+  /// One finding per node, limit and role, even if the role has reached its share in several lanes.
+  var reachedShares: [Finding] {
+    var findings: [Finding] = []
+    for report in reports {
+      var seen: Set<[String]> = []
+      for usage in report.usage ?? [] {
+        guard let role = usage.role, seen.insert([usage.limit, role]).inserted else { continue }
+        let node = Self.clusterLimits.contains(usage.limit) ? nil : report.node
+        findings.append(ReachedShare(role: role, usage: usage, node: node).finding)
       }
     }
     return findings
@@ -87,7 +103,7 @@ struct LimitRules {
     }
   }
 
-  private static func advice(on limit: String) -> (unit: String, remedy: String) {
+  static func advice(on limit: String) -> (unit: String, remedy: String) {
     switch limit {
     case "connections":
       ("connections", "Use smaller pools, set `idle_session_timeout`, or raise `connections` and the open file limit.")
@@ -110,6 +126,23 @@ struct LimitRules {
       ("readers for watches in one lane", "Watch fewer tables, use fewer roles, or use other nodes.")
     case "pinned-snapshots": ("pinned snapshots", "Release unused ones with `fscluster snapshots release`.")
     case "subscriptions": ("bookmarks", "Drop unused ones with `fscluster bookmarks drop`.")
+    case "sql-requests":
+      (
+        "SQL statements over HTTP and gRPC in one lane",
+        "Find them in pg_stat_activity, and end them with `pg_terminate_backend`."
+      )
+    case "row-sessions":
+      (
+        "sessions of the row API in one lane",
+        "End the transaction for which they wait, which `fscluster transactions` lists, or make the table's triggers faster."
+      )
+    case "leases": ("leases", "Revoke unused ones. GET /v1/leases?all=true lists them.")
+    case "lease-deletions":
+      (
+        "deletions of ended leases",
+        "End the transactions that lock the leases' rows, or make the delete triggers of their tables faster."
+      )
+    case "expiry-workers": ("workers for expiry", "Make the delete triggers of its tables faster, or disable them.")
     case "shards": ("shards", "Drop unused tables, or merge shards.")
     default: (limit, "See the documentation of that node's release.")
     }

@@ -61,6 +61,8 @@ package struct WorkloadReport: Decodable {
     var limit: String
     var used: UInt64
     var max: UInt64
+    /// If set, `used` is what this role holds, and the role may take no more.
+    var role: String?
     /// Only for the limit `database-shard`. The node may not know the database's name.
     var shard: UInt64?
     var database: String?

@@ -32,7 +32,8 @@ package struct WorkloadRules {
   package var findings: [Finding] {
     let byRule: [[Finding]] = [
       lost.filter { $0.isBackup }.map { $0.finding }, lost.filter { !$0.isBackup }.map { $0.finding },
-      locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.nearLimits,
+      locks.blockers, retention.oldHolders, retention.oldPins, retention.laggingConsumers, limits.reachedShares,
+      limits.nearLimits,
       limits.largeDatabases, limits.nearlyFullDisks, subscriptions, expiry.map { $0.finding },
       leases.map { $0.finding }, traps, logins,
     ]

@@ -388,6 +388,7 @@ package final class Server {
     keys.maintain()
     health.checkOtherLanes(at: now)
     clients.sql.releaseIdleWorkers()
+    clients.access.refreshRoles(at: now)
     sql.sessions.releaseUnused(at: now)
     if phase != .opening {
       clients.access.auditor.tick(

@@ -31,7 +31,7 @@ final class ClientHandlers: SQLHandlers {
     warnings = WarningHandler(node: node, lanes: parts.lanes, clock: parts.clock, sql: sql)
     leaderProbes = LeaderProbeHandler(node: node, lanes: parts.lanes, clock: parts.clock, sql: sql)
     directCalls = DirectTableCalls(access: parts.access, inbox: inbox, sessions: sql, availability: parts.availability)
-    workers = SQLTableWorkers(sessions: sql, inbox: inbox, workersMax: parts.limits.sqlRequestsMax)
+    workers = SQLTableWorkers(sessions: sql, inbox: inbox, roles: node.roles, limit: parts.limits.rowSessions)
   }
 
   // MARK: - PostgreSQL's protocol
@@ -94,4 +94,6 @@ final class ClientHandlers: SQLHandlers {
   func run(_ request: SQLTableRequest, id: RequestID) { workers.run(request, id: id) }
 
   func releaseIdleWorkers() { workers.releaseIdleWorkers() }
+
+  var usage: [LimitUsage] { statements.pool.usage + workers.usage }
 }

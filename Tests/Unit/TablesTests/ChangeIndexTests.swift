@@ -65,6 +65,10 @@ import Testing
         .renew(table: TableID(100), position: Timestamp(2), period: 3),
         [2, 100, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0]
       ),
+      (
+        .renew(table: TableID(100), position: Timestamp(2), period: 3, owner: "b"),
+        [8, 100, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 1, 0x62]
+      ),
       (.acknowledge(name: "a", Timestamp(2)), [3, 1, 0x61, 2, 0, 0, 0, 0, 0, 0, 0]), (.drop(name: "a"), [4, 1, 0x61]),
       (.retain(TableID(100)), [5, 100, 0, 0, 0]), (.release(TableID(100)), [6, 100, 0, 0, 0]),
     ]

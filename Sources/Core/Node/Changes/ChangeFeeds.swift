@@ -104,6 +104,7 @@ final class ChangeFeeds {
   private func subscribe(_ name: String, to table: String?, _ owner: String, _ run: FeedRun) {
     if Subscription.isSlotName(name) { return subscribeSlot(name, owner, run) }
     guard lane.catalog.subscription(named: name) == nil else { return run.fail(.subscriptionExists(name)) }
+    run.cursor.user = owner
     do throws(Problem) { run.cursor.table = try table.map(findTable) } catch { return run.fail(error) }
     startSubscription(.create(name: name, table: run.cursor.table, owner: owner), run)
   }
@@ -131,6 +132,7 @@ final class ChangeFeeds {
     let id: TableID
     do throws(Problem) { id = try findTable(table) } catch { return run.fail(error) }
     run.cursor.table = id
+    run.cursor.user = lane.catalog.subscription(named: name)?.owner ?? ""
     startSubscription(.move(name: name, to: id), run)
   }
 
@@ -144,6 +146,7 @@ final class ChangeFeeds {
 
   private func open(_ options: FeedOptions, _ run: FeedRun) {
     (run.cursor.follows, run.cursor.isForLink) = (options.follows, options.isForLink)
+    run.cursor.user = options.user
     let after: Timestamp?
     do throws(Problem) { after = try position(of: options, &run.cursor) } catch { return run.fail(error) }
     if let after {
@@ -248,7 +251,8 @@ final class ChangeFeeds {
   private func renew(_ run: FeedRun, at position: Timestamp?, then done: @escaping (Timestamp) -> Void) {
     let period = (settings.retention + settings.renewalInterval + lane.settings.systemAdvanceInterval).wholeMilliseconds
     run.cursor.renewAt = lane.now + settings.renewalInterval
-    run.ask(.subscription(.renew(table: run.cursor.table, position: position, period: period))) { reply in
+    let owner = lane.catalog.clusterVersion >= .fourth && !run.cursor.user.isEmpty ? run.cursor.user : nil
+    run.ask(.subscription(.renew(table: run.cursor.table, position: position, period: period, owner: owner))) { reply in
       guard let created = reply.snapshot else { return run.fail(.unexpectedResponse) }
       done(created)
     }

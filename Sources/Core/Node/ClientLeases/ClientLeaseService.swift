@@ -54,6 +54,8 @@ final class ClientLeaseService {
   /// The member `stuck_leases` of `GET /v1/diagnostics`, as JSON objects.
   var stuckLeases: [[UInt8]] { current?.keeper.stuckLeases ?? [] }
 
+  var usage: [LimitUsage] { current?.keeper.usage ?? [] }
+
   // MARK: - Tenures
 
   /// Called when the catalog has changed, and when a replica has gained or lost its leadership.

@@ -1,4 +1,3 @@
-import DequeModule
 import FSAPI
 import FSEncoding
 import FSPrimitives
@@ -45,14 +44,13 @@ final class LeaseKeeper {
   /// Iterated only if followed by a sort.
   private var pending: [ClientLeaseID: Pending] = [:]
   private var isWriting = false
-  private var undeleted: Deque<Lease> = []
-  private var deletionCount = 0
+  private var undeleted = ClaimQueue<Lease>()
+  private var deletions = FairPool(PoolLimit("lease-deletions", unit: "deletions of leases", shared: 16))
   private var isStopped = false
 
   /// How often the clock is logged while a lease is silent. An election loses the time since then.
   private static let clockInterval = Nanoseconds.milliseconds(500)
   private static let changesPerWriteMax = 200
-  private static let deletionsMax = 16
   private static let deletionTime = Nanoseconds.seconds(30)
   private static let retryPause = Nanoseconds.milliseconds(100)
   private static let retryPauseMax = Nanoseconds.seconds(1)
@@ -92,8 +90,8 @@ final class LeaseKeeper {
     let ledger = LeaseLedger(epoch: epoch, startingAt: clockAtStart)
     self.ledger = ledger
     for (id, record) in contents.leases {
-      let lease = ledger.inherit(id, record, at: clockAtStart)
-      if lease.hasEnded { undeleted.append(lease) }
+      let lease = ledger.inherit(id, record, of: lane.roles.claimant(record.owner), at: clockAtStart)
+      if lease.hasEnded { queueDeletion(of: lease) }
     }
     startDeletions()
     confirm()
@@ -164,10 +162,11 @@ final class LeaseKeeper {
   }
 
   private func grant(_ record: ClientLeaseRecord, _ handle: RequestHandle, _ ledger: LeaseLedger) {
-    do throws(Problem) { try ledger.reserve(for: record.owner) } catch { return router.finish(handle, Reply(error)) }
+    let claimant = lane.roles.claimant(record.owner)
+    do throws(Problem) { try ledger.reserve(for: claimant) } catch { return router.finish(handle, Reply(error)) }
     let deadline = router.detach(handle)?.deadline ?? lane.now
     func fail(_ reply: Reply) {
-      ledger.cancelReservation(for: record.owner)
+      ledger.cancelReservation(for: claimant)
       router.finish(handle, reply)
     }
     log.client.takeTimestamp(until: deadline) { [self] result in
@@ -180,7 +179,7 @@ final class LeaseKeeper {
       log.write([(id, record)], clock: nil) { [self] problem in
         if let problem, problem.retry != .unknown { return fail(Reply(problem)) }
         // After an unknown outcome nobody renews the lease, so its row is deleted if it exists.
-        let lease = ledger.add(id, record, at: clock)
+        let lease = ledger.add(id, record, of: claimant, at: clock)
         if problem == nil { lane.statistics.clientLeasesGranted += 1 }
         router.finish(handle, problem.map(Reply.init) ?? Reply(outcome: .created, body: json(lease)))
       }
@@ -249,7 +248,7 @@ final class LeaseKeeper {
       ledger.noteLogged(changes)
       for change in changes {
         sendReplies(about: change.lease)
-        if change.record.state == .ended { undeleted.append(change.lease) }
+        if change.record.state == .ended { queueDeletion(of: change.lease) }
       }
       startDeletions()
       writeChanges()
@@ -277,12 +276,17 @@ final class LeaseKeeper {
     }
   }
 
+  var usage: [LimitUsage] {
+    (ledger?.pool.usage ?? []) + (undeleted.isStalled(at: lane.now) ? deletions.shareUsage : [])
+  }
+
+  private func queueDeletion(of lease: Lease) { undeleted.append(lease, for: lease.claimant, at: lane.now) }
+
   private func startDeletions() {
-    while !isStopped, deletionCount < Self.deletionsMax, let lease = undeleted.popFirst() {
-      deletionCount += 1
+    while !isStopped, let (lease, claimant) = undeleted.popFirst(taking: &deletions) {
       let call = ClientLeaseCall(.delete(lease.id), owner: nil)
       log.client.call(.clientLease(call), until: lane.now + Self.deletionTime) { [self] reply in
-        deletionCount -= 1
+        deletions.release(for: claimant)
         guard !isStopped else { return }
         if let problem = reply.problem { retryDeletion(of: lease, after: problem) } else { noteDeleted(lease) }
         startDeletions()
@@ -305,7 +309,7 @@ final class LeaseKeeper {
     pending[lease.id] = waiting
     let pause = min(Nanoseconds(Self.retryPause.rawValue * UInt64(waiting.failedDeletions)), Self.retryPauseMax)
     lane.tasks.at(lane.now + pause) { [self] in
-      undeleted.append(lease)
+      queueDeletion(of: lease)
       startDeletions()
     }
   }

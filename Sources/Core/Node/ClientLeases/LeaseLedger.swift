@@ -22,6 +22,7 @@ import FSPrimitives
 final class LeaseLedger {
   final class Lease {
     let id: ClientLeaseID
+    let claimant: Claimant
     fileprivate(set) var record: ClientLeaseRecord
     fileprivate(set) var renewedAt: Instant
     /// Counts the changes of `record`. The log has those through `loggedVersion`.
@@ -32,8 +33,9 @@ final class LeaseLedger {
     fileprivate var isQueued = false
     fileprivate var dueTick = UInt64.max
 
-    fileprivate init(_ id: ClientLeaseID, _ record: ClientLeaseRecord, renewedAt: Instant) {
+    fileprivate init(_ id: ClientLeaseID, _ record: ClientLeaseRecord, of claimant: Claimant, renewedAt: Instant) {
       self.id = id
+      self.claimant = claimant
       self.record = record
       self.renewedAt = renewedAt
     }
@@ -54,9 +56,9 @@ final class LeaseLedger {
   let epoch: UInt64
   /// Iterated only if followed by a sort.
   private var leases: [ClientLeaseID: Lease] = [:]
-  /// Includes the grants in progress. Never iterated.
-  private var countsByOwner: [String: Int] = [:]
-  private var reservedCount = 0
+  /// Includes the grants in progress.
+  private(set) var pool = FairPool(
+    PoolLimit("leases", unit: "leases", shared: ClientLeaseLimits.leasesMax, reserved: 1_024))
   /// The leases to examine at each tick. A renewal leaves its lease where it is. Never iterated.
   private var due: [UInt64: [Lease]] = [:]
   private var lastTick: UInt64
@@ -86,38 +88,36 @@ final class LeaseLedger {
   // MARK: - Adding and removing
 
   /// Adds a stored lease. `start` is the time at which the tenure began.
-  @discardableResult func inherit(_ id: ClientLeaseID, _ stored: ClientLeaseRecord, at start: Instant) -> Lease {
-    let lease = Lease(id, stored, renewedAt: start)
+  @discardableResult func inherit(
+    _ id: ClientLeaseID, _ stored: ClientLeaseRecord, of claimant: Claimant, at start: Instant
+  ) -> Lease {
+    let lease = Lease(id, stored, of: claimant, renewedAt: start)
     lease.isInherited = true
     if case .silent(let since, let known) = stored.state {
       // No tenure of this epoch believes the other one's record, so it need not be replaced.
       if known == epoch { lease.renewedAt = min(since, start) } else { lease.record.state = .renewed }
     }
-    count(lease.record.owner, by: 1)
+    pool.add(1, for: claimant)
     insert(lease)
     return lease
   }
 
   /// Counts a lease that is about to be granted. Throws `too-large` at a limit.
-  func reserve(for owner: String) throws(Problem) {
-    guard countsByOwner[owner, default: 0] < ClientLeaseLimits.leasesOfOwnerMax else {
+  func reserve(for claimant: Claimant) throws(Problem) {
+    guard pool.held(by: claimant) < ClientLeaseLimits.leasesOfOwnerMax else {
       throw Problem(
         .tooLarge, "A role has at most \(ClientLeaseLimits.leasesOfOwnerMax) leases. Revoke some, or share a lease.")
     }
-    guard reservedCount < ClientLeaseLimits.leasesMax else {
-      throw Problem(
-        .tooLarge,
-        "A cluster has at most \(ClientLeaseLimits.leasesMax) leases. GET /v1/leases?all=true lists them with their owners."
-      )
+    guard pool.take(for: claimant) else {
+      throw pool.refusal(of: claimant, .tooLarge, remedy: "Revoke some, or share a lease.")
     }
-    count(owner, by: 1)
   }
 
-  func cancelReservation(for owner: String) { count(owner, by: -1) }
+  func cancelReservation(for claimant: Claimant) { pool.release(for: claimant) }
 
   /// Adds a lease for which `reserve` has succeeded.
-  func add(_ id: ClientLeaseID, _ record: ClientLeaseRecord, at now: Instant) -> Lease {
-    let lease = Lease(id, record, renewedAt: now)
+  func add(_ id: ClientLeaseID, _ record: ClientLeaseRecord, of claimant: Claimant, at now: Instant) -> Lease {
+    let lease = Lease(id, record, of: claimant, renewedAt: now)
     insert(lease)
     return lease
   }
@@ -127,7 +127,7 @@ final class LeaseLedger {
     precondition(lease.hasEnded && lease.isLogged, "only a lease whose end is in the log is deleted")
     leases[lease.id] = nil
     endedCount -= 1
-    count(lease.record.owner, by: -1)
+    pool.release(for: lease.claimant)
   }
 
   private func insert(_ lease: Lease) {
@@ -135,12 +135,6 @@ final class LeaseLedger {
     precondition(previous == nil, "the ID of a lease is unique")
     if lease.isSilent { silentCount += 1 }
     if lease.hasEnded { endedCount += 1 } else { schedule(lease) }
-  }
-
-  private func count(_ owner: String, by change: Int) {
-    let total = countsByOwner[owner, default: 0] + change
-    countsByOwner[owner] = total == 0 ? nil : total
-    reservedCount += change
   }
 
   // MARK: - Transitions

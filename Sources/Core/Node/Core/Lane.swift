@@ -49,6 +49,7 @@ final class Lane {
   let tasks = TaskQueue()
   let budget: TurnBudget
   let tracer: Tracer
+  let roles = RoleDirectory()
 
   /// The share of the last measured interval in which the lane's thread has worked.
   var utilizationPercent = 0

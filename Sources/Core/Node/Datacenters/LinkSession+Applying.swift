@@ -141,7 +141,9 @@ extension LinkSession {
 
   /// Begins a transaction that the session does not track.
   func beginTransaction(then done: @escaping (Transaction) -> Void) {
-    runner.coordinator.begin(user: LinkRecord.subscription, .readCommitted, isReadOnly: false, until: deadline) {
+    runner.coordinator.begin(
+      user: LinkRecord.subscription, for: .system, .readCommitted, isReadOnly: false, until: deadline
+    ) {
       [self] result in
       switch result {
       case .failure(let problem): fail(problem)

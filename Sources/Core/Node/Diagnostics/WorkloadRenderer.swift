@@ -21,12 +21,26 @@ package protocol WorkloadContext {
 package struct LimitUsage {
   fileprivate let json: [UInt8]
 
-  package init(_ limit: String, _ used: Int, of max: Int) {
+  package init(_ limit: String, _ used: Int, of max: Int) { self.init(limit, used, of: max, role: nil) }
+
+  fileprivate init(_ limit: String, _ used: Int, of max: Int, role: String?) {
     var json = JSONObjectWriter()
     json.add("limit", limit)
     json.add("used", UInt64(clamping: used))
     json.add("max", UInt64(clamping: max))
+    if let role { json.add("role", role) }
     self.json = json.finish()
+  }
+}
+
+extension FairPool {
+  /// The use of the whole pool, followed by `shareUsage`.
+  package var usage: [LimitUsage] { [LimitUsage(limit.name, count, of: limit.shared)] + shareUsage }
+
+  /// What `largestAtShare` holds, if there is such a claimant.
+  package var shareUsage: [LimitUsage] {
+    guard let claimant = largestAtShare else { return [] }
+    return [LimitUsage(limit.name, held(by: claimant), of: limit.shared, role: claimant.name.text)]
   }
 }
 
@@ -42,7 +56,9 @@ struct WorkloadRenderer {
   let transactions: Transactions
   let sessions: SessionService
   let changeRetention: ChangeRetention
+  let retentionAdmission: RetentionAdmission
   let detachPolicy: DetachPolicy
+  let clientLeases: ClientLeaseService
   let link: LinkActivity
   let context: any WorkloadContext
 
@@ -68,7 +84,7 @@ struct WorkloadRenderer {
     json.add("snapshots", lane.catalog.pins.prefix(lane.settings.me.node.isHost ? Self.listMax : 0).map(self.json))
     json.add("retained_bytes", replicaSet.retained.versionBytes)
     json.add("backlogs", changeRetention.backlogs.map(self.json))
-    json.add("usage", (context.usage + usage).map(\.json) + largeDatabases)
+    json.add("usage", (context.usage + usage + clientLeases.usage).map(\.json) + largeDatabases)
     if lane.settings.me.node.isHost, let record = lane.catalog.link, record.peer != nil || record.phase != .primary {
       json.add("standby", json: linkJSON(record))
     }
@@ -188,16 +204,11 @@ struct WorkloadRenderer {
 
   private var usage: [LimitUsage] {
     let settings = lane.settings.transactions
-    let own = [
-      LimitUsage("locks", transactions.participant.lockCount, of: settings.locksMax),
-      LimitUsage("transactions", transactions.coordinator.count, of: settings.activeMax),
-    ]
+    let locks = LimitUsage("locks", transactions.participant.lockCount, of: settings.locksMax)
+    let own = [locks] + transactions.coordinator.pool.usage
     guard lane.system.isLeader else { return own }
-    return own + [
-      LimitUsage("pinned-snapshots", lane.catalog.pins.count, of: TableLimits.pinsMax),
-      LimitUsage("subscriptions", lane.catalog.subscriptions.count, of: Subscription.countMax),
-      LimitUsage("shards", lane.catalog.shards.count, of: TableLimits.shardsMax),
-    ]
+    let shards = LimitUsage("shards", lane.catalog.shards.count, of: TableLimits.shardsMax)
+    return own + retentionAdmission.pins.usage + retentionAdmission.bookmarks.usage + [shards]
   }
 
   /// The shards of SQL databases that this lane leads, and that have over half of the size at which a table is detached.

@@ -27,6 +27,7 @@ final class RequestDispatcher {
   private let failover: Failover
   private let resharding: ReshardingAdmission
   private let clientLeases: ClientLeaseService
+  private let retention: RetentionAdmission
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
@@ -35,7 +36,7 @@ final class RequestDispatcher {
     jobRunner: JobRunner,
     membership: Membership, statusCollector: StatusCollector, diagnostics: DiagnosticRelay, transactions: Transactions,
     feeds: ChangeFeeds, linkService: LinkService, failover: Failover, resharding: ReshardingAdmission,
-    clientLeases: ClientLeaseService
+    clientLeases: ClientLeaseService, retention: RetentionAdmission
   ) {
     self.lane = lane
     self.router = router
@@ -57,6 +58,7 @@ final class RequestDispatcher {
     self.failover = failover
     self.resharding = resharding
     self.clientLeases = clientLeases
+    self.retention = retention
   }
 
   /// Executes a request on this node, which leads the shard unless any node can serve the operation.
@@ -132,7 +134,9 @@ final class RequestDispatcher {
     case .revoke(let kind, let serial):
       try lane.commands.revoke(Revocation(kind, spelled: serial))
     case .setNode(let record): try lane.commands.setNode(record)
-    case .pinSnapshot(let owner, let milliseconds): try lane.commands.pin(owner: owner, milliseconds: milliseconds)
+    case .pinSnapshot(let owner, let milliseconds):
+      try retention.admitPin(owner: owner)
+      try lane.commands.pin(owner: owner, milliseconds: milliseconds)
     case .renewSnapshot(let snapshot, let milliseconds): try lane.commands.renew(snapshot, milliseconds: milliseconds)
     case .releaseSnapshot(let snapshot): lane.commands.release(snapshot)
     case .removeNode(let node):
@@ -142,7 +146,10 @@ final class RequestDispatcher {
       record.isRemoved = true
       try lane.commands.setNode(record)
     case .clientLease(let call): try clientLeases.encode(call, for: replica)
-    case .subscription(let command): lane.commands.subscription(command)
+    case .subscription(let command):
+      if case .renew(_, _, _, .some) = command { try catalog.require(.fourth, for: "The owner of a feed's bookmark") }
+      try retention.admit(command)
+      lane.commands.subscription(command)
     case .replicaRule(let command):
       try catalog.require(.third, for: "Changing the number of replicas")
       lane.commands.replicaRule(command)

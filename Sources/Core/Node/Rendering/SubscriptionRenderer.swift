@@ -25,7 +25,7 @@ struct SubscriptionRenderer {
       (reply.outcome, reply.resource) = (.created, .subscription(name))
       return reply
     case (_, .acknowledge(let name, _)): return describe(name)
-    case (_, .renew(let table, _, _)):
+    case (_, .renew(let table, _, _, _)):
       var reply = Reply(outcome: .result)
       reply.snapshot = lane.catalog.subscription(named: Subscription.temporaryName(for: table))?.createdAt
       return reply

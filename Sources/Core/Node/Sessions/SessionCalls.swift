@@ -62,7 +62,9 @@ final class SessionCalls {
     func finish(_ problem: Problem?) { done(problem.map { .failure(.problem($0)) } ?? .success(.done)) }
     switch call {
     case .begin(let isolation, let user):
-      coordinator.begin(user: user, isolation, isReadOnly: false, until: min(deadline, limits.statement)) {
+      coordinator.begin(
+        user: user, for: lane.roles.claimant(user), isolation, isReadOnly: false, until: min(deadline, limits.statement)
+      ) {
         [self] result in
         guard case .success(let transaction) = result else {
           return done(result.map { _ in .done }.mapError(SessionFailure.problem))
@@ -149,7 +151,9 @@ final class SessionCalls {
 
   /// Begins a transaction in an empty slot if that needs no wait, and returns its timestamp.
   func beginWithoutSnapshot(in slot: TransactionSlot, user: String) -> Timestamp? {
-    guard let transaction = coordinator.beginWithoutSnapshot(user: user) else { return nil }
+    guard let transaction = coordinator.beginWithoutSnapshot(user: user, for: lane.roles.claimant(user)) else {
+      return nil
+    }
     transaction.isBusy = true
     slot.transaction = transaction
     return transaction.id.begin
@@ -159,7 +163,8 @@ final class SessionCalls {
   private func reader(for call: SessionCall, in slot: TransactionSlot) -> Transaction? {
     guard call.onlyReads, slot.hold.timestamp != nil else { return nil }
     return Transaction(
-      id: .placeholder(on: lane.settings.me.node), user: "", isolation: .readCommitted, isReadOnly: true,
+      id: .placeholder(on: lane.settings.me.node), user: "", claimant: .system, isolation: .readCommitted,
+      isReadOnly: true,
       firstNewTable: lane.catalog.nextTable, now: lane.now, seed: lane.settings.seed)
   }
 

@@ -116,13 +116,13 @@ package struct TransactionSettings: Sendable {
   package var timeout = Nanoseconds.seconds(3600)
   /// The total size of the keys and rows that one transaction may write, apart from its runs.
   package var writtenBytesMax = 1 << 30
-  /// The transactions that one node coordinates at the same time.
+  /// The transactions that one lane coordinates at the same time, apart from the reserves of its `FairPool`.
   package var activeMax = 10_000
   /// A transaction stores its writes as intents when it has buffered this many bytes, or when all transactions of the
   /// node together hold more than `memoryBytes`. At twice that, the largest are aborted.
   package var bufferBytes = 1 << 20
   package var memoryBytes = 64 << 20
-  /// The row locks in the memory of one node, over all shards that it leads.
+  /// The row locks in the memory of one lane, over all shards that it leads. See `LockShares` for the excess that other roles get.
   package var locksMax = 200_000
   /// A transaction stores its locks in the shards whenever it has taken this many, or a quarter of `locksMax`.
   package var bufferedLocksMax = 25_000

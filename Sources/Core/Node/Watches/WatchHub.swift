@@ -38,10 +38,6 @@ package struct WatchLimits: Sendable {
   var pageTime = Nanoseconds.seconds(30)
 
   package init() {}
-
-  /// Whether a role that holds some of a limit may take one more. It may hold three times as much as is free, so the first role can
-  /// have three quarters, the next one three quarters of the rest, and so on.
-  static func allowsMore(held: Int, free: Int) -> Bool { held < 3 * free }
 }
 
 /// Serves the watchers of one lane from as few feeds as possible. It does no I/O: the caller passes its requests to the node.
@@ -54,7 +50,7 @@ package final class WatchHub {
   /// The page that the blocked watchers of one reader have yet to send.
   private struct BlockedPage {
     let watchers: [Watcher]
-    let role: Name?
+    let role: Name
     let bytes: Int
     /// Since when none of the watchers has sent anything.
     let since: Instant
@@ -62,7 +58,7 @@ package final class WatchHub {
     init(of reader: WatchReader) {
       let blocked = reader.blockedWatchers
       watchers = blocked
-      role = reader.scope.role
+      role = reader.claimant.name
       bytes = blocked.first?.batchBytes ?? 0
       since = blocked.compactMap { $0.blockedSince }.max() ?? Instant.zero
     }
@@ -76,15 +72,13 @@ package final class WatchHub {
   private var shared: [WatchReader.Source: WatchReader] = [:]
   /// The calls that have no reply yet. Iterated only where the order does not matter.
   private var calls: [RequestID: Call] = [:]
-  private var openingCount = 0
-  /// By `Watcher.role`. Never iterated.
-  private var watcherCounts: [Name?: Int] = [:]
+  private var openings: FairPool
+  private var watchers: FairPool
   private var lastCall: UInt32 = 0
   private var requests: [Request] = []
   /// The watchers that can send. Some may have ended.
   private var ready: Deque<Watcher> = []
   private var nextCheck = Instant.zero
-  package private(set) var watcherCount = 0
   /// The watchers that were ended because they had fallen behind.
   package private(set) var evictedCount: UInt64 = 0
   /// When `advance` has work to do.
@@ -106,28 +100,32 @@ package final class WatchHub {
   /// The seed must be random, so that no client can choose ranges that make an index slow.
   package init(limits: WatchLimits, seed: UInt64) {
     self.limits = limits
+    openings = FairPool(PoolLimit("watch-openings", unit: "watches that are starting", shared: limits.openingMax))
+    watchers = FairPool(PoolLimit("watchers", unit: "watches of keys in this lane", shared: limits.watchersMax))
     random = SeededRandom(seed: seed)
   }
 
-  package var readerCount: Int { readers.count + openingCount }
+  package var watcherCount: Int { watchers.count }
+  package var readerCount: Int { readers.count + openings.count }
+  package var usage: [LimitUsage] { watchers.usage + readerPool.usage }
   package var awaitsReplies: Bool { !calls.isEmpty }
   /// The tables whose changes `noteChange` should report, in order.
   package var tables: [TableID] { Set(readers.map(\.source.table)).sorted() }
 
   package static func isOwn(_ id: RequestID) -> Bool { id.rawValue & 0xFFFF_FFFF == requestSlot }
 
-  /// Returns why another watcher of this scope's user cannot be accepted, or nil if it can.
-  package func obstacle(toWatcherIn scope: TableScope) -> String? {
-    let free = limits.watchersMax - watcherCount
-    guard free > 0 else { return "the limit of \(limits.watchersMax) watchers is reached" }
-    let held = watcherCounts[scope.role] ?? 0
-    return WatchLimits.allowsMore(held: held, free: free) ? nil : "your role has its share of \(held) watchers"
+  /// Returns why another watcher of this claimant cannot be accepted, or nil if it can.
+  package func obstacle(toWatcherOf claimant: Claimant) -> Problem? {
+    watchers.allows(claimant)
+      ? nil : watchers.refusal(of: claimant, .overloaded, remedy: "Close some, or use another node.")
   }
 
-  private func allowsReader(for role: Name?) -> Bool {
-    var held = readers.count { $0.scope.role == role }
-    for case .open(let group) in calls.values where group.scope.role == role { held += 1 }
-    return WatchLimits.allowsMore(held: held, free: limits.readersMax - readerCount)
+  /// The readers, including those that are being opened.
+  private var readerPool: FairPool {
+    let limit = PoolLimit("watch-readers", unit: "readers for watches in this lane", shared: limits.readersMax)
+    var pool = FairPool(limit, holders: readers.map(\.claimant))
+    pool.add(openings)
+    return pool
   }
 
   // MARK: - Events
@@ -135,20 +133,19 @@ package final class WatchHub {
   /// Accepts a watcher that has an output. `scope.user` must be set unless its privileges need no check. `timeout` applies until the
   /// response begins.
   package func add(
-    _ watcher: Watcher, _ options: FeedOptions, in scope: TableScope, timeout: Nanoseconds, at now: Instant
+    _ watcher: Watcher, _ options: FeedOptions, in scope: TableScope, for claimant: Claimant, timeout: Nanoseconds,
+    at now: Instant
   ) {
-    watcherCount += 1
-    watcher.role = scope.role
-    watcherCounts[watcher.role, default: 0] += 1
-    queue.add(watcher, options, in: scope, timeout: timeout, at: now)
+    watchers.add(1, for: claimant)
+    watcher.claimant = claimant
+    queue.add(watcher, options, in: scope, for: claimant, timeout: timeout, at: now)
     nextDeadline = .zero
   }
 
   /// Forgets a watcher whose client has gone.
   package func remove(_ watcher: Watcher) {
     guard watcher.output.take() != nil else { return }
-    watcherCount -= 1
-    watcherCounts[watcher.role] = watcherCounts[watcher.role].flatMap { $0 > 1 ? $0 - 1 : nil }
+    if let claimant = watcher.claimant.take() { watchers.release(for: claimant) }
     watcher.membership?.reader.remove(watcher)
     watcher.dropDelivery()
     nextDeadline = .zero
@@ -175,7 +172,7 @@ package final class WatchHub {
     nextDeadline = .zero
     switch calls.removeValue(forKey: id) {
     case .open(let group)?:
-      openingCount -= 1
+      openings.release(for: group.claimant)
       opened(group, reply, at: now)
     case .next(let reader)?: fetched(reader, reply, at: now)
     case nil: preconditionFailure("the node replies to each request once")
@@ -208,7 +205,7 @@ package final class WatchHub {
       for watcher in group.watchers { end(watcher, reply.problem ?? Self.unexpectedReply) }
       return
     }
-    let reader = WatchReader(of: table, in: group.scope, seed: random.next(), at: now)
+    let reader = WatchReader(of: table, in: group.scope, for: group.claimant, seed: random.next(), at: now)
     for (watcher, range) in zip(group.watchers, page.ranges) where watcher.output != nil {
       switch range {
       case .failure(let problem): end(watcher, problem)
@@ -252,16 +249,16 @@ package final class WatchHub {
     let ordered = readers.filter(isShared) + readers.filter { !isShared($0) }
     for reader in ordered { deadline = min(deadline, advance(reader, signalledCount: signalledCount, at: now)) }
     removeUnusedReaders()
-    while openingCount < limits.openingMax, let group = nextGroup() {
-      open(group)
-    }
+    while let group = nextGroup() { open(group) }
     if !queue.isEmpty || readers.contains(where: { $0.blockedCount > 0 }) { deadline = min(deadline, nextCheck) }
     nextDeadline = ready.isEmpty ? deadline : .zero
     return exchange(&requests, with: [])
   }
 
   private func nextGroup() -> WatchQueue.Group? {
-    readerCount < limits.readersMax ? queue.popFirst(ofRoleWhere: allowsReader) : nil
+    guard !queue.isEmpty else { return nil }
+    let readers = readerPool
+    return queue.popFirst { [openings] in openings.allows($0) && readers.allows($0) }
   }
 
   /// Ends the watchers that have waited too long. The other blocked ones try again, because not every cause is reported when it ends.
@@ -287,7 +284,7 @@ package final class WatchHub {
     var bytes: Int = pages.reduce(0) { $0 + $1.bytes }
     while bytes > limits.blockedBytesMax, pages.count > 1 {
       // Never iterated.
-      var roleBytes: [Name?: Int] = [:]
+      var roleBytes: [Name: Int] = [:]
       for page in pages { roleBytes[page.role, default: 0] += page.bytes }
       let held: [Int] = pages.map { roleBytes[$0.role] ?? 0 }
       var chosen = 0
@@ -376,7 +373,7 @@ package final class WatchHub {
       return false
     }
     guard isShared(reader) || now >= reader.position.receivedAt + Self.slowWatcherWait else { return false }
-    if allowsReader(for: reader.scope.role) {
+    if readerPool.allows(reader.claimant) {
       readers.append(reader.splitOffBlocked(seed: random.next(), at: now))
     } else {
       for watcher in reader.blockedWatchers { evict(watcher, because: "too many clients are behind") }
@@ -390,7 +387,7 @@ package final class WatchHub {
   private func open(_ group: WatchQueue.Group) {
     var options = group.options
     options.selections = group.watchers.map(\.selection)
-    openingCount += 1
+    openings.add(1, for: group.claimant)
     submit(.scoped(group.scope, .feed(.open(options))), as: .open(group), until: group.deadline)
   }
 

@@ -16,11 +16,6 @@ struct WatchScope: Hashable {
   }
 }
 
-extension TableScope {
-  /// Nil for the administrator.
-  var role: Name? { user.map { Name($0) } }
-}
-
 /// One feed of a table, and the watchers that get their changes from it.
 ///
 /// Invariants:
@@ -56,6 +51,7 @@ final class WatchReader {
 
   let source: Source
   let scope: TableScope
+  let claimant: Claimant
   private(set) var position = Position()
   var fetch = Fetch.none
   /// When the last round began, and whether the table may have changed since.
@@ -76,10 +72,11 @@ final class WatchReader {
   /// A snapshot or a large transaction can delay that checkpoint for any time, and clients take a long silence for a failed node.
   private static let keepAliveInterval = Nanoseconds.seconds(15)
 
-  init(of table: TableID, in scope: TableScope, seed: UInt64, at now: Instant) {
+  init(of table: TableID, in scope: TableScope, for claimant: Claimant, seed: UInt64, at now: Instant) {
     index = RangeIndex(seed: seed)
     source = Source(table: table, scope: WatchScope(scope))
     self.scope = scope
+    self.claimant = claimant
     idleCheckpointAt = now + Self.idleCheckpointInterval
     keepAliveAt = now + Self.keepAliveInterval
   }
@@ -124,7 +121,7 @@ final class WatchReader {
 
   /// Moves the blocked watchers to a new reader at the same position.
   func splitOffBlocked(seed: UInt64, at now: Instant) -> WatchReader {
-    let reader = WatchReader(of: source.table, in: scope, seed: seed, at: now)
+    let reader = WatchReader(of: source.table, in: scope, for: claimant, seed: seed, at: now)
     reader.position = position
     for watcher in blockedWatchers { reader.add(watcher, for: remove(watcher)) }
     return reader

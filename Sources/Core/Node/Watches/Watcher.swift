@@ -52,7 +52,7 @@ package final class Watcher {
 
   let selection: KeySelection
   /// Whose share it counts against.
-  var role: Name?
+  var claimant: Claimant?
   /// Nil once the watch has ended.
   package var output: (any WatchOutput)?
   /// Set while it has a reader.

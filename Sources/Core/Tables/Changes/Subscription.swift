@@ -106,15 +106,15 @@ extension Subscription {
 ///
 ///     1 | table 4 | sized name | sized owner        2 | table 4 | position 8 | period 4        3 | sized name | cursor 8
 ///     4 | sized name                                5 | table 4                                6 | table 4
-///     7 | table 4 | sized name
+///     7 | table 4 | sized name                      8 | table 4 | position 8 | period 4 | sized owner
 ///
 /// Table 0 stands for all tables, and position 0 for none.
 package enum SubscriptionCommand: Equatable, Sendable {
   /// Creates a named subscription whose cursor is the command's timestamp. The shards must be capturing already.
   case create(name: String, table: TableID?, owner: String)
   /// Creates or renews a temporary subscription for `period` milliseconds. A feed must report its position at least once
-  /// in each period.
-  case renew(table: TableID?, position: Timestamp?, period: UInt32)
+  /// in each period. A new subscription counts against the share of `owner`, which needs cluster version 4.
+  case renew(table: TableID?, position: Timestamp?, period: UInt32, owner: String? = nil)
   /// Moves the cursor forward. An older cursor has no effect.
   case acknowledge(name: String, Timestamp)
   case drop(name: String)
@@ -137,10 +137,11 @@ package enum SubscriptionCommand: Equatable, Sendable {
       write(1, table)
       writer.writeSized(name)
       writer.writeSized(owner)
-    case .renew(let table, let position, let period):
-      write(2, table)
+    case .renew(let table, let position, let period, let owner):
+      write(owner == nil ? 2 : 8, table)
       writer.writeTimestamp(position)
       writer.write(period)
+      if let owner { writer.writeSized(owner) }
     case .acknowledge(let name, let cursor):
       writer.write(UInt8(3))
       writer.writeSized(name)
@@ -183,6 +184,10 @@ package enum SubscriptionCommand: Equatable, Sendable {
     case 7:
       guard let table = try table() else { throw .invalid("a subscription is moved to no table") }
       self = .move(name: try name(), to: table)
+    case 8:
+      self = .renew(
+        table: try table(), position: try reader.readTimestamp(), period: try reader.read(),
+        owner: try reader.readText(limit: TableLimits.pinOwnerBytesMax))
     case 77:
       guard let table = try table(), let timestamp = try reader.readTimestamp() else { throw .truncated }
       self = .replace(table, at: timestamp)

@@ -25,9 +25,11 @@ struct SubscriptionCommands {
       guard table.map({ area.catalog.placement($0)?.state == .ready }) ?? true else { return .tableNotFound }
       return try stage(
         Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: version), version)
-    case .renew(let table, let position, let period):
+    case .renew(let table, let position, let period, let owner):
       guard table.map({ area.catalog.placement($0)?.isDropping == false }) ?? true else { return .tableNotFound }
-      return try stage(renewed(table, at: min(position ?? version, version), UInt64(period), version), version)
+      let subscription = renewed(
+        table, for: owner ?? "", at: min(position ?? version, version), UInt64(period), version)
+      return try stage(subscription, version)
     case .acknowledge(let name, let cursor):
       guard var subscription = area.catalog.subscription(named: name) else { return .subscription(.notFound) }
       guard cursor < version else { return .subscription(.cursorInFuture) }
@@ -49,14 +51,16 @@ struct SubscriptionCommands {
     }
   }
 
-  private func renewed(_ table: TableID?, at position: Timestamp, _ period: UInt64, _ version: Timestamp)
+  private func renewed(
+    _ table: TableID?, for owner: String, at position: Timestamp, _ period: UInt64, _ version: Timestamp
+  )
     -> Subscription
   {
     let name = Subscription.temporaryName(for: table)
     let clock = area.totals.history.clock
     var subscription =
       area.catalog.subscription(named: name)
-      ?? Subscription(name: name, table: table, owner: "", createdAt: version, cursor: position)
+      ?? Subscription(name: name, table: table, owner: owner, createdAt: version, cursor: position)
     var lease = subscription.lease ?? Subscription.Lease(lowest: position, since: clock, until: 0)
     if clock - lease.since >= period {
       subscription.cursor = lease.lowest

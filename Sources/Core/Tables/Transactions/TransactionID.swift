@@ -26,7 +26,8 @@ package struct TransactionID: Hashable, Sendable, CustomStringConvertible {
 
   package func belongs(to user: String) -> Bool { owner == Self.owner(user) }
 
-  private static func owner(_ user: String) -> UInt32 {
+  /// Returns the `owner` of a user's transactions.
+  package static func owner(_ user: String) -> UInt32 {
     withText(user) { UInt32(truncatingIfNeeded: stableHash($0, seed: 0)) }
   }
 

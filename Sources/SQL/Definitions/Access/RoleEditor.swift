@@ -313,7 +313,8 @@ struct RoleEditor {
   /// Such a subscription has only its owner's name, and is created outside transactions. One can therefore outlast its role, and
   /// must then not pass to a new role of that name.
   private func feedSubscription(ownedBy role: String) throws -> String? {
-    try session.node.readRetention().subscriptions.first { $0.owner.utf8.elementsEqual(role.utf8) }?.name
+    try session.node.readRetention().subscriptions.first { !$0.isTemporary && $0.owner.utf8.elementsEqual(role.utf8) }?
+      .name
   }
 
   /// Returns the ID of a client's lease that has this owner. A lease outlasts its role until it expires, and has only the role's name too.

@@ -35,7 +35,7 @@ package struct ExpiryProgress: Sendable {
 
   /// The table's name as users know it, and the role that deletes its rows (`ExpiryRights`).
   package var name: String
-  var role: String
+  package var role: String
   /// The stored table of the index.
   let indexStorage: String
   /// Nil if the last complete pass had no error, and there has been none since.

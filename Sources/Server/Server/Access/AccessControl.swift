@@ -60,6 +60,11 @@ package final class AccessControl {
     (catalogGeneration, lease.isStored) = (node.catalogGeneration, node.table(named: AccessPolicy.tableName) != nil)
   }
 
+  package var roles: RoleDirectory { node.roles }
+
+  /// Reads the policy again if the pools have relied on it, so that they learn of a lockout without a request. Call once a second.
+  func refreshRoles(at now: Instant) { if roles.takeWasConsulted(), lease.isStored { _ = lease.isValid(at: now) } }
+
   /// Whether events are recorded. A node that has never read the policy cannot know, and records them.
   package var isAuditing: Bool { lease.isAuditing || lease.isStored && lease.readAt == nil }
 

@@ -62,6 +62,11 @@ package final class CredentialChecker {
     Caller(user: user(view, connection), isAdministrator: connection.cachedToken.isAdministrator)
   }
 
+  /// The party whose shares an authenticated request counts against.
+  package func claimant(_ view: RequestView, _ connection: Connection) -> Claimant {
+    access.roles.claimant(user(view, connection))
+  }
+
   /// Whether the user of an authenticated request is a superuser, as far as the node knows. This decides only who gets
   /// reserved capacity, and grants no right.
   package func isSuperuser(_ view: RequestView, _ connection: Connection) -> Bool {

@@ -39,6 +39,7 @@ package final class PolicyLease {
     self.node = node
     self.tasks = tasks
     self.clock = clock
+    publishRoles()
   }
 
   /// Returns whether the lease is valid, and renews it if that is due.
@@ -87,5 +88,20 @@ package final class PolicyLease {
     (readAt, renewsAt) = (time, time + Self.renewalAge)
     guard latest.version != policy.version else { return }
     (policy, isAuditing, principals, generation) = (latest, latest.isAuditing, [:], generation + 1)
+    publishRoles()
+  }
+
+  private func publishRoles() {
+    node.roles.adopt { [policy] in
+      policy.roles.filter(\.isSuperuser).map(\.name)
+    } lookUp: { [policy] user in
+      let principal = Principal(user, in: policy)
+      var standing = RoleStanding()
+      standing.isSuperuser = principal.isSuperuser
+      standing.takesBackups = principal.has(.backup)
+      standing.canLogIn = principal.role?.canLogIn ?? false
+      standing.connectionLimit = principal.role?.connectionLimit
+      return standing
+    }
   }
 }

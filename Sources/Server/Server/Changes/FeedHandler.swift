@@ -10,6 +10,7 @@ struct FeedStream {
   /// A feed ends if its client reads nothing for this long.
   static let stallTime = Nanoseconds.seconds(60)
 
+  let claimant: Claimant
   /// The call for the next page, or nil while one is in progress.
   var next: FeedCall?
   var scope: TableScope?
@@ -46,16 +47,26 @@ final class FeedHandler {
 
   private var now: Instant { clock.now }
 
+  /// The open feeds.
+  var pool: FairPool {
+    var pool = FairPool(limits.feeds)
+    for case let connection? in connections.slots {
+      for feed in connection.feeds.values { pool.add(1, for: feed.claimant) }
+    }
+    return pool
+  }
+
   func open(
-    _ options: FeedOptions, in scope: TableScope?, _ head: RequestHead, _ handle: StreamHandle,
+    _ options: FeedOptions, in scope: TableScope?, for claimant: Claimant, _ head: RequestHead, _ handle: StreamHandle,
     _ connection: Connection,
     _ session: ServerSession
   ) {
-    guard connections.slots.reduce(0, { $0 + ($1?.feeds.count ?? 0) }) < limits.feedsMax else {
-      return replies.respond(.overloaded("too many change feeds are open"), to: handle, session)
+    if case let pool = pool, !pool.allows(claimant) {
+      let problem = pool.refusal(of: claimant, .overloaded, remedy: "Close some, or use another node.")
+      return replies.respond(problem, to: handle, session)
     }
     if let problem = submitter.overload(.scan, connection) { return replies.respond(problem, to: handle, session) }
-    connection.feeds[handle.rawValue] = FeedStream(next: .open(options), scope: scope)
+    connection.feeds[handle.rawValue] = FeedStream(claimant: claimant, next: .open(options), scope: scope)
     fetch(handle, connection, within: .milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault))
   }
 

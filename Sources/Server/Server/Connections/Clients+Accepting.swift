@@ -98,7 +98,7 @@ extension Clients {
     var reached = connections.limitsReached.union(admission.takeLimitsReached())
     connections.limitsReached = []
     if listener != nil, let limit = connections.reachedConnectionLimit { reached.insert(limit) }
-    if http.watches.count >= limits.watchesMax { reached.insert(.watches) }
+    if http.watches.count >= limits.watches.shared { reached.insert(.watches) }
     return reached
   }
 }

@@ -16,9 +16,9 @@ package struct EdgeLimits: Sendable {
   package var connectionBytesMax = 128 << 20
   package var admission = AdmissionLimits()
   /// The number of open `GET /v1/shards?watch=true` streams.
-  package var watchesMax = 1024
+  package var watches = PoolLimit("watches", unit: "watches of shards in this lane", shared: 1024)
   /// The number of open change feeds.
-  package var feedsMax = 128
+  package var feeds = PoolLimit("feeds", unit: "change feeds in this lane", shared: 128)
   package var keyWatches = WatchLimits()
   /// The total size of request bodies being received.
   package var bodyBytesMax = 64 << 20
@@ -41,9 +41,10 @@ package struct EdgeLimits: Sendable {
   /// The memory that all SQL statements may hold together.
   package var sqlBytesMax = 256 << 20
   /// The SQL statements from HTTP and gRPC that may run at once. Each has a fiber.
-  package var sqlRequestsMax = 256
-  /// The further statements that only superusers may run.
-  package var superuserRequestsMax = 8
+  package var statements = PoolLimit(
+    "sql-requests", unit: "SQL statements over HTTP and gRPC in this lane", shared: 256)
+  /// The calls of the row API that may run in sessions at once.
+  package var rowSessions = PoolLimit("row-sessions", unit: "sessions of the row API in this lane", shared: 256)
   /// Where SQL statements keep the rows that do not fit in memory. If nil, such statements fail.
   package var spillDirectory: String?
   package var http = HTTPLimits()

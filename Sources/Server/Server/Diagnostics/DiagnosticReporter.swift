@@ -64,12 +64,8 @@ final class DiagnosticReporter {
     let connections = clients.connections
     let others = lanes.otherConnections
     return sql.workload(
-      laneUsage: [
-        LimitUsage("feeds", connections.slots.reduce(0) { $0 + ($1?.feeds.count ?? 0) }, of: limits.feedsMax),
-        LimitUsage("watches", clients.http.watches.count, of: limits.watchesMax),
-        LimitUsage("watchers", clients.keyWatches.hub.watcherCount, of: limits.keyWatches.watchersMax),
-        LimitUsage("watch-readers", clients.keyWatches.hub.readerCount, of: limits.keyWatches.readersMax),
-      ],
+      laneUsage: clients.http.feeds.pool.usage + clients.http.watches.pool.usage + clients.keyWatches.hub.usage
+        + clients.sql.usage,
       processUsage: [
         LimitUsage("connections", connections.clientCount + others.count, of: limits.connectionsMax),
         LimitUsage("connection-memory", connections.clientBytes + others.bytes, of: limits.connectionBytesMax),

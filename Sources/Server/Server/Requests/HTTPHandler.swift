@@ -22,7 +22,7 @@ final class HTTPHandler {
   private let replies: ReplyWriter
   private let scans: ScanHandler
   let watches: ShardWatchHandler
-  private let feeds: FeedHandler
+  let feeds: FeedHandler
   private let dispatcher: RouteDispatcher
   private let calls: CallHandler
   private let uploads: LargeUploads

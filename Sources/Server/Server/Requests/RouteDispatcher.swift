@@ -208,10 +208,13 @@ final class RouteDispatcher {
         query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, transaction: transaction,
         isDirect: head.route != nil, typed: typed, scope: view.scope)
       scans.open(stream, handle, connection, session)
-    case .watchShards(let table): watches.open(of: table, head, handle, connection, session)
+    case .watchShards(let table):
+      watches.open(of: table, for: identities.claimant(view, connection), head, handle, connection, session)
     case .feed(var options):
       options.user = identities.user(view, connection)
-      feeds.open(options, in: scope, head, handle, connection, session)
+      // Only a backup may read the stored tables.
+      let claimant = scope == .storage ? Claimant(options.user, .system) : identities.claimant(view, connection)
+      feeds.open(options, in: scope, for: claimant, head, handle, connection, session)
     case .watch(let request): keyWatches.open(request, in: scope, head, view, handle, connection, session)
     case .sql(let request): sql.serve(request, head, view, handle, connection, session)
     case .access(let call): sql.serve(call, head, view, handle, connection, session)

@@ -11,6 +11,7 @@ private final class ShardWatch {
   let connection: Connection
   let handle: StreamHandle
   let table: String?
+  let claimant: Claimant
   /// After this much silence, an empty line is sent as a keepalive.
   let silenceMax: Nanoseconds
   var wroteAt = Instant.zero
@@ -24,10 +25,11 @@ private final class ShardWatch {
   /// Set while the node alone cannot serve the watch of one table.
   var resolved: WatchedTable?
 
-  init(_ connection: Connection, _ handle: StreamHandle, table: String?, timeout: Nanoseconds) {
+  init(_ connection: Connection, _ handle: StreamHandle, table: String?, for claimant: Claimant, timeout: Nanoseconds) {
     self.connection = connection
     self.handle = handle
     self.table = table
+    self.claimant = claimant
     silenceMax = Nanoseconds(timeout.rawValue / 2)
   }
 }
@@ -51,6 +53,7 @@ final class ShardWatchHandler {
   private var translated: (generation: UInt64, line: Lines.Value)?
   private var isTranslating = false
   private var watches: [ShardWatch] = []
+  private(set) var pool: FairPool
   private(set) var nextCheck = Instant.never
 
   init(
@@ -66,6 +69,7 @@ final class ShardWatchHandler {
     self.replies = replies
     self.submitter = submitter
     self.names = names
+    pool = FairPool(limits.watches)
   }
 
   private var now: Instant { clock.now }
@@ -79,35 +83,37 @@ final class ShardWatchHandler {
   private typealias Lines = [Name?: (bytes: [UInt8], hash: UInt64)]
 
   func open(
-    of table: String?, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
+    of table: String?, for claimant: Claimant, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) {
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
     guard let view = session.request(handle),
       let argument = names.argument(of: .listShards(table: table), view, connection),
       case .restrictedTable = argument
-    else { return begin(of: table, timeout: timeout, handle, connection, session) }
+    else { return begin(of: table, for: claimant, timeout: timeout, handle, connection, session) }
     names.resolve(argument, timeout: timeout) { [unowned self] reply in
       guard !connection.isEnding, session.request(handle) != nil else { return }
       if let problem = reply.problem {
         replies.respond(problem, to: handle, session)
       } else {
-        begin(of: table, timeout: timeout, handle, connection, session)
+        begin(of: table, for: claimant, timeout: timeout, handle, connection, session)
       }
       connections.markDirty(connection)
     }
   }
 
   private func begin(
-    of table: String?, timeout: Nanoseconds, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+    of table: String?, for claimant: Claimant, timeout: Nanoseconds, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
   ) {
     if let problem = availability.endOfService { return replies.respond(problem, to: handle, session) }
-    guard watches.count < limits.watchesMax else {
-      return replies.respond(.overloaded("too many watches are open"), to: handle, session)
+    guard pool.take(for: claimant) else {
+      let problem = pool.refusal(of: claimant, .overloaded, remedy: "Close some, or use another node.")
+      return replies.respond(problem, to: handle, session)
     }
     replies.count(status: 200)
     replies.http.beginLines(handle, snapshot: nil, of: session)
-    let watch = ShardWatch(connection, handle, table: table, timeout: timeout)
+    let watch = ShardWatch(connection, handle, table: table, for: claimant, timeout: timeout)
     watch.showsUsersNames = table == nil && session.request(handle)?.inspectsStorage == false
     // A table may have been renamed since, which does not change the routes.
     if watch.showsUsersNames { translated = nil }
@@ -123,7 +129,11 @@ final class ShardWatchHandler {
   /// Sends the lines that are due, and ends the watches that must end. Call at `nextCheck`.
   func serveAll() {
     var lines = Lines()
-    watches = watches.filter { serve($0, &lines) }
+    watches = watches.filter { watch in
+      let isOpen = serve(watch, &lines)
+      if !isOpen { pool.release(for: watch.claimant) }
+      return isOpen
+    }
     nextCheck = watches.isEmpty ? .never : now + Self.interval
   }
 

@@ -49,6 +49,9 @@ package protocol SQLHandlers: AnyObject {
   func run(_ request: SQLTableRequest, id: RequestID)
   /// Call it once a second.
   func releaseIdleWorkers()
+
+  /// The use of the sessions for statements and for the row API.
+  var usage: [LimitUsage] { get }
 }
 
 /// The components that `SQLHandlers` share with the other handlers of their lane.

@@ -29,7 +29,7 @@ enum Limit: String, CaseIterable {
       "the limit of \(limits.connectionsMax) connections is reached; raise `connections` or close clients"
     case .connectionMemory: "the connection memory is exhausted; raise `connections` or close clients"
     case .descriptors: "the open file limit is reached; raise it (ulimit -n, LimitNOFILE) or close clients"
-    case .watches: "the limit of \(limits.watchesMax) watches is reached; close watches or use other nodes"
+    case .watches: "the limit of \(limits.watches.shared) watches is reached; close watches or use other nodes"
     case .requests: "too many requests are in progress; send fewer at once or add nodes"
     case .requestMemory: "the request memory is exhausted; raise `memory` or send fewer large requests at once"
     case .responseBuffer: "the response buffer is full; raise `memory` or find the clients that read slowly"

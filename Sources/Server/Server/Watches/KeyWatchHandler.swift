@@ -43,7 +43,8 @@ final class KeyWatchHandler {
     // A reader's calls belong to no connection, so they must name their user.
     var checked = scope ?? TableScope()
     if !caller.isAdministrator { checked.user = caller.user }
-    if let problem = rejection(in: checked, isStorage: scope == .storage) {
+    let claimant = identities.claimant(view, connection)
+    if let problem = rejection(of: claimant, isStorage: scope == .storage) {
       return streams.replies.respond(problem, to: handle, session)
     }
     let watcher = Watcher(request)
@@ -51,12 +52,12 @@ final class KeyWatchHandler {
     watcher.output = stream
     connection.watches[handle.rawValue] = stream
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
-    hub.add(watcher, options, in: checked, timeout: timeout, at: clock.now)
+    hub.add(watcher, options, in: checked, for: claimant, timeout: timeout, at: clock.now)
   }
 
-  private func rejection(in scope: TableScope, isStorage: Bool) -> Problem? {
+  private func rejection(of claimant: Claimant, isStorage: Bool) -> Problem? {
     if isStorage { return Problem(.invalidArgument, "Stored tables cannot be watched. Use GET /v1/changes.") }
-    return hub.obstacle(toWatcherIn: scope).map(Problem.overloaded) ?? availability.endOfService
+    return hub.obstacle(toWatcherOf: claimant) ?? availability.endOfService
   }
 
   /// Removes the replies to the hub's requests, and passes them to the hub. Returns whether there were any.

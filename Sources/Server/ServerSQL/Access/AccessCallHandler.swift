@@ -67,9 +67,14 @@ final class AccessCallHandler {
       fiber.leaveLane()
       return serve(engine, fiber, user, .milliseconds(timeout))
     }
-    guard statements.canStart(view, connection),
-      sql.call(.statement, for: owner, work, then: { [lanes] in lanes.respond($0, to: request) })
-    else { return replies.respond(.overloaded("too many SQL statements are running"), to: handle, session) }
+    let claimant = identities.claimant(view, connection)
+    if let problem = statements.refusal(of: claimant) { return replies.respond(problem, to: handle, session) }
+    let hasStarted = sql.call(.statement, for: owner, work) { [lanes, statements] reply in
+      statements.noteFinished(of: claimant)
+      lanes.respond(reply, to: request)
+    }
+    guard hasStarted else { return replies.respond(.overloaded("no session can be started"), to: handle, session) }
+    statements.noteStarted(of: claimant)
     session.dropBody(handle)
   }
 }

@@ -1,6 +1,6 @@
-import DequeModule
 import FSAPI
 import FSEncoding
+import FSNode
 import FSPrimitives
 import FSRing
 import FSSQL
@@ -15,7 +15,8 @@ import FSTables
 ///
 ///     ExpiryPoll, once a second ─► the tables with due rows ─► a few ExpiryWorkers, which take turns
 ///
-/// Each worker is a session of its own, so a slow or failing trigger delays only its table, and a trap is charged to that table.
+/// Each worker is a session of its own, so a trap is charged to its table. The workers are divided between the roles that delete the
+/// rows, so one role's slow triggers delay only that role's tables.
 ///
 /// Invariant: while a target is `busy`, only its worker changes its progress.
 final class ExpiryScheduler {
@@ -23,18 +24,20 @@ final class ExpiryScheduler {
   private var progress: [ExpiryTarget: ExpiryProgress] = [:]
   /// The targets that have a worker, or wait for one. Iterated only where the order does not matter.
   private var busy: Set<ExpiryTarget> = []
-  private var waiting: Deque<ExpiryTarget> = []
-  private var workerCount = 0
+  private let roles: RoleDirectory
+  private var waiting = ClaimQueue<ExpiryTarget>()
+  private var workers = FairPool(PoolLimit("expiry-workers", unit: "workers for expiry", shared: 4))
   private var isResponsible = false
   private var isPolling = false
   private var nextPoll = Instant.zero
   private var deletedRows: UInt64 = 0
   private var errors: UInt64 = 0
 
-  private static let workersMax = 4
   /// With many tables, the polls are spaced so that they take at most one part in this many of the time.
   private static let timePerPollTime: UInt64 = 10
   private static let reportedTablesMax = 20
+
+  init(roles: RoleDirectory) { self.roles = roles }
 
   /// Called once a second.
   func startIfDue(_ catalog: Catalog, isLeader: Bool, at now: Instant, in sessions: SQLSessions) {
@@ -42,7 +45,7 @@ final class ExpiryScheduler {
       isLeader && !catalog.isFenced && catalog.table(named: ExpiryRegistry.tableName) != nil
       && catalog.table(named: StorageName.restoreMarker) == nil
     guard isResponsible else {
-      busy.subtract(exchange(&waiting, with: []))
+      busy.subtract(waiting.removeAll { _ in true })
       progress = [:]
       return
     }
@@ -57,24 +60,34 @@ final class ExpiryScheduler {
       nextPoll = now + Nanoseconds(Self.timePerPollTime * poll.workTime.rawValue)
       progress = poll.progress.merging(progress.filter { skipped.contains($0.key) }) { _, own in own }
       busy.formUnion(poll.due)
-      waiting += poll.due
+      for target in poll.due { enqueue(target) }
       startWorkers(in: sessions)
     }
   }
 
+  private func enqueue(_ target: ExpiryTarget) {
+    guard let role = progress[target]?.role else {
+      busy.remove(target)
+      return
+    }
+    waiting.append(target, for: roles.claimant(role), at: Condition.now)
+  }
+
   private func startWorkers(in sessions: SQLSessions) {
-    while workerCount < Self.workersMax, let target = waiting.popFirst() {
-      if isResponsible, startWorker(for: target, in: sessions) { workerCount += 1 } else { busy.remove(target) }
+    while let (target, claimant) = waiting.popFirst(taking: &workers) {
+      if isResponsible, startWorker(for: target, of: claimant, in: sessions) { continue }
+      workers.release(for: claimant)
+      busy.remove(target)
     }
   }
 
-  private func startWorker(for target: ExpiryTarget, in sessions: SQLSessions) -> Bool {
+  private func startWorker(for target: ExpiryTarget, of claimant: Claimant, in sessions: SQLSessions) -> Bool {
     guard let start = progress[target] else { return false }
     let owner = TrapOwner.task("expiry of table \(target.table) in database \(target.database.oid)")
     return run(for: owner, in: sessions) { host, engine in
       ExpiryWorker(target, from: start, engine: engine, host: host).run()
     } then: { [self] outcome in
-      workerCount -= 1
+      workers.release(for: claimant)
       var hasMore = false
       switch outcome {
       case .success(let result):
@@ -86,7 +99,7 @@ final class ExpiryScheduler {
         progress[target]?.pause(after: error, at: Condition.now)
         errors += 1
       }
-      if hasMore { waiting.append(target) } else { busy.remove(target) }
+      if hasMore { enqueue(target) } else { busy.remove(target) }
       startWorkers(in: sessions)
     }
   }
@@ -112,6 +125,8 @@ final class ExpiryScheduler {
   }
 
   // MARK: - Reports
+
+  var usage: [LimitUsage] { waiting.isStalled(at: Condition.now) ? workers.shareUsage : [] }
 
   private var failing: [(table: String, code: String)] {
     progress.values.compactMap { progress in

@@ -83,7 +83,7 @@ final class SQLReporter: SQLReports {
 
   func workload(laneUsage: [LimitUsage], processUsage: [LimitUsage]) -> any ClientWorkload {
     let engine = sql.engine
-    var usage = laneUsage
+    var usage = laneUsage + sql.expiry.usage
     usage.append(LimitUsage("catalog-memory", engine.largestCatalogBytes, of: engine.catalogBudget.definitionBytesMax))
     if lanes.isFirst {
       usage += processUsage

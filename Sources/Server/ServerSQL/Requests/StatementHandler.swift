@@ -1,4 +1,5 @@
 import FSAPI
+import FSNode
 import FSPrimitives
 import FSSQLTypes
 import FSServer
@@ -38,6 +39,8 @@ final class StatementHandler {
   private let identities: CredentialChecker
   private let replies: ReplyWriter
   private let admission: AdmissionController
+  /// The running statements, and the calls of `AccessCallHandler`.
+  private(set) var pool: FairPool
 
   init(
     clock: TurnClock, limits: EdgeLimits, availability: Availability, connections: ConnectionTable,
@@ -53,6 +56,7 @@ final class StatementHandler {
     self.identities = identities
     self.replies = replies
     self.admission = admission
+    pool = FairPool(limits.statements)
   }
 
   private var now: Instant { clock.now }
@@ -65,8 +69,8 @@ final class StatementHandler {
     if let problem = availability.endOfService ?? admission.rejection(.scan, slot: connection.slot) {
       return replies.respond(problem, to: handle, session)
     }
-    let tooMany = Problem.overloaded("too many SQL statements are running")
-    guard canStart(view, connection) else { return replies.respond(tooMany, to: handle, session) }
+    let claimant = identities.claimant(view, connection)
+    if let problem = refusal(of: claimant) { return replies.respond(problem, to: handle, session) }
     let timeout: UInt64
     switch scheduler.admit(
       .statement(bytes: view.body.count),
@@ -82,7 +86,11 @@ final class StatementHandler {
     let parent = view.traceParent
     do throws(SQLSessions.StartError) {
       response.fiber = try sql.start(
-        .statement, for: .role(user), deliver: { [unowned self] in deliver($0, response, handle, connection) }
+        .statement, for: .role(user),
+        deliver: { [unowned self] message in
+          if case .finished = message { noteFinished(of: claimant) }
+          deliver(message, response, handle, connection)
+        }
       ) {
         fiber, engine, key in
         fiber.spans?.beginSpan("sql", under: parent)
@@ -93,17 +101,19 @@ final class StatementHandler {
       }
     } catch .refused(let owner) {
       return replies.respond(TrapLedger.problem(refusing: owner), to: handle, session)
-    } catch { return replies.respond(tooMany, to: handle, session) }
+    } catch { return replies.respond(.overloaded("no session can be started"), to: handle, session) }
+    noteStarted(of: claimant)
     connection.statements[handle.rawValue] = response
     session.dropBody(handle)
   }
 
-  /// Whether this request's statement may start. Some capacity is reserved for superusers.
-  func canStart(_ view: RequestView, _ connection: Connection) -> Bool {
-    let running = sql.count(of: .statement)
-    return running < limits.sqlRequestsMax
-      || running < limits.sqlRequestsMax + limits.superuserRequestsMax && identities.isSuperuser(view, connection)
+  /// Returns nil if another statement of this claimant may start.
+  func refusal(of claimant: Claimant) -> Problem? {
+    pool.allows(claimant) ? nil : pool.refusal(of: claimant, .overloaded, remedy: "Retry when some have ended.")
   }
+
+  func noteStarted(of claimant: Claimant) { pool.add(1, for: claimant) }
+  func noteFinished(of claimant: Claimant) { pool.release(for: claimant) }
 
   private func deliver(
     _ message: SessionFiber.Message, _ response: SQLResponse, _ handle: StreamHandle, _ connection: Connection

@@ -64,7 +64,7 @@ final class SQLSessions: SessionRunner {
   private let trapReporter: TrapReporter
   private let adoption: AdoptionScheduler
   private let replicaRules = ReplicaRuleScheduler()
-  let expiry = ExpiryScheduler()
+  let expiry: ExpiryScheduler
   let consumers = ConsumerMonitor()
   private let node: Node
   private let inbox: Inbox
@@ -104,6 +104,7 @@ final class SQLSessions: SessionRunner {
     trapReporter = TrapReporter(ledger: shared.traps, monitor: shared.monitor, log: log)
     adoption = AdoptionScheduler(log: log)
     self.node = node
+    expiry = ExpiryScheduler(roles: node.roles)
     self.inbox = inbox
     self.shared = shared
     self.tracing = tracing

@@ -86,7 +86,9 @@ final class WatchClients: ScriptedClient {
     client.begin(withSnapshot: options.startsWithSnapshot) { [unowned self] in
       after(.milliseconds(100)) { self.connect(number) }
     }
-    host.hub.add(watcher, options, in: TableScope(), timeout: .seconds(5), at: host.machine.clock(world.now))
+    host.hub.add(
+      watcher, options, in: TableScope(), for: Claimant(options.user, .ordinary), timeout: .seconds(5),
+      at: host.machine.clock(world.now))
     schedule(host)
     after(.milliseconds(random.below(6000))) { [self] in
       guard watcher.output != nil, !world.isHealing else { return }

@@ -107,7 +107,7 @@ private final class WatchModel {
     watcher.output = client
     var scope = TableScope()
     scope.user = user
-    hub.add(watcher, options, in: scope, timeout: .seconds(5), at: now)
+    hub.add(watcher, options, in: scope, for: Claimant(user ?? "admin", .ordinary), timeout: .seconds(5), at: now)
     clients.append(client)
     return client
   }
@@ -302,10 +302,8 @@ private final class WatchModel {
     limits.watchersMax = 16
     let model = WatchModel(limits: limits)
     let counts = ["first", "second", "third", "fourth"].map { user in
-      var scope = TableScope()
-      scope.user = user
       let before = model.hub.watcherCount
-      while model.hub.obstacle(toWatcherIn: scope) == nil { model.watch(0..<1, user: user) }
+      while model.hub.obstacle(toWatcherOf: Claimant(user, .ordinary)) == nil { model.watch(0..<1, user: user) }
       return model.hub.watcherCount - before
     }
     #expect(counts == [12, 3, 1, 0])

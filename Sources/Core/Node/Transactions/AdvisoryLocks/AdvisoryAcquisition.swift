@@ -125,7 +125,9 @@ final class AdvisoryAcquisition {
 
   private func begin(for ticket: AdvisoryTicket) {
     let next = step(orRetry: { self.begin(for: ticket) }) { self.lockKey(for: ticket, in: $0) }
-    components.coordinator.begin(user: request.user, .readCommitted, isReadOnly: false, until: deadline) { [self] in
+    let claimant = lane.roles.claimant(request.user)
+    components.coordinator.begin(user: request.user, for: claimant, .readCommitted, isReadOnly: false, until: deadline)
+    { [self] in
       transaction = try? $0.get()
       transaction?.isBusy = true
       transaction?.oldestRead = nil

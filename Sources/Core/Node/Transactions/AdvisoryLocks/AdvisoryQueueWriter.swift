@@ -110,7 +110,8 @@ final class AdvisoryQueueWriter {
   private func rewrite(_ keys: [[UInt8]], then done: @escaping ShardClient.Completion) {
     let deadline = lane.now + Self.attemptTime
     // A shard that drains its locks admits this user, whom a lock holder may be waiting for.
-    coordinator.begin(user: SequenceService.user, .readCommitted, isReadOnly: false, until: deadline) { [self] result in
+    coordinator.begin(user: SequenceService.user, for: .system, .readCommitted, isReadOnly: false, until: deadline) {
+      [self] result in
       switch result {
       case .failure(let problem): done(problem)
       case .success(let transaction): rewrite(keys, in: transaction, until: deadline, then: done)

@@ -60,7 +60,8 @@ final class CrossShardBatches {
       batch = Batch(
         handle: handle, request: request, operations: operations, recorded: recorded, isConfirmed: isConfirmed)
     } catch { return fail(handle, renderer.problem(error, of: request.operation), isConfirmed: isConfirmed) }
-    coordinator.begin(user: "", .readCommitted, isReadOnly: false, until: request.deadline) { [self] result in
+    coordinator.begin(user: "", for: .batches, .readCommitted, isReadOnly: false, until: request.deadline) {
+      [self] result in
       switch result {
       case .failure(let problem): router.finish(handle, Reply(problem))
       case .success(let transaction): write(batch, in: transaction)

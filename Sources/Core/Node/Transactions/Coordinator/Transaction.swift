@@ -20,6 +20,7 @@ enum TransactionEnd {
 final class Transaction {
   let id: TransactionID
   let user: String
+  let claimant: Claimant
   let isolation: Isolation
   let isReadOnly: Bool
   let beganAt: Instant
@@ -90,11 +91,13 @@ final class Transaction {
 
   /// See `WriteBuffer` for the seed.
   init(
-    id: TransactionID, user: String, isolation: Isolation, isReadOnly: Bool, firstNewTable: TableID, now: Instant,
+    id: TransactionID, user: String, claimant: Claimant, isolation: Isolation, isReadOnly: Bool, firstNewTable: TableID,
+    now: Instant,
     seed: UInt64
   ) {
     self.id = id
     self.user = user
+    self.claimant = claimant
     self.isolation = isolation
     self.isReadOnly = isReadOnly
     self.firstNewTable = firstNewTable

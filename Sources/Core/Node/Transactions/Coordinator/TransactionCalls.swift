@@ -43,17 +43,18 @@ final class TransactionCalls {
     switch call.action {
     case .list: router.finish(handle, Reply(outcome: .result, body: monitor.listJSON))
     case .begin(let isolation, let isReadOnly, let now):
-      coordinator.begin(user: call.user, isolation, isReadOnly: isReadOnly, until: request.deadline) { [self] result in
+      coordinator.beginInteractive(user: call.user, isolation, isReadOnly: isReadOnly, until: request.deadline) {
+        [self] result in
         switch result {
         case .failure(let problem): router.finish(handle, Reply(problem))
         case .success(let transaction):
-          transaction.isInteractive = true
           if router.requests[handle] == nil { coordinator.rollBack(transaction) }
           router.finish(handle, began(transaction, at: now))
         }
       }
     case .beginWith(let operation, let lock, let isolation, let isReadOnly):
-      coordinator.begin(user: call.user, isolation, isReadOnly: isReadOnly, until: request.deadline) { [self] result in
+      coordinator.beginInteractive(user: call.user, isolation, isReadOnly: isReadOnly, until: request.deadline) {
+        [self] result in
         switch result {
         case .failure(let problem): router.finish(handle, Reply(problem))
         case .success(let transaction): runFirst(operation, lock, in: transaction, handle, request)
@@ -112,7 +113,6 @@ final class TransactionCalls {
     _ operation: Operation, _ lock: LockMode?, in transaction: Transaction, _ handle: RequestHandle,
     _ request: PendingRequest
   ) {
-    transaction.isInteractive = true
     guard router.requests[handle] != nil else { return coordinator.rollBack(transaction) }
     execute(operation, lock, in: transaction, handle, request) { [self] result in
       var reply = result

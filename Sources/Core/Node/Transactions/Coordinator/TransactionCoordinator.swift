@@ -9,6 +9,7 @@ import FSTables
 /// - A transaction is active until its end is known, or until the search for its status is abandoned.
 /// - A transaction that is committing is ended only by its commit.
 /// - `memoryBytes` is the sum of what was counted for the active transactions.
+/// - `pool` has one unit for each active transaction, and `interactiveCounts` one for each that is interactive.
 final class TransactionCoordinator {
   private let lane: Lane
   private let replicaSet: ReplicaSet
@@ -20,6 +21,9 @@ final class TransactionCoordinator {
 
   /// Iterated only where the order does not matter, or followed by a sort.
   private var active: [TransactionKey: Transaction] = [:]
+  private(set) var pool: FairPool
+  /// By user. Never iterated.
+  private var interactiveCounts: [Name: Int] = [:]
   private var ended = EndedTransactions()
   private(set) var memoryBytes = 0
 
@@ -37,6 +41,8 @@ final class TransactionCoordinator {
     self.committer = committer
     self.participant = participant
     self.ids = ids
+    pool = FairPool(
+      PoolLimit("transactions", unit: "open transactions in this lane", shared: lane.settings.transactions.activeMax))
   }
 
   var count: Int { active.count }
@@ -55,22 +61,21 @@ final class TransactionCoordinator {
     active.values.contains { $0.isInteractive && ($0.isBusy || $0.isCommitting || lane.now - $0.usedAt < time) }
   }
 
-  /// Begins a transaction with a new timestamp, which can serve as its snapshot.
+  /// Begins a transaction with a new timestamp, which can serve as its snapshot. Fails with `overloaded` at the claimant's share.
   func begin(
-    user: String, _ isolation: Isolation, isReadOnly: Bool, until deadline: Instant,
+    user: String, for claimant: Claimant, _ isolation: Isolation, isReadOnly: Bool, until deadline: Instant,
     then done: @escaping (Result<Transaction, Problem>) -> Void
   ) {
     let firstNewTable = lane.catalog.nextTable
     let finish: (Result<Timestamp, Problem>) -> Void = { [self] result in
       done(
         result.flatMap { timestamp in
-          guard active.count < settings.activeMax else {
+          guard pool.allows(claimant) else {
             lane.statistics.overloaded += 1
-            return .failure(
-              Problem(
-                .overloaded, "This node has \(settings.activeMax) open transactions. End some, or use another node."))
+            return .failure(pool.refusal(of: claimant, .overloaded, remedy: "End some, or use another node."))
           }
-          return .success(add(timestamp, user: user, isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable))
+          return .success(
+            add(timestamp, user: user, for: claimant, isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable))
         })
     }
     #if PLANTED_BUGS
@@ -81,23 +86,48 @@ final class TransactionCoordinator {
     client.takeTimestamp(until: deadline, then: finish)
   }
 
+  /// Like `begin`, for a client of the row API. Such a transaction holds locks between requests as a session does, so it also
+  /// fails at the role's CONNECTION LIMIT.
+  func beginInteractive(
+    user: String, _ isolation: Isolation, isReadOnly: Bool, until deadline: Instant,
+    then done: @escaping (Result<Transaction, Problem>) -> Void
+  ) {
+    begin(user: user, for: lane.roles.claimant(user), isolation, isReadOnly: isReadOnly, until: deadline) {
+      [self] result in
+      guard case .success(let transaction) = result else { return done(result) }
+      transaction.isInteractive = true
+      interactiveCounts[Name(user), default: 0] += 1
+      let standing = lane.roles.standing(of: user)
+      guard !standing.isSuperuser, let limit = standing.connectionLimit, interactiveCounts[Name(user)] ?? 0 > limit
+      else { return done(result) }
+      rollBack(transaction)
+      let text =
+        "Role \(user) can have \(limit) open transactions, because of its CONNECTION LIMIT. End one, or have the limit raised."
+      done(.failure(Problem(limit == 0 ? .forbidden : .overloaded, text)))
+    }
+  }
+
   /// Begins a read committed transaction at once, or returns nil if it has to wait for `begin`. Its timestamp is only an ID: see
   /// `TransactionIDSource`.
-  func beginWithoutSnapshot(user: String) -> Transaction? {
-    guard active.count < settings.activeMax, let timestamp = ids.take() else { return nil }
-    return add(timestamp, user: user, .readCommitted, isReadOnly: false, firstNewTable: lane.catalog.nextTable)
+  func beginWithoutSnapshot(user: String, for claimant: Claimant) -> Transaction? {
+    guard pool.allows(claimant), let timestamp = ids.take() else { return nil }
+    return add(
+      timestamp, user: user, for: claimant, .readCommitted, isReadOnly: false, firstNewTable: lane.catalog.nextTable)
   }
 
   private func add(
-    _ timestamp: Timestamp, user: String, _ isolation: Isolation, isReadOnly: Bool, firstNewTable: TableID
+    _ timestamp: Timestamp, user: String, for claimant: Claimant, _ isolation: Isolation, isReadOnly: Bool,
+    firstNewTable: TableID
   ) -> Transaction {
     let id = TransactionID(begin: timestamp, coordinator: lane.settings.me.node, user: user)
     let transaction = Transaction(
-      id: id, user: user, isolation: isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable, now: lane.now,
+      id: id, user: user, claimant: claimant, isolation: isolation, isReadOnly: isReadOnly,
+      firstNewTable: firstNewTable, now: lane.now,
       seed: lane.settings.seed)
     transaction.linkEpoch = lane.catalog.linkEpoch
     transaction.lockSpillThreshold = settings.lockSpillCount
     active[TransactionKey(id)] = transaction
+    pool.add(1, for: claimant)
     lane.hooks.startTransactionTimer()
     return transaction
   }
@@ -210,10 +240,13 @@ final class TransactionCoordinator {
     if !transaction.isCommitting { finish(transaction, .aborted(problem)) }
   }
 
-  /// Rolls back the transactions that have been idle or open for too long. Called periodically.
+  /// Rolls back the transactions that have been idle or open for too long, and those of roles that are locked out. Called periodically.
   func expire() {
     func reason(_ transaction: Transaction) -> String? {
       if transaction.isReplicated { return nil }
+      if transaction.isInteractive, !lane.roles.standing(of: transaction.user).canLogIn {
+        return "belongs to a role that is no longer permitted to log in"
+      }
       if lane.now - transaction.progressAt > settings.timeout {
         return "was open for longer than `transaction-timeout`"
       }
@@ -227,6 +260,11 @@ final class TransactionCoordinator {
 
   private func finish(_ transaction: Transaction, _ end: TransactionEnd, then done: ((TransactionEnd) -> Void)? = nil) {
     guard active.removeValue(forKey: TransactionKey(transaction.id)) != nil else { return }
+    pool.release(for: transaction.claimant)
+    if transaction.isInteractive {
+      let user = Name(transaction.user)
+      interactiveCounts[user] = interactiveCounts[user].flatMap { $0 > 1 ? $0 - 1 : nil }
+    }
     transaction.end = end
     switch end {
     case .committed: lane.statistics.transactionsCommitted += 1
@@ -282,6 +320,7 @@ final class TransactionCoordinator {
   }
 
   func checkInvariants() {
+    precondition(pool.count == active.count, "each active transaction holds one unit of the pool")
     precondition(active.values.allSatisfy { $0.end == nil }, "an active transaction has not ended")
     precondition(memoryBytes == active.values.reduce(0) { $0 + $1.countedBytes }, "the memory of transactions adds up")
   }

@@ -41,6 +41,7 @@ final class RowLocks {
     /// When a sweep first saw the holder.
     var noticedAt = Instant.never
     fileprivate var newestGrant: Index?
+    fileprivate(set) var grantCount = 0
 
     init(_ id: TransactionID) { self.id = id }
   }
@@ -283,6 +284,7 @@ final class RowLocks {
     if let first { grants[Int(first)].previousOfLock = index }
     if let older { grants[Int(older)].newerOfHolder = index }
     if let newer { grants[Int(newer)].olderOfHolder = index } else { holder.newestGrant = index }
+    holder.grantCount += 1
   }
 
   /// Weakens a holder's grants on a lock to at most `mode`.
@@ -353,6 +355,7 @@ final class RowLocks {
     if let older = grant.olderOfHolder { grants[Int(older)].newerOfHolder = grant.newerOfHolder }
     grants[Int(index)].nextOfLock = unusedGrant
     unusedGrant = index
+    holder.grantCount -= 1
   }
 
   /// All locks, in an order that depends on the seed.

@@ -177,7 +177,8 @@ final class SequenceService {
 
   private func lockRow(of entry: Entry, _ leadership: Leadership) {
     let deadline = lane.now + Self.stepTime
-    coordinator.begin(user: Self.user, .readCommitted, isReadOnly: false, until: deadline) { [self] result in
+    coordinator.begin(user: Self.user, for: .system, .readCommitted, isReadOnly: false, until: deadline) {
+      [self] result in
       switch result {
       case .failure(let problem): endAll(of: entry, with: Reply(problem))
       case .success(let transaction):
