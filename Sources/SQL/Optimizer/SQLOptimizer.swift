@@ -25,7 +25,7 @@
 //
 // 1. A statement has the same result with any `OptimizerRule` turned off.
 // 2. A goal or an estimate affects only the choice between correct plans.
-// 3. Only a leakproof expression moves below a policy or a security barrier.
+// 3. Only `SecurityBarrier` moves a condition below a policy or a security barrier, or into the filter of a scan below one.
 // 4. A statement that locks rows rechecks a changed row against its original conditions.
 // 5. A plan that is correct only for some literals or parameters records that with `LiteralTracker`.
 // 6. A node uses only columns that its inputs or an enclosing node supply (`PlanValidator`).

@@ -180,12 +180,20 @@ final class PlanCompiler {
   private func filter(_ plan: Plan, by conditions: [Expression]) throws -> Operator {
     let input = try compile(plan)
     var needed = conditions
+    var pinned: [Projection] = []
     if case .scan(let scan) = plan.operation {
       needed = scan.access.removingImplied(from: conditions)
+      pinned = scan.pinnedValues
+      if !pinned.isEmpty { needed = needed.map(scan.replacingPinnedValues) }
     }
-    guard !needed.isEmpty else { return input }
+    guard !needed.isEmpty else { return try pinning(pinned, for: input) }
     let readsAhead = !context.runsRowByRow && plan.mayBeReadAhead && needed.allSatisfy { $0.cannotFail }
-    return FilterOperator(input, try Conjunction(needed, expressions(for: input.output)), readsAhead: readsAhead)
+    let filter = FilterOperator(input, try Conjunction(needed, expressions(for: input.output)), readsAhead: readsAhead)
+    return try pinning(pinned, for: filter)
+  }
+
+  private func pinning(_ values: [Projection], for input: Operator) throws -> Operator {
+    values.isEmpty ? input : try PinningOperator(input, values, expressions(for: VectorSet([])))
   }
 
   private func project(_ input: Operator, _ projections: [Projection]) throws -> Operator {
@@ -254,7 +262,7 @@ final class PlanCompiler {
       !scan.access.isWhole && plan.inputs[0].estimatedRows ?? .infinity <= ShardAggregateOperator.shortRowsMax
     let result = ShardAggregateOperator(rows, combining: combining, plain: plain, isShort: isShort)
     result.mayStartEarly = fanOut != nil && scan.mayStartEarly
-    return result
+    return try pinning(scan.pinnedValues, for: result)
   }
 
   private func hasLeavesInSeveralShards(_ tree: PartitionTree) -> Bool {

@@ -73,7 +73,7 @@ final class PhysicalPlanner: InputPlanner {
     case .join:
       return try JoinTreePlanner(planner: self).plan(node, conditions, goal)
     case .barrier:
-      return try planBarrier(over: node.inputs[0], conditions, goal)
+      return try SecurityBarrier(planner: self).plan(node.inputs[0], conditions, goal)
     case .project(let projections):
       return try ProjectionPlanner(planner: self).plan(projections, node.inputs[0], conditions, goal)
     case .sort(let keys):
@@ -99,12 +99,5 @@ final class PhysicalPlanner: InputPlanner {
     mayHashRows = false
     defer { mayHashRows = true }
     return try CorrelatedFilterPlanner(planner: self, callerColumns: callerColumns).plan(filter, goal)
-  }
-
-  private func planBarrier(over input: Plan, _ conditions: [Expression], _ goal: PlanGoal) throws -> Plan {
-    let visible = try plan(input, conditions.filter { $0.isLeakproof }, goal)
-    let scanGoal = (visible.tableScan?.projections ?? []).reversed().reduce(goal) { $0.below($1) }
-    let barrier = SecurityBarrier { [self] scan, all in try plan(Plan(.scan(scan)), all, scanGoal) }
-    return try barrier.appending(conditions.filter { !$0.isLeakproof }.cheapestFirst, to: visible)
   }
 }

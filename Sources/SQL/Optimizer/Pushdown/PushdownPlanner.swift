@@ -51,6 +51,10 @@ struct PushdownPlanner {
     if let tree = whole.partitions, (values + conditions).contains(where: { $0.freeColumns.contains(tree.tableOID) }) {
       return nil
     }
+    // Partial aggregation computes a policy's pinned values again, and a user's function could have changed their settings.
+    guard scan.pinnedValues.isEmpty || !(values + conditions).contains(where: scan.runsUserCodeForRows) else {
+      return nil
+    }
     let keyValues = Array(values[..<keys.count])
     let arguments = Array(values[keys.count...])
     guard
@@ -128,6 +132,14 @@ extension Scan {
       self, keys: whole.keys.map { $0.value }, arguments: whole.partials.map { $0.argument },
       kinds: whole.grouping.aggregates.map { $0.kind }, conditions: whole.conditions)
     return program?.pushdown(keys: whole.keys, partials: whole.partials, rows: whole.rows)
+  }
+
+  /// Whether an expression can call a user's function outside the pinned values.
+  fileprivate func runsUserCodeForRows(_ expression: Expression) -> Bool {
+    replacingPinnedValues(in: expression).contains { node in
+      node.appliedFunction?.definition != nil || node.operation == .domainCheck
+        || node.appliedFunction?.traits.isDisjoint(with: [.runsStatements, .checksDomains]) == false
+    }
   }
 
   /// Whether the scan reads one range, and needs only the values of some columns.

@@ -16,8 +16,8 @@ struct Decorrelator: LogicalRule {
   private var rechecked: Set<ObjectIdentifier> = []
   private var visited: Set<ObjectIdentifier> = []
   private var joinCount = 0
-  /// The columns in the comparisons so far that cannot pass a barrier. Never iterated.
-  private var comparedAboveBarriers: Set<ColumnID> = []
+  /// The comparisons so far that cannot pass a barrier, in terms of the columns below the projections so far.
+  private var comparisonsAboveBarriers: [Expression] = []
 
   static func apply(to parts: StatementParts, _ environment: RuleEnvironment) throws {
     guard parts.subqueries.contains(where: { $0.kind == .any || !$0.outerColumns.isEmpty }) else { return }
@@ -88,28 +88,28 @@ struct Decorrelator: LogicalRule {
     return plan
   }
 
-  /// A condition that is not leakproof can choose an index only if its barrier covers a plain scan (`SecurityBarrier`). Returns
+  /// A condition that is not harmless can choose an index only if its barrier covers a plain scan (`SecurityBarrier`). Returns
   /// whether this node is such a barrier. The nodes must be passed from the top down.
   private mutating func mustRemainScan(_ plan: Plan) -> Bool {
     switch plan.operation {
     case .filter(let conditions):
-      for condition in conditions where condition.arguments.count == 2 && !condition.isLeakproof {
-        comparedAboveBarriers.formUnion(condition.freeColumns)
-      }
+      comparisonsAboveBarriers += conditions.filter { $0.arguments.count == 2 && !$0.isHarmless }
     case .project(let projections): noteSources(of: projections)
     case .barrier:
-      guard let (scan, _, projections) = plan.inputs[0].tableScan else { break }
+      guard let (scan, guards, projections) = plan.inputs[0].tableScan else { break }
       for list in projections.reversed() { noteSources(of: list) }
-      return scan.indexes.contains { !$0.keys[0].freeColumns.isDisjoint(with: comparedAboveBarriers) }
+      return comparisonsAboveBarriers.contains { comparison in
+        let used = comparison.freeColumns
+        return scan.indexes.contains { !$0.keys[0].freeColumns.isDisjoint(with: used) }
+          && SecurityBarrier.mayNarrow(scan, by: comparison, after: guards)
+      }
     default: break
     }
     return false
   }
 
   private mutating func noteSources(of projections: [Projection]) {
-    for projection in projections where comparedAboveBarriers.contains(projection.column) {
-      comparedAboveBarriers.formUnion(projection.value.freeColumns)
-    }
+    comparisonsAboveBarriers = comparisonsAboveBarriers.compactMap { $0.inlining(projections) }
   }
 
   private mutating func joinTest(_ condition: Expression, to input: inout Plan) -> Bool {

@@ -14,7 +14,7 @@ package struct Plan {
     /// Calls functions side by side. Each has one or more columns.
     case functions([(call: Expression, columns: [ColumnID])], ordinality: ColumnID?)
     case filter([Expression])
-    /// Returns its input. Only leakproof conditions may move below it. The optimizer removes it (`SecurityBarrier`).
+    /// Returns its input. Only `SecurityBarrier` moves conditions below it, and then removes it.
     case barrier
     /// Adds columns to the input's.
     case project([Projection])

@@ -33,6 +33,9 @@ package struct Scan {
   /// Set for a partitioned table, and for a table that is read with its inheritors. The optimizer adds the pruning.
   package var partitions: PartitionTree?
   package var pruning: PartitionPruning?
+  /// Values in the conditions of policies that are computed once, before the first row, so that their errors do not depend on which
+  /// rows the scan finds (`SecurityBarrier`). Each has a column of its own, which no node returns.
+  package var pinnedValues: [Projection] = []
 
   package var hiddenColumns: HiddenColumns { HiddenColumns(key: keyColumn, row: rowColumn, version: versionColumn) }
 
@@ -40,6 +43,15 @@ package struct Scan {
   /// an older snapshot can still have nulls in it (`DefinitionAdoption`).
   package func isNeverNull(at position: Int) -> Bool {
     table.columns[position].isNotNull && partitions?.nullablePositions.contains(position) != true
+  }
+
+  /// Returns an expression that reads the columns of `pinnedValues` instead of computing those values.
+  package func replacingPinnedValues(in expression: Expression) -> Expression {
+    expression.replacing { node in
+      pinnedValues.first { $0.value.hasSameLiterals(as: node) }.map {
+        Expression(.column($0.column), type: node.type, modifier: node.modifier)
+      }
+    }
   }
 
   package var outputColumns: [ColumnID] {

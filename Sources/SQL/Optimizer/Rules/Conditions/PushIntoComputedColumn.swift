@@ -29,6 +29,6 @@ enum PushIntoComputedColumn {
     return environment.rules.allows(.pushIntoComputedColumn)
       && (environment.statement.runsRowByRow ? value.isImmutable : !value.isVolatile)
       && value.subqueries.allSatisfy { $0.outerColumns.isEmpty }
-      && (!environment.columns.guarded.contains(projection.column) || value.isLeakproof)
+      && (!environment.columns.guarded.contains(projection.column) || value.passesAnyBarrier)
   }
 }
